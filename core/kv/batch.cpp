@@ -1,7 +1,5 @@
 #include "kv/batch.hpp"
 
-#include "base/mutation.hpp"
-
 namespace kvstore::kv {
 
 void Batch::load(const AppliedMark& applied, const MachineRecord& machine, uint32_t feature_level) {
@@ -67,9 +65,6 @@ Status Batch::take_stored(Slot* slot, Bytes bytes) {
 }
 
 Result<uint32_t> Batch::adopt(Bytes key, Bytes stored) {
-  if (KVS_MUTATED(kSlotsMove) && find_key(key) == kNoSlot) {
-    for (Slot& other : slots_) other.record.value = other.pristine ? Bytes() : other.record.value;
-  }
   const uint32_t number = add_key(key, true);
   Slot& slot = slots_[number];
   if (slot.present && !slot.pristine) return number;  // it has what was written

@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
 #include "kv/history.hpp"
 
 namespace kvstore::kv {
@@ -49,8 +48,7 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   ScanOptions options;
   options.space = kSpaceChanges;
   options.lower = change_key({machine.oldest_change, 0});
-  options.upper =
-      change_key({machine.compacted_revision + (KVS_MUTATED(kCompactTooMuch) ? 2 : 1), 0});
+  options.upper = change_key({machine.compacted_revision + 1, 0});
   std::string end = options.upper;
   uint64_t next_oldest = machine.compacted_revision + 1;
   uint64_t bytes = 0;

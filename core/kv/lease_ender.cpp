@@ -4,8 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::kv {
 
 Status LeaseEnder::run(const LeaseEnd& end, CommandResult* result) {
@@ -54,7 +52,7 @@ std::vector<uint64_t> LeaseEnder::living(const LeaseEnd& end) const {
     const LeaseRecord* lease = leases_.find(ref.id);
     if (lease == nullptr) continue;
     const bool meant = ref.generation == 0 || ref.generation == lease->generation;
-    if (!meant && !KVS_MUTATED(kLeaseEndsAnyGeneration)) continue;
+    if (!meant) continue;
     if (std::find(ids.begin(), ids.end(), ref.id) == ids.end()) ids.push_back(ref.id);
   }
   return ids;

@@ -9,7 +9,6 @@
 
 #include "base/assert.hpp"
 #include "base/codec.hpp"
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 #include "kv/range.hpp"
 
@@ -144,7 +143,6 @@ void Requests::name(const RequestId& request) {
 }
 
 Status Requests::fetch() {
-  if (KVS_MUTATED(kRequestsForgotten)) return Status();
   std::vector<uint64_t> numbers;
   for (const auto& [name, slot] : named_) {
     const auto [from, to] = numbers_.equal_range(hash_of(name));
@@ -182,8 +180,7 @@ void Requests::take(uint64_t number, Bytes stored, Status* failed) {
 }
 
 bool Requests::may_be_dropped(const RequestId& request) const {
-  return request.revision != 0 && request.revision <= dropped_revision_ &&
-         !KVS_MUTATED(kDroppedRequestsForgotten);
+  return request.revision != 0 && request.revision <= dropped_revision_;
 }
 
 Result<bool> Requests::answer(const Txn& txn, CommandResult* result) const {
@@ -200,7 +197,7 @@ Result<bool> Requests::answer(const Txn& txn, CommandResult* result) const {
   }
   auto record = decode_request(it->second.stored);
   if (!record) return record.status();
-  if (record->fingerprint != txn.request->fingerprint && !KVS_MUTATED(kFingerprintIgnored)) {
+  if (record->fingerprint != txn.request->fingerprint) {
     result->code = Code::kConflict;
     result->message = "the request id was used for another request";
     return true;

@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
 #include "kv/batch.hpp"
 #include "kv/command_codec.hpp"
 #include "kv/compactor.hpp"
@@ -42,14 +41,14 @@ void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* res
         fmt::format("revision {} is too high: the highest is {}", revision, kBumpRevisionMax);
     return;
   }
-  if (revision < machine->revision && !KVS_MUTATED(kBumpLowersRevision)) {
+  if (revision < machine->revision) {
     result->code = Code::kInvalid;
     result->message = fmt::format("revision {} exists already: the newest one is {}", revision,
                                   machine->revision);
     return;
   }
   machine->revision = revision;
-  if (!KVS_MUTATED(kBumpKeepsHistory)) machine->compacted_revision = revision;
+  machine->compacted_revision = revision;
   result->succeeded = true;
 }
 
@@ -250,7 +249,6 @@ Status StateMachine::Impl::apply_all(std::span<const LogEntry> entries,
   if (Status s = check_order(entries); !s) return s;
   if (Status s = decode(entries); !s) return s;
   if (Status s = plan(); !s) return s;
-  if (KVS_MUTATED(kRevisionPerBatch) && entries.size() > 1) ++batch.machine().revision;
   for (size_t i = 0; i < entries.size(); i++) {
     CommandResult& result = results->emplace_back();
     if (planned[i].is_command) {

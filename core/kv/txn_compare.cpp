@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
 #include "kv/txn_executor.hpp"
 
 namespace kvstore::kv {
@@ -52,7 +51,6 @@ uint64_t number_of(Compare::Target target, const Record& record) {
 bool TxnExecutor::compare_all(const std::vector<Compare>& compares, const uint32_t* slots,
                               bool* holds) {
   *holds = true;
-  if (KVS_MUTATED(kCompareAlwaysHolds)) return true;
   for (size_t i = 0; i < compares.size() && *holds; i++) {
     if (!compare_one(compares[i], slots[i], holds)) return false;
   }
@@ -182,7 +180,7 @@ bool TxnExecutor::walk(const KeyInterval& interval, bool reverse, bool keys_only
         const bool is_changed = next != changed.end() && (*next)->key == key;
         if (is_changed ? !(*next)->present : is_deleted(key)) {
           if (is_changed) ++next;
-          return wanted = (is_changed && KVS_MUTATED(kVisitsBySlot)) || count_visit(bytes);
+          return wanted = count_visit(bytes);
         }
         if (is_changed) {
           take_changed(bytes);

@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
 #include "kv/history.hpp"
 #include "kv/validate.hpp"
 #include "kv/version_links.hpp"
@@ -332,7 +331,7 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
       {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
   before = std::string();  // the change has a copy, and a batch may replace many large values
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
-  if (change.deleted && (s->from_slot || !KVS_MUTATED(kHistoryForgotten)))
+  if (change.deleted)
     ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),
                    encode_deletion(number)});
 }

@@ -4,8 +4,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::kv {
 
 struct Watcher {
@@ -164,7 +162,7 @@ Status WatchHub::run_live() {
   ScanOptions scan;
   scan.space = kSpaceChanges;
   scan.lower = change_key({live_, 0});
-  scan.upper = change_key({revisions->current + (KVS_MUTATED(kWatchSkipsLast) ? 0 : 1), 0});
+  scan.upper = change_key({revisions->current + 1, 0});
   auto cursor = (*view)->cursor(scan);
   if (!cursor) return cursor.status();
   ChangeLoader loader(view->get());
@@ -271,7 +269,7 @@ void WatchHub::give(Watcher* watcher, const ChangeView& change, uint64_t bytes) 
 // It gets this revision, which it has nothing of yet, from the history.
 void WatchHub::fall_behind(Watcher* watcher, uint64_t revision) {
   watcher->state = Watcher::State::kBehind;
-  watcher->next = {revision + (KVS_MUTATED(kWatchResumesLate) ? 1 : 0), 0};
+  watcher->next = {revision, 0};
   if (!watcher->batch.empty() && watcher->batch.back().revision == revision) {
     watcher->batch.resize(watcher->revision_start);
   }

@@ -5,8 +5,6 @@
 
 #include <fmt/format.h>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 namespace {
 
@@ -50,7 +48,6 @@ Bootstrap::Bootstrap(const std::string& name, bool alone,
 std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Contact& contact,
                                   uint64_t now_ms) const {
   const wire::Hello& hello = contact.hello;
-  if (KVS_MUTATED(kBootstrapOverData)) return "";
   if (hello.cluster != wire::ClusterId{}) {
     return "belongs to cluster " + cluster_id_text(hello.cluster);
   }
@@ -65,7 +62,7 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
                         "only one node with it"
                       : "";
   }
-  if (hello.initial_members != list_hash_ && !KVS_MUTATED(kBootstrapAnyList)) {
+  if (hello.initial_members != list_hash_) {
     return "has other initial_members, or the same ones in another order";
   }
   return hello.empty ? "" : "has data";
@@ -92,7 +89,6 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
   }
   if (role_ == Role::kJoins) return decision;
   std::string problems;
-  size_t ready = 1;
   uint64_t oldest = UINT64_MAX, newest = 0;
   std::vector<MemberInfo> voters{{self.id, self.name, self.raft_address}};
   for (const ListedNode& node : others_) {
@@ -107,15 +103,12 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
       continue;
     }
     const Contact& contact = contacts.at(provisional_id(node.address));
-    ++ready;
     oldest = std::min(oldest, contact.heard);
     newest = std::max(newest, contact.heard);
     if (!node.name.empty() && role_ == Role::kCreates)
       voters.push_back({{contact.hello.node}, node.name, node.address});
   }
-  const bool all_ready =
-      problems.empty() || (KVS_MUTATED(kBootstrapByMajority) && 2 * ready > others_.size() + 1);
-  if (!all_ready || role_ == Role::kFollows) {
+  if (!problems.empty() || role_ == Role::kFollows) {
     complete_ = 0;
     decision.waiting =
         problems.empty()
@@ -128,7 +121,7 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
   // which loses its disk before it answers.  A second answer of each shows that all were ready at
   // the same time.
   const bool is_alone = newest == 0;
-  if (is_alone || (complete_ != 0 && oldest > complete_) || KVS_MUTATED(kBootstrapOldAnswers)) {
+  if (is_alone || (complete_ != 0 && oldest > complete_)) {
     decision.voters = std::move(voters);
     return decision;
   }

@@ -4,7 +4,6 @@
 #include <iterator>
 #include <utility>
 
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 
 namespace kvstore::node {
@@ -118,10 +117,6 @@ void ForwardTable::on_disconnected(raft::NodeId leader) {
     }
     lost.push_back(std::move(it->second.request));
     it = sent_.erase(it);
-  }
-  if (KVS_MUTATED(kRetryUnknown)) {
-    std::move(lost.begin(), lost.end(), std::back_inserter(waiting_));
-    return;
   }
   for (Request& request : lost) {
     abandon(std::move(request),

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 namespace {
 
@@ -14,7 +12,7 @@ constexpr size_t kClaimsMax = 64;
 
 void Freshness::on_told(uint64_t token, raft::Index commit, uint64_t now_ms) {
   if (token < base_ || token - base_ > now_ms - start_ms_) return;
-  on_known(KVS_MUTATED(kFreshFromReceipt) ? now_ms : start_ms_ + (token - base_), commit);
+  on_known(start_ms_ + (token - base_), commit);
 }
 
 void Freshness::on_known(uint64_t at_ms, raft::Index commit) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 namespace {
 
@@ -21,9 +19,8 @@ void LeadershipClock::look(const LeaderSight& sight, uint64_t now_ms) {
     term_ = sight.term;
   }
   if (!sight.leads) return;
-  const uint64_t newest = KVS_MUTATED(kLeaseFromReceipt) ? sight.lease.round : sight.read_round;
-  if ((rounds_.empty() || rounds_.back().round < newest) && rounds_.size() < kRoundsMax)
-    rounds_.push_back({newest, now_ms, sight.commit, sight.ready});
+  if ((rounds_.empty() || rounds_.back().round < sight.read_round) && rounds_.size() < kRoundsMax)
+    rounds_.push_back({sight.read_round, now_ms, sight.commit, sight.ready});
   until_ms_ = end_of(sight.lease);
   if (const Round* round = begun(sight.confirmed_round); round != nullptr && round->ready)
     confirmed_ = {round->begin_ms, round->commit};

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/mutation.hpp"
 #include "kv/lease_records.hpp"
 
 namespace kvstore::node {
@@ -64,7 +63,7 @@ void LeaseClock::apply(const kv::LeaseChange& change) {
 void LeaseClock::begin_leading() {
   for (auto& [id, entry] : leases_) {
     entry.proposed = false;
-    if (entry.ending || KVS_MUTATED(kLeaseClockGoesOn)) continue;
+    if (entry.ending) continue;
     entry.overdue = false;
     entry.deadline_ms = full_time(entry.ttl_ms);
   }
@@ -115,7 +114,7 @@ void LeaseClock::release(uint64_t id) {
 bool LeaseClock::renew(uint64_t id) {
   auto it = leases_.find(id);
   if (it == leases_.end() || it->second.ending) return false;
-  if (it->second.proposed && !KVS_MUTATED(kKeepAliveAfterEnd)) return false;
+  if (it->second.proposed) return false;
   it->second.deadline_ms = full_time(it->second.ttl_ms);
   return true;
 }

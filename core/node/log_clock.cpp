@@ -2,12 +2,10 @@
 
 #include <algorithm>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 
 void LogClock::on_applied(uint64_t newest_time_ms, uint64_t now_ms) {
-  if (time_ms_ != 0 && !KVS_MUTATED(kLogTimeStandsStill)) time_ms_ += now_ms - at_ms_;
+  if (time_ms_ != 0) time_ms_ += now_ms - at_ms_;
   time_ms_ = std::max(time_ms_, newest_time_ms);
   at_ms_ = now_ms;
 }

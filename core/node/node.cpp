@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/log.hpp"
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 #include "kv/state_machine.hpp"
 
@@ -57,8 +56,7 @@ Node::Node(Start start, const Ports& ports)
   KVS_ASSERT(identity_.id && identity_.id == options_.raft.id);
   // The state that was found may be only in the page cache.  It is durable up to where the log
   // begins; the first tick asks for a sync of the rest, and until then the log keeps it.
-  state_durable_ =
-      KVS_MUTATED(kTrustFoundState) ? start.restored.applied : start.restored.log.base();
+  state_durable_ = start.restored.log.base();
   synced_index_ = state_durable_.index;
   unsynced_bytes_ = options_.sync_bytes;
   raft_ = std::make_unique<raft::RaftNode>(options_.raft, std::move(start.restored));

@@ -9,7 +9,6 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 #include "kv/validate.hpp"
 #include "node/json_bytes.hpp"
@@ -207,8 +206,6 @@ void Node::execute_lease(ControlPtr control) {
     confirm_leading(std::move(control), &Node::control_lease_get);
   } else if (control->verb != "lease.keepalive") {
     control->finish(Code::kUnsupported, "unknown verb '" + control->verb + "'");
-  } else if (KVS_MUTATED(kKeepAliveUnconfirmed)) {
-    control_lease_keepalive(std::move(control));
   } else {
     confirm_leading(std::move(control), &Node::control_lease_keepalive);
   }

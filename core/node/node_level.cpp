@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "base/mutation.hpp"
 #include "node/node.hpp"
 
 namespace kvstore::node {
@@ -38,7 +37,7 @@ uint32_t Node::supported_by_all() const {
   const bool is_new = cluster_is_new();
   uint32_t level = options_.feature_level_max;
   for (const MemberInfo& member : membership_.members()) {
-    if (member.id == identity_.id || KVS_MUTATED(kRaiseUnasked)) continue;
+    if (member.id == identity_.id) continue;
     const PeerInfo* peer = peers_.find(member.id);
     if (peer != nullptr && peer->connected && peer->hello.node == member.id.value) {
       level = std::min(level, peer->hello.version_max);
@@ -82,7 +81,6 @@ uint64_t Node::payload_bytes_max(uint32_t level) const {
 
 // The configured size of appends may be above what older members accept.
 void Node::limit_appends() {
-  if (KVS_MUTATED(kAppendsNotLimited)) return;
   raft_->limit_appends(
       std::min(options_.raft.append_bytes_max, payload_bytes_max(applied_.feature_level)));
 }
@@ -121,7 +119,6 @@ Status Node::check_level(uint32_t level) const {
 // a member would keep everything behind it from that member.
 Status Node::check_supported(const Proposal& proposal) const {
   const uint64_t bytes = proposal.command.size();
-  if (KVS_MUTATED(kEntriesNotLimited)) return Status::ok();
   if (bytes > payload_bytes_max(options_.feature_level_max)) {
     return {Code::kInvalid, fmt::format("the request takes {} bytes, and nodes accept at most {}",
                                         bytes, payload_bytes_max(options_.feature_level_max))};

@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 #include "kv/validate.hpp"
 #include "node/node.hpp"
@@ -78,9 +77,7 @@ void Node::propose_local(std::vector<ProposalPtr> proposals) {
   fail_expired(&proposals, ports_.clock->now_ms());
   refuse_unsupported(&proposals);
   const bool deletes = spare_disks(&proposals);
-  const uint64_t time_ms = KVS_MUTATED(kLogTimeFromWallClock)
-                               ? ports_.clock->wall_ms()
-                               : log_clock_.read(ports_.clock->now_ms());
+  const uint64_t time_ms = log_clock_.read(ports_.clock->now_ms());
   KVS_ASSERT(out_.proposals.empty());
   // Kept alive so that a refused command can be offered to the next leader; sharing costs no copy.
   std::vector<SharedBytes> commands;

@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "base/mutation.hpp"
 #include "kv/command_codec.hpp"
 #include "node/node.hpp"
 
@@ -118,7 +117,7 @@ bool Node::spare_disks(std::vector<ProposalPtr>* proposals) {
                      Committed::kNo);
       return true;
     }
-    if (effect.history_bytes == 0 || KVS_MUTATED(kDeletionsAtOnce)) return false;
+    if (effect.history_bytes == 0) return false;
     // Its history might need more space than there is; then the state would wait for ever.
     if (effect.divisible && effect.history_bytes > room) {
       proposal->fail(Code::kInvalid,

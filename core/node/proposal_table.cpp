@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 namespace {
 constexpr const char* kDisplaced = "leadership was lost before the write was committed";
@@ -41,8 +39,7 @@ CommittedPtr ProposalTable::commit(raft::LogId id) {
   while (!pending_.empty() && pending_.front().id.index <= id.index) {
     Pending p = std::move(pending_.front());
     pending_.pop_front();
-    const bool at_index = KVS_MUTATED(kAckByIndexAlone) && p.id.index == id.index;
-    if (p.id == id || at_index) {
+    if (p.id == id) {
       if (!p.proposal) return nullptr;
       auto committed = std::make_shared<CommittedProposal>(std::move(p.proposal));
       committed_.push_back({id.index, committed});
@@ -78,12 +75,11 @@ void ProposalTable::expire(uint64_t now_ms) {
       ProposalPtr expired = std::move(p.proposal);
       expired->fail(Code::kIndeterminate,
                     "the write was not committed in time; it may still take effect",
-                    KVS_MUTATED(kUnknownSaidNotDone) ? Committed::kNo : Committed::kUnknown);
+                    Committed::kUnknown);
     } else {
       next_expiry_ms_ = std::min(next_expiry_ms_, p.proposal->deadline_ms);
     }
   }
-  if (KVS_MUTATED(kNoDeadlineOnceCommitted)) return;
   for (const BeingApplied& c : committed_) {
     if (c.proposal->deadline_ms() <= now_ms) {
       c.proposal->fail_unknown(

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "base/mutation.hpp"
-
 namespace kvstore::node {
 namespace {
 
@@ -50,7 +48,7 @@ void ReadTable::add(ReadPtr read, uint64_t revision) {
 }
 
 void ReadTable::add_confirmed(ReadPtr read, raft::Index index, raft::Term term) {
-  if (index <= applied_ || KVS_MUTATED(kReadBeforeApplied)) {
+  if (index <= applied_) {
     settle(std::move(read), {term, index});
   } else {
     confirmed_.emplace(index, std::move(read));

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "base/mutation.hpp"
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -60,9 +59,7 @@ void RaftNode::Impl::finish_step() {
   KVS_ASSERT(applied_ <= given_out_ && given_out_ <= commit_ && commit_ <= log_.last().index);
   KVS_ASSERT(writes_.durable() <= log_.last().index && log_.base().index <= applied_);
   // Entries that wait to be applied may leave the cache: they are read from the log again.
-  const bool keeps_unapplied = KVS_MUTATED(kCacheUnapplied);
-  log_.trim_cache(keeps_unapplied ? std::min(applied_, writes_.durable()) : writes_.durable(),
-                  settled());
+  log_.trim_cache(writes_.durable(), settled());
   flush_write();
 }
 

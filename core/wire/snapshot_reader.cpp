@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
-#include "base/mutation.hpp"
 #include "wire/snapshot_format.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -99,7 +98,7 @@ Status SnapshotReader::take_unit(Bytes unit) {
   FrameHead head = take_head(unit);
   Bytes body = unit.substr(kFrameHeadBytes);
   chain_ = chain_checksum(chain_, head.type, body);
-  if (chain_ != head.checksum && !KVS_MUTATED(kSnapshotUnchecked))
+  if (chain_ != head.checksum)
     return corrupt_snapshot(fmt::format("wrong checksum after {} pairs", pairs_));
   if (head.type == kChunkFrame) return take_chunk(body);
   if (head.type == kTrailerFrame) return take_trailer(body);
@@ -126,11 +125,6 @@ Status SnapshotReader::take_chunk(Bytes body) {
   any_ = true;
   last_space_ = pairs.back().space;
   last_key_.assign(pairs.back().key);
-  if (KVS_MUTATED(kSnapshotNoRequests)) {
-    std::erase_if(pairs, [](const SnapshotPair& pair) {
-      return pair.space == kv::kSpaceSystem && pair.key.starts_with("request");
-    });
-  }
   return sink_(pairs);
 }
 

@@ -24,26 +24,38 @@ kvs_precompile(sim_test std)
 add_test(NAME sim_test COMMAND sim_test)
 set_tests_properties(sim_test PROPERTIES LABELS sim TIMEOUT 900)
 
-# The core's files with switchable bugs, compiled once more with them: the linker takes these instead
-# of the libraries' members.  A new bug is a new name in mutation.hpp, which leads to a new look.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-  ${CMAKE_SOURCE_DIR}/core/base/mutation.hpp ${CMAKE_CURRENT_SOURCE_DIR}/mutants.cpp)
-file(GLOB_RECURSE core_sources ${CMAKE_SOURCE_DIR}/core/*.cpp)
-foreach(source ${core_sources})
-  file(STRINGS ${source} found REGEX "KVS_MUTATED\\(" LIMIT_COUNT 1)
-  if(found)
-    list(APPEND mutated ${source})
-  endif()
+# Copies of the core's libraries with the planted bugs.  The linker prefers their objects to the
+# members of the original libraries.
+add_executable(sim_mutants mutants.cpp)
+set(planted ${CMAKE_CURRENT_BINARY_DIR}/planted)
+foreach(library raft kv wire node)
+  get_target_property(sources kvstore_${library} SOURCES)
+  list(TRANSFORM sources PREPEND ${library}/)
+  list(APPEND files ${sources})
+  list(TRANSFORM sources PREPEND ${planted}/)
+  target_sources(sim_mutants PRIVATE ${sources})
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP ${library})
 endforeach()
-add_executable(sim_mutants mutants.cpp ${mutated})
-target_compile_definitions(sim_mutants PRIVATE KVS_MUTATIONS)
+list(TRANSFORM files PREPEND ${CMAKE_SOURCE_DIR}/core/ OUTPUT_VARIABLE originals)
+list(TRANSFORM files PREPEND ${planted}/ OUTPUT_VARIABLE copies)
+add_custom_command(OUTPUT ${planted}/planted_bugs.inc ${copies}
+  COMMAND ${CMAKE_COMMAND} -DCORE=${CMAKE_SOURCE_DIR}/core "-DFILES=${files}" -DOUTPUT=${planted}
+          -P ${CMAKE_CURRENT_SOURCE_DIR}/plant_bugs.cmake
+  DEPENDS plant_bugs.cmake planted_bugs.txt ${originals} COMMENT "Planting bugs" VERBATIM)
+set_target_properties(sim_mutants PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+target_include_directories(sim_mutants PRIVATE ${planted})
 target_link_libraries(sim_mutants PRIVATE kvs_sim)
 kvs_warnings(sim_mutants)
-kvs_precompile(sim_mutants std)
-# One entry for each row of mutants.cpp.
-file(STRINGS mutants.cpp rows REGEX "^ +{\"")
-foreach(row ${rows})
-  string(REGEX REPLACE "^ +{\"([^\"]+)\".*" "\\1" bug "${row}")
+target_compile_options(sim_mutants PRIVATE -Wno-misleading-indentation) # a replacement is one line
+kvs_precompile(sim_mutants test)
+
+# One test for each bug.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS planted_bugs.txt mutants.cpp)
+file(STRINGS planted_bugs.txt core_bugs REGEX "^(formation )?bug ")
+list(TRANSFORM core_bugs REPLACE "^(formation )?bug " "")
+file(STRINGS mutants.cpp storage_bugs REGEX "^ +{\"")
+list(TRANSFORM storage_bugs REPLACE "^ +{\"([^\"]+)\".*" "\\1")
+foreach(bug ${core_bugs} ${storage_bugs})
   string(MAKE_C_IDENTIFIER "sim_finds_${bug}" name)
   add_test(NAME ${name} COMMAND sim_mutants --only ${bug})
   set_tests_properties(${name} PROPERTIES LABELS sim TIMEOUT 600)

@@ -1,7 +1,7 @@
 // Goal: the simulator finds classic bugs, each within a bounded number of seeds.  Method: this
-// program contains a second build of the core's files that have switchable bugs
-// (core/base/mutation.hpp); one bug at a time is on while seeds are run, each in a process of its
-// own since some bugs end in an assertion.  A bug that no seed finds fails the test.
+// program contains a copy of the core with the bugs of planted_bugs.txt.  One bug at a time is
+// switched on.  Each seed runs in its own process, because some bugs end in an assertion.  A bug
+// that no seed finds fails the test.
 //
 //   sim_mutants [--seeds N] [--only NAME]
 //
@@ -16,8 +16,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/mutation.hpp"
 #include "sim/run.hpp"
+
+// The number of the bug of planted_bugs.txt that is switched on, or 0.
+int active_bug = 0;
 
 namespace kvstore::sim {
 namespace {
@@ -26,89 +28,24 @@ constexpr uint64_t kDefaultSeeds = 6'000;
 
 struct Mutant {
   const char* name;
-  Mutation core = Mutation::kNone;
   StorageBug storage = StorageBug::kNone;
+  int core = 0;
   RunResult (*run)(const RunOptions&) = sim::run;
 };
 
 const std::vector<Mutant>& mutants() {
-  using M = Mutation;
   using S = StorageBug;
   static const std::vector<Mutant> all = {
-      {"vote not stored", M::kForgetVote, S::kNone},
-      {"term not stored", M::kForgetTerm, S::kNone},
-      {"vote and term sent before they are durable", M::kSendBeforeDurable, S::kNone},
-      {"vote for a candidate with an older log", M::kIgnoreOlderLog, S::kNone},
-      {"logs compared by length alone", M::kCompareIndexOnly, S::kNone},
-      {"second vote in a term", M::kVoteTwice, S::kNone},
-      {"old term's entry committed by counting", M::kCommitOldTerm, S::kNone},
-      {"quorum one too small", M::kQuorumTooSmall, S::kNone},
-      {"leader counts itself before its fsync", M::kCountOwnUnsynced, S::kNone},
-      {"acknowledgement before fsync", M::kAckBeforeDurable, S::kNone},
-      {"previous entry not checked", M::kSkipLogCheck, S::kNone},
-      {"truncation by a late, short append", M::kTruncateOnShortAppend, S::kNone},
-      {"commit beyond what the leader vouched for", M::kCommitBeyondMatch, S::kNone},
-      {"match kept over a change of term", M::kKeepMatchedOverTerms, S::kNone},
-      {"log found at start taken for durable", M::kTrustFoundLog, S::kNone},
-      {"state found at start taken for durable", M::kTrustFoundState, S::kNone},
-      {"entries kept in memory until they are applied", M::kCacheUnapplied, S::kNone},
-      {"everything deleted at once on a full disk", M::kDeletionsAtOnce, S::kNone},
-      {"read answered by the leader alone", M::kReadWithoutQuorum, S::kNone},
-      {"read before the term's first commit", M::kReadBeforeNoop, S::kNone},
-      {"read confirmed by an earlier round", M::kReadWithOldRound, S::kNone},
-      {"read served before the state caught up", M::kReadBeforeApplied, S::kNone},
-      {"lease counted from the answers", M::kLeaseFromReceipt, S::kNone},
-      {"lease kept over a transfer", M::kLeaseOverTransfer, S::kNone},
-      {"age counted from the heartbeat", M::kFreshFromReceipt, S::kNone},
-      {"stale snapshot installed", M::kInstallStaleSnapshot, S::kNone},
-      {"snapshot drops the log behind it", M::kSnapshotDropsSuffix, S::kNone},
-      {"snapshot keeps a conflicting log", M::kSnapshotKeepsConflict, S::kNone},
-      {"damaged snapshot stream accepted", M::kSnapshotUnchecked, S::kNone},
-      {"two membership changes at once", M::kTwoChangesAtOnce, S::kNone},
-      {"truncated configuration stays in force", M::kConfigurationNotRolledBack, S::kNone},
-      {"learners count for commitment", M::kLearnersCount, S::kNone},
-      {"removal counts on voters that are dead", M::kCountSilentVoters, S::kNone},
-      {"cluster created with a majority of the list", M::kBootstrapByMajority, S::kNone,
-       run_formation},
-      {"cluster created beside data", M::kBootstrapOverData, S::kNone, run_formation},
-      {"clusters created by different lists", M::kBootstrapAnyList, S::kNone, run_formation},
-      {"cluster created after old answers", M::kBootstrapOldAnswers, S::kNone, run_formation},
-      {"client answered for another entry", M::kAckByIndexAlone, S::kNone},
-      {"unknown outcome answered as not done", M::kUnknownSaidNotDone, S::kNone},
-      {"write of unknown outcome sent again", M::kRetryUnknown, S::kNone},
-      {"no deadline for a committed write", M::kNoDeadlineOnceCommitted, S::kNone},
-      {"conditions ignored", M::kCompareAlwaysHolds, S::kNone},
-      {"revisions depend on batches", M::kRevisionPerBatch, S::kNone},
-      {"expiry spoils the values of its batch", M::kSlotsMove, S::kNone},
-      {"visits depend on the batch", M::kVisitsBySlot, S::kNone},
-      {"old version lost in a batch", M::kHistoryForgotten, S::kNone},
-      {"one revision too many compacted", M::kCompactTooMuch, S::kNone},
-      {"late revision bump lowers the revision", M::kBumpLowersRevision, S::kNone},
-      {"old revisions accepted after a bump", M::kBumpKeepsHistory, S::kNone},
-      {"watch passes over the newest revision", M::kWatchSkipsLast, S::kNone},
-      {"slow watch goes on one revision too late", M::kWatchResumesLate, S::kNone},
-      {"expiry ends a later lease of the same id", M::kLeaseEndsAnyGeneration, S::kNone},
-      {"new leader goes on with an old clock", M::kLeaseClockGoesOn, S::kNone},
-      {"keep-alive without a read round", M::kKeepAliveUnconfirmed, S::kNone},
-      {"keep-alive after the expiry was proposed", M::kKeepAliveAfterEnd, S::kNone},
-      {"request answered although it differs", M::kFingerprintIgnored, S::kNone},
-      {"requests forgotten after their batch", M::kRequestsForgotten, S::kNone},
-      {"snapshot without requests", M::kSnapshotNoRequests, S::kNone},
-      {"request executed again once forgotten", M::kDroppedRequestsForgotten, S::kNone},
-      {"log time taken from a wall clock", M::kLogTimeFromWallClock, S::kNone},
-      {"log time stands still", M::kLogTimeStandsStill, S::kNone},
-      {"feature level raised without asking", M::kRaiseUnasked, S::kNone},
-      {"appends above what old members accept", M::kAppendsNotLimited, S::kNone},
-      {"entry that old members cannot receive", M::kEntriesNotLimited, S::kNone},
-      {"log write reported before its fsync", M::kNone, S::kReportBeforeSync},
-      {"failed log write reported as done", M::kNone, S::kIgnoreWriteError},
-      {"applied mark outside the batch", M::kNone, S::kMarkOutsideBatch},
-      {"acknowledged tail cut at restart", M::kNone, S::kCutTail},
-      {"state reported durable too early", M::kNone, S::kSyncTooEarly},
-      {"snapshot put on top of the old state", M::kNone, S::kMergeSnapshot},
-      {"hard state not stored by the engine", M::kNone, S::kForgetHardState},
-      {"truncated entries return after a restart", M::kNone, S::kIgnoreTruncation},
-      {"emptied disk comes back under its old id", M::kNone, S::kWipeKeepsId},
+#include "planted_bugs.inc"
+      {"log write reported before its fsync", S::kReportBeforeSync},
+      {"failed log write reported as done", S::kIgnoreWriteError},
+      {"applied mark outside the batch", S::kMarkOutsideBatch},
+      {"acknowledged tail cut at restart", S::kCutTail},
+      {"state reported durable too early", S::kSyncTooEarly},
+      {"snapshot put on top of the old state", S::kMergeSnapshot},
+      {"hard state not stored by the engine", S::kForgetHardState},
+      {"truncated entries return after a restart", S::kIgnoreTruncation},
+      {"emptied disk comes back under its old id", S::kWipeKeepsId},
   };
   return all;
 }
@@ -120,7 +57,7 @@ std::string find(const Mutant& mutant, uint64_t seed) {
   const pid_t child = fork();
   if (child == 0) {
     dup2(ends[1], STDERR_FILENO);
-    active_mutation = mutant.core;
+    active_bug = mutant.core;
     RunOptions options;
     options.seed = seed;
     options.bug = mutant.storage;

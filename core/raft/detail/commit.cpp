@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <functional>
 
-#include "base/mutation.hpp"
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -13,8 +12,7 @@ uint64_t RaftNode::Impl::quorum_value(uint64_t own, uint64_t (*of_peer)(const Pr
   for (const Progress& peer : peers_) {
     if (peer.voter) quorum_scratch_.push_back(peer.reverted ? 0 : of_peer(peer));
   }
-  const size_t enough = configuration().quorum();
-  const size_t quorum = KVS_MUTATED(kQuorumTooSmall) && enough > 1 ? enough - 1 : enough;
+  const size_t quorum = configuration().quorum();
   if (quorum_scratch_.size() < quorum) return 0;
   auto nth = quorum_scratch_.begin() + static_cast<ptrdiff_t>(quorum - 1);
   std::nth_element(quorum_scratch_.begin(), nth, quorum_scratch_.end(), std::greater<>());
@@ -22,11 +20,11 @@ uint64_t RaftNode::Impl::quorum_value(uint64_t own, uint64_t (*of_peer)(const Pr
 }
 
 void RaftNode::Impl::maybe_commit() {
-  const Index own = KVS_MUTATED(kCountOwnUnsynced) ? log_.last().index : writes_.durable();
+  const Index own = writes_.durable();
   const Index index{quorum_value(own.value, [](const Progress& peer) { return peer.match.value; })};
   // §5.4.2, Figure 8: an entry of an earlier term is never committed by counting its copies.
   if (index <= commit_) return;
-  if (log_.term_at(index) != term_ && !KVS_MUTATED(kCommitOldTerm)) return;
+  if (log_.term_at(index) != term_) return;
   advance_commit(index);
 }
 

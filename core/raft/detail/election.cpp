@@ -2,7 +2,6 @@
 // (§4.2.3).
 #include <algorithm>
 
-#include "base/mutation.hpp"
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -72,14 +71,11 @@ void RaftNode::Impl::handle_vote_request(const Message& message) {
   const bool pre = message.type == MessageType::kPreVote;
   const bool free =
       voted_for_ == message.from || (!voted_for_ && !term_leader_) || (pre && message.term > term_);
-  bool current = message.log >= log_.last();
-  if (KVS_MUTATED(kCompareIndexOnly)) current = message.log.index >= log_.last().index;
+  const bool current = message.log >= log_.last();
   if (!pre) check_holding(message.from, message.log.index);
   // An old copy of a leader's disk campaigns once more in the term that it led.
   const bool whole = message.log.index >= known_holding(message.from);
-  const bool granted = (free || KVS_MUTATED(kVoteTwice)) &&
-                       (current || KVS_MUTATED(kIgnoreOlderLog)) && whole &&
-                       !is_reverted(message.from);
+  const bool granted = free && current && whole && !is_reverted(message.from);
   Message reply = make(pre ? MessageType::kPreVoteReply : MessageType::kVoteReply, message.from);
   reply.token = (log_.last().index + 1).value;
   reply.reject = !granted;

@@ -2,7 +2,6 @@
 // clock belongs to the caller.
 #include <algorithm>
 
-#include "base/mutation.hpp"
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -10,7 +9,7 @@ namespace kvstore::raft {
 LeaderLease RaftNode::Impl::lease() {
   if (!is_ready() || change_pending() || !configuration().is_voter(options_.id)) return {};
   const bool handing_over = transfer_target_ || told_to_campaign_;
-  if (handing_over && !KVS_MUTATED(kLeaseOverTransfer)) return {};
+  if (handing_over) return {};
   if (is_sole_voter()) return {read_round_, UINT64_MAX};
   // One that promises nothing has echoed nothing, as far as a lease goes.
   LeaderLease lease{quorum_value(read_round_,

@@ -1,7 +1,6 @@
 // Construction from what the disk holds.
 #include <algorithm>
 
-#include "base/mutation.hpp"
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -33,7 +32,7 @@ RaftNode::Impl::Impl(const Options& options, Restored restored)
       log_(std::move(restored.log)),
       applied_(restored.applied.index),
       given_out_(restored.applied.index),
-      writes_(KVS_MUTATED(kTrustFoundLog) ? log_.last().index : log_.base().index) {
+      writes_(log_.base().index) {
   KVS_ASSERT(options_.heartbeat_ticks > 0 && options_.election_ticks > options_.heartbeat_ticks);
   KVS_ASSERT(options_.append_bytes_max > 0 && options_.inflight_messages_max > 0);
   KVS_ASSERT(log_.contains(restored.applied));
@@ -45,7 +44,7 @@ RaftNode::Impl::Impl(const Options& options, Restored restored)
   // A killed process leaves writes in the page cache, where they are found but not durable.  The
   // first write is synchronous and covers them.  Until then nothing of them is acknowledged or
   // counted, and no message in this term leaves.
-  if ((term_.value > 0 || log_.last().index.value > 0) && !KVS_MUTATED(kTrustFoundLog)) {
+  if (term_.value > 0 || log_.last().index.value > 0) {
     hard_state_changed_ = true;
     hard_state_sequence_ = writes_.next_sequence();
   }
