@@ -9,7 +9,7 @@
 namespace kvstore::log_file {
 namespace {
 
-// A buffer that grew beyond this is not kept.
+// drop_front() shrinks a buffer whose capacity exceeds this.
 constexpr size_t kKeepBytes = 4u << 20;
 
 }  // namespace

@@ -1,5 +1,4 @@
-// Files that are read and written in whole blocks, past the page cache where the file system allows
-// it.
+// Files that are read and written in whole blocks, with direct I/O if the file system supports it.
 #pragma once
 
 #include <cstddef>
@@ -21,8 +20,7 @@ constexpr uint64_t round_up(uint64_t n, uint64_t unit) {
   return round_down(n + unit - 1, unit);
 }
 
-// Bytes in memory that is aligned for direct I/O.  From size() to the end of the last block the
-// memory is zero.
+// A buffer aligned for direct I/O.  The bytes from size() to the end of the last block are zero.
 class BlockBuffer {
  public:
   char* data() { return data_.get(); }
@@ -31,7 +29,7 @@ class BlockBuffer {
 
   // New bytes are zero.
   void resize(size_t size);
-  // Drops the first bytes, and memory that a large write has taken.
+  // Removes the first `bytes` bytes, and frees excess capacity left by a large write.
   void drop_front(size_t bytes);
 
  private:
@@ -43,7 +41,7 @@ class BlockBuffer {
   size_t capacity_ = 0;
 };
 
-// Concurrency: reads on any thread, also beside a write of other bytes.
+// Concurrency: any thread may read, even during a write to other bytes.
 class BlockFile {
  public:
   enum class Mode { kOpen, kCreate };  // kCreate empties an existing file
@@ -52,13 +50,13 @@ class BlockFile {
   const std::string& path() const { return path_; }
   uint64_t size() const { return size_; }
 
-  // Writes the buffer and the zeros behind it.  `at` is a multiple of kBlockBytes.  Durable on
-  // return.  Waits while the disk is full.
+  // Writes the buffer, padded with zeros to whole blocks.  `at` must be a multiple of kBlockBytes.
+  // Durable on return.  Blocks while the disk is full.
   void write(uint64_t at, const BlockBuffer& data);
-  // Fills the buffer from `at` on, a multiple of kBlockBytes, with zeros behind the end of the
-  // file.
+  // Fills the buffer from offset `at`, which must be a multiple of kBlockBytes.  Bytes past the end
+  // of the file read as zero.
   void read(uint64_t at, BlockBuffer* out) const;
-  // Cuts the end off, a multiple of kBlockBytes.  Durable on return.
+  // Truncates the file to `size`, which must be a multiple of kBlockBytes.  Durable on return.
   void truncate(uint64_t size);
   void rename(const std::string& path);
 

@@ -1,4 +1,4 @@
-// The records of the log, and the log that they describe.
+// The record format, and the in-memory index that is built from the records.
 #pragma once
 
 #include <cstdint>
@@ -11,13 +11,13 @@ namespace kvstore::log_file {
 
 enum class RecordKind : uint8_t {
   kHardState = 1,  // term, index: voted_for, data: commit in 8 bytes
-  kTruncate = 2,   // index: the first entry that goes
+  kTruncate = 2,   // index: the first entry to remove
   kEntry = 3,      // all fields
   kBase = 4,       // term, index: the last entry that was compacted away
-  kReset = 5       // term, index: the new base; every entry goes
+  kReset = 5       // term, index: the new base; all entries are removed
 };
 
-// Stands before the data of each record.  On disk as it is in memory.
+// Precedes the data of each record.  The layout is the same on disk and in memory.
 struct RecordHeader {
   RecordKind kind;
   uint8_t group;  // 0; other numbers are reserved for logs that share their files
@@ -30,7 +30,7 @@ struct RecordHeader {
 };
 static_assert(sizeof(RecordHeader) == 32);
 
-// Where an entry's record begins.  Segment 0: in a segment that has been removed.
+// The location of an entry's record.  Segment 0 means that the segment has been removed.
 struct Place {
   uint64_t term;
   uint32_t segment;
@@ -38,17 +38,17 @@ struct Place {
   uint32_t data_bytes;
 };
 
-// The log after some of its records.
+// The state of the log after the records applied so far.
 struct Contents {
   kvs_hard_state hard{};
   kvs_log_id base{};
-  std::deque<Place> places;  // of the entries base.index + 1, base.index + 2, ...
+  std::deque<Place> places;  // for entries base.index + 1, base.index + 2, ...
 
   kvs_log_id last() const;
-  // `index` is base.index..last().index.
+  // `index` must be in base.index..last().index.
   uint64_t term(uint64_t index) const;
   const Place& place(uint64_t index) const { return places[index - base.index - 1]; }
-  // False when the record does not fit, so that nothing has changed.
+  // Returns false, and changes nothing, if the record is inconsistent with the log.
   bool apply(const RecordHeader& record, std::string_view data, uint32_t segment, uint32_t offset);
 };
 

@@ -21,14 +21,14 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr sdk::EngineTag kTag{"file", KVS_LOG_ID, 1};
-// The directory of the segments below data_dir.
+// The subdirectory of data_dir that holds the segments.
 constexpr const char* kSegments = "/file-log";
-// Writes without KVS_LOG_SYNC stay in memory until there are so many bytes of them.
+// Writes without KVS_LOG_SYNC are buffered in memory up to this size.
 constexpr uint64_t kUnsyncedBytesMax = 1u << 20;
-// Zeros that are written ahead of the frames at a time.
+// The active segment is extended with zeros in steps of this size.
 constexpr uint64_t kExtendBytes = 4u << 20;
 
-// Numbers of the segments in ascending order; removes what does not belong to the log.
+// Returns the segment numbers in ascending order.  Removes files that do not belong to the log.
 std::vector<uint32_t> list_segments(const std::string& dir) {
   std::vector<uint32_t> numbers;
   if (!fs::is_directory(dir)) return numbers;
@@ -60,7 +60,7 @@ Log::Log(const kvs_host* host, const kvs_storage_options& options)
       path_(dir_.path() + kSegments),
       segment_bytes_(parse_options(options.config_json).segment_bytes) {
   if (dir_.is_new()) {
-    fs::remove_all(path_);  // of an interrupted creation
+    fs::remove_all(path_);  // left by an interrupted creation
     sdk::create_dirs(path_);
     log_id_ = sdk::Host(host).random_u64();
     synced_ = SyncedMark(path_);
@@ -72,8 +72,8 @@ Log::Log(const kvs_host* host, const kvs_storage_options& options)
 }
 
 Log::~Log() {
-  // A mark at the end shows damage of the last frame.  Without it, the next start takes that frame
-  // for a write that was interrupted.
+  // Record the end of the log.  Otherwise recovery could mistake damage to the last frame for an
+  // interrupted write.
   if (segments_.empty()) return;
   latch_.write(nullptr, [&] {
     flush();
@@ -83,8 +83,8 @@ Log::~Log() {
 
 void Log::recover() {
   const std::vector<uint32_t> numbers = list_segments(path_);
-  if (numbers.empty()) throw sdk::Error(KVS_E_CORRUPT, path_ + " has no segment");
-  // Segments before a gap were removed, but some of their names have survived.
+  if (numbers.empty()) throw sdk::Error(KVS_E_CORRUPT, path_ + " contains no segments");
+  // Segments before a gap in the numbers were deleted, but their deletion did not survive a crash.
   size_t first = numbers.size() - 1;
   while (first > 0 && numbers[first - 1] + 1 == numbers[first]) --first;
   for (size_t i = first; i < numbers.size(); ++i) {
@@ -95,7 +95,7 @@ void Log::recover() {
                      path_ + "/" + Segment::name(numbers.back() + 1) + " is missing");
   }
   if (segments_.size() > 1 && segments_[segments_.size() - 2]->header().is_continued == 0) {
-    // The last segment was created, but its predecessor was not closed: no frame is in it.
+    // The last segment was created, but its predecessor was not closed, so it has no frames.
     fs::remove(active().file().path());
     segments_.pop_back();
   }
@@ -109,7 +109,8 @@ void Log::recover() {
   uint64_t end = 0;
   for (const auto& segment : segments_) {
     if (segment->header().log_id != log_id_ || !continues(segment->header(), contents_)) {
-      throw sdk::Error(KVS_E_CORRUPT, segment->file().path() + " does not continue the one before");
+      throw sdk::Error(KVS_E_CORRUPT,
+                       segment->file().path() + " does not continue the previous segment");
     }
     end = segment->replay(&contents_);
   }
@@ -130,7 +131,7 @@ void Log::recover() {
   remove_dead_segments();
 }
 
-// The frame that is being filled has been written.
+// The open frame must have been flushed.
 void Log::begin_segment() {
   const uint32_t number = segments_.empty() ? 1 : active().header().number + 1;
   auto next = std::make_shared<Segment>(path_, log_id_, number, contents_);
@@ -141,7 +142,7 @@ void Log::begin_segment() {
   tail_begin_ = kBlockBytes;
 }
 
-// Makes sure that a frame is open which takes the records.
+// Ensures that there is an open frame with space for the records.
 void Log::make_room(uint64_t records_bytes) {
   if (records_bytes > std::numeric_limits<uint32_t>::max() / 2) {
     throw sdk::Error(KVS_E_INVALID,
@@ -165,7 +166,7 @@ void Log::add(RecordHeader record, std::string_view data) {
   const size_t at = tail_.size();
   const auto offset = static_cast<uint32_t>(tail_end());
   if (!contents_.apply(record, data, active().header().number, offset)) {
-    throw sdk::Error(KVS_E_INTERNAL, "a record does not fit the log");
+    throw sdk::Error(KVS_E_INTERNAL, "a record is inconsistent with the log");
   }
   tail_.resize(at + sizeof record + data.size());
   std::memcpy(tail_.data() + at, &record, sizeof record);
@@ -182,7 +183,7 @@ void Log::write(const kvs_log_write& w) {
   const bool is_empty = (w.flags & ~KVS_LOG_SYNC) == 0 && w.entry_count == 0;
   if (!is_empty) {
     make_room(bytes);
-    // Readers see the whole step or nothing of it.
+    // Readers see all of this write or none of it.
     std::lock_guard lock(mutex_);
     if ((w.flags & KVS_LOG_SET_HARD_STATE) != 0) {
       char commit[sizeof w.hard.commit];
@@ -230,12 +231,12 @@ void Log::flush() {
   extend();
 }
 
-// A write within a file changes no metadata, which makes it cheaper than one that extends the file.
+// Preallocates space.  Overwriting it changes no file metadata, so it is cheaper than appending.
 void Log::extend() {
   const uint64_t bytes = std::min(kExtendBytes, segment_bytes_);
   BlockFile& file = active().file();
   if (file.size() >= std::min(tail_end() + bytes / 2, segment_bytes_)) return;
-  if (sdk::free_bytes(path_) < 8 * bytes) return;  // the space has better uses
+  if (sdk::free_bytes(path_) < 8 * bytes) return;  // the disk is nearly full
   BlockBuffer zeros;
   zeros.resize(bytes);
   file.write(file.size(), zeros);
@@ -263,7 +264,7 @@ void Log::reset(const kvs_log_id& base) {
   remove_dead_segments();
 }
 
-// Removes segments in which no entry lives.  The record that says so is durable.
+// Removes segments without live entries.  The record that made them obsolete must be durable.
 void Log::remove_dead_segments() {
   const uint32_t first_live =
       contents_.places.empty() ? active().header().number : contents_.places.front().segment;
@@ -295,9 +296,9 @@ kvs_status Log::term(uint64_t index, uint64_t* term) const {
 kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
                      void* ctx) const {
   std::vector<Place> places;
-  std::deque<std::shared_ptr<Segment>> segments;  // keeps the files that are removed meanwhile
+  std::deque<std::shared_ptr<Segment>> segments;  // keeps the files open if they are removed
   size_t written_count = 0;
-  std::string unwritten;  // the records of the other places
+  std::string unwritten;  // records that are not on disk yet
   uint64_t bytes_left = 0;
   {
     std::lock_guard lock(mutex_);
@@ -343,7 +344,7 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
     if (header.kind != RecordKind::kEntry || header.term != place.term ||
         header.index != first + i || header.data_bytes != place.data_bytes) {
       throw sdk::Error(KVS_E_CORRUPT, path_ + ": entry " + std::to_string(first + i) +
-                                          " is not where it was written");
+                                          " is not at its expected offset");
     }
     const kvs_entry entry{{header.term, header.index},
                           header.entry_kind,

@@ -1,4 +1,4 @@
-// kvstore.log/1 on files of its own; the README describes them.
+// Implements kvstore.log/1 with segment files.  README.md describes the format.
 #pragma once
 
 #include <cstdint>
@@ -60,11 +60,10 @@ class Log {
   mutable std::mutex mutex_;
   Contents contents_;
   std::deque<std::shared_ptr<Segment>> segments_;  // with consecutive numbers; the last is active
-  // The end of the active segment: its last, partly used block, and the frame that is not written
-  // yet.
+  // The tail of the active segment: its last partial block, followed by the open (unwritten) frame.
   BlockBuffer tail_;
   uint64_t tail_begin_ = 0;
-  uint64_t frame_ = 0;  // where this frame begins; 0: there is none
+  uint64_t frame_ = 0;  // offset of the open frame, or 0 if there is none
 };
 
 }  // namespace kvstore::log_file

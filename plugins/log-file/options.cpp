@@ -10,7 +10,7 @@ const char kConfigSchema[] = R"json({
   "properties": {
     "segment_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 67108864,
-      "description": "Size of one file. The space of compacted entries is released file by file."
+      "description": "Size of a segment file. Log compaction frees disk space in whole segments."
     }
   }
 })json";

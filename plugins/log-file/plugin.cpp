@@ -20,12 +20,12 @@ const void* get_interface(const char* id) noexcept {
 }
 
 const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.log-file", "0.1.0", "Replicated log in files of its own",
+  auto m = sdk::manifest("kvstore.log-file", "0.1.0", "Replicated log in segment files",
                          kInterfaces, get_interface);
   m.config_schema = kConfigSchema;
   return m;
 }();
-static_assert(std::endian::native == std::endian::little, "structs are on disk as in memory");
+static_assert(std::endian::native == std::endian::little, "the file format is little-endian");
 
 }  // namespace
 }  // namespace kvstore::log_file

@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint64_t kMagic = 0x31474F4C53564Bu;  // "KVSLOG1"
 constexpr size_t kReadAheadBytes = 1u << 20;
-// The unit in which a disk writes all or nothing.
+// The unit that a disk writes atomically.
 constexpr uint64_t kSectorBytes = 512;
 
 template <typename Header>
@@ -24,7 +24,7 @@ bool is_zero(const char* data, size_t bytes) {
   return std::all_of(data, data + bytes, [](char c) { return c == 0; });
 }
 
-// A sector that the interrupted write has not reached is still zero.
+// Detects an interrupted write: the sectors that it did not reach are still zero.
 bool is_torn(uint64_t at, const char* records, uint64_t bytes) {
   const uint64_t begin = at + sizeof(FrameHeader);
   const uint64_t end = begin + bytes;
@@ -142,13 +142,13 @@ bool Segment::has_frame_behind(uint64_t at) const {
 }
 
 BlockBuffer Segment::reopen(uint64_t end) {
-  // The last write of a killed process may be in the page cache only.  After a sync that failed,
-  // the kernel takes such pages for written, so that no later sync would write them.
+  // Rewrite the last frame, because a killed process may have left it only in the page cache.  A
+  // sync is not enough: after a failed sync, the kernel considers such pages clean.
   const uint64_t first = round_down(last_frame_, kBlockBytes);
   BlockBuffer blocks;
   blocks.resize(round_up(end, kBlockBytes) - first);
   file_.read(first, &blocks);
-  blocks.resize(end - first);  // without what an interrupted write has left behind
+  blocks.resize(end - first);  // drop the remains of an interrupted write
   file_.write(first, blocks);
   file_.truncate(round_up(end, kBlockBytes));
   if (header_.end != 0) close(0, false);
@@ -164,7 +164,7 @@ void Segment::apply_frame(uint64_t at, std::string_view records, Contents* conte
     if (has_header) std::memcpy(static_cast<void*>(&record), records.data(), sizeof record);
     if (!has_header || record.data_bytes > records.size() - sizeof record) {
       throw sdk::Error(KVS_E_CORRUPT,
-                       file_.path() + ": a record is cut off at byte " + std::to_string(at));
+                       file_.path() + ": truncated record at byte " + std::to_string(at));
     }
     if (record.group != 0 || record.kind > RecordKind::kReset) {
       throw sdk::Error(KVS_E_INCOMPATIBLE,
@@ -174,7 +174,7 @@ void Segment::apply_frame(uint64_t at, std::string_view records, Contents* conte
     if (!contents->apply(record, records.substr(sizeof record, record.data_bytes), header_.number,
                          static_cast<uint32_t>(at))) {
       throw sdk::Error(KVS_E_CORRUPT, file_.path() + ": the record at byte " + std::to_string(at) +
-                                          " does not fit the records before it");
+                                          " is inconsistent with earlier records");
     }
     records.remove_prefix(size);
     at += size;

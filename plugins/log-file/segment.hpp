@@ -1,5 +1,5 @@
-// One file of the log: a header in its first block, then frames.  A frame holds the records of one
-// write to the disk and is there as a whole or not at all.
+// A segment is one file of the log: a header block, followed by frames.  A frame holds the records
+// of one disk write.  Recovery keeps or discards a frame as a whole.
 #pragma once
 
 #include <cstdint>
@@ -13,29 +13,29 @@
 
 namespace kvstore::log_file {
 
-// Numbers are little-endian, and structs are on disk as they are in memory.
+// Numbers are little-endian.  Structs have the same layout on disk and in memory.
 struct SegmentHeader {
   uint64_t magic;
   uint64_t log_id;        // random, the same in all segments of a log
-  uint32_t number;        // from 1
+  uint32_t number;        // starts at 1
   uint32_t is_continued;  // 1: another segment follows
-  uint64_t end;           // of the frames; 0 while frames are added
-  kvs_hard_state hard;    // these three: the log before the first frame
+  uint64_t end;           // end offset of the frames; 0 while the segment is open
+  kvs_hard_state hard;    // hard, base, last: the state of the log before the first frame
   kvs_log_id base;
   kvs_log_id last;
   uint32_t reserved;
-  uint32_t crc32c;  // of all fields before
+  uint32_t crc32c;  // covers the preceding fields
 };
 static_assert(sizeof(SegmentHeader) == 96);
 
-// Frames begin at multiples of its size, so that it never crosses a disk sector.
+// Frames are aligned to the size of this header, so that it never crosses a sector boundary.
 struct FrameHeader {
   uint64_t log_id;
   uint32_t segment;
   uint32_t offset;
   uint64_t records_bytes;
   uint32_t records_crc32c;
-  uint32_t crc32c;  // of all fields before
+  uint32_t crc32c;  // covers the preceding fields
 };
 static_assert(sizeof(FrameHeader) == 32);
 
@@ -43,11 +43,12 @@ constexpr uint64_t kFrameUnit = sizeof(FrameHeader);
 
 uint32_t crc32c(const void* data, size_t bytes);
 
-// Reads pieces of a file through a buffer.
+// A buffered file reader with read-ahead.
 class Window {
  public:
   explicit Window(const BlockFile& file) : file_(&file) {}
-  // The bytes from `at` on, valid until the next call.  `ahead`: how many more will be asked for.
+  // Returns `bytes` bytes at offset `at`, valid until the next call.  `ahead` is the number of
+  // further bytes that the caller expects to read.
   const char* get(uint64_t at, size_t bytes, size_t ahead);
 
  private:
@@ -58,9 +59,9 @@ class Window {
 
 class Segment {
  public:
-  // Creates the file with a header that describes `contents`, durable with its name on return.
+  // Creates a segment whose header describes `contents`.  File and name are durable on return.
   Segment(const std::string& dir, uint64_t log_id, uint32_t number, const Contents& contents);
-  // Opens an existing one.  CORRUPT when its header is damaged.
+  // Opens an existing segment.  Throws CORRUPT if its header is damaged.
   Segment(const std::string& dir, uint32_t number);
 
   static std::string name(uint32_t number);
@@ -69,15 +70,15 @@ class Segment {
   BlockFile& file() { return file_; }
   const BlockFile& file() const { return file_; }
 
-  // Marks where the frames end.
+  // Records the end offset of the frames in the header.
   void close(uint64_t end, bool is_continued);
 
-  // Prepares the last segment for further frames.  `end` comes from replay().  Returns the last,
-  // partly used block.
+  // Prepares the last segment for appending.  `end` is the result of replay().  Returns the last
+  // partial block.
   BlockBuffer reopen(uint64_t end);
 
-  // Applies every record to `contents`, and returns where the frames end.  A last frame that was
-  // not written completely is left out; any other damage is CORRUPT.
+  // Applies every record to `contents`, and returns the end offset of the frames.  Ignores a
+  // partially written last frame.  Throws CORRUPT for any other damage.
   uint64_t replay(Contents* contents);
 
  private:
@@ -88,7 +89,7 @@ class Segment {
 
   BlockFile file_;
   SegmentHeader header_{};
-  uint64_t last_frame_ = kBlockBytes;  // that replay() found
+  uint64_t last_frame_ = kBlockBytes;  // offset of the last frame that replay() found
 };
 
 }  // namespace kvstore::log_file

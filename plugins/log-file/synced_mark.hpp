@@ -1,7 +1,7 @@
-// The file SYNCED beside the segments: up to where the log was synced.
+// The SYNCED file records a position up to which the log is known to be durable.
 //
-// A last frame with a sector of zeros can be a write that was interrupted, or one that was
-// acknowledged and is damaged.  This file tells one from the other.
+// A last frame with a zeroed sector is either an interrupted write or an acknowledged write that
+// was damaged later.  Recovery uses this file to distinguish the two.
 #pragma once
 
 #include <cstdint>
@@ -11,9 +11,9 @@
 
 namespace kvstore::log_file {
 
-// Concurrency: the log's writer only.  Errors other than EIO are ignored: without the file, or with
-// an older one, damage of the last frame can be taken for an interrupted write, and the log works
-// as well.
+// Concurrency: used only by the log's writer.
+// Errors: only a write that fails with EIO throws.  The log works with a missing or outdated file,
+// but may then mistake damage to the last frame for an interrupted write.
 class SyncedMark {
  public:
   static constexpr const char* kName = "SYNCED";
@@ -22,21 +22,21 @@ class SyncedMark {
   // Opens or creates the file.
   explicit SyncedMark(const std::string& dir);
 
-  // True when a log whose frames end at byte `end` of its last segment has all synced frames.
+  // Returns true if a log that ends at offset `end` of `segment` contains all synced frames.
   bool is_reached(uint64_t log_id, uint32_t segment, uint64_t end) const;
   uint64_t end() const { return found_.end; }
 
-  // The frames up to there are durable.  This record itself is not synced.  After a power cut it
-  // may be an older one, and that is true as well.
+  // Records that the frames up to this position are durable.  The file is not synced.  After a
+  // power failure it may hold an older position, which is still a valid lower bound.
   void set(uint64_t log_id, uint32_t segment, uint64_t end);
 
  private:
-  // On disk as it is in memory.
+  // The layout is the same on disk and in memory.
   struct Record {
     uint64_t log_id;
     uint64_t end;
     uint32_t segment;
-    uint32_t crc32c;  // of all fields before
+    uint32_t crc32c;  // covers the preceding fields
   };
 
   sdk::Fd fd_;
