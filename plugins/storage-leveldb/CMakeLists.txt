@@ -1,4 +1,4 @@
-# Debian's leveldbConfig.cmake wants libsnappy-dev, which nothing here needs: the library is found by name.
+# Debian's leveldbConfig.cmake requires libsnappy-dev, which is otherwise not needed, so find the library by name.
 find_library(LEVELDB_LIBRARY leveldb REQUIRED)
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
@@ -6,7 +6,7 @@ find_package(nlohmann_json REQUIRED)
 kvs_add_plugin(NAME storage-leveldb
   SOURCES plugin.cpp options.cpp env.cpp torn_tail.cpp files.cpp reclaimer.cpp write_batch.cpp database.cpp log.cpp state.cpp state_batch.cpp
   LINK ${LEVELDB_LIBRARY} isal Threads::Threads nlohmann_json::nlohmann_json)
-# It has the same names as state.cpp for the same things.
+# log.cpp and state.cpp define the same file-local names.
 set_source_files_properties(log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 kvs_warnings(storage-leveldb)
 kvs_precompile(storage-leveldb json)

@@ -24,14 +24,14 @@ void check(const leveldb::Status& status) {
   if (status.ok()) return;
   const std::string message = "leveldb: " + status.ToString();
   if (status.IsCorruption()) throw sdk::Error(KVS_E_CORRUPT, message);
-  // LevelDB keeps strerror's text and not the number.
+  // A LevelDB status contains the text of strerror(), but not errno itself.
   for (int full : {ENOSPC, EDQUOT}) {
     if (mentions_errno(message, full)) throw sdk::Error(KVS_E_NO_SPACE, message, full);
   }
   for (int scarce : {EMFILE, ENFILE, ENOMEM}) {
     if (mentions_errno(message, scarce)) throw sdk::Error(KVS_E_NO_MEMORY, message, scarce);
   }
-  // A file that LevelDB's own records name is missing or shorter than they say.
+  // A file that LevelDB's metadata refers to is missing or too short.
   if (status.IsNotFound() || status.IsInvalidArgument()) throw sdk::Error(KVS_E_CORRUPT, message);
   throw sdk::Error(KVS_E_IO, message);
 }
@@ -86,8 +86,8 @@ void Database::write(WriteBatch* batch, bool sync) {
 }
 
 void Database::sync() {
-  // The bulk is synced beside the writers; the empty write below then holds them up only for the
-  // rest.
+  // Sync most of the data without blocking writers.  The empty write below then blocks them only
+  // while it syncs the remainder.
   check(env_.sync_current_wal());
   leveldb::WriteOptions options;
   options.sync = true;
@@ -108,7 +108,7 @@ bool Database::get(std::string_view key, const Snapshot* snapshot, std::string* 
 std::unique_ptr<leveldb::Iterator> Database::iterate(const Snapshot* snapshot) {
   leveldb::ReadOptions options;
   options.verify_checksums = true;
-  // A walk over everything must neither push out what single reads use nor take the cache's memory.
+  // A full scan must not fill the cache or evict the blocks that point lookups use.
   options.fill_cache = false;
   options.snapshot = snapshot != nullptr ? snapshot->get() : nullptr;
   return std::unique_ptr<leveldb::Iterator>(db_->NewIterator(options));

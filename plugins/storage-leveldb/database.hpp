@@ -1,4 +1,4 @@
-// One LevelDB database with its environment, and LevelDB's statuses as sdk::Error.
+// A LevelDB database with its environment, and the conversion of LevelDB statuses to sdk::Error.
 #pragma once
 
 #include <memory>
@@ -27,12 +27,12 @@ inline std::string_view to_view(const leveldb::Slice& s) {
   return {s.data(), s.size()};
 }
 
-// The key does not exist.  NotFound with a text means that the file of a table is missing.
+// Returns true if the key does not exist.  NotFound with a message means a missing table file.
 bool is_absent(const leveldb::Status& status);
-// Throws sdk::Error for anything but OK: CORRUPT, NO_SPACE or IO, with LevelDB's message.
+// Unless the status is OK, throws CORRUPT, NO_SPACE, NO_MEMORY or IO with LevelDB's message.
 void check(const leveldb::Status& status);
 
-// A point in time, released with the object.
+// Owns a LevelDB snapshot.
 class Snapshot {
  public:
   explicit Snapshot(leveldb::DB& db) : db_(&db), snapshot_(db.GetSnapshot()) {}
@@ -46,29 +46,29 @@ class Snapshot {
   const leveldb::Snapshot* snapshot_;
 };
 
-// Concurrency: that of leveldb::DB, every function from any thread.  All reads verify checksums.
+// Concurrency: thread-safe, like leveldb::DB.  All reads verify checksums.
 class Database {
  public:
-  // Opens the database in `dir`; create: makes it when it does not exist.
+  // Opens the database in `dir`.  If `create` is set, a missing database is created.
   Database(const kvs_host* host, const std::string& dir, const Options& options, bool create);
   Database(const Database&) = delete;
   Database& operator=(const Database&) = delete;
   ~Database();
 
   void write(WriteBatch* batch, bool sync);
-  // Makes every write that returned before durable.
+  // Makes all completed writes durable.
   void sync();
-  // False when there is no such key.  snapshot may be null: the newest value.
+  // Returns false if the key does not exist.  Reads the newest value if `snapshot` is null.
   bool get(std::string_view key, const Snapshot* snapshot, std::string* value);
   std::unique_ptr<leveldb::Iterator> iterate(const Snapshot* snapshot);
   // See SafeEnv.
   void wait_for_space(bool on) { env_.wait_for_space(on); }
   leveldb::DB& raw() { return *db_; }
-  // A LevelDB property as a number, 0 when unknown.
+  // Returns a numeric LevelDB property, or 0 if the property is unknown.
   uint64_t property(const char* name);
 
  private:
-  // LevelDB's own messages, at debug level.
+  // Forwards LevelDB's messages to the host at debug level.
   class HostLogger : public leveldb::Logger {
    public:
     explicit HostLogger(const kvs_host* host) : host_(host) {}
@@ -78,7 +78,7 @@ class Database {
     sdk::Host host_;
   };
 
-  // In this order: the database goes first, the environment last.
+  // Order matters: the database must be destroyed before the objects that it uses.
   SafeEnv env_;
   HostLogger logger_;
   std::unique_ptr<leveldb::Cache> cache_;

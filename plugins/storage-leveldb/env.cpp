@@ -22,8 +22,8 @@ namespace {
 using leveldb::Slice;
 using leveldb::Status;
 
-// Beside the database's files: name and size of the newest write-ahead file when it was last
-// synced, and the same of the newest list of tables (MANIFEST).
+// These files in the database directory record the name and synced size of the newest write-ahead
+// file and of the newest MANIFEST.
 constexpr const char* kWalRecord = "WAL";
 constexpr const char* kTablesRecord = "TABLES";
 
@@ -45,7 +45,7 @@ std::string parent_of(const std::string& name) {
   return name.substr(0, name.find_last_of('/'));
 }
 
-// LevelDB is built without exceptions: nothing may pass through it.
+// Converts exceptions to a Status.  LevelDB is built without exceptions, so none may reach it.
 template <typename Fn>
 Status guarded_status(Fn&& fn) {
   try {
@@ -62,8 +62,8 @@ Status sync_parent_dir(const std::string& name) {
   return guarded_status([&] { sdk::sync_dir(parent_of(name)); });
 }
 
-// One record: "000003.log 00000000000000004711".  The size has always the same length, so that it
-// can be replaced in place.
+// Formats a record such as "000003.log 00000000000000004711".  The size has a fixed width, so that
+// the record can be overwritten in place.
 std::string record_text(const std::string& name, uint64_t bytes) {
   const std::string digits = std::to_string(bytes);
   return leaf_of(name) + " " + std::string(20 - digits.size(), '0') + digits + "\n";
@@ -74,7 +74,7 @@ struct SyncedFile {
   std::optional<uint64_t> bytes;  // older versions did not record it for write-ahead files
 };
 
-// Nothing when there is no record.
+// Returns nullopt if the record does not exist.
 std::optional<SyncedFile> read_record(const std::string& dir, const char* record) {
   const std::optional<std::string> text = sdk::read_small_file(dir + "/" + record);
   if (!text.has_value()) return std::nullopt;
@@ -86,8 +86,9 @@ std::optional<SyncedFile> read_record(const std::string& dir, const char* record
   return out;
 }
 
-// The record of a new write-ahead file.  Its size is not synced, which would double the cost of
-// each write: after a power cut it may be an older one, and that is true as well.
+// Records the synced size of a write-ahead file.  Updates are not synced, because that would double
+// the cost of each write.  After a power failure the size may be an older one, which is still a
+// valid lower bound.
 class WalRecord {
  public:
   // Makes the file's name and the record durable.
@@ -97,7 +98,7 @@ class WalRecord {
     sdk::write_file_durably(dir, kWalRecord, record_text(name, 0));
     fd_ = sdk::Fd::open(dir + "/" + kWalRecord, O_WRONLY);
   }
-  // On a full disk the older size stays, too.
+  // If the disk is full, the previous size is kept.
   Status set_synced(uint64_t bytes) {
     const std::string text = record_text(name_, bytes);
     const ssize_t n = ::pwrite(fd_.get(), text.data(), text.size(), 0);
@@ -110,12 +111,12 @@ class WalRecord {
   sdk::Fd fd_;
 };
 
-// A write-ahead file that is synced before it is closed and refuses everything after a failure.
+// A write-ahead file that is synced before it is closed.  After a failure, all operations fail.
 class WalFile : public leveldb::WritableFile {
  public:
   WalFile(leveldb::WritableFile* target, WalRecord record, WalLatch* latch)
       : target_(target), record_(std::move(record)), latch_(latch) {}
-  // LevelDB drops the old file at a switch by deleting it; the new one has not been written to yet.
+  // When LevelDB switches files, it destroys this object before it writes to the new file.
   ~WalFile() override {
     if (!closed_) Close();
   }
@@ -154,7 +155,7 @@ class WalFile : public leveldb::WritableFile {
   bool closed_ = false;
 };
 
-// A list of tables whose synced size is on record, so that one that was cut is noticed.
+// A MANIFEST file that records its synced size, so that a truncation can be detected.
 class ManifestFile : public leveldb::WritableFile {
  public:
   ManifestFile(leveldb::WritableFile* target, std::string name)
@@ -168,7 +169,7 @@ class ManifestFile : public leveldb::WritableFile {
   Status Flush() override { return target_->Flush(); }
   Status Close() override { return target_->Close(); }
   Status Sync() override {
-    // The tables that the list names must be there first.
+    // The directory entries of the tables that the MANIFEST lists must be durable first.
     Status status = sync_parent_dir(name_);
     if (status.ok()) status = target_->Sync();
     if (!status.ok()) return status;
@@ -183,7 +184,7 @@ class ManifestFile : public leveldb::WritableFile {
   uint64_t bytes_ = 0;
 };
 
-// Older files were synced before this one was made.
+// Only the newest file can have a torn tail.  Older files were synced before it was created.
 void prepare_wals(const std::string& dir) {
   const std::optional<SyncedFile> synced = read_record(dir, kWalRecord);
   if (!synced.has_value()) return;
@@ -198,14 +199,14 @@ void prepare_wals(const std::string& dir) {
   }
 }
 
-// A record of another list than the one in force tells nothing: a crash came before the switch.
+// A record for a MANIFEST other than the current one is ignored: a crash preceded the switch.
 void prepare_manifest(const std::string& dir) {
   const std::optional<SyncedFile> synced = read_record(dir, kTablesRecord);
   const std::optional<std::string> current = sdk::read_small_file(dir + "/CURRENT");
   if (!synced.has_value() || current != synced->name + "\n") return;
   const std::string path = dir + "/" + synced->name;
   if (::access(path.c_str(), F_OK) != 0) {
-    throw sdk::Error(KVS_E_CORRUPT, "the list of tables " + path + " is missing");
+    throw sdk::Error(KVS_E_CORRUPT, "the manifest " + path + " is missing");
   }
   if (synced->bytes) cut_torn_tail(path, *synced->bytes);
 }
@@ -248,7 +249,7 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
   if (!is_wal(name)) return open_writer(name, &waits_, result);
   Status latched = latch_.status();
   if (!latched.ok()) return latched;
-  // Only the newest file may lose its end in a power cut, see prepare_wals().
+  // Only the newest file may lose its tail in a power failure; see prepare_wals().
   Status status = sync_current_wal();
   leveldb::WritableFile* file = nullptr;
   if (status.ok()) status = open_writer(name, &waits_, &file);
@@ -284,8 +285,8 @@ Status SafeEnv::RenameFile(const std::string& from, const std::string& to) {
   return status.ok() ? sync_parent_dir(to) : status;
 }
 
-// When the switch to a new list was made, but not made durable, LevelDB gives up and removes the
-// list: whichever of the two CURRENT names after a crash must be there.
+// If CURRENT was switched to a new MANIFEST but the sync failed, LevelDB removes the new MANIFEST.
+// Prevent that: after a crash, CURRENT may name either the old or the new one.
 Status SafeEnv::RemoveFile(const std::string& name) {
   if (is_manifest(name)) {
     std::optional<std::string> current;
@@ -306,7 +307,7 @@ Status SafeEnv::sync_current_wal() {
   if (name.empty()) return Status::OK();
   int raw = ::open(name.c_str(), O_RDONLY | O_CLOEXEC);
   if (raw < 0) {
-    // Switched and removed: its content is in synced tables.
+    // LevelDB has switched files and removed this one, so its content is in synced tables.
     if (errno == ENOENT) return Status::OK();
     return latch_.note(Status::IOError(name, std::strerror(errno)));
   }

@@ -1,11 +1,12 @@
-// The leveldb::Env below every database of this plugin.
+// The leveldb::Env that every database of this plugin uses.
 //
-// LevelDB 1.23 closes a write-ahead file without syncing it when it switches to the next one: a
-// power cut can then lose that file's tail while later writes survive, a gap that it does not
-// notice at recovery. It also goes on after one failed append.  This Env closes both holes, makes
-// file names durable, and gives each database a background thread of its own (Env::Default() shares
-// one thread between all databases of the process, so a compaction of the state would hold up the
-// log, and never ends it).
+// It differs from the default environment of LevelDB 1.23 in these ways:
+// * A write-ahead file is synced before LevelDB switches to the next one.  Otherwise a power
+//   failure could lose its tail but keep later writes, and recovery would not notice the gap.
+// * After a failed append, all further appends fail.
+// * Directory entries are synced.
+// * Each database has its own background thread.  Env::Default() shares one thread, which never
+//   exits, among all databases.  A compaction of the state would then delay the log.
 #pragma once
 
 #include <atomic>
@@ -24,9 +25,9 @@ namespace kvstore::storage_leveldb {
 // it. [any-thread]
 class WalLatch {
  public:
-  // The latched failure, or OK.
+  // Returns the latched failure, or OK.
   leveldb::Status status() const;
-  // Latches a failed status; returns what the caller must return.
+  // Latches `status` if it is the first failure.  Returns the status that the caller must return.
   leveldb::Status note(const leveldb::Status& status);
 
  private:
@@ -47,19 +48,18 @@ class SafeEnv : public leveldb::EnvWrapper {
   leveldb::Status RemoveFile(const std::string& name) override;
   void Schedule(void (*function)(void*), void* arg) override;
 
-  // Call before opening the database in `dir`.  LevelDB does not notice that a write-ahead file or
-  // its list of tables (MANIFEST) has gone or was cut, and would come up with less than it had:
-  // this says CORRUPT when one of them is shorter than it was when it was last synced.  It also
-  // removes what a power cut left of later writes, see torn_tail.hpp.
+  // Call this before opening the database in `dir`.  Returns Corruption if a write-ahead file or
+  // the MANIFEST is missing or shorter than its synced size.  LevelDB would not notice, and would
+  // lose data.  Also truncates torn writes after the synced size; see torn_tail.hpp.
   static leveldb::Status prepare_files(const std::string& dir);
 
-  // Whether a write to a full disk waits for space, as it does at first.  Not while the database is
-  // closed, nor while it is filled beside another one, which may need the space.
+  // Sets whether writes block while the disk is full (the default).  Turn this off to close the
+  // database, and during a restore, because the live database may need the space.
   void wait_for_space(bool on) { waits_ = on; }
 
-  // Syncs the write-ahead file in use through a descriptor of its own, so that no writer waits for
-  // it. What was written before the call is durable on return, unless the file was switched
-  // meanwhile: then it was synced by the switch.  [any-thread]
+  // Makes all completed writes to the current write-ahead file durable.  Uses a separate
+  // descriptor, so writers are not blocked.  If LevelDB switches files concurrently, the switch
+  // syncs the old file.  [any-thread]
   leveldb::Status sync_current_wal();
 
  private:

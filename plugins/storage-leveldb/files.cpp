@@ -17,8 +17,8 @@ using leveldb::Slice;
 using leveldb::Status;
 
 constexpr size_t kBufferBytes = 64u << 10;
-// The kernel begins to write a file to the disk whenever this much was added.  A sync of a whole
-// table at once would hold up the writes of the Raft log on the same disk for some 100 ms.
+// Writeback is started after this many bytes.  Syncing a whole table at once would delay Raft log
+// writes on the same disk by roughly 100 ms.
 constexpr off_t kWritebackBytes = 256u << 10;
 
 Status error_of(const std::string& name, int sys_errno) {
@@ -41,7 +41,7 @@ class Reader : public leveldb::RandomAccessFile {
         return Status::Corruption(name_ + ": cannot read at offset " + std::to_string(offset),
                                   std::strerror(errno));
       }
-      if (got == 0) break;  // LevelDB reports a block that is cut short
+      if (got == 0) break;  // LevelDB reports the truncated block
       size += static_cast<size_t>(got);
     }
     *result = Slice(scratch, size);
@@ -102,7 +102,7 @@ class Writer : public leveldb::WritableFile {
     return Status::OK();
   }
 
-  // Only EIO tells of lost data.  Whatever else goes wrong here, Sync() finds if it matters.
+  // Only EIO indicates lost data.  Sync() reports any other error that matters.
   Status begin_writeback() {
     if (written_ - handed_over_ < kWritebackBytes) return Status::OK();
     const int result =
@@ -116,7 +116,7 @@ class Writer : public leveldb::WritableFile {
   const std::atomic<bool>* waits_;
   std::string buffer_;
   off_t written_ = 0;
-  off_t handed_over_ = 0;  // of that, what the kernel was asked to write to the disk
+  off_t handed_over_ = 0;  // bytes for which writeback has been started
 };
 
 }  // namespace
@@ -135,7 +135,7 @@ Status open_writer(const std::string& name, const std::atomic<bool>* waits,
   const std::string dir = name.substr(0, name.find_last_of('/'));
   sdk::SpaceWait space(dir);
   int fd = -1;
-  do {  // a new name needs space, too
+  do {  // a directory entry also needs space
     fd = ::open(name.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
   } while (fd < 0 && errno == ENOSPC && waits->load() && space.again());
   if (fd < 0) return error_of(name, errno);

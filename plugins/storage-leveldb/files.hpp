@@ -1,8 +1,7 @@
-// The files below a LevelDB database.  Two things differ from LevelDB's own:
-// * Tables are read with pread, not mapped.  A block that the disk cannot deliver, or that is
-//   missing in a truncated file, is then an error and does not end the process (SIGBUS).
-// * A write to a disk that is full waits until there is space, as one to a disk that hangs does.
-//   LevelDB would take no further write after the first that failed.
+// File implementations for LevelDB.  They differ from the default ones in two ways:
+// * Tables are read with pread instead of mmap.  An unreadable block or a truncated file then
+//   causes an error instead of SIGBUS.
+// * A write blocks while the disk is full.  If it failed, LevelDB would reject all later writes.
 #pragma once
 
 #include <atomic>
@@ -14,7 +13,8 @@ namespace kvstore::storage_leveldb {
 
 leveldb::Status open_reader(const std::string& name, leveldb::RandomAccessFile** result);
 
-// Creates or empties the file.  `waits` outlives it: whether a write may wait for space.
+// Creates or truncates the file.  Writes wait for disk space while `*waits` is true.  `waits` must
+// outlive the file.
 leveldb::Status open_writer(const std::string& name, const std::atomic<bool>* waits,
                             leveldb::WritableFile** result);
 

@@ -11,14 +11,14 @@ namespace kvstore::storage_leveldb {
 namespace {
 
 constexpr sdk::EngineTag kTag{"leveldb", KVS_LOG_ID, 1};
-// The database's directory below data_dir.
+// The subdirectory of data_dir that holds the database.
 constexpr const char* kDatabase = "/leveldb-log";
-// Deletions of compacted entries: a compaction does this many at once, every write twice as many as
-// it has entries and a few more, so that the sweep keeps ahead of the appends and no call pays for
-// all of it.
+// Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
+// deletes up to kSweepPerCompaction entries.  A write deletes up to kSweepPerWrite plus two for
+// each entry that it appends, so deletion outpaces appending.
 constexpr uint64_t kSweepPerCompaction = 4096;
 constexpr uint64_t kSweepPerWrite = 64;
-// A batch that grew beyond this is not kept for the next write.
+// A batch larger than this is freed instead of reused.
 constexpr size_t kKeepBatchBytes = 4u << 20;
 
 sdk::Error corrupt(const std::string& what) {
@@ -37,15 +37,15 @@ Log::Log(const kvs_host* host, const kvs_storage_options& options)
 void Log::create_or_recover() {
   std::string value;
   if (!db_->get(kBaseKey, nullptr, &value)) {
-    if (!dir_.is_new()) throw corrupt("the record of the base is missing");
+    if (!dir_.is_new()) throw corrupt("the base record is missing");
     WriteBatch batch;
     batch.put(to_leveldb(kBaseKey), encode_base(base_));
     db_->write(&batch, true);
   } else if (!decode_base(value, &base_)) {
-    throw corrupt("the record of the base is damaged");
+    throw corrupt("the base record is damaged");
   }
   if (db_->get(kHardStateKey, nullptr, &value) && !decode_hard_state(value, &hard_)) {
-    throw corrupt("the record of the hard state is damaged");
+    throw corrupt("the hard state record is damaged");
   }
   recover_tail();
   recover_garbage();
@@ -87,7 +87,7 @@ void Log::recover_garbage() {
       }
       break;
     }
-    // The last entry of this older epoch stands before the first of the next.
+    // The last entry of this epoch immediately precedes the first entry of the next.
     it->Seek(to_leveldb(EntryKey(first->epoch + 1, 0).view()));
     if (it->Valid()) {
       it->Prev();
@@ -150,7 +150,7 @@ void Log::write(const kvs_log_write& w) {
     batch_.put(to_leveldb(kHardStateKey), encode_hard_state(hard));
   }
   if ((w.flags & KVS_LOG_TRUNCATE) != 0) {
-    // Entries that are written anew below need no deletion.
+    // Entries that are overwritten below need not be deleted.
     for (uint64_t index = last.index + 1; index <= last_.index; ++index) {
       batch_.remove(to_leveldb(EntryKey(base_.epoch, index).view()));
     }
@@ -176,7 +176,7 @@ void Log::compact(const kvs_log_id& upto) {
   const Base base{upto, base_.epoch};
   batch_.clear();
   batch_.put(to_leveldb(kBaseKey), encode_base(base));
-  // The entries up to the new base become garbage with this very batch.
+  // This batch turns the entries up to the new base into garbage.
   const bool extends = !garbage_.empty() && garbage_.back().epoch == base_.epoch;
   if (extends) {
     garbage_.back().end = upto.index + 1;
@@ -213,7 +213,7 @@ Base Log::base_at(const Snapshot& snapshot) {
   std::string value;
   Base base;
   if (!db_->get(kBaseKey, &snapshot, &value) || !decode_base(value, &base)) {
-    throw corrupt("the record of the base is damaged");
+    throw corrupt("the base record is damaged");
   }
   return base;
 }
@@ -268,7 +268,7 @@ kvs_status Log::term_from_database(uint64_t index, uint64_t* term) {
   const EntryKey key(base.epoch, index);
   it->Seek(to_leveldb(key.view()));
   check(it->status());
-  if (!it->Valid()) return KVS_E_END;  // truncated since the caller looked
+  if (!it->Valid()) return KVS_E_END;  // truncated concurrently
   kvs_entry entry;
   if (to_view(it->key()) != key.view() || !decode_entry(to_view(it->value()), index, &entry)) {
     throw corrupt("entry " + std::to_string(index) + " is missing or damaged");

@@ -16,11 +16,13 @@
 
 namespace kvstore::storage_leveldb {
 
-// Lifecycle: one object per open instance.  Each write is one LevelDB batch, which is atomic, so
-// hard state, truncation and entries survive a crash together or not at all, and batches survive in
-// order. Concurrency: write(), compact(), reset() on one thread; the readers on any, beside it.
-// Readers take a LevelDB snapshot and derive base and entries from it, so they never see half of a
-// change. Errors: sdk::Error; the C functions in log.cpp put the latch around every call.
+// Each write is one atomic LevelDB batch.  Its hard state, truncation and entries survive a crash
+// together or not at all, and batches survive in order.
+//
+// Lifecycle: one object per open instance.
+// Concurrency: write(), compact() and reset() on one thread; the other functions on any thread.
+// Readers use a LevelDB snapshot, so they never see a partial change.
+// Errors: throws sdk::Error.  sdk::LogTable applies the failure latch.
 class Log {
  public:
   Log(const kvs_host* host, const kvs_storage_options& options);
@@ -32,14 +34,14 @@ class Log {
   kvs_log_state state() const;
   kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
                   void* ctx);
-  // COMPACTED below the base, END above the last entry.
+  // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
 
   sdk::FailureLatch& latch() { return latch_; }
 
  private:
-  // Entries that nobody can see any more: begin..end of one epoch.
+  // Obsolete entries begin..end of one epoch that have not been deleted yet.
   struct Garbage {
     uint32_t epoch;
     uint64_t begin;
@@ -47,7 +49,7 @@ class Log {
   };
 
   void create_or_recover();
-  // Of an entry that must be there, or of the base.
+  // Returns the term of the base or of an entry, which must exist.
   uint64_t term_of(uint64_t index);
   void recover_tail();
   void recover_garbage();
@@ -63,13 +65,13 @@ class Log {
   std::unique_ptr<Database> db_;
   sdk::FailureLatch latch_;
 
-  // What readers see; written by the writer only.
+  // Shared with readers.  Only the writer changes these members.
   mutable std::mutex mutex_;
   kvs_hard_state hard_{};
   Base base_;
   kvs_log_id last_{};
 
-  // Of the writer.
+  // Used only by the writer.
   std::deque<Garbage> garbage_;
   WriteBatch batch_;
   std::string scratch_;

@@ -4,8 +4,8 @@
 //   "H"                          hard state: term, voted_for, commit
 //   "e" epoch(be32) index(be64)  entry: term, kind, crc32c, data
 //
-// log.reset() opens a new epoch instead of deleting every entry in one batch; what belongs to older
-// epochs, or lies at or below the base, is garbage that later writes sweep in small pieces.
+// log.reset() starts a new epoch instead of deleting every entry in one batch.  Entries of older
+// epochs, and entries at or below the base, are garbage.  Later writes delete them incrementally.
 #pragma once
 
 #include <cstdint>
@@ -53,7 +53,7 @@ struct EntryPosition {
   uint32_t epoch;
   uint64_t index;
 };
-// Nothing when the key is not an entry's.
+// Returns nullopt if `key` is not an entry key.
 inline std::optional<EntryPosition> parse_entry_key(std::string_view key) {
   if (key.size() != kEntryKeyBytes || key[0] != kEntryPrefix) return std::nullopt;
   return EntryPosition{get_be<uint32_t>(key.data() + 1), get_be<uint64_t>(key.data() + 5)};
@@ -67,7 +67,7 @@ inline void encode_entry(const kvs_entry& e, std::string* out) {
   out->assign(header, sizeof header);
   if (e.data.len > 0) out->append(reinterpret_cast<const char*>(e.data.data), e.data.len);
 }
-// False when the value is too short; the entry's data borrows from it.
+// Returns false if `value` is too short.  The entry's data points into `value`.
 inline bool decode_entry(std::string_view value, uint64_t index, kvs_entry* e) {
   if (value.size() < kEntryHeaderBytes) return false;
   e->id = {get_be<uint64_t>(value.data()), index};

@@ -12,16 +12,16 @@ const char kConfigSchema[] = R"json({
   "properties": {
     "write_buffer_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 33554432,
-      "description": "Memory table size; up to two exist at a time."
+      "description": "Size of a memtable. Up to two exist at a time."
     },
     "block_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 68719476736,
       "x-defaults": {"log": 8388608, "state": 67108864},
-      "description": "Cache of table blocks."
+      "description": "Size of the block cache."
     },
     "max_file_bytes": {
       "type": "integer", "minimum": 1048576, "maximum": 1073741824, "default": 8388608,
-      "description": "Size of one table file. LevelDB may merge 25 of them at a time, and needs as much free space."
+      "description": "Size of one table file. LevelDB may compact 25 files at a time, and needs that much free space."
     },
     "block_bytes": {
       "type": "integer", "minimum": 1024, "maximum": 1048576, "default": 4096,
@@ -29,7 +29,7 @@ const char kConfigSchema[] = R"json({
     },
     "open_files_max": {
       "type": "integer", "minimum": 64, "maximum": 50000, "default": 1000, "x-descriptors": 1,
-      "description": "Table files held open."
+      "description": "Maximum number of open table files."
     },
     "bloom_bits": {
       "type": "integer", "minimum": 0, "maximum": 32, "x-defaults": {"log": 0, "state": 10},
@@ -59,7 +59,7 @@ Options parse_options(const kvs_slice& config_json, Role role) {
   const std::string compression = in.string("compression", state ? "snappy" : "none");
   in.reject_unknown();
   if (compression != "none" && compression != "snappy") {
-    throw sdk::Error(KVS_E_INVALID, "/compression: must be none or snappy, is " + compression);
+    throw sdk::Error(KVS_E_INVALID, "/compression: must be none or snappy, got " + compression);
   }
   out.compression = compression == "snappy";
   return out;

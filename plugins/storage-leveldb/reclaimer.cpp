@@ -12,28 +12,29 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-// Less is not worth the work.
+// Less garbage than this is not worth reclaiming.
 constexpr uint64_t kGarbageBytesMin = 16u << 20;
-// The database is quiet when so few bytes came in each of the last looks.
+// The database is checked every kLookMs.  It is quiet if less than kQuietBytes were written in each
+// of the last kQuietLooks intervals.
 constexpr uint64_t kLookMs = 1000;
 constexpr uint64_t kQuietBytes = 1u << 20;
 constexpr uint64_t kQuietLooks = 3;
-// After many small deletions it uses at most one part in so many of a processor.
+// Runs triggered by kDeletionsMax use at most 1/kRestFactor of a CPU.
 constexpr int kRestFactor = 20;
-// How far apart it is read, and how often at one place: LevelDB lets a table be met in vain once
-// for each 16 KiB of its size, and 100 times at least.
+// The distance between probed keys, and the number of reads for each.  LevelDB compacts a table
+// after one unsuccessful seek per 16 KiB of its size, with a minimum of 100.
 constexpr uint64_t kStepBytesMin = 64u << 10;
 constexpr uint64_t kStepBytesMax = 8u << 20;
 constexpr int kReads = 4096;
-// Merging takes a moment; it has ended when so many rounds changed nothing.
+// Compaction is asynchronous.  It is considered finished after kIdleRounds rounds without progress.
 constexpr uint64_t kRoundMs = 250;
 constexpr int kIdleRounds = 8;
-// Places are told apart by so many bytes of their keys.
+// Maximum length of the keys that key_behind() generates.
 constexpr size_t kKeyBytesMax = 64;
-// Above every key of this plugin.
+// Sorts after every key of this plugin.
 const char kLastKey[] = "\xff";
 
-// The processor time that this thread has used.
+// Returns the CPU time used by this thread.
 std::chrono::nanoseconds processor_time() {
   timespec used{};
   ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
@@ -61,7 +62,7 @@ void Reclaimer::on_write(const Written& written) {
   written_.add(written);
 }
 
-// False when the database closes.
+// Returns false if the database is closing.
 bool Reclaimer::wait(uint64_t ms) {
   std::unique_lock lock(mutex_);
   return !wake_.wait_for(lock, std::chrono::milliseconds(ms), [this] { return stopping_; });
@@ -88,12 +89,12 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   std::lock_guard lock(mutex_);
   const uint64_t fresh = written_.put_bytes - std::exchange(bytes_seen_, written_.put_bytes);
   quiet_looks_ = fresh < kQuietBytes ? quiet_looks_ + 1 : 0;
-  // Deletions before the start are not known, and can be anywhere.
+  // Deletions from before the database was opened are unknown, and can be anywhere.
   if (std::exchange(first_look_, false) && scarce) {
     written_.deleted = {{std::string(1, '\0'), kLastKey}};
     return true;
   }
-  // Deleted pairs are taken for average ones.
+  // Assume that deleted pairs have the average size.
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
   const uint64_t garbage = written_.deletions * average;
   if (written_.deletions >= kDeletionsMax && Clock::now() >= rests_until_) return true;
@@ -102,10 +103,10 @@ bool Reclaimer::due(uint64_t stored_bytes) {
 }
 
 void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {
-  // An empty write makes a table of what is in memory, deletions among it.
+  // A null batch flushes the memtable, including its tombstones, to a table.
   (void)db_->Write({}, nullptr);
   if (many) {
-    // The second table holds little but the deletions of cover().
+    // The second table contains little more than the tombstones from cover().
     for (const Written::Range& range : ranges) cover(range);
     (void)db_->Write({}, nullptr);
   }
@@ -117,17 +118,17 @@ void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {
     smallest = std::min(smallest, now);
     for (const Written::Range& range : ranges) read(range);
   }
-  // Once more: LevelDB removes merged tables at the end of its next work.
+  // Flush again: LevelDB removes obsolete tables at the end of its next compaction.
   (void)db_->Write({}, nullptr);
 }
 
-// Makes the next table reach over the whole range.
+// Makes the next table span the whole range.
 void Reclaimer::cover(const Written::Range& range) {
   delete_absent(range.first);
   delete_absent(range.last);
 }
 
-// Deletes the first key from `key` on that does not exist, so that no content changes.
+// Writes a tombstone for the first absent key at or after `key`.  The content does not change.
 void Reclaimer::delete_absent(std::string key) {
   std::lock_guard lock(*writes_);
   std::string value;
@@ -156,16 +157,16 @@ void Reclaimer::read_at(const std::string& key) {
   leveldb::ReadOptions options;
   options.fill_cache = false;
   std::string value;
-  // A key that exists nowhere: the read of a deleted one ends at its deletion.
+  // Probe a key that is in no table.  A lookup of a deleted key would stop at its tombstone.
   const std::string absent = key + std::string(kKeyBytesMax, '\1');
   for (int i = 0; i < kReads; ++i) (void)db_->Get(options, absent, &value);
 }
 
-// A key up to which about `bytes` are stored from `begin` on.
+// Returns a key such that approximately `bytes` bytes are stored between `begin` and that key.
 std::string Reclaimer::key_behind(const std::string& begin, uint64_t bytes) const {
   std::string key;
   while (key.size() < kKeyBytesMax && (key <= begin || stored(begin, key) < bytes / 2)) {
-    // The last byte with which it is not too far.
+    // Find the largest next byte that keeps the distance within `bytes`.
     int low = 0;
     for (int high = 256; high - low > 1;) {
       const int middle = (low + high) / 2;

@@ -1,13 +1,15 @@
-// Makes LevelDB drop deleted pairs, which take space and which every walk over their range passes.
+// Makes LevelDB discard deleted pairs, which occupy space and slow down scans.
 //
-// LevelDB drops a deleted pair when it merges the tables that hold the pair and its deletion.  It
-// merges levels that grew too large, and deletions are small: after a large deletion the pairs
-// could stay for ever.  It also merges tables that reads keep meeting one above the other (a "seek
-// compaction").  So this class reads where keys were deleted until nothing lies above something
-// else.  Many small pairs may be in one table with their deletions: it first puts a small table
-// above them.
+// LevelDB discards a deleted pair when it compacts the tables that hold the pair and its tombstone.
+// It compacts a level when the level grows too large.  Tombstones are small, so after a large
+// deletion the pairs could remain indefinitely.
 //
-// CompactRange() would be the direct way, but LevelDB 1.23 crashes when a write fails during it.
+// LevelDB also compacts overlapping tables that lookups repeatedly pass through (a "seek
+// compaction").  This class triggers that by reading the deleted ranges until no tables overlap.
+// Many small pairs may share one table with their tombstones, so in that case it first writes a
+// small overlapping table.
+//
+// CompactRange() would be simpler, but LevelDB 1.23 crashes if a write fails during that call.
 #pragma once
 
 #include <chrono>
@@ -24,21 +26,21 @@
 
 namespace kvstore::storage_leveldb {
 
-// Works on a thread of its own: after many deletions, and after large ones when the database is
-// quiet or the disk nearly full.  Lifecycle: ends before the database does.
+// Runs on its own thread.  It reclaims space after many deletions, and after large deletions if the
+// database is quiet or the disk is nearly full.
+// Lifecycle: must be destroyed before the database.
 class Reclaimer {
  public:
-  // Deletions after which it works whatever their size.
+  // This many deletions trigger a run, regardless of their size.
   static constexpr uint64_t kDeletionsMax = 50'000;
 
-  // `dir`: where the database is.  `writes`: held by the caller during each write that is not
-  // empty.
+  // `dir` is the database directory.  The caller must hold `writes` during each non-empty write.
   Reclaimer(leveldb::DB* db, std::string dir, std::mutex* writes);
   Reclaimer(const Reclaimer&) = delete;
   Reclaimer& operator=(const Reclaimer&) = delete;
   ~Reclaimer();
 
-  // What was written.  [any-thread]
+  // Accounts for a completed write.  [any-thread]
   void on_write(const Written& written);
 
  private:
@@ -62,8 +64,8 @@ class Reclaimer {
   std::mutex mutex_;
   std::condition_variable wake_;
   bool stopping_ = false;
-  Written written_;          // puts: since the start; deletions: since they were last reclaimed
-  uint64_t bytes_seen_ = 0;  // of written_.put_bytes, when last looked at
+  Written written_;          // puts since the open, deletions since the last run
+  uint64_t bytes_seen_ = 0;  // written_.put_bytes at the last check
   uint64_t quiet_looks_ = 0;
   bool first_look_ = true;
   Clock::time_point rests_until_;

@@ -159,7 +159,7 @@ void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied)
   batch.put(to_leveldb(kAppliedKey), encode_applied(applied.at));
   if (!meta.empty()) batch.put(to_leveldb(kMetaKey), meta);
   next->db().write(&batch, true);
-  // From here on this generation must survive, whatever happens to the pointer.
+  // Keep this generation even if the update of CURRENT fails: it may have taken effect.
   next->dir().keep();
   kvs_status status =
       latch_->write(nullptr, [&] { generations_.set_current(next->dir().number()); });
@@ -171,7 +171,7 @@ void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied)
     current_->db().wait_for_space(true);
     applied_ = applied.at;
   }
-  // Without a view on it the old generation is removed here, while nobody waits.
+  // Unless a view still uses it, the old generation is removed here, outside the lock.
 }
 
 // ---- views
@@ -265,8 +265,8 @@ void Restore::put(uint32_t space, const kvs_pair* pairs, uint32_t n) {
     next_->db().write(&batch_, false);
     batch_.clear();
   }
-  // Each time, so that a full disk is met here and not by restore_commit: the host can do without
-  // this restore, but not without a state that has failed.
+  // Write in every call, so that a full disk is reported here and not by restore_commit.  The host
+  // can abandon a restore, but cannot continue with a failed state.
   next_->db().write(&batch_, false);
   batch_.clear();
 }

@@ -16,8 +16,8 @@
 
 namespace kvstore::storage_leveldb {
 
-// A database of the state in a directory of its own, shared by the State and the views on it; the
-// last owner closes it, and removes its files unless it is in force.
+// A state database in its own directory, shared by the State and its views.  The last owner closes
+// it, and removes its files unless it is the current generation.
 class Generation {
  public:
   Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create)
@@ -31,9 +31,9 @@ class Generation {
   Database db_;
 };
 
-// Concurrency: write(), get_many() and commits on one thread; sync(), open_view() and
-// begin_restore() on any, beside it.  Errors: sdk::Error; state_table.cpp puts the latch around
-// every call.
+// Concurrency: write(), get_many() and commit() on one thread.  Any thread may concurrently call
+// sync(), open a view or begin a restore.
+// Errors: throws sdk::Error.  sdk::StateTable applies the failure latch.
 class State {
  public:
   State(const kvs_host* host, const kvs_storage_options& options);
@@ -44,15 +44,15 @@ class State {
                       void* ctx);
   std::string stats();
 
-  // The generation in force with a snapshot of it.
+  // Returns the current generation, and stores a snapshot of it in `snapshot`.
   std::shared_ptr<Generation> pin(std::optional<Snapshot>* snapshot);
 
   std::shared_ptr<Generation> new_generation();
-  // Puts a filled generation in force.  From the switch of the pointer on, a failure leaves it open
-  // which one is in force: the caller latches it.
+  // Makes a restored generation current.  If the update of CURRENT fails, it is unknown which
+  // generation is current, so the failure is latched.
   void commit(std::shared_ptr<Generation> next, const kvs_applied& applied);
 
-  // The latch outlives the State in the views.
+  // Views share the latch, so it can outlive the State.
   const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 
  private:
@@ -66,15 +66,15 @@ class State {
   sdk::Generations generations_;
   std::shared_ptr<sdk::FailureLatch> latch_ = std::make_shared<sdk::FailureLatch>();
 
-  // Held for a moment only, except by a write in pieces, which no view may see half of.
+  // Held only briefly, except by write_in_pieces(), so that no view sees a partial write.
   mutable std::mutex mutex_;
   std::shared_ptr<Generation> current_;
   kvs_log_id applied_{};
 
-  std::string scratch_;  // of the writer
+  std::string scratch_;  // used only by the writer
 };
 
-// One thread at a time.
+// A point-in-time view of the state.  Not thread-safe.
 class View {
  public:
   explicit View(State& state) : latch_(state.latch()) { generation_ = state.pin(&snapshot_); }
@@ -86,14 +86,14 @@ class View {
 
  private:
   std::shared_ptr<sdk::FailureLatch> latch_;
-  // Destroyed in reverse: the snapshot must go before the generation.
+  // Order matters: the snapshot must be destroyed before the generation.
   std::shared_ptr<Generation> generation_;
   std::optional<Snapshot> snapshot_;
   std::string key_;
   std::string value_;
 };
 
-// One thread at a time, like its view.
+// An iterator over a view.  Not thread-safe.
 class Iter {
  public:
   Iter(View& view, const kvs_iter_options& options);
@@ -110,13 +110,13 @@ class Iter {
   const uint32_t space_;
   const bool reverse_;
   const bool keys_only_;
-  std::string lower_;  // inclusive, with the space
-  std::string upper_;  // exclusive, with the space
+  std::string lower_;  // inclusive, with the space prefix
+  std::string upper_;  // exclusive, with the space prefix
   std::unique_ptr<leveldb::Iterator> it_;
   sdk::PairBuffer pairs_;
 };
 
-// One thread at a time.  Destroyed without a commit it leaves nothing behind.
+// Fills a new generation, which is removed unless it is committed.  Not thread-safe.
 class Restore {
  public:
   explicit Restore(State& state)

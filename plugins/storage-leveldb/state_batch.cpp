@@ -73,7 +73,7 @@ class RedoReader {
   bool at_end() const { return rest_.empty(); }
   std::string_view take(size_t count) {
     if (rest_.size() < count)
-      throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record is cut");
+      throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record is truncated");
     std::string_view out = rest_.substr(0, count);
     rest_.remove_prefix(count);
     return out;
@@ -114,7 +114,8 @@ void apply_redo(Database& db, const std::string& record, bool sync) {
     op.space = static_cast<uint32_t>(head[1]);
     op.key = in.bytes();
     op.value = in.bytes();
-    if (!builder.add(op)) throw sdk::Error(KVS_E_INTERNAL, "leveldb state: a piece was refused");
+    if (!builder.add(op))
+      throw sdk::Error(KVS_E_INTERNAL, "leveldb state: cannot apply the redo record");
   }
   builder.add_applied(at, meta);
   builder.batch()->remove(to_leveldb(kRedoKey));

@@ -1,10 +1,11 @@
-// Turning a kvs_kv_batch into LevelDB batches.
+// Converts a kvs_kv_batch to LevelDB batches.
 //
-// LevelDB has no range deletion: the keys are looked up and deleted one by one.  A batch whose
-// deletions stay below kChunkDeletions becomes one atomic WriteBatch.  A larger one would hold all
-// its keys in memory; it is written in pieces instead, made atomic by a redo record: the record,
-// holding the whole batch, is written first and removed with the last piece.  Applying a batch
-// twice gives the same result as once, so recovery simply applies the record again.
+// LevelDB has no range deletion, so the keys are looked up and deleted individually.  A batch with
+// up to kChunkDeletions such deletions becomes one atomic WriteBatch.
+//
+// A larger batch is written in chunks to bound memory.  A redo record keeps it atomic: the record
+// holds the whole batch, is written first, and is removed with the last chunk.  Batches are
+// idempotent, so recovery applies the record again.
 #pragma once
 
 #include <cstdint>
@@ -19,17 +20,16 @@
 
 namespace kvstore::storage_leveldb {
 
-// Applies operations in order to a WriteBatch that it owns.
-// With a flush function the batch is handed to it whenever it is full; without one, add() gives up
-// (false) when the deletions of ranges exceed kChunkDeletions.
+// Adds operations, in order, to a WriteBatch that it owns.  A full batch is passed to `flush`.
+// Without `flush`, add() returns false when range deletions exceed kChunkDeletions keys.
 class BatchBuilder {
  public:
   static constexpr uint64_t kChunkDeletions = 16384;
   static constexpr size_t kChunkBytes = 2u << 20;
   using Flush = std::function<void(WriteBatch*)>;
 
-  // has_ranges: the operations contain a DELETE_RANGE, which must see the keys put before it in the
-  // batch.
+  // Set `has_ranges` if the operations include a DELETE_RANGE, which must see earlier puts of the
+  // same batch.
   BatchBuilder(Database& db, bool has_ranges, Flush flush = nullptr)
       : db_(db), has_ranges_(has_ranges), flush_(std::move(flush)) {}
 
@@ -51,10 +51,10 @@ class BatchBuilder {
   std::string key_;
 };
 
-// The redo record of a batch, and its way back.
+// Returns the redo record for a batch.
 std::string encode_redo(const kvs_kv_batch& batch, const kvs_applied& applied);
-// Applies a redo record in pieces and removes it with the last one; `sync`: that one is synced.
-// Throws CORRUPT when the record is damaged.
+// Applies a redo record in chunks, and removes it with the last chunk.  If `sync` is set, that
+// write is synced.  Throws CORRUPT if the record is damaged.
 void apply_redo(Database& db, const std::string& record, bool sync);
 
 }  // namespace kvstore::storage_leveldb

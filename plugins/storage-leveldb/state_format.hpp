@@ -3,7 +3,7 @@
 //   space(1 byte, < 16) key   a pair of the state machine
 //   0x10 "A"                  applied mark: term, index (be64 each)
 //   0x10 "M"                  the core's meta blob
-//   0x10 "R"                  redo record: a large write in progress (state_redo.hpp)
+//   0x10 "R"                  redo record: a large write in progress (state_batch.hpp)
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ constexpr std::string_view kRedoKey =
     "\x10"
     "R";
 
-// Prefixes `key` with its space, in a string that keeps its memory from call to call.
+// Prefixes `key` with its space.  The result points into `out`, a reusable buffer.
 inline std::string_view space_key(uint32_t space, std::string_view key, std::string* out) {
   out->assign(1, static_cast<char>(space));
   out->append(key);

@@ -13,9 +13,9 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-// LevelDB's format (its doc/log_format.md): blocks, and in them pieces of records, each behind a
-// checksum (4 bytes), its length (2) and its type (1).  The rest of a block that is too short for
-// this header is not used.
+// LevelDB's log format (doc/log_format.md in LevelDB): a file consists of blocks, which contain
+// record fragments.  A fragment header has a checksum (4 bytes), a length (2) and a type (1).  The
+// end of a block is unused if it is too short for a header.
 constexpr size_t kBlockBytes = 32768;
 constexpr size_t kHeaderBytes = 7;
 constexpr size_t kTypeAt = 6;
@@ -27,7 +27,7 @@ uint32_t masked_crc32c(const uint8_t* data, size_t size) {
   return (crc >> 15 | crc << 17) + 0xa282ead8u;
 }
 
-// The size of the whole piece at `at`, with its header; 0 when there is none.
+// Returns the size of the fragment at `at`, including its header, or 0 if it is invalid.
 size_t piece_bytes(const uint8_t* at, size_t left) {
   if (left < kHeaderBytes) return 0;
   const size_t size = kHeaderBytes + at[4] + size_t{at[5]} * 256;
@@ -36,11 +36,11 @@ size_t piece_bytes(const uint8_t* at, size_t left) {
   return crc == masked_crc32c(at + kTypeAt, size - kTypeAt) ? size : 0;
 }
 
-// Where the last record ends that is whole, like all before it.
+// Returns the end offset of the longest prefix of intact records.
 uint64_t end_of_records(int fd, const std::string& path) {
   std::array<uint8_t, kBlockBytes> block;
   uint64_t end = 0;
-  bool inside = false;  // a record whose last piece has not come
+  bool inside = false;  // true until the last fragment of a record has been read
   for (uint64_t begin = 0;; begin += kBlockBytes) {
     const ssize_t got = ::pread(fd, block.data(), block.size(), static_cast<off_t>(begin));
     if (got < 0) throw sdk::system_error("read", path, errno);
@@ -62,11 +62,11 @@ uint64_t end_of_records(int fd, const std::string& path) {
 
 uint64_t size_of(int fd, const std::string& path) {
   struct stat found {};
-  if (::fstat(fd, &found) != 0) throw sdk::system_error("look at", path, errno);
+  if (::fstat(fd, &found) != 0) throw sdk::system_error("stat", path, errno);
   return static_cast<uint64_t>(found.st_size);
 }
 
-// `end`: where the whole records end.
+// `end` is the result of end_of_records().
 void check_synced(const std::string& path, uint64_t end, uint64_t synced_bytes) {
   if (end >= synced_bytes) return;
   throw sdk::Error(KVS_E_CORRUPT, path + " is damaged at byte " + std::to_string(end) + ": " +

@@ -1,8 +1,8 @@
-// The end of LevelDB's append-only files after a power cut.
+// Repairs the tail of LevelDB's append-only files after a power failure.
 //
-// The kernel writes pages in any order.  When the power goes meanwhile, a file can have grown but
-// lack some of its last pages, which then read as zeros.  LevelDB takes that for damage, or passes
-// over the gap without a word.  What was not synced need not survive, but without a gap.
+// The kernel writes pages in any order.  After a power failure, a file may have grown but lack some
+// of its last pages, which read as zeros.  LevelDB either reports corruption or silently skips the
+// gap.  Unsynced writes may be lost, but those that survive must be a prefix.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +10,12 @@
 
 namespace kvstore::storage_leveldb {
 
-// Cuts off what follows the last whole record.  The rest is durable on return.  Throws CORRUPT when
-// the whole records end before `synced_bytes`: LevelDB takes some damage for the end of the file,
-// and would come up with less than was synced.
+// Truncates the file at the first damaged or incomplete record, and syncs it.  Throws CORRUPT if
+// that record starts before `synced_bytes`.  LevelDB mistakes some damage for the end of the file,
+// and would lose synced data.
 void cut_torn_tail(const std::string& path, uint64_t synced_bytes);
 
-// The same for a file that was synced to its end: throws CORRUPT when anything in it is damaged.
+// Verifies a file that was synced completely.  Throws CORRUPT if any record is damaged.
 void check_whole(const std::string& path);
 
 }  // namespace kvstore::storage_leveldb

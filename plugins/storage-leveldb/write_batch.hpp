@@ -11,9 +11,9 @@
 
 namespace kvstore::storage_leveldb {
 
-// Numbers of one batch or of many.
+// Statistics of one or more batches.
 struct Written {
-  // Where deleted keys lie: one range per first byte, which is the space or the kind of a key.
+  // Bounds of the deleted keys.  There is one range per first byte (the space or the kind of key).
   struct Range {
     std::string first;
     std::string last;
