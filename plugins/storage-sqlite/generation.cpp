@@ -13,13 +13,13 @@ namespace kvstore::storage_sqlite {
 namespace {
 
 constexpr const char* kFile = "/state.db";
-// Free pages that are cut off at a time.
+// Free pages to release in one step.
 constexpr uint64_t kShrinkPages = 1024;
-// How long a checkpoint that must empty the write-ahead file holds back new views.
+// Maximum time to wait for open views before a truncating checkpoint.  New views block meanwhile.
 constexpr std::chrono::milliseconds kCheckpointPatience{50};
 
-// kv: the pairs, each with a checksum.  meta: 1 applied mark (term, index), 2 the core's blob, 3 a
-// counter that gives a sync something to write.
+// Table kv holds the pairs, each with a checksum.  Table meta has three rows: 1 is the applied mark
+// (term, index), 2 the core's blob, and 3 a counter that gives a sync something to write.
 constexpr const char* kSchema = R"sql(
   CREATE TABLE IF NOT EXISTS kv(space INTEGER, key BLOB, value BLOB, sum INTEGER,
                                 PRIMARY KEY(space, key)) WITHOUT ROWID;
@@ -149,7 +149,7 @@ Generation::Generation(sdk::GenerationDir dir, const Options& options, bool crea
   if (!create && !std::filesystem::exists(path_))
     throw corrupt_state("the database is missing: " + path_);
   writer_ = std::make_unique<Connection>(path_);
-  // Commits leave the write-ahead file to sync(), unless nobody calls it.
+  // sync() normally runs the checkpoints.  Commits do so only as a fallback, at wal_bytes_max.
   Options writer_options = options_;
   writer_options.wal_checkpoint_bytes = options_.wal_bytes_max;
   prepare_writer(*writer_, dir_.path(), writer_options, kSchema, create);
@@ -199,8 +199,8 @@ void Generation::write(const kvs_kv_batch& batch, const kvs_applied& applied) {
 }
 
 void Generation::sync() {
-  // The bulk is synced beside the writer, which then waits only for the rest.  A descriptor of our
-  // own is harmless on the write-ahead file: SQLite keeps its locks on the other two.
+  // Sync most of the data without blocking the writer.  Opening and closing the write-ahead file is
+  // safe, because SQLite holds its locks on the database and the -shm file.
   int raw = ::open((path_ + "-wal").c_str(), O_RDONLY | O_CLOEXEC);
   if (raw < 0 && errno != ENOENT) throw sdk::system_error("open", path_ + "-wal", errno);
   if (raw >= 0) {
@@ -212,12 +212,13 @@ void Generation::sync() {
     writer_->set_full_sync(true);
     writer_->transact([&] { put_meta(put_mark_, kSyncRow, ++syncs_, 0, {}); });
   }
-  // A write-ahead file that the disk has no room for a second time is emptied, whatever its size.
+  // Truncate the write-ahead file early if it is larger than the free disk space.
   const bool scarce = sdk::free_bytes(path_) < file_bytes("-wal");
   checkpoint(shrink() || scarce);
 }
 
-// Gives free pages back, some at a time so that no write waits long; whether there were any.
+// Releases free pages in small steps, so that no write waits long.  Returns true if it did any
+// work.
 bool Generation::shrink() {
   for (bool any = false;; any = true) {
     std::lock_guard lock(writer_mutex_);
@@ -230,7 +231,7 @@ void Generation::checkpoint(bool empty_file) {
   std::lock_guard checkpoint_lock(checkpoint_mutex_);
   checkpointer_->checkpoint_passive();
   if (!empty_file && file_bytes("-wal") < options_.wal_bytes_max) return;
-  // Overlapping views kept the write-ahead file in use: hold new ones back for a moment.
+  // Overlapping views can keep the write-ahead file in use, so block new views briefly.
   struct Pause {
     explicit Pause(StateReaderPool& p) : pool(p) {}
     ~Pause() { pool.resume(); }
@@ -297,8 +298,8 @@ StagedGeneration::StagedGeneration(const std::string& dir, const Options& option
 void StagedGeneration::put(uint32_t space, const kvs_pair* pairs, uint32_t n) {
   for (uint32_t i = 0; i < n; ++i)
     put_pair(put_, space, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
-  // Each time, so that a full disk is met here and not by restore_commit: the host can do without
-  // this restore, but not without a state that has failed.
+  // Commit in every call, so that a full disk is reported here and not by restore_commit.  The host
+  // can abandon a restore, but cannot continue with a failed state.
   connection_->exec("COMMIT");
   connection_->exec("BEGIN IMMEDIATE");
 }
@@ -312,7 +313,7 @@ void StagedGeneration::finish(const AppliedMark& mark) {
   connection_->exec("COMMIT");
   put_ = Statement();
   connection_.reset();
-  // Only now: another descriptor on the database's file would end SQLite's locks when closed.
+  // Sync after closing the connection: closing another descriptor would release SQLite's locks.
   sdk::sync_file(dir_ + kFile);
   sdk::sync_dir(dir_);
 }

@@ -23,13 +23,13 @@ struct AppliedMark {
   std::string meta;
 };
 
-// Checks the checksum of a row of kv.
+// Returns the checksum of a row of table kv.
 uint64_t pair_sum(uint64_t space, std::string_view key, std::string_view value);
 
-// An error that says that the stored state is damaged.
+// Returns a CORRUPT error for the state.
 sdk::Error corrupt_state(const std::string& what);
 
-// Which way an iterator runs and what it selects; each shape is one SQL text.
+// The direction, bounds and columns of a scan.  Each shape has its own SQL statement.
 struct ScanShape {
   bool reverse = false;
   bool bounded = false;  // has an upper bound
@@ -39,17 +39,18 @@ struct ScanShape {
   }
 };
 
-// A connection of one view with its statements.
+// The connection and prepared statements of one view.
 class StateReader {
  public:
   StateReader(const std::string& path, const Options& options);
 
-  // A deferred BEGIN takes its snapshot at the first read: reading the mark here pins it.
+  // Begins a read transaction and returns the applied mark.  Reading the mark pins the snapshot,
+  // which a deferred BEGIN alone does not.
   kvs_log_id begin();
   void end() noexcept;
   std::string meta();
   Statement& select_value() { return select_value_; }
-  // Statements for iterators, kept between them.
+  // A cache of prepared statements for iterators.
   Statement take_scan(const ScanShape& shape);
   void give_scan(const ScanShape& shape, Statement statement) noexcept;
 
@@ -61,17 +62,17 @@ class StateReader {
 
 using StateReaderPool = ReaderPool<StateReader>;
 
-// Shared by the State and the views on it; the last owner closes it, and removes its files unless
-// it is in force.
+// A state database, shared by the State and its views.  The last owner closes it, and removes its
+// files unless it is the current generation.
 //
-// Concurrency: write() and get_many() on one thread; sync() on any, beside it; readers() on any.
+// Concurrency: write() and get_many() on one thread; sync() and readers() on any thread.
 class Generation {
  public:
-  // create: makes the database, holding the empty state.
+  // If `create` is set, creates a database with an empty state.
   Generation(sdk::GenerationDir dir, const Options& options, bool create);
 
   void write(const kvs_kv_batch& batch, const kvs_applied& applied);
-  // Makes every write that returned before durable, and keeps the write-ahead file small.
+  // Makes all completed writes durable, and checkpoints the write-ahead file if it is large.
   void sync();
   kvs_status get_many(uint32_t space, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                       void* ctx);
@@ -101,8 +102,8 @@ class Generation {
   std::unique_ptr<StateReaderPool> readers_;
 };
 
-// A generation being filled by a restore: written without journal or syncs, since a crash throws it
-// away.
+// A generation that a restore is filling.  It needs no journal or syncs, because it is discarded
+// after a crash.
 class StagedGeneration {
  public:
   StagedGeneration(const std::string& dir, const Options& options);

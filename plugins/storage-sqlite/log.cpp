@@ -15,18 +15,18 @@ namespace {
 constexpr sdk::EngineTag kTag{"sqlite", KVS_LOG_ID, 1};
 constexpr const char* kDirectory = "/sqlite-log";
 constexpr const char* kFile = "/log.db";
-// Deletions of compacted entries: a compaction does this many at once, every write twice as many as
-// it has entries and a few more, so that the sweep keeps ahead of the appends and no call pays for
-// all of it.
+// Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
+// deletes up to kSweepPerCompaction entries.  A write deletes up to kSweepPerWrite plus two for
+// each entry that it appends, so deletion outpaces appending.
 constexpr uint64_t kSweepPerCompaction = 2048;
 constexpr uint64_t kSweepPerWrite = 64;
-// Free pages cut off the database by one compaction.
+// Free pages to release in one compaction.
 constexpr uint64_t kShrinkPerCompaction = 2048;
-// Indexes are rowids.
+// Log indexes are stored as rowids, which are signed.
 constexpr uint64_t kIndexMax = std::numeric_limits<int64_t>::max();
 
-// meta: one row per record, with a checksum.  Rows: 1 hard state (term, voted_for, commit), 2 base
-// (term, index), 3 a counter that gives a sync something to write.
+// Table meta has three rows, each with a checksum: 1 is the hard state (term, voted_for, commit), 2
+// the base (term, index), and 3 a counter that gives a sync something to write.
 constexpr const char* kSchema = R"sql(
   CREATE TABLE IF NOT EXISTS meta(id INTEGER PRIMARY KEY, a INTEGER, b INTEGER, c INTEGER, sum INTEGER);
   CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER, kind INTEGER, crc INTEGER,
@@ -57,7 +57,7 @@ void put_meta(Statement& statement, uint64_t id, const MetaRecord& m) {
   statement.run();
 }
 
-// Reads from "SELECT a,b,c,sum FROM meta WHERE id=?1".
+// `statement` must be prepared from kSelectMeta.
 MetaRecord get_meta(Statement& statement, uint64_t id) {
   Resetter resetter(statement);
   statement.bind(1, id);
@@ -75,7 +75,7 @@ Held held(const kvs_hard_state& hard, const kvs_log_id& last) {
   return {last, hard.term, hard.voted_for};
 }
 
-// A read transaction of one call.
+// A read transaction that lasts for one call.
 class ReadScope {
  public:
   explicit ReadScope(LogReader& reader) : reader_(reader) { reader_.begin.run(); }
@@ -324,7 +324,7 @@ kvs_status Log::term(uint64_t index, uint64_t* term) {
     return KVS_OK;
   }
   reader->select_term.bind(1, index);
-  if (!reader->select_term.step()) return KVS_E_END;  // truncated since the caller looked
+  if (!reader->select_term.step()) return KVS_E_END;  // truncated concurrently
   *term = reader->select_term.number(0);
   return KVS_OK;
 }

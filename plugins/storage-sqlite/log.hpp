@@ -16,20 +16,20 @@
 
 namespace kvstore::storage_sqlite {
 
-// A connection of the log's readers with its statements.
+// The connection and prepared statements of one log reader.
 struct LogReader {
   LogReader(const std::string& path, const Options& options);
-  // The base, read first in the transaction of which it becomes part.
+  // Reads the base.  Call this first in each read transaction.
   kvs_log_id base();
 
   Connection connection;
   Statement begin, end, select_base, select_entries, select_term;
 };
 
-// Lifecycle: one object per open instance.  Each write is one transaction.
-// Concurrency: write(), compact(), reset() on one thread; the readers on any, beside it, each call
-// in one read transaction. Errors: sdk::Error; the C functions in log_table.cpp put the latch
-// around every call.
+// Lifecycle: one object per open instance.
+// Concurrency: write(), compact() and reset() on one thread; the other functions on any thread.
+// Each read and each write is one transaction.
+// Errors: throws sdk::Error.  sdk::LogTable applies the failure latch.
 class Log {
  public:
   Log(const kvs_host* host, const kvs_storage_options& options);
@@ -41,7 +41,7 @@ class Log {
   kvs_log_state state() const;
   kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
                   void* ctx);
-  // COMPACTED below the base, END above the last entry.
+  // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
 
@@ -50,12 +50,12 @@ class Log {
  private:
   void open_database();
   void recover();
-  // Of an entry that must be there, or of the base.
+  // Returns the term of the base or of an entry, which must exist.
   uint64_t term_of(uint64_t index);
   void store_hard_state(const kvs_hard_state& hard);
   void store_base(const kvs_log_id& base);
   void insert_entries(const kvs_log_write& w);
-  // Deletes at most count_max compacted entries and returns the first one left.
+  // Deletes at most count_max compacted entries.  Returns the index of the first remaining entry.
   uint64_t sweep(uint64_t count_max, uint64_t base_index);
   void publish(const kvs_hard_state& hard, const kvs_log_id& base, const kvs_log_id& last);
 
@@ -68,17 +68,17 @@ class Log {
   Statement put_meta_, insert_, truncate_, delete_range_, delete_all_;
   std::unique_ptr<ReaderPool<LogReader>> readers_;
 
-  // What readers see; written by the writer only.
+  // Shared with readers.  Only the writer changes these members.
   mutable std::mutex mutex_;
   kvs_hard_state hard_{};
   kvs_log_id base_{};
   kvs_log_id last_{};
 
-  // Of the writer: entries from here up to the base await their deletion.
+  // Used only by the writer.  Entries from sweep_from_ up to the base have not been deleted yet.
   uint64_t sweep_from_ = 1;
   uint64_t empty_syncs_ = 0;
 
-  std::unique_ptr<OpenMark> open_mark_;  // the last member, as it goes before the connections close
+  std::unique_ptr<OpenMark> open_mark_;  // last, so that it is destroyed before the connections
 };
 
 }  // namespace kvstore::storage_sqlite

@@ -14,7 +14,7 @@ namespace kvstore::storage_sqlite {
 namespace {
 
 constexpr const char* kName = "OPEN";
-// All that older versions write.
+// Older versions write only this line.
 constexpr const char* kFirstLine = "The log is open, or was not closed.\n";
 
 sdk::Error corrupt(const std::string& what) {
@@ -25,7 +25,7 @@ auto position(const Held& held) {
   return std::tuple(held.last.term, held.last.index);
 }
 
-// Always of the same length, so that it can be replaced in place.
+// The text has a fixed length, so that it can be overwritten in place.
 std::string text_of(const Held& held) {
   char fields[128];
   std::snprintf(fields, sizeof fields,
@@ -79,7 +79,7 @@ OpenMark::~OpenMark() {
   try {
     sdk::sync_dir(dir_);
   } catch (const sdk::Error&) {
-    // The next open says that the write-ahead file is missing, if it is.
+    // If OPEN reappears without the write-ahead file, the next open reports that.
   }
 }
 
@@ -101,7 +101,7 @@ void OpenMark::before(const Held& next) {
 
 void OpenMark::synced(const Held& now) {
   const std::string text = text_of(now);
-  // On a full disk the older record stays.
+  // If the disk is full, the previous record is kept.
   if (::pwrite(fd_.get(), text.data(), text.size(), 0) < 0 && errno != ENOSPC)
     throw sdk::system_error("write", path_, errno);
   held_ = now;

@@ -1,9 +1,7 @@
-// The file OPEN beside the log's database: it is there while the log is open, and says what the log
-// held when it was last synced.
+// The OPEN file exists while the log is open.  It records the state of the log at the last sync.
 //
-// After a crash SQLite takes a write-ahead file that is missing for one that was empty, and a
-// damaged place in it for its end.  The log would be shorter without a word, and the node could
-// vote twice.
+// After a crash, SQLite treats a missing write-ahead file as empty, and damage in it as its end.
+// Without this record the log would silently lose data, and the node could vote twice.
 #pragma once
 
 #include <optional>
@@ -14,7 +12,7 @@
 
 namespace kvstore::storage_sqlite {
 
-// The last entry, and term and vote of the hard state.
+// The last entry of a log, with the current term and vote.
 struct Held {
   kvs_log_id last{};
   uint64_t term = 0;
@@ -24,7 +22,8 @@ struct Held {
   bool covers(const Held& older) const;
 };
 
-// Lifecycle: the file goes with the object.  Concurrency: the log's writer only.
+// Lifecycle: the destructor removes the file, unless begin() found damage.
+// Concurrency: used only by the log's writer.
 class OpenMark {
  public:
   // The database is `name` in `dir`.  Throws CORRUPT when the log was not closed and its
@@ -34,12 +33,14 @@ class OpenMark {
   OpenMark& operator=(const OpenMark&) = delete;
   ~OpenMark();
 
-  // The log was opened with `found`.  Throws CORRUPT when that is less than what was synced.
+  // Checks the recovered state `found`.  Throws CORRUPT if it is older than the recorded state.
   void begin(const Held& found);
-  // Call it before a write that leaves `next`: the record must not name what the write may delete.
+  // Call this before a write that results in `next`.  It lowers the record if necessary, so that
+  // the record covers nothing that the write may delete.
   void before(const Held& next);
-  // `now` is durable.  This record is not synced, which would double the cost of each write: after
-  // a power cut it may be an older one, and that is true as well.
+  // Records that `now` is durable.  The file is not synced, because that would double the cost of
+  // each write.  After a power failure it may hold an older state, which is still a valid lower
+  // bound.
   void synced(const Held& now);
 
  private:
@@ -47,7 +48,7 @@ class OpenMark {
 
   const std::string dir_;
   const std::string path_;
-  bool stays_ = false;  // the next open must not take the log for closed
+  bool stays_ = false;  // keep the file, so that the next open also detects the damage
   std::optional<Held> found_;
   Held held_;
   sdk::Fd fd_;

@@ -11,19 +11,19 @@ const char kConfigSchema[] = R"json({
     "cache_bytes": {
       "type": "integer", "minimum": 262144, "maximum": 68719476736,
       "x-defaults": {"log": 8388608, "state": 67108864},
-      "description": "Page cache of the writer."
+      "description": "Page cache size of the writer."
     },
     "reader_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 2097152,
-      "description": "Page cache of each reader connection."
+      "description": "Page cache size of each reader connection."
     },
     "readers_idle": {
       "type": "integer", "minimum": 1, "maximum": 1024, "default": 8,
-      "description": "Reader connections kept open when unused."
+      "description": "Maximum number of idle reader connections."
     },
     "readers_max": {
       "type": "integer", "minimum": 1, "maximum": 1024, "default": 64, "x-descriptors": 2,
-      "description": "Reader connections, and so views, open at a time; more are BUSY."
+      "description": "Maximum number of reader connections. Each view needs one; further views fail with BUSY."
     },
     "page_bytes": {
       "enum": [4096, 8192, 16384, 32768], "default": 4096,
@@ -32,11 +32,11 @@ const char kConfigSchema[] = R"json({
     "wal_checkpoint_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824,
       "x-defaults": {"log": 4194304, "state": 16777216},
-      "description": "Size of the write-ahead file from which it is moved into the database."
+      "description": "Size of the write-ahead file that triggers a checkpoint."
     },
     "wal_bytes_max": {
       "type": "integer", "minimum": 1048576, "maximum": 17179869184, "default": 134217728,
-      "description": "Size of the write-ahead file from which new views wait for a moment so that it can be emptied."
+      "description": "Size of the write-ahead file at which new views are blocked briefly, so that the file can be truncated."
     }
   }
 })json";

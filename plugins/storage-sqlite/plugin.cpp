@@ -26,8 +26,7 @@ const void* get_interface(const char* id) noexcept {
   return nullptr;
 }
 
-// Every connection is used by one thread at a time, which needs a library that is built for
-// threads.
+// Different threads use different connections concurrently, which needs a thread-safe SQLite build.
 kvs_status load(const kvs_host*, kvs_error* err) noexcept {
   if (sqlite3_threadsafe() != 0) return KVS_OK;
   return sdk::fail(err, KVS_E_UNSUPPORTED, "the SQLite library is built without thread support");

@@ -13,8 +13,9 @@
 
 namespace kvstore::storage_sqlite {
 
-// Lifecycle: must outlive its leases.  Concurrency: all functions from any thread; a lease is used
-// by one thread at a time.  A reader is made when none is idle and fewer than `max` exist.
+// Creates a reader when none is idle and fewer than `max` exist.
+// Lifecycle: must outlive its leases.
+// Concurrency: the pool is thread-safe.  A lease is used by one thread at a time.
 template <typename Reader>
 class ReaderPool {
  public:
@@ -22,10 +23,10 @@ class ReaderPool {
 
   ReaderPool(size_t idle_max, size_t max, Make make)
       : idle_max_(idle_max), max_(max), make_(std::move(make)) {
-    idle_.reserve(idle_max);  // so that giving back never allocates
+    idle_.reserve(idle_max);  // so that returning a reader never allocates
   }
 
-  // Returns its reader to the pool when destroyed, unless the reader was dropped.
+  // Returns its reader to the pool when destroyed.
   class Lease {
    public:
     Lease(ReaderPool& pool, std::unique_ptr<Reader> reader)
@@ -45,7 +46,7 @@ class ReaderPool {
     std::unique_ptr<Reader> reader_;
   };
 
-  // When all `max` are taken: BUSY, wait for one, or make one more.
+  // The behavior when `max` readers are in use: throw BUSY, wait, or exceed the limit.
   enum class AtLimit { kFail, kWait, kExceed };
   Lease take(AtLimit at_limit) {
     std::unique_lock lock(mutex_);
@@ -70,8 +71,8 @@ class ReaderPool {
     }
   }
 
-  // Holds back new leases and waits for the present ones to end.  True when none is left; resume()
-  // must follow in either case.
+  // Blocks new leases, and waits up to `patience` for existing ones to end.  Returns true if all
+  // have ended.  The caller must call resume() in either case.
   bool pause(std::chrono::milliseconds patience) {
     std::unique_lock lock(mutex_);
     paused_ = true;

@@ -13,7 +13,7 @@ namespace kvstore::storage_sqlite {
 namespace {
 
 constexpr int kBusyTimeoutMs = 10000;
-// Fewer free bytes are kept for what comes next.
+// Free pages below this total size are kept for reuse.
 constexpr uint64_t kFreeBytesMin = 16u << 20;
 
 kvs_status status_of(int code, int sys_errno) {
@@ -32,9 +32,9 @@ kvs_status status_of(int code, int sys_errno) {
     case SQLITE_LOCKED:
       return KVS_E_BUSY;
     case SQLITE_IOERR:
-      // A read beyond the end, where the database says there is a page, is damage.
+      // A short read means that a page of the database is missing.
       if (code == SQLITE_IOERR_SHORT_READ || code == SQLITE_IOERR_CORRUPTFS) return KVS_E_CORRUPT;
-      // So is what was written and cannot be read any more.
+      // Data that was written but cannot be read is also corrupt.
       if (code == SQLITE_IOERR_READ) return KVS_E_CORRUPT;
       return sdk::status_of_errno(sys_errno);
     case SQLITE_CANTOPEN:
@@ -48,7 +48,7 @@ kvs_status status_of(int code, int sys_errno) {
   }
 }
 
-// The file is there and looks like ours, but the schema is not.
+// Returns true if the error means that the database lacks an expected table or column.
 bool lacks_schema(int code, const char* message) {
   return (code & 0xFF) == SQLITE_ERROR && (std::strstr(message, "no such table") != nullptr ||
                                            std::strstr(message, "no such column") != nullptr);
@@ -96,7 +96,7 @@ void Statement::run() {
 }
 
 void Statement::reset() noexcept {
-  sqlite3_reset(stmt_);  // repeats the code of the last step, which was reported then
+  sqlite3_reset(stmt_);  // ignore the result: step() has already reported it
 }
 
 uint64_t Statement::number(int column) const {
@@ -140,7 +140,7 @@ void Connection::run(sqlite3_stmt** prepared, const char* sql) {
     if (code != SQLITE_OK) fail(code, sql);
   }
   sqlite3_step(*prepared);
-  code = sqlite3_reset(*prepared);  // the step's own code
+  code = sqlite3_reset(*prepared);  // returns the result of the step
   if (code != SQLITE_OK) fail(code, sql);
 }
 
@@ -156,7 +156,7 @@ void Connection::rollback() noexcept {
   sqlite3_exec(db_, "ROLLBACK", nullptr, nullptr, nullptr);
 }
 
-// Throws the error unless the disk is full.
+// Waits if `error` means that the disk is full.  Rethrows it otherwise.
 void Connection::wait_for_space(const sdk::Error& error) {
   if (error.code() != KVS_E_NO_SPACE || !space_.again()) throw error;
   // The database may already have room for the pages of the write-ahead file.
@@ -185,7 +185,7 @@ void Connection::set_full_sync(bool full) {
   full_sync_ = full ? 1 : 0;
 }
 
-// Pages that cannot be moved now stay in the write-ahead file: because of a reader or a full disk.
+// Pages stay in the write-ahead file if a reader or a full disk prevents copying them.
 bool Connection::checkpoint(int mode) {
   int code = sqlite3_wal_checkpoint_v2(db_, nullptr, mode, nullptr, nullptr);
   if (code != SQLITE_OK && code != SQLITE_BUSY && code != SQLITE_FULL) fail(code, "checkpoint");
@@ -213,7 +213,7 @@ bool Connection::shrink(uint64_t pages_max) {
   if (free * pragma("page_size") < kFreeBytesMin || free < pragma("page_count") / 4) return false;
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";
   const int code = sqlite3_exec(db_, vacuum.c_str(), nullptr, nullptr, nullptr);
-  // Moving pages writes, too.  On a full disk that has to wait and is undone.
+  // Moving pages needs space, too.  On a full disk the vacuum is rolled back, and retried later.
   if (code == SQLITE_FULL) return false;
   if (code != SQLITE_OK) fail(code, vacuum.c_str());
   return true;
@@ -221,14 +221,14 @@ bool Connection::shrink(uint64_t pages_max) {
 
 void prepare_writer(Connection& connection, const std::string& dir, const Options& options,
                     const char* schema, bool create) {
-  // The switch to write-ahead mode is a transaction of its own: synced, or a power cut could leave
-  // a database that ignores its write-ahead file.
+  // The switch to write-ahead mode is a separate transaction.  It must be synced, or a power
+  // failure could leave a database that ignores its write-ahead file.
   connection.set_full_sync(true);
   connection.exec("PRAGMA page_size=" + std::to_string(options.page_bytes));
   connection.exec("PRAGMA auto_vacuum=INCREMENTAL");  // see Connection::shrink
   connection.exec("PRAGMA journal_mode=WAL");
-  // After a sync that failed, the kernel takes the pages for written, and no later sync writes
-  // them. So what an earlier process left in the write-ahead file is copied into the database.
+  // Copy the write-ahead file of the previous process into the database.  Syncing it is not enough:
+  // after a failed sync, the kernel considers unwritten pages clean.
   connection.checkpoint_truncate();
   // Debian's SQLite overwrites deleted content with zeros by default.
   connection.exec("PRAGMA secure_delete=OFF");

@@ -1,4 +1,4 @@
-// SQLite connections, statements and transactions as objects, with failures as sdk::Error.
+// RAII wrappers for SQLite connections, statements and transactions.  Failures throw sdk::Error.
 #pragma once
 
 #include <cstdint>
@@ -37,9 +37,9 @@ class Statement {
 
   void bind(int parameter, uint64_t v);
   void bind(int parameter, std::string_view bytes);
-  // True while there is a row.
+  // Advances to the next row.  Returns false if there is none.
   bool step();
-  // Steps a statement that gives no rows, and resets it.
+  // Executes a statement that returns no rows, and resets it.
   void run();
   void reset() noexcept;
   uint64_t number(int column) const;
@@ -71,27 +71,27 @@ class Connection {
   ~Connection();
 
   void exec(const std::string& sql);
-  // Runs `fn` in a transaction, which is undone when it throws.  While the disk is full it waits
-  // and runs `fn` again.
+  // Runs `fn` in a transaction, and rolls back if it throws.  If the disk is full, waits and runs
+  // `fn` again.
   template <typename Fn>
   void transact(Fn&& fn);
-  // Whether commits sync the write-ahead file.
+  // Sets whether commits sync the write-ahead file.
   void set_full_sync(bool full);
-  // PASSIVE: moves what it can beside readers and writers.  TRUNCATE: empties the write-ahead file,
-  // or does nothing (false) when somebody uses it.
+  // A passive checkpoint copies as many pages as it can without blocking readers or writers.  A
+  // truncating checkpoint empties the write-ahead file, or returns false if the file is in use.
   void checkpoint_passive();
   bool checkpoint_truncate();
-  // Cuts up to `pages_max` free pages off the database, if they are a good part of it; false when
-  // nothing was left to do.  The file itself gets shorter with the next checkpoint.
+  // Releases up to `pages_max` free pages if at least a quarter of the database is free.  Returns
+  // false if it did nothing.  The file shrinks at the next checkpoint.
   bool shrink(uint64_t pages_max);
   [[noreturn]] void fail(int code, const char* what);
   sqlite3* raw() { return db_; }
 
  private:
-  // BEGIN IMMEDIATE, COMMIT and ROLLBACK, prepared once.
+  // BEGIN IMMEDIATE and COMMIT are prepared once and reused.
   void begin();
   void commit();
-  void rollback() noexcept;  // harmless when SQLite rolled back by itself
+  void rollback() noexcept;  // harmless if SQLite has already rolled back
   void run(sqlite3_stmt** prepared, const char* sql);
   void wait_for_space(const sdk::Error& error);
   bool checkpoint(int mode);
@@ -106,8 +106,8 @@ class Connection {
   int full_sync_ = -1;  // unknown
 };
 
-// Opens the database of a writer in write-ahead mode, made durable with its name; schema is run
-// when `create`.  A database without the schema is CORRUPT.
+// Configures a writer connection for write-ahead mode, and syncs `dir`.  Runs `schema` if `create`
+// is set.  Statements on a database without the schema throw CORRUPT.
 void prepare_writer(Connection& connection, const std::string& dir, const Options& options,
                     const char* schema, bool create);
 void prepare_reader(Connection& connection, const Options& options);
@@ -129,7 +129,7 @@ void Connection::transact(Fn&& fn) {
   }
 }
 
-// Checksum of a row: SQLite has none of its own for the database's pages.
+// Returns the checksum of a row.  SQLite does not checksum database pages.
 uint64_t row_sum(uint64_t seed, std::string_view a, std::string_view b);
 
 }  // namespace kvstore::storage_sqlite

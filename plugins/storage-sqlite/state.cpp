@@ -85,7 +85,7 @@ void State::commit(StagedGeneration& staged, sdk::GenerationDir dir, const kvs_a
   mark.meta = applied.meta.len > 0 ? std::string(sdk::view(applied.meta)) : current_->mark().meta;
   staged.finish(mark);
   auto next = std::make_shared<Generation>(std::move(dir), options_, false);
-  // From here on this generation must survive, whatever happens to the pointer.
+  // Keep this generation even if the update of CURRENT fails: it may have taken effect.
   next->dir().keep();
   kvs_status status =
       latch_->write(nullptr, [&] { generations_.set_current(next->dir().number()); });
@@ -168,7 +168,7 @@ void Iter::step() {
 
 void Iter::seek(std::string_view key) {
   if (!reverse_) return start(key < lower_ ? lower_ : std::string(key), upper_);
-  // Up to and including the key is below its direct successor.
+  // The upper bound is exclusive, so use the key's immediate successor.
   std::string bound(key);
   bound.push_back('\0');
   start(lower_, upper_.has_value() && *upper_ < bound ? *upper_ : bound);

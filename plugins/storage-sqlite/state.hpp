@@ -19,8 +19,9 @@
 
 namespace kvstore::storage_sqlite {
 
-// Concurrency: write(), get_many() and commits on one thread; sync(), current() and new restores on
-// any, beside it.  Errors: sdk::Error; state_table.cpp puts the latch around every call.
+// Concurrency: write(), get_many() and commit() on one thread.  Any thread may concurrently call
+// sync() or current(), or begin a restore.
+// Errors: throws sdk::Error.  sdk::StateTable applies the failure latch.
 class State {
  public:
   State(const kvs_host* host, const kvs_storage_options& options);
@@ -31,18 +32,18 @@ class State {
                       void* ctx);
   std::string stats();
 
-  // The generation in force.
+  // Returns the current generation.
   std::shared_ptr<Generation> current() const;
 
   sdk::GenerationDir new_generation();
-  // Finishes a staged generation, which filled `dir`, and puts it in force.  From the switch of the
-  // pointer on, a failure leaves it open which one is in force: then the latch is set.
+  // Finishes the staged generation in `dir` and makes it current.  If the update of CURRENT fails,
+  // it is unknown which generation is current, so the failure is latched.
   void commit(StagedGeneration& staged, sdk::GenerationDir dir, const kvs_applied& applied);
 
   const Options& options() const { return options_; }
-  // The writer's own views are never refused: what is committed must be applied.
+  // The writer's views are exempt from readers_max, because committed entries must be applied.
   bool on_writer_thread() const { return writer_thread_.load() == std::this_thread::get_id(); }
-  // The latch outlives the State in the views.
+  // Views share the latch, so it can outlive the State.
   const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 
  private:
@@ -57,7 +58,7 @@ class State {
   std::atomic<std::thread::id> writer_thread_{};
 };
 
-// One thread at a time.
+// A point-in-time view of the state.  Not thread-safe.
 class View {
  public:
   explicit View(State& state);
@@ -70,13 +71,13 @@ class View {
 
  private:
   std::shared_ptr<sdk::FailureLatch> latch_;
-  // Destroyed in reverse: the connection returns to its pool before the generation may go.
+  // Order matters: the connection must return to its pool before the generation is destroyed.
   std::shared_ptr<Generation> generation_;
   StateReaderPool::Lease lease_;
   kvs_log_id at_;
 };
 
-// One thread at a time, like its view.
+// An iterator over a view.  Not thread-safe.
 class Iter {
  public:
   Iter(View& view, const kvs_iter_options& options);
@@ -97,7 +98,7 @@ class Iter {
   const bool keys_only_;
   const std::string lower_;                 // inclusive
   const std::optional<std::string> upper_;  // exclusive
-  // What the running statement has bound.
+  // The shape and bound parameters of the active statement.
   ScanShape shape_;
   std::string bound_lower_;
   std::optional<std::string> bound_upper_;
@@ -106,7 +107,7 @@ class Iter {
   sdk::PairBuffer pairs_;
 };
 
-// One thread at a time.  Destroyed without a commit it leaves nothing behind.
+// Fills a new generation, which is removed unless it is committed.  Not thread-safe.
 class Restore {
  public:
   explicit Restore(State& state)
