@@ -1,5 +1,5 @@
 -- The requests of bench/against-etcd, for wrk.
--- Arguments: kvstore|etcd, put|get|batch, bytes of a value, number of keys, puts of a batch.
+-- Arguments: kvstore|etcd, put|get|batch, value size in bytes, number of keys, puts per batch.
 
 local digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 
@@ -62,7 +62,7 @@ function init(args)
   math.randomseed(1)
   local system, operation = args[1], args[2]
   local bytes, keys, batch = tonumber(args[3]), tonumber(args[4]), tonumber(args[5])
-  -- Made before the measurement, which then costs the generator next to nothing.  64 MiB at most.
+  -- Build the requests in advance (up to 64 MiB), so that wrk uses little CPU during the measurement.
   local size = bytes * (operation == "batch" and batch or 1)
   for i = 1, math.max(16, math.min(keys, math.floor(2 ^ 26 / size))) do
     requests[i] = make(system, operation, bytes, keys, batch)

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by the scripts of this folder: a cluster for one measurement, and medians.
+# Helpers for the scripts in this folder: a temporary cluster, statistics and option parsing.
 # shellcheck source-path=SCRIPTDIR source=../scripts/common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../scripts/common.sh"
 KVS_SCRIPT=bench/$(basename "$0")
@@ -22,7 +22,7 @@ stop_cluster() {
 trap 'kill $(jobs -p) 2>/dev/null; stop_cluster' EXIT
 trap 'exit 130' INT TERM
 
-# start_cluster NODES ENGINE: an empty cluster, ready for requests; $servers has its URLs.
+# start_cluster NODES ENGINE: starts an empty cluster, waits until it is ready, and sets $servers to its URLs.
 start_cluster() {
   local nodes=$1 engine=$2 i
   [[ -x $bin/kvstore-server ]] || die 1 "there are no programs in $bin; run scripts/build"
@@ -41,14 +41,14 @@ start_cluster() {
   done
 }
 
-# load ARGUMENTS: kvstore-client bench on the cluster; prints requests per second.
+# load ARGUMENTS: runs kvstore-client bench on the cluster and prints requests per second.
 load() {
   "$bin/kvstore-client" --server "$servers" --format json bench "$@" >"$bench_dir/load.json" ||
-    die 1 "the load failed: $(head -c 400 "$bench_dir/load.json")"
+    die 1 "the load generator failed: $(head -c 400 "$bench_dir/load.json")"
   field '["all"]["rate"]' "$bench_dir/load.json"
 }
 
-# field PATH FILE: one number of a JSON document, PATH in Python's notation.
+# field PATH FILE: prints a number from a JSON file.  PATH uses Python's subscript syntax.
 field() { python3 -c "import json,sys; print(round(json.load(open(sys.argv[1]))$1))" "$2"; }
 
 # median NUMBER...
@@ -77,7 +77,7 @@ options() {
       exit 2
     fi
     (($# > 1)) || die 2 "$1 needs a value"
-    [[ $name == storage || $2 =~ ^[1-9][0-9]*$ ]] || die 2 "$1: '$2' is no positive number"
+    [[ $name == storage || $2 =~ ^[1-9][0-9]*$ ]] || die 2 "$1: '$2' is not a positive integer"
     printf -v "$name" '%s' "$2"
     shift 2
   done

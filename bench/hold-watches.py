@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Opens N event streams that nothing happens on, dealt out to the servers in turn, says "open" and holds them.
+"""Opens N idle event streams, round-robin over the servers, prints "open" and keeps them open.
 
 usage: hold-watches.py N HOST:PORT[,HOST:PORT]
 Exits with 1 when a watch is refused or ends before this program is stopped.

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Puts keys with TTLs through one server, sees them end in a watch of another, prints how late each was.
+"""Puts keys with TTLs through one server, watches them expire on another, and prints the delays.
 
 usage: ttl-lateness.py N HOST:PORT HOST:PORT
-A key's time counts from when its put was sent; one that ends before its time is "early".
+A TTL is counted from when the put was sent.  A key that expires sooner is "early".
 """
 import http.client
 import json
@@ -16,7 +16,7 @@ TTLS = [1.0, 2.0, 3.0, 5.0]
 
 
 class Ends:
-    """The keys' times, and how far from them they ended."""
+    """The deadline of each key, and the observed expiry delays."""
 
     def __init__(self, count):
         self.count = count
@@ -61,10 +61,10 @@ def main():
         writer.join()
     watcher.join(60)
     if watcher.is_alive():
-        sys.exit("%d of %d keys did not end" % (count - len(ends.late), count))
+        sys.exit("%d of %d keys did not expire" % (count - len(ends.late), count))
     late = sorted(ends.late)
     print(
-        "%d keys: %d early; late by %.0f ms (median), %.0f (99%%), %.0f (most)"
+        "%d keys: %d early; late by %.0f ms (median), %.0f (99%%), %.0f (max)"
         % (count, sum(x < 0 for x in late), late[count // 2] * 1e3, late[count * 99 // 100] * 1e3, late[-1] * 1e3)
     )
 
