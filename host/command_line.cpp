@@ -11,11 +11,11 @@
 namespace kvstore::host {
 namespace {
 
-// A flag with a value that sets one key of the configuration, if any.
+// A flag that takes a value.
 struct Flag {
   const char* name;         // "--node-id"
   const char* environment;  // "KVSTORE_NODE_ID"
-  const char* key;          // of the configuration; nullptr: handled by itself
+  const char* key;          // configuration key; nullptr if the flag is handled separately
   const char* type;         // shown in the help
   const char* help;
 };
@@ -23,26 +23,27 @@ struct Flag {
 constexpr Flag kFlags[] = {
     {"--node-id", "KVSTORE_NODE_ID", "node_id", "NAME", "Name of this node, unique in the cluster"},
     {"--bind-address", "KVSTORE_BIND_ADDRESS", "bind_address", "HOST:PORT",
-     "Address for other nodes (default 127.0.0.1:7001)"},
+     "Address to listen on for other nodes (default 127.0.0.1:7001)"},
     {"--advertise-address", "KVSTORE_ADVERTISE_ADDRESS", "advertise_address", "HOST:PORT",
-     "Address that other nodes are told (default: the bind address)"},
+     "Address advertised to other nodes (default: the bind address)"},
     {"--http-address", "KVSTORE_HTTP_ADDRESS", nullptr, "HOST:PORT",
      "Address of the HTTP API (default 127.0.0.1:8081)"},
     {"--http-port", "KVSTORE_HTTP_PORT", nullptr, "PORT",
-     "Port of the HTTP API, on the host of its address"},
+     "Port of the HTTP API; overrides the port in its address"},
     {"--grpc-port", "KVSTORE_GRPC_PORT", nullptr, "PORT", "Port of the gRPC API (needs a plugin)"},
     {"--data-dir", "KVSTORE_DATA_DIR", "data_dir", "DIR",
-     "Directory of this node's data (default data/NAME)"},
-    {"--peers", "KVSTORE_PEERS", nullptr, "HOST:PORT,...", "Nodes to ask for admission"},
+     "Data directory of this node (default data/NAME)"},
+    {"--peers", "KVSTORE_PEERS", nullptr, "HOST:PORT,...",
+     "Nodes to contact in order to join a cluster"},
     {"--initial-members", "KVSTORE_INITIAL_MEMBERS", nullptr, "NAME=HOST:PORT,...",
-     "Nodes that create a new cluster together: the same list on each of them"},
+     "Initial members of a new cluster; use the same list on every member"},
     {"--config", "KVSTORE_CONFIG", nullptr, "FILE", "Configuration file (JSON)"},
     {"--log-level", "KVSTORE_LOG_LEVEL", "log_level", "LIST",
-     "trace, debug, info, warn, error or off, and module=level: info,raft=debug"},
+     "trace, debug, info, warn, error or off, with optional per-module levels: info,raft=debug"},
     {"--log-file", "KVSTORE_LOG_FILE", "log_file", "FILE",
-     "File to which log lines are appended (default: stderr)"},
+     "Append log lines to this file (default: stderr)"},
     {"--plugin-dir", "KVSTORE_PLUGIN_DIR", "plugin_dir", "DIR",
-     "Directory of the plugins (default ../lib/kvstore/plugins beside the program)"},
+     "Plugin directory (default ../lib/kvstore/plugins, relative to the executable)"},
 };
 
 struct Switch {
@@ -51,24 +52,24 @@ struct Switch {
   const char* help;
 };
 
-constexpr Switch kBootstrap = {"--bootstrap", "KVSTORE_BOOTSTRAP",
-                               "Make a new cluster of this node; from the snapshot that "
-                               "'kvstore-client snapshot restore' placed in the data directory, if "
-                               "there is one"};
+constexpr Switch kBootstrap = {
+    "--bootstrap", "KVSTORE_BOOTSTRAP",
+    "Create a new single-node cluster. If 'kvstore-client snapshot restore' placed a snapshot in "
+    "the data directory, start from that snapshot"};
 constexpr Switch kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG",
                                  "Check configuration and plugins, then exit"};
 constexpr Switch kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG",
-                                 "Print the whole configuration, then exit"};
+                                 "Print the effective configuration, then exit"};
 constexpr Switch kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS",
                                  "List the plugins in the plugin directory, then exit"};
 
-// What was given, with the name under which errors mention it.
+// A value and the name of its source, for error messages.
 struct Given {
   std::string source;
   std::string value;
 };
 
-// What the command line and the environment say, before the configuration.
+// Looks up raw settings on the command line, then in the environment.
 class Collected {
  public:
   explicit Collected(const Environment& environment) : environment_(environment) {}
@@ -99,7 +100,7 @@ class Collected {
     if (given.value == "true" || given.value == "1") return true;
     if (given.value == "false" || given.value == "0") return false;
     return Status(Code::kInvalid,
-                  given.source + ": must be true or false, is \"" + given.value + '"');
+                  given.source + ": must be true or false, got \"" + given.value + '"');
   }
 
   const Environment& environment_;
@@ -120,7 +121,8 @@ std::vector<std::string> split(const std::string& text, char separator) {
   return parts;
 }
 
-// Text as JSON.  What is no UTF-8 stays as it is, for ConfigBuilder::set() to refuse.
+// Encodes `text` as a JSON string.  Invalid UTF-8 is returned unchanged, so that
+// ConfigBuilder::set() rejects it.
 std::string json_string(const std::string& text) {
   return is_utf8(text) ? Json(text).dump() : text;
 }
@@ -131,9 +133,8 @@ void declare(CLI::App& app) {
     app.add_option(f.name, help)->type_name(f.type)->expected(1);
   }
   const std::string set_help =
-      "Any key of the configuration, repeatable: --set raft.heartbeat_ms=50 [KVSTORE_SET, "
-      "separated "
-      "by ';']";
+      "Set any configuration key; may be repeated: --set raft.heartbeat_ms=50 [KVSTORE_SET, "
+      "separated by ';']";
   app.add_option("--set", set_help)
       ->type_name("KEY.PATH=VALUE")
       ->expected(1)
@@ -143,12 +144,12 @@ void declare(CLI::App& app) {
     app.add_flag(s.name, help);
   }
   app.footer(
-      "Flags win over the environment, the environment over the file, the file over defaults.\n"
-      "All keys of the file are described in config/README.md.\n\n"
-      "A cluster of one:    kvstore-server --node-id node1 --bootstrap\n"
-      "A cluster of three:  kvstore-server --node-id node1 --bind-address 10.0.0.1:7001 \\\n"
+      "Precedence, highest first: flags, environment, configuration file, defaults.\n"
+      "All configuration keys are described in config/README.md.\n\n"
+      "Single-node cluster: kvstore-server --node-id node1 --bootstrap\n"
+      "Three-node cluster:  kvstore-server --node-id node1 --bind-address 10.0.0.1:7001 \\\n"
       "    --initial-members node1=10.0.0.1:7001,node2=10.0.0.2:7001,node3=10.0.0.3:7001\n"
-      "  and the same on node2 and node3, with their own names and addresses.");
+      "  Run the same command on node2 and node3, with their own names and addresses.");
 }
 
 Result<uint16_t> parse_port(const Given& given) {
@@ -158,7 +159,7 @@ Result<uint16_t> parse_port(const Given& given) {
   unsigned long port = digits ? std::stoul(text) : 65536;
   if (port > 65535) {
     return Status(Code::kInvalid,
-                  given.source + ": must be a port of 0..65535, is \"" + text + '"');
+                  given.source + ": must be a port in 0..65535, got \"" + text + '"');
   }
   return static_cast<uint16_t>(port);
 }
@@ -214,7 +215,7 @@ Status apply_flags(CLI::App& app, const Collected& collected, ConfigBuilder* bui
   return *bootstrap ? builder->set(kBootstrap.name, "bootstrap", "true") : Status();
 }
 
-// The action asked for; with several, the first in this order.
+// Returns the requested action.  If several are requested, the first one listed below wins.
 Result<Action> chosen_action(CLI::App& app, const Collected& collected) {
   const std::pair<Switch, Action> actions[] = {{kListPlugins, Action::kListPlugins},
                                                {kPrintConfig, Action::kPrintConfig},
@@ -231,9 +232,10 @@ Result<CommandLine> build(CLI::App& app, const Environment& environment,
                           const std::string& program_dir) {
   Collected collected(environment);
   if (auto given = collected.value(app, flag("--grpc-port"))) {
-    return Status(Code::kInvalid, given->source +
-                                      ": there is no gRPC front end: the plugin api-grpc does not "
-                                      "exist yet; use --http-port");
+    return Status(
+        Code::kInvalid,
+        given->source +
+            ": gRPC is not supported: the plugin api-grpc does not exist yet; use --http-port");
   }
   CommandLine out;
   Result<Action> action = chosen_action(app, collected);
@@ -249,7 +251,7 @@ Result<CommandLine> build(CLI::App& app, const Environment& environment,
   if (Status status = apply_sets(app, collected, &builder); !status) return status;
   if (Status status = apply_flags(app, collected, &builder); !status) return status;
   if (out.action == Action::kListPlugins) {
-    // Needs no node: a name only completes the configuration.
+    // Listing plugins needs no node, but a valid configuration needs a name.
     Status status = builder.set("--list-plugins", "node_id", "\"unnamed\"");
     if (!status) return status;
   }
@@ -268,7 +270,7 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
   app.set_version_flag("--version", "kvstore-server " + version);
   app.set_help_flag("--help,-h", "Print this help, then exit");
   declare(app);
-  // CLI11 takes the arguments from the back.
+  // CLI11 expects the arguments in reverse order.
   std::vector<std::string> reversed(arguments.rbegin(),
                                     arguments.rend() - (arguments.empty() ? 0 : 1));
   try {

@@ -1,4 +1,5 @@
-// The command line of kvstore-server: flags over environment over file over defaults.
+// Command-line parsing for kvstore-server.
+// Precedence, highest first: flags, environment, configuration file, defaults.
 #pragma once
 
 #include <functional>
@@ -12,34 +13,34 @@ namespace kvstore::host {
 
 enum class Action {
   kRun,
-  kCheckConfig,  // the config was read and is valid: load the plugins too, then exit
+  kCheckConfig,  // the configuration is valid; load the plugins, then exit
   kPrintConfig,
   kListPlugins,
-  kExit  // `output` (help or version) was asked for
+  kExit  // print `output` (help or version) and exit
 };
 
 struct CommandLine {
   Action action = Action::kRun;
   Config config;       // for kListPlugins only plugin_dir and log_level need be meaningful
-  std::string output;  // for kExit: what to print on stdout
-  // "--config: PATH: ", for errors that only the plugins find; empty without a file.
+  std::string output;  // for kExit: the text to print on stdout
+  // Prefix for errors found while loading plugins: "--config: PATH: ".  Empty if there is no file.
   std::string config_prefix;
 };
 
-// What a usage or configuration error makes the program exit with.
+// Exit code for a usage or configuration error.
 inline constexpr int kExitUsage = 2;
 
 // Reads an environment variable; nullptr when it is not set.
 using Environment = std::function<const char*(const char*)>;
 
-// `arguments` begins with the program's name; `program_dir` is the directory of the executable,
-// from which the default plugin_dir derives.  A failure is one line for stderr; exit with
-// kExitUsage.
+// Parses the arguments and builds the configuration.  `arguments` starts with the program name.
+// The default plugin_dir is relative to `program_dir`, the directory of the executable.  On
+// failure, the caller should print the one-line message to stderr and exit with kExitUsage.
 Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments,
                                        const Environment& environment,
                                        const std::string& program_dir, const std::string& version);
 
-// The directory of the running executable; "." when it cannot be found out.
+// Returns the directory of the running executable, or "." if it cannot be determined.
 std::string program_directory();
 
 }  // namespace kvstore::host

@@ -53,7 +53,7 @@ void read_plugin(const Json& document, const char* key, PluginChoice* out) {
   out->options_json = it->value("options", Json::object()).dump();
 }
 
-// `document` matches the schema.
+// Requires that `document` matches the schema.
 Config read_config(const Json& document) {
   Config c;
   top_fields(
@@ -88,9 +88,9 @@ Config read_config(const Json& document) {
   return c;
 }
 
-// ---- what a schema cannot say
+// ---- constraints that the schema cannot express
 
-// "storage-leveldb" of "/opt/x/storage-leveldb.so".
+// Returns "storage-leveldb" for "/opt/x/storage-leveldb.so".
 std::string base_name(const std::string& plugin) {
   std::string name = plugin.substr(plugin.rfind('/') + 1);
   if (name.size() > 3 && name.ends_with(".so")) name.resize(name.size() - 3);
@@ -115,7 +115,8 @@ Status check_advertised(const std::string& pointer, const std::string& text) {
   HostPort address = parse_address(text).value();
   if (is_wildcard(address.host) || address.port == 0) {
     return bad(pointer,
-               '"' + text + "\" is nothing that others can connect to; name a host and a port");
+               '"' + text +
+                   "\" is not an address that others can connect to; use a specific host and port");
   }
   return Status();
 }
@@ -123,8 +124,8 @@ Status check_advertised(const std::string& pointer, const std::string& text) {
 Status check_reachable(const Config& c) {
   if (c.advertise_address.empty() && is_wildcard(parse_address(c.bind_address).value().host)) {
     return bad("/bind_address", '"' + c.bind_address +
-                                    "\" listens on every address; say with advertise_address which "
-                                    "one other nodes are to use");
+                                    "\" listens on every address; set advertise_address to the one "
+                                    "that other nodes should use");
   }
   return Status();
 }
@@ -148,7 +149,7 @@ Status check_initial_members(const std::vector<std::string>& list) {
   return Status();
 }
 
-// What concerns one key alone and a schema cannot say.
+// Checks constraints on individual keys.
 Status check_each(const Config& c) {
   if (Status s = check_address("/bind_address", c.bind_address); !s) return s;
   if (!c.advertise_address.empty()) {
@@ -176,11 +177,11 @@ Status check_apis(const Config& c) {
     const std::string pointer = "/apis/" + std::to_string(i);
     if (parse_address(api.listen).value().port != 0 && !listeners.insert(api.listen).second) {
       return bad(pointer + "/listen",
-                 '"' + api.listen + "\" is in use already; choose another port");
+                 '"' + api.listen + "\" is already in use; choose another port");
     }
     if (!names.insert(api.name).second) {
       return bad(pointer + "/name",
-                 "two front ends are called \"" + api.name + "\"; give each a name of its own");
+                 "two APIs are named \"" + api.name + "\"; give each a unique name");
     }
   }
   return Status();
@@ -201,14 +202,13 @@ Status check_raft(const Config& c) {
   return Status();
 }
 
-// What concerns several keys: checked once all sources are known.
+// Checks constraints that involve several keys.  Runs after all sources are merged.
 Status check_together(const Config& c) {
   if (Status s = check_reachable(c); !s) return s;
   if (c.bootstrap && !c.initial_members.empty()) {
-    return bad(
-        "/initial_members",
-        "creates a cluster of all its nodes, but bootstrap is true, which creates one of this "
-        "node alone; remove one of them");
+    return bad("/initial_members",
+               "cannot be combined with bootstrap, which creates a single-node cluster; remove one "
+               "of them");
   }
   if (Status s = check_apis(c); !s) return s;
   return check_raft(c);
@@ -223,8 +223,8 @@ void fill_names(Config* c) {
 void add_warnings(Config* c) {
   for (const ApiChoice& api : c->apis) {
     if (!is_loopback(parse_address(api.listen).value().host)) {
-      c->warnings.push_back("front end " + api.name + " listens on " + api.listen +
-                            " without TLS and authentication: anyone who can reach it can read and "
+      c->warnings.push_back("API " + api.name + " listens on " + api.listen +
+                            " without TLS or authentication: anyone who can reach it can read and "
                             "change everything");
     }
   }
@@ -232,7 +232,7 @@ void add_warnings(Config* c) {
 
 // ---- one source
 
-// Keys that are spoken for but do not work yet, and the shorthand for log and state.
+// Rejects reserved keys and expands the "storage" shorthand into "log" and "state".
 Status expand(Json* document, const std::string& source) {
   for (const char* reserved : {"tls", "auth"}) {
     if (document->contains(reserved)) {
@@ -243,8 +243,8 @@ Status expand(Json* document, const std::string& source) {
   if (storage == document->end()) return Status();
   for (const char* role : {"log", "state"}) {
     if (document->contains(role)) {
-      return bad(source, std::string("/storage: stands for log and state, but ") + role +
-                             " is there too; keep one of them");
+      return bad(source, std::string("/storage: is shorthand for log and state, but ") + role +
+                             " is also set; remove one of them");
     }
   }
   Json both = std::move(*storage);
@@ -254,14 +254,14 @@ Status expand(Json* document, const std::string& source) {
   return Status();
 }
 
-// A pointer and message of the schema ("/raft: ...") behind its source.
+// Validates against the schema.  Prefixes the error ("/raft: ...") with `source`.
 Status check_document(const Json& document, const std::string& source) {
   Status status = schema().check(document, "");
   if (!status) return bad(source, status.message());
   return Status();
 }
 
-// Checks a document that may still lack what other sources give.
+// Validates a partial document.  Other sources may supply the missing keys.
 Status check_part(Json document, const std::string& source) {
   if (document.is_object() && !document.contains("node_id")) document["node_id"] = "unnamed";
   if (Status status = check_document(document, source); !status) return status;
@@ -269,25 +269,25 @@ Status check_part(Json document, const std::string& source) {
   return each ? Status() : bad(source, each.message());
 }
 
-// The value at a dotted path, made on the way; numbers lead into arrays.
+// Returns the value at a dotted path, creating it if necessary.  Numbers index into arrays.
 Result<Json*> locate(Json* at, const std::string& path) {
   std::istringstream steps(path);
   std::string step;
   while (std::getline(steps, step, '.')) {
-    if (step.empty()) return Status(Code::kInvalid, "the key has an empty part");
+    if (step.empty()) return Status(Code::kInvalid, "the key has an empty component");
     if (at->is_array()) {
       size_t index = 0;
       auto [end, error] = std::from_chars(step.data(), step.data() + step.size(), index);
       if (error != std::errc() || end != step.data() + step.size() || index > at->size()) {
-        return Status(Code::kInvalid, "\"" + step + "\" is no position 0.." +
-                                          std::to_string(at->size()) + " in a list");
+        return Status(Code::kInvalid, "\"" + step + "\" is not an index in 0.." +
+                                          std::to_string(at->size()) + " for this list");
       }
       if (index == at->size()) at->push_back(Json::object());
       at = &(*at)[index];
     } else if (at->is_object() || at->is_null()) {
       at = &(*at)[step];
     } else {
-      return Status(Code::kInvalid, "\"" + step + "\" is below a key that is no object");
+      return Status(Code::kInvalid, "\"" + step + "\" is under a key that is not an object");
     }
   }
   return at;
@@ -297,14 +297,14 @@ Json default_apis() {
   return Json::array({{{"plugin", "api-http"}, {"listen", "127.0.0.1:8081"}}});
 }
 
-// The position of the first API with the plugin "api-http", or the number of APIs.
+// Returns the index of the first API that uses "api-http", or apis.size() if there is none.
 size_t http_api(const Json& apis) {
   size_t i = 0;
   while (i < apis.size() && base_name(apis[i]["plugin"].get<std::string>()) != "api-http") ++i;
   return i;
 }
 
-// Sets one value; a role or list that is only partly given starts from its default.
+// Sets one value.  A role or list that is only partly specified starts from its default.
 Status assign(Json* document, const std::string& path, const Json& value) {
   const std::string top = path.substr(0, path.find('.'));
   if (!document->contains(top) && path != top) {
@@ -318,7 +318,7 @@ Status assign(Json* document, const std::string& path, const Json& value) {
   return Status();
 }
 
-// A copy of the document with one value set; "storage.x" sets log and state.
+// Returns a copy of the document with one value set; "storage.x" sets log and state.
 Result<Json> with_value(Json document, const std::string& path, const Json& value) {
   const std::string top = path.substr(0, path.find('.'));
   if (top == "tls" || top == "auth")
@@ -344,7 +344,7 @@ struct ConfigBuilder::Document {
   void note(const Json& keys, const std::string& source) {
     for (const auto& [key, unused] : keys.items()) sources[key] = source;
   }
-  // The source of "/key/...: message".
+  // Returns the source of the key named in a "/key/...: message" error.
   std::string source_of(const std::string& message) const {
     size_t end = message.find_first_of("/:", 1);
     auto it = sources.find(message.substr(1, end - 1));
@@ -390,7 +390,7 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
   if (!changed) return bad(source, path + ": " + changed.status().message());
   Status status = check_part(*changed, source);
   if (!status && !parsed.is_string()) {
-    // A name like 123 may look like a number.
+    // A name such as 123 parses as a number, so try it as a string too.
     Result<Json> as_text = with_value(document_->json, path, text);
     if (as_text && check_part(*as_text, source)) {
       changed = std::move(as_text);
@@ -504,7 +504,7 @@ Status validate_options(std::string_view schema_text, std::string_view options_j
 Result<HostPort> parse_address(std::string_view text) {
   auto fail = [&] {
     return Status(Code::kInvalid, '"' + std::string(text) +
-                                      "\" is not host:port with a port of 0..65535, e.g. "
+                                      "\" is not host:port with a port in 0..65535, e.g. "
                                       "127.0.0.1:7001 or [::1]:7001");
   };
   HostPort out;

@@ -1,6 +1,5 @@
-// The daemon's configuration: a plain struct with the defaults, read from JSON that is checked
-// against config/schema.json (embedded into the program).  Every key is described in
-// config/README.md.
+// The server configuration and its defaults.  It is read from JSON and validated against
+// config/schema.json, which is compiled into the program. config/README.md describes every key.
 #pragma once
 
 #include <cstdint>
@@ -92,15 +91,15 @@ struct Config {
   std::string cluster_name = "kvstore";
   std::string bind_address = "127.0.0.1:7001";
   std::string advertise_address;  // empty: bind_address
-  std::string data_dir;           // finished: never empty
+  std::string data_dir;           // never empty after finish()
   bool bootstrap = false;
   std::vector<std::string> peers;
   std::vector<std::string> initial_members;  // "name=host:port"
-  std::string plugin_dir;                    // finished: never empty
+  std::string plugin_dir;                    // never empty after finish()
   bool checked = false;
   std::string log_level = "info";
   std::string log_file;     // empty: stderr
-  PluginChoice log, state;  // without a name: as data_dir says
+  PluginChoice log, state;  // if unnamed, chosen from the contents of data_dir
   PluginChoice transport{"transport-thrift"};
   std::vector<ApiChoice> apis{{"api-http", "api-http", "127.0.0.1:8081", "", "{}"}};
   RaftConfig raft;
@@ -110,12 +109,12 @@ struct Config {
   HistoryConfig history;
   MembershipConfig membership;
 
-  // Things that work but that an operator should know, one line each.
+  // One-line warnings for the operator about settings that are valid but need attention.
   std::vector<std::string> warnings;
 };
 
-// Collects settings from several sources, later ones winning, and makes a Config of them.  Each
-// source is checked by itself, so that an error names the one it came from.
+// Merges settings from several sources into a Config.  Later sources override earlier ones.  Each
+// source is validated separately, so that an error can name its source.
 //
 //   ConfigBuilder b;
 //   b.add_file("node1.json"); b.set("--bind-address", "bind_address", "\"10.0.0.1:7001\"");
@@ -129,18 +128,19 @@ class ConfigBuilder {
   ConfigBuilder(const ConfigBuilder&) = delete;
   ConfigBuilder& operator=(const ConfigBuilder&) = delete;
 
-  // kNotFound or kIo when the file cannot be read.
+  // Adds a JSON file.  Returns kNotFound or kIo if it cannot be read.
   Status add_file(const std::string& path);
   Status add_text(const std::string& source, std::string_view json);
-  // Sets one key, a dotted path ("raft.heartbeat_ms", "apis.0.listen").  `value` is JSON; text that
-  // is not is taken as a string.
+  // Sets the key at a dotted path such as "raft.heartbeat_ms" or "apis.0.listen".  `value` is
+  // parsed as JSON; if that fails, it is treated as a string.
   Status set(const std::string& source, const std::string& path, std::string_view value);
-  // Replaces the port of the first front end with the plugin "api-http", or adds one on loopback.
+  // Sets the port of the first "api-http" API.  If there is none, adds one on loopback.
   Status set_http_port(const std::string& source, uint16_t port);
-  // The same for its whole address, "host:port".
+  // Like set_http_port(), but sets the full "host:port" address.
   Status set_http_address(const std::string& source, const std::string& address);
 
-  // `program_dir` is the directory of the executable, from which the default plugin_dir derives.
+  // Validates the merged settings and returns the Config.  The default plugin_dir is relative to
+  // `program_dir`, the directory of the executable.
   Result<Config> finish(const std::string& program_dir) const;
 
  private:
@@ -148,17 +148,17 @@ class ConfigBuilder {
   Document* document_;
 };
 
-// The whole configuration as JSON, indented, with every key: what --print-config shows.
+// Returns the complete configuration as indented JSON, as printed by --print-config.
 std::string to_json(const Config& config);
 
-// The keys with different values, as "raft.heartbeat_ms", in alphabetical order.
+// Returns the dotted paths of the keys whose values differ, in alphabetical order.
 std::vector<std::string> changed_keys(const Config& a, const Config& b);
 
 // The text of config/schema.json.
 std::string_view config_schema();
 
-// Checks JSON against a plugin's schema.  `where` is put in front of errors ("node1.json:
-// /log/options"). kInternal when the schema itself is unusable.
+// Validates options against a plugin's schema.  Errors are prefixed with `where`, for example
+// "node1.json: /log/options".  Returns kInternal if the schema itself is invalid.
 Status validate_options(std::string_view schema, std::string_view options_json,
                         const std::string& where);
 
@@ -166,7 +166,7 @@ struct HostPort {
   std::string host;  // without brackets
   uint16_t port = 0;
 };
-// "host:port" or "[v6]:port"; an empty host is refused.
+// Parses "host:port" or "[v6]:port".  Rejects an empty host.
 Result<HostPort> parse_address(std::string_view text);
 
 }  // namespace kvstore::host

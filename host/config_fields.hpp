@@ -1,4 +1,4 @@
-// The one list of the config's scalar keys, walked to read and to write JSON.  Internal to
+// The scalar configuration keys, listed once for both reading and writing JSON.  Internal to
 // config.cpp.
 #pragma once
 
@@ -6,7 +6,7 @@
 
 namespace kvstore::host {
 
-// Calls visit(key, member) for each.
+// Each function calls visit(key, member) for every key in its section.
 template <typename Visit, typename Raft>
 void raft_fields(Visit&& visit, Raft& c) {
   visit("heartbeat_ms", c.heartbeat_ms);

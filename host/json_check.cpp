@@ -16,7 +16,7 @@ namespace {
 
 using Adapter = valijson::adapters::NlohmannJsonAdapter;
 
-// valijson writes the place of an error as "<root>", "[raft]", "[heartbeat_ms]".
+// valijson reports the location of an error as "<root>", "[raft]", "[heartbeat_ms]".
 std::vector<std::string> path_of(const valijson::ValidationResults::Error& error) {
   std::vector<std::string> path;
   for (size_t i = 1; i < error.context.size(); ++i) {
@@ -56,7 +56,7 @@ const Json* child(const Json& value, const std::string& step) {
   return nullptr;
 }
 
-// The schema that governs a value's child, as far as "properties" and "items" lead there.
+// Returns the schema of a value's child, following only "properties" and "items".
 const Json* child_schema(const Json& schema, const Json& value, const std::string& step) {
   if (value.is_array()) {
     auto items = schema.find("items");
@@ -117,25 +117,25 @@ std::string explain_object(const Json& schema, const Json& value) {
   return "";
 }
 
-// What is wrong with `value` under `schema` in our own words; empty when it is something unusual.
+// Describes how `value` violates `schema`.  Returns "" for uncommon violations.
 std::string explain(const Json& schema, const Json& value) {
   std::string type = schema.contains("type") && schema["type"].is_string()
                          ? schema["type"].get<std::string>()
                          : "";
   if (!type.empty() && !has_type(value, type)) {
-    return "must be " + with_article(type) + range_text(schema) + ", is " + type_text(value) + ' ' +
-           shown(value);
+    return "must be " + with_article(type) + range_text(schema) + ", got " + type_text(value) +
+           ' ' + shown(value);
   }
   if (value.is_object()) return explain_object(schema, value);
   if (schema.contains("enum")) {
-    return "must be one of " + shown(schema["enum"]) + ", is " + shown(value);
+    return "must be one of " + shown(schema["enum"]) + ", got " + shown(value);
   }
   if (value.is_number() && !range_text(schema).empty()) {
-    return "must be" + range_text(schema) + ", is " + shown(value);
+    return "must be" + range_text(schema) + ", got " + shown(value);
   }
   if (value.is_string()) {
     if (schema.contains("pattern")) {
-      return "is " + shown(value) + ", which does not have the form " +
+      return "is " + shown(value) + ", which does not match the pattern " +
              schema["pattern"].get<std::string>();
     }
     if (value.get<std::string>().empty()) return "must not be empty";

@@ -1,4 +1,4 @@
-// JSON against JSON Schema, with errors that say what to do.  Internal: includes nlohmann_json.
+// JSON Schema validation with actionable errors.  Internal, because it includes nlohmann_json.
 #pragma once
 
 #include <string>
@@ -15,11 +15,11 @@ using Json = nlohmann::json;
 // A JSON Schema (draft 7, local references only), parsed once.
 class JsonSchema {
  public:
-  // kInternal when the text is no schema.
+  // Returns kInternal if `text` is not a valid schema.
   static Result<JsonSchema> parse(std::string_view text);
 
-  // kInvalid: "/pointer: what is wrong; remedy", for the first and deepest error.  `root` is put
-  // before the pointer.
+  // Validates `value`.  Returns kInvalid with "/pointer: problem; fix" for the first of the most
+  // deeply nested errors.  The pointer is prefixed with `root`.
   Status check(const Json& value, const std::string& root) const;
 
   const Json& json() const { return json_; }
@@ -28,13 +28,14 @@ class JsonSchema {
   Json json_;
 };
 
-// Whether a string may be written as JSON; Json takes any bytes and throws when it writes others.
+// Returns true if `text` is valid UTF-8.  Json stores any bytes, but throws when it serializes
+// invalid UTF-8.
 bool is_utf8(const std::string& text);
 
-// Parses JSON; kInvalid with line and column.
+// Parses JSON.  On a syntax error, returns kInvalid with the line and column.
 Result<Json> parse_json(std::string_view text);
 
-// The known word nearest to a mistyped one, or "" when none is near.
+// Returns the known word closest to a mistyped `word`, or "" if none is close.
 std::string nearest(const std::string& word, const std::vector<std::string>& known);
 
 }  // namespace kvstore::host

@@ -25,14 +25,14 @@ std::string stem_of(const fs::path& path) {
   return path.extension() == ".so" ? path.stem().string() : path.filename().string();
 }
 
-// Keeps shared objects mapped until the process ends.  Never destroyed: what a plugin's libraries
-// registered (thread-local destructors, atexit handlers) may run after main().
+// Keeps a shared object mapped until the process exits.  Thread-local destructors and atexit
+// handlers registered by a plugin's libraries may run after main().
 void keep_for_ever(shared_library library) {
   static auto* const kept = new std::vector<shared_library>;
   kept->push_back(std::move(library));
 }
 
-// dlerror's text without the path in front, which the message has already.
+// Returns the dlerror() text without the path, which the caller's message already contains.
 std::string reason(const std::string& what, const std::string& path) {
   std::string text = what;
   for (size_t at; (at = text.find(path + ": ")) != text.npos;) text.erase(at, path.size() + 2);
@@ -44,20 +44,20 @@ Status check_file(const fs::path& path, const std::string& remedy) {
   std::error_code error;
   fs::file_status status = fs::status(path, error);
   if (status.type() == fs::file_type::not_found) {
-    return plugin_error(Code::kNotFound, path, "there is no such file; " + remedy);
+    return plugin_error(Code::kNotFound, path, "no such file; " + remedy);
   }
-  if (error) return plugin_error(Code::kIo, path, "cannot be looked at: " + error.message());
+  if (error) return plugin_error(Code::kIo, path, "cannot be accessed: " + error.message());
   if (!fs::is_regular_file(status)) {
-    return plugin_error(Code::kInvalid, path, "is not a regular file; name the .so file");
+    return plugin_error(Code::kInvalid, path, "is not a regular file; specify the .so file");
   }
   if (access(path.c_str(), R_OK) != 0) {
     return plugin_error(Code::kInvalid, path,
-                        "may not be read by this user; change its permissions");
+                        "is not readable by this user; change its permissions");
   }
   return Status();
 }
 
-// Opens the object and returns its manifest, checked.
+// Opens the shared object and returns its validated manifest.
 Result<const kvs_plugin_manifest*> open_object(const std::string& path) {
   shared_library library;
   std::error_code error;
@@ -66,13 +66,14 @@ Result<const kvs_plugin_manifest*> open_object(const std::string& path) {
   } catch (const std::system_error& e) {
     return plugin_error(Code::kInvalid, path,
                         "cannot be loaded: " + reason(e.what(), path) +
-                            "; rebuild it on this machine, or install what it needs");
+                            "; rebuild it on this machine, or install its dependencies");
   }
   if (!library.has(KVS_PLUGIN_ENTRY_NAME)) {
     keep_for_ever(std::move(library));
-    return plugin_error(Code::kInvalid, path,
-                        "it does not export " KVS_PLUGIN_ENTRY_NAME
-                        "; it is no kvstore plugin, or its entry is hidden (use KVS_PLUGIN_ENTRY)");
+    return plugin_error(
+        Code::kInvalid, path,
+        "it does not export " KVS_PLUGIN_ENTRY_NAME
+        "; it is not a kvstore plugin, or its entry point is hidden (use KVS_PLUGIN_ENTRY)");
   }
   auto entry = reinterpret_cast<kvs_plugin_entry_fn>(
       &library.get<const kvs_plugin_manifest*()>(KVS_PLUGIN_ENTRY_NAME));

@@ -18,20 +18,20 @@ namespace kvstore::host {
 
 class Services;
 
-// One loaded plugin, as reports show it.
+// A description of a loaded plugin.
 struct PluginInfo {
   struct Interface {
     std::string id;
     uint32_t minor = 0;
     uint32_t min_minor = 0;
   };
-  std::string name;  // the last part of the path without .so
+  std::string name;  // the file name without .so
   std::string path;  // absolute
   std::string id;
   std::string version;
   std::string summary;
   std::string build;
-  std::string config_schema;  // of its options; empty: none
+  std::string config_schema;  // JSON Schema for its options; may be empty
   uint16_t abi_major = 0;
   uint16_t abi_minor = 0;
   std::vector<Interface> interfaces;
@@ -40,18 +40,19 @@ struct PluginInfo {
   std::string to_string() const;
 };
 
-// Loads plugins and hands out their function tables.
+// Loads plugins and returns their function tables.
 //
-// A plugin is named by what stands in the config: "storage-leveldb" is
-// <plugin_dir>/storage-leveldb.so, a name with a slash is a path.  Each file is loaded once; a
-// second use gets the same.  Shared objects are never closed: after unload_all() they stay mapped
-// until the process ends.
+// Plugins are named as in the configuration: "storage-leveldb" means
+// <plugin_dir>/storage-leveldb.so, and a name that contains a slash is a path.  Each file is loaded
+// only once.  Shared objects stay mapped until the process exits, even after unload_all().
 //
-// Lifecycle: interface functions .. close all instances .. unload_all() (or the destructor).
-// Concurrency: one thread.
-// Errors: one line that names the file, what is wrong and the remedy: kNotFound and kInvalid for
-// the file, kIncompatible for its version, kUnsupported for a missing interface, else what load()
-// returned.
+// Lifecycle: close all plugin instances before calling unload_all() or the destructor.
+// Concurrency: not thread-safe.
+// Errors: the one-line message names the file, the problem and the fix.  The code is:
+// - kNotFound or kInvalid for a missing or invalid file;
+// - kIncompatible for a version mismatch;
+// - kUnsupported for a missing interface;
+// - otherwise, the code returned by the plugin's load().
 class Loader {
  public:
   // `services` must outlive the loader.
@@ -60,8 +61,9 @@ class Loader {
   Loader(const Loader&) = delete;
   Loader& operator=(const Loader&) = delete;
 
-  // The table of an interface, complete for this host.  `options_json` is checked against the
-  // plugin's config_schema; `where` names it in errors ("node1.json: /log/options").
+  // Each returns an interface table that has every function this host needs.  `options_json` is
+  // validated against the plugin's config_schema.  `where` identifies the options in errors, for
+  // example "node1.json: /log/options".
   Result<const kvs_log_api*> log(const std::string& plugin, const std::string& options_json,
                                  const std::string& where);
   Result<const kvs_state_api*> state(const std::string& plugin, const std::string& options_json,
@@ -80,7 +82,7 @@ class Loader {
   // The plugins loaded so far, in order.
   std::vector<PluginInfo> loaded() const;
 
-  // After every instance is closed: calls unload() of each, last loaded first.  Idempotent.
+  // Calls each plugin's unload() in reverse load order.  All instances must be closed.  Idempotent.
   void unload_all();
 
  private:

@@ -52,7 +52,7 @@ Result<LogLevels> parse_log_levels(std::string_view text) {
     if (!level_by_name(name, &level) || (equals != item.npos && !is_module(module))) {
       return Status(Code::kInvalid,
                     '"' + std::string(item) +
-                        "\" is no log level; write trace, debug, info, warn, error or "
+                        "\" is not a log level; use trace, debug, info, warn, error or "
                         "off, or module=level, separated by commas");
     }
     if (module.empty()) {

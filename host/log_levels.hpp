@@ -1,4 +1,4 @@
-// Levels per module, written "info,raft=debug,apply=off".
+// Per-module log levels, written as "info,raft=debug,apply=off".
 #pragma once
 
 #include <map>
@@ -20,10 +20,11 @@ struct LogLevels {
   }
 };
 
-// trace, debug, info, warn, error or off; kInvalid names what is not understood.
+// Parses a level list.  The levels are trace, debug, info, warn, error and off.  Returns kInvalid
+// with the offending item on failure.
 Result<LogLevels> parse_log_levels(std::string_view text);
 
-// "info"; for log lines.
+// Returns the name used in log lines, such as "info".
 std::string_view level_name(LogLevel level);
 
 }  // namespace kvstore::host

@@ -23,7 +23,7 @@ namespace {
 
 constexpr int kFlushStepMs = 5;
 constexpr int kFlushMsMax = 2'000;
-constexpr int kNewTargetMs = 200;  // how often a writer that waits looks for another target
+constexpr int kNewTargetMs = 200;  // how often a blocked writer checks for a new target
 constexpr std::chrono::seconds kFileCheckInterval{1};
 
 std::atomic<uint64_t> g_dropped{0};
@@ -83,7 +83,7 @@ namespace {
 
 std::string format_line(LogLevel level, std::string_view module, const std::string& node,
                         const std::string& message) {
-  // A message is always quoted, so that it is recognised at a glance and by simple tools.
+  // Always quote the message, so that people and simple tools can find it easily.
   return fmt::format("ts={} level={} module={} node={} msg={}\n", timestamp(), level_name(level),
                      logfmt_value(module), node, in_quotes(message));
 }
@@ -94,7 +94,7 @@ int open_file(const std::string& path) {
 
 }  // namespace
 
-// The part that the writing thread uses.
+// State used by the writer thread.
 struct LogOutput::Writer {
   struct Target {
     std::string path;  // empty: stderr
@@ -127,10 +127,10 @@ struct LogOutput::Writer {
   std::mutex mutex;  // guards next
   std::optional<Target> next;
 
-  // Only for the writing thread.
+  // Accessed only by the writer thread.
   Target target;
   uint64_t dropped_reported = 0;
-  bool in_line = false;  // a part of a line was written
+  bool in_line = false;  // a partial line has been written
   std::chrono::steady_clock::time_point checked;
 };
 
@@ -158,12 +158,12 @@ void LogOutput::Writer::write_line(const std::string& line) {
 void LogOutput::Writer::report_dropped() {
   const uint64_t now = dropped;
   const std::string text =
-      fmt::format("{} log lines were dropped: the log was not read, or its disk was full",
+      fmt::format("{} log lines were dropped: the log was not being read, or its disk was full",
                   now - dropped_reported);
   if (write_all(format_line(LogLevel::kWarn, "log", node, text))) dropped_reported = now;
 }
 
-// False when the line, or the rest of it, cannot be written.
+// Returns false if the line could not be written completely.
 bool LogOutput::Writer::write_all(const std::string& line) {
   const std::string text = in_line ? '\n' + line : line;
   size_t done = 0;
@@ -181,8 +181,8 @@ bool LogOutput::Writer::write_all(const std::string& line) {
   return true;
 }
 
-// Waits for room, which for a pipe is at least PIPE_BUF bytes: write() then returns at once.
-// Another target is taken meanwhile.
+// Waits until the target is writable, switching to a new target if one is set.  A writable pipe
+// accepts at least PIPE_BUF bytes without blocking.
 bool LogOutput::Writer::wait_writable() {
   while (target.fd >= 0) {
     pollfd one{target.fd, POLLOUT, 0};
@@ -201,7 +201,7 @@ void LogOutput::Writer::take_next_target() {
   in_line = false;
 }
 
-// Programs that rotate logs rename the file or delete it.
+// Reopens the file if log rotation has renamed or deleted it.
 void LogOutput::Writer::check_file() {
   const auto now = std::chrono::steady_clock::now();
   if (target.path.empty() || now - checked < kFileCheckInterval) return;
@@ -235,7 +235,7 @@ LogOutput::LogOutput(LogLevels levels, std::string node)
 
 LogOutput::~LogOutput() {
   writer_->queue.close();
-  // A thread that waits for the log's reader ends with the process.
+  // If the thread is blocked on the log's reader, leave it to exit with the process.
   if (finished_.wait_for(std::chrono::milliseconds(kFlushMsMax)) == std::future_status::ready) {
     thread_.join();
   } else {

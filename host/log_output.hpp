@@ -17,34 +17,34 @@
 
 namespace kvstore::host {
 
-// Lines and bytes that wait for the reader of the log, at most.
+// Limits on the queue of unwritten log lines.
 inline constexpr size_t kLogLinesMax = 16'384;
 inline constexpr size_t kLogBytesMax = 4 << 20;
 
-// Writes log lines from a thread of its own.
+// Writes log lines from a dedicated thread.
 //
-// A caller never waits: a terminal that is stopped, a pipe that is not read and a full disk hold up
-// only the thread that writes.  Lines beyond the limits above, and lines that cannot be written,
-// are dropped and counted; the next line that can be written is preceded by their number.
+// Callers never block.  A stopped terminal, an unread pipe or a full disk blocks only the writer
+// thread.  Lines that exceed the limits above or cannot be written are dropped.  The number of
+// dropped lines is logged before the next successful line.
 //
-// Lifecycle: open(), then give it to set_log_sink() before threads start; it must outlive them.
-// The destructor waits for the last lines, for at most two seconds.
-// Concurrency: [any-thread], except open() and set_levels(), which are for one thread.
+// Lifecycle: call open() and set_log_sink() before starting other threads.  The object must outlive
+// those threads.  The destructor waits up to two seconds for queued lines.
+// Concurrency: [any-thread], except that open() and set_levels() must be called from one thread.
 class LogOutput final : public LogSink {
  public:
   LogOutput(LogLevels levels, std::string node);
   ~LogOutput() override;
 
-  // Continues in the file `path`, which is created with mode 0600 or appended to; empty: stderr.
-  // After a failure the log stays where it is.  A file that is renamed or deleted is created anew
-  // within a second.
+  // Switches output to the file `path`, or to stderr if `path` is empty.  Appends to the file,
+  // creating it with mode 0600 if necessary.  On failure, the output is unchanged.  If the file is
+  // later renamed or deleted, it is recreated within a second.
   Status open(const std::string& path);
   void set_levels(LogLevels levels);
 
   bool enabled(LogLevel level, const char* module) override;
   void write(LogLevel level, const char* module, const std::string& line) override;
 
-  // Waits for at most two seconds until the lines so far are written.  Safe in a signal handler.
+  // Waits up to two seconds for queued lines to be written.  Async-signal-safe.
   void flush() const;
 
  private:
@@ -57,11 +57,11 @@ class LogOutput final : public LogSink {
   const std::string node_;  // quoted if necessary
 };
 
-// Log lines that this process has dropped.
+// Returns the number of log lines that this process has dropped.
 uint64_t log_lines_dropped();
 
-// A logfmt value: quoted when it has a space, a quote, '=' or a control character; those are
-// escaped.
+// Formats a logfmt value.  Quotes and escapes it if it contains a space, a quote, '=' or a control
+// character.
 std::string logfmt_value(std::string_view text);
 
 }  // namespace kvstore::host

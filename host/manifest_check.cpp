@@ -16,7 +16,7 @@ std::string version_text(uint16_t major, uint16_t minor) {
   return std::to_string(major) + '.' + std::to_string(minor);
 }
 
-// While the major is 0 every minor may differ in layout.
+// While the major version is 0, every minor version may change the layout.
 bool abi_fits(const kvs_plugin_manifest& m) {
   return m.abi_major == KVS_ABI_MAJOR && (KVS_ABI_MAJOR != 0 || m.abi_minor == KVS_ABI_MINOR);
 }
@@ -125,8 +125,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
   if (m->magic != KVS_PLUGIN_MAGIC) {
     return plugin_error(
         Code::kInvalid, path,
-        "its manifest does not begin with the magic number of a kvstore plugin; it is none, or "
-        "was damaged");
+        "its manifest has the wrong magic number; the file is corrupt or is not a kvstore plugin");
   }
   if (m->struct_size < sizeof *m) {
     return plugin_error(Code::kIncompatible, path,
@@ -139,13 +138,13 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
         Code::kIncompatible, path,
         "it was built for ABI " + version_text(m->abi_major, m->abi_minor) + ", this host has " +
             version_text(KVS_ABI_MAJOR, KVS_ABI_MINOR) +
-            "; rebuild it with this host's headers or use the host it was made for");
+            "; rebuild it with this host's headers or use the host it was built for");
   }
   if (m->pointer_bits != sizeof(void*) * 8 || m->little_endian != 1) {
     return plugin_error(Code::kIncompatible, path,
                         "it was built for a machine with " + std::to_string(m->pointer_bits) +
                             "-bit pointers" +
-                            (m->little_endian == 1 ? "" : " and big-endian numbers") +
+                            (m->little_endian == 1 ? "" : " and big-endian byte order") +
                             ", this host is 64-bit little-endian; rebuild it for this machine");
   }
   if (Status status = check_strings(path, *m); !status) return status;

@@ -1,4 +1,4 @@
-// What a plugin's manifest and tables must look like.  Internal to the loader.
+// Validation of plugin manifests and function tables.  Internal to the loader.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@
 
 namespace kvstore::host {
 
-// Minors of the interfaces that this host knows.
+// The interface minor version that this host implements.
 inline constexpr uint32_t kInterfaceMinor = 0;
 
 // An error that names the plugin's file.
@@ -18,11 +18,11 @@ Status plugin_error(Code code, const std::string& path, const std::string& what)
 // Checks everything that can be read without running the plugin; `path` names it in errors.
 Status check_manifest(const std::string& path, const kvs_plugin_manifest* manifest);
 
-// That the plugin offers `interface_id` and can live with this host's minor of it.
+// Checks that the plugin offers `interface_id` and supports this host's minor version of it.
 Status check_offers(const std::string& path, const kvs_plugin_manifest& manifest,
                     const std::string& interface_id);
 
-// That a function table is large enough and has every function.
+// Checks that a function table is large enough and has every function.
 Status check_table(const std::string& path, const std::string& interface_id, const void* table);
 
 }  // namespace kvstore::host

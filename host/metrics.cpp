@@ -53,7 +53,7 @@ Histogram::BucketBoundaries buckets_for(std::string_view name) {
   return powers;
 }
 
-// name="value",other="value" with the escapes of the exposition format; false when malformed.
+// Parses name="value",other="value" with Prometheus escapes.  Returns false if it is malformed.
 bool parse_labels(std::string_view text, Labels* out) {
   size_t i = 0;
   while (i < text.size()) {
@@ -97,7 +97,7 @@ void observe(void*, uint64_t handle, double v) noexcept {
     series_of(handle).histogram->Observe(v);
 }
 
-// Reads /proc whenever the metrics are asked for.
+// Reads /proc on every scrape.
 class ProcessCollector : public prometheus::Collectable {
  public:
   std::vector<prometheus::MetricFamily> Collect() const override {
@@ -116,17 +116,17 @@ class ProcessCollector : public prometheus::Collectable {
     constexpr auto kGauge = prometheus::MetricType::Gauge;
     put("process_cpu_seconds_total", "User and system CPU time.", prometheus::MetricType::Counter,
         f.cpu_seconds);
-    put("process_start_time_seconds", "Start of the process since the epoch.", kGauge,
+    put("process_start_time_seconds", "Process start time since the Unix epoch.", kGauge,
         f.start_time_seconds);
     put("process_resident_memory_bytes", "Resident memory.", kGauge,
         static_cast<double>(f.resident_bytes));
     put("process_virtual_memory_bytes", "Virtual memory.", kGauge,
         static_cast<double>(f.virtual_bytes));
-    put("process_threads", "Threads.", kGauge, static_cast<double>(f.threads));
+    put("process_threads", "Number of threads.", kGauge, static_cast<double>(f.threads));
     put("kvstore_log_lines_dropped_total", "Log lines that could not be written.",
         prometheus::MetricType::Counter, static_cast<double>(log_lines_dropped()));
     put("process_open_fds", "Open file descriptors.", kGauge, static_cast<double>(f.open_fds));
-    put("process_max_fds", "Limit of open file descriptors.", kGauge,
+    put("process_max_fds", "Limit on open file descriptors.", kGauge,
         static_cast<double>(f.max_fds));
     return all;
   }
@@ -158,7 +158,7 @@ struct Metrics::Impl {
     return f;
   }
 
-  // nullptr for a bad name or label, or another kind.
+  // Returns nullptr if the name or labels are invalid, or if the name has a different kind.
   Series* series(uint32_t kind, const std::string& name, const std::string& help,
                  const std::string& labels_text) {
     if (kind < KVS_METRIC_COUNTER || kind > KVS_METRIC_HISTOGRAM) return nullptr;
@@ -201,7 +201,7 @@ Metrics::Metrics() : impl_(std::make_unique<Impl>()) {
       return KVS_OK;
     } catch (const std::bad_alloc&) {
       return KVS_E_NO_MEMORY;
-    } catch (const std::exception&) {  // the library refuses bad names by throwing
+    } catch (const std::exception&) {  // prometheus-cpp throws on invalid names
       return KVS_E_INVALID;
     }
   };

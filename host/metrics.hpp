@@ -8,8 +8,8 @@
 
 namespace kvstore::host {
 
-// Holds every series of the process: those that plugins and the core make through table(), and
-// figures of the process itself (memory, CPU, file descriptors, threads, start time).
+// Holds all series that plugins and the core create through table(), plus process statistics
+// (memory, CPU, file descriptors, threads, start time).
 //
 // Lifecycle: outlives every user of table().  Concurrency: [any-thread].
 class Metrics {
@@ -19,8 +19,8 @@ class Metrics {
 
   // The extension "kvstore.host.metrics/1".
   const kvs_metrics* table() const;
-  // Everything in the Prometheus text format, but for gauges that were set to NaN: what they
-  // measured is gone.
+  // Returns all metrics in the Prometheus text format.  Omits gauges set to NaN, which means that
+  // the measured object no longer exists.
   std::string expose() const;
 
  private:

@@ -10,14 +10,14 @@
 namespace kvstore::host {
 namespace {
 
-// Listeners, connections to other nodes, the log, files of a snapshot that is restored, and what
-// libraries open for a moment.
+// Descriptors reserved for listeners, peer connections, the log, snapshot restore files and
+// short-lived use by libraries.
 constexpr uint64_t kOtherDescriptors = 128;
 
 // Calls visit(name, schema) for each option.
 template <typename Visit>
 void each_option(const PluginOptions& plugin, Visit visit) {
-  // The loader reports a schema that is unusable.
+  // The loader reports invalid schemas.
   const Json schema = Json::parse(plugin.schema, nullptr, /*allow_exceptions=*/false);
   if (!schema.is_object() || !schema.contains("properties")) return;
   for (const auto& [name, option] : schema["properties"].items()) visit(name, option);
@@ -29,13 +29,13 @@ Json default_of(const Json& option, const std::string& role) {
   return option.value("default", Json());
 }
 
-// A bound that takes descriptors.
+// A plugin limit that determines how many file descriptors the plugin uses.
 struct Bound {
   const PluginOptions* plugin;
   std::string option;
   uint64_t value;
   uint64_t least;
-  uint64_t descriptors;  // of each unit
+  uint64_t descriptors;  // per unit
 };
 
 std::vector<Bound> bounds_of(const std::vector<PluginOptions>& all) {
@@ -45,7 +45,7 @@ std::vector<Bound> bounds_of(const std::vector<PluginOptions>& all) {
     each_option(plugin, [&](const std::string& name, const Json& option) {
       if (!option.contains("x-descriptors")) return;
       const Json value = given.value(name, default_of(option, plugin.name));
-      // The loader refuses what is out of range.
+      // The loader rejects out-of-range values.
       if (!value.is_number_unsigned() || value > option.value("maximum", value)) return;
       bounds.push_back({&plugin, name, value.get<uint64_t>(), option.value("minimum", uint64_t{1}),
                         option["x-descriptors"].get<uint64_t>()});
@@ -54,7 +54,7 @@ std::vector<Bound> bounds_of(const std::vector<PluginOptions>& all) {
   return bounds;
 }
 
-// Descriptors of one side: what it may take as configured, and the least it can work with.
+// The configured and minimum descriptor counts, either for clients or for storage and peers.
 struct Demand {
   uint64_t most = 0, least = 0;
 };
@@ -69,7 +69,7 @@ Demand demand_of(const std::vector<Bound>& bounds, bool for_clients) {
   return sum;
 }
 
-// Gives each bound the same part of its value.  The result names those that are lower than before.
+// Scales all limits by the same factor.  Returns a description of the lowered limits.
 std::string lower(const std::vector<Bound>& bounds, bool for_clients, uint64_t share) {
   const double factor =
       static_cast<double>(share) / static_cast<double>(demand_of(bounds, for_clients).most);
@@ -126,15 +126,15 @@ Result<std::string> fit_descriptors(uint64_t limit, const std::vector<PluginOpti
   const Demand own = demand_of(bounds, false), clients = demand_of(bounds, true);
   const uint64_t available = limit - std::min(limit, kOtherDescriptors);
   if (own.most + clients.most <= available) return std::string();
-  const char* const remedy = "raise it with ulimit -n, or LimitNOFILE of systemd";
+  const char* const remedy = "raise it with ulimit -n or systemd's LimitNOFILE";
   if (own.least + clients.least > available) {
     return Status(Code::kInvalid,
-                  fmt::format("the limit of open files is {}, but at least {} are needed: {}",
-                              limit, kOtherDescriptors + own.least + clients.least, remedy));
+                  fmt::format("the open file limit is {}, but at least {} are needed: {}", limit,
+                              kOtherDescriptors + own.least + clients.least, remedy));
   }
   const uint64_t left = available - std::min(available, clients.most);
   const uint64_t share = std::min(own.most, std::max({available / 2, left, own.least}));
-  return fmt::format("the limit of open files is {}, too low for the configuration: {}, to {}{}{}",
+  return fmt::format("the open file limit is {}, too low for the configuration: {} to {}{}{}",
                      limit, remedy, kOtherDescriptors + own.most + clients.most,
                      lower(bounds, false, share), lower(bounds, true, available - share));
 }

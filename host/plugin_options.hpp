@@ -1,8 +1,8 @@
-// Options of plugins, as far as their schemas describe them to the host.
+// Host-side handling of plugin options, driven by the plugins' schemas.
 //
-// Beside the keywords of JSON Schema the host knows two of its own, both optional:
-//   "x-defaults": {"log": 8, "state": 64}   defaults of a plugin with several roles
-//   "x-descriptors": 2                      each unit of this bound may take two file descriptors;
+// The host supports two optional keywords in addition to JSON Schema:
+//   "x-defaults": {"log": 8, "state": 64}   per-role defaults
+//   "x-descriptors": 2                      each unit of this limit may use two file descriptors;
 //                                           0: none, but it is lowered in proportion to the others
 #pragma once
 
@@ -17,7 +17,7 @@ namespace kvstore::host {
 
 class Loader;
 
-// The options of one plugin in one role.  Refers to the Config that they come from.
+// The options of one plugin in one role.  Points into the Config, which must outlive it.
 struct PluginOptions {
   std::string name;    // for messages: "log", "state", "transport", or the name of an API
   std::string schema;  // empty: the plugin has none
@@ -25,16 +25,17 @@ struct PluginOptions {
   bool for_clients;
 };
 
-// Loads the plugins that the configuration names.
+// Loads the configured plugins and returns their options.
 Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader);
 
-// Adds the default of each option that is not given.
+// Fills in the default for every option that is not set.
 void add_defaults(const std::vector<PluginOptions>& all);
 
-// Lowers the bounds that take file descriptors, so that all of them together stay below `limit`,
-// the process's limit of open files.  Clients never get the half that storage and peers need.  The
-// result is a warning that names what was lowered, or empty; kInvalid when the limit is too low to
-// work.
+// Lowers plugin limits so that their combined file descriptor use fits `limit`, the process's open
+// file limit.  Up to half of the descriptors are reserved for storage and peers.
+//
+// Returns a warning that lists the lowered limits, or "" if nothing changed.  Returns kInvalid if
+// `limit` is too low for the node to run.
 Result<std::string> fit_descriptors(uint64_t limit, const std::vector<PluginOptions>& all);
 
 }  // namespace kvstore::host

@@ -11,8 +11,7 @@
 namespace kvstore::host {
 namespace {
 
-// The fields of /proc/self/stat behind the program's name, which may hold spaces; field 3 comes
-// first.
+// Reads /proc/self/stat from field 3 on.  Skips the program name, which may contain spaces.
 bool read_stat(std::istringstream* out) {
   std::ifstream in("/proc/self/stat");
   std::string line;
@@ -61,7 +60,7 @@ ProcessFigures read_process_figures() {
        it.increment(error)) {
     ++figures.open_fds;
   }
-  if (figures.open_fds > 0) --figures.open_fds;  // the one that reads the directory
+  if (figures.open_fds > 0) --figures.open_fds;  // exclude the directory iterator's own
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) == 0) figures.max_fds = limit.rlim_cur;
   return figures;

@@ -1,4 +1,4 @@
-// Figures of this process, read from /proc/self.
+// Process statistics, read from /proc/self.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ struct ProcessFigures {
   uint64_t max_fds = 0;
 };
 
-// What cannot be read stays 0.
+// Fields that cannot be read are left at 0.
 ProcessFigures read_process_figures();
 
 }  // namespace kvstore::host

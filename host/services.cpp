@@ -11,7 +11,7 @@
 namespace kvstore::host {
 namespace {
 
-// What goes wrong between host and plugin is an error under any setting.
+// Contract violations between host and plugin are always logged as errors.
 LogLevel level_of(int32_t level) {
   if (level >= KVS_LEVEL_ERROR) return LogLevel::kError;
   if (level < KVS_LEVEL_TRACE) return LogLevel::kTrace;
@@ -92,7 +92,7 @@ const kvs_host* Services::make(const std::string& instance) {
   h.fatal = [](const kvs_host* host, kvs_status why, const char* msg) noexcept {
     const auto& self = *static_cast<const Instance*>(host->ctx);
     std::string message = msg == nullptr ? "" : msg;
-    KVS_LOG(kError, self.name.c_str(), "cannot be trusted any more: {}", message);
+    KVS_LOG(kError, self.name.c_str(), "fatal plugin error: {}", message);
     Code code = static_cast<Code>(why);
     if (code_name(code) == "unknown" || code == Code::kOk) code = Code::kInternal;
     if (self.owner->fatal_) self.owner->fatal_(self.name, code, message);

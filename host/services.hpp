@@ -1,4 +1,4 @@
-// What the host gives to plugins: one kvs_host per plugin instance.
+// Host services for plugins: one kvs_host per plugin instance.
 #pragma once
 
 #include <functional>
@@ -15,24 +15,24 @@ namespace kvstore::host {
 
 class Metrics;
 
-// Makes and owns the kvs_host tables of this process.
+// Creates and owns the kvs_host tables of this process.
 //
 // Lifecycle: outlives every plugin.  Concurrency: [any-thread].
 class Services {
  public:
-  // Called when an instance says that it cannot be trusted any more, on any thread, possibly with
-  // locks of the plugin held: it must only note the fact and return.
+  // Called when an instance reports a fatal error.  It may run on any thread with plugin locks
+  // held, so it must only record the error and return.
   using FatalFn =
       std::function<void(const std::string& instance, Code why, const std::string& message)>;
 
-  // `metrics` may be null, else it must outlive this.
+  // `metrics` may be null.  Otherwise it must outlive this object.
   Services(std::string version, Metrics* metrics, FatalFn fatal);
   ~Services();
   Services(const Services&) = delete;
   Services& operator=(const Services&) = delete;
 
-  // A host whose log lines appear under the module `instance` ("storage-leveldb").  Valid as long
-  // as this.
+  // Returns a host table that logs under the module name `instance`, such as "storage-leveldb".
+  // The table is valid for the lifetime of this object.
   const kvs_host* make(const std::string& instance);
 
  private:
@@ -44,7 +44,7 @@ class Services {
   std::vector<std::unique_ptr<Instance>> instances_;
 };
 
-// CLOCK_BOOTTIME in nanoseconds: monotonic, counting while the machine sleeps.
+// Returns CLOCK_BOOTTIME in nanoseconds.  It is monotonic and includes time spent suspended.
 uint64_t boottime_ns();
 
 }  // namespace kvstore::host

@@ -8,7 +8,7 @@ target_link_libraries(kvstore_daemon PRIVATE Boost::headers nlohmann_json::nlohm
 add_executable(kvstore-server main.cpp)
 target_link_libraries(kvstore-server PRIVATE kvstore_daemon)
 target_compile_definitions(kvstore_daemon PRIVATE KVS_VERSION="${PROJECT_VERSION}")
-if(NOT KVS_SANITIZE) # a sanitizer has a heap of its own
+if(NOT KVS_SANITIZE) # sanitizers provide their own allocator
   find_package(PkgConfig REQUIRED)
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
   target_link_libraries(kvstore-server PRIVATE PkgConfig::JEMALLOC)

@@ -36,7 +36,7 @@ constexpr unsigned kLastWordsSecondsMax = 1;
 
 constexpr int kStderrMsMax = 1'000;
 
-// Does not wait for ever for a reader of stderr.
+// Prints an error and returns `exit_code`.  Drops the message if stderr stays blocked.
 int complain(const std::string& message, int exit_code) {
   pollfd one{STDERR_FILENO, POLLOUT, 0};
   if (poll(&one, 1, kStderrMsMax) > 0) {
@@ -52,7 +52,7 @@ void flush_log() {
   if (const LogOutput* log = active_log) log->flush();
 }
 
-// The last lines before a crash are often its explanation.
+// The last log lines before a crash often explain it.
 void flush_log_on_crash() {
   for (int number : {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL}) {
     struct sigaction action {
@@ -84,7 +84,7 @@ int list_plugins(const Config& config, Services* services) {
   return exit_code;
 }
 
-// The server that stops, for the handler of SIGALRM.
+// The server being stopped, for the SIGALRM handler.
 std::atomic<const node::runtime::Server*> stopping_server{nullptr};
 
 void complain_from_handler(const char* text) {
@@ -93,17 +93,18 @@ void complain_from_handler(const char* text) {
 }
 
 void exit_late(int) {
-  // The disk that stands still may be the one that takes this text: then a second alarm ends it.
+  // stderr may be on the stalled disk.  If the writes below block, a second alarm exits.
   signal(SIGALRM, [](int) { _exit(1); });
   alarm(kLastWordsSecondsMax);
-  complain_from_handler("kvstore-server: stopping took too long, exiting; it waited for ");
+  complain_from_handler("kvstore-server: stopping took too long, exiting; still waiting for ");
   complain_from_handler(stopping_server.load()->stop_step());
   complain_from_handler("\n");
   flush_log();
   _exit(1);
 }
 
-// Whatever hangs at the end must not keep a supervisor waiting: what was acknowledged is on disk.
+// Stops the server, and exits the process if that takes too long, so that a supervisor never waits
+// on a hung shutdown.  This is safe because all acknowledged writes are on disk.
 void stop_in_time(node::runtime::Server* server) {
   stopping_server = server;
   struct sigaction action {};
@@ -114,8 +115,9 @@ void stop_in_time(node::runtime::Server* server) {
   server->stop();
 }
 
-// Connections and table files need more descriptors than the usual soft limit of 1,024; Linux's
-// reason for it, select(), is not used here.  The result is the limit from then on.
+// Raises the soft open file limit to the hard limit and returns the limit in effect.  Connections
+// and table files need more than the usual 1,024.  That default exists for select(), which is not
+// used here.
 uint64_t raise_descriptor_limit() {
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return RLIM_INFINITY;
@@ -123,17 +125,17 @@ uint64_t raise_descriptor_limit() {
   if (limit.rlim_cur == limit.rlim_max || setrlimit(RLIMIT_NOFILE, &raised) == 0) {
     return limit.rlim_max;
   }
-  KVS_LOG(kWarn, "server", "the limit of open files was not raised: {}", std::strerror(errno));
+  KVS_LOG(kWarn, "server", "cannot raise the open file limit: {}", std::strerror(errno));
   return limit.rlim_cur;
 }
 
-// No other user may read keys and values.  New files and directories get their modes from umask().
+// Prevents other users from reading keys and values. umask() covers new files and directories.
 void make_private(const std::string& data_dir) {
   struct stat status {};
   if (stat(data_dir.c_str(), &status) != 0 || (status.st_mode & 077) == 0) return;
   if (chmod(data_dir.c_str(), 0700) == 0) return;
-  KVS_LOG(kWarn, "server", "other users can open {}, and its mode cannot be changed: {}", data_dir,
-          std::strerror(errno));
+  KVS_LOG(kWarn, "server", "{} is accessible to other users, and its mode cannot be changed: {}",
+          data_dir, std::strerror(errno));
 }
 
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments) {
@@ -148,19 +150,19 @@ void reload(const std::vector<std::string>& arguments, const Config& running, Lo
   Status status = line.status();
   if (status) status = log->open(line->config.log_file);
   if (!status) {
-    KVS_LOG(kError, "config", "SIGHUP: the configuration stays as it is: {}", status.message());
+    KVS_LOG(kError, "config", "SIGHUP: keeping the current configuration: {}", status.message());
     return;
   }
-  log->set_levels(parse_log_levels(line->config.log_level).value());  // checked with the file
+  log->set_levels(parse_log_levels(line->config.log_level).value());  // already validated
   std::string restart;
   for (const std::string& key : changed_keys(running, line->config)) {
     if (key != "log_level" && key != "log_file") restart += (restart.empty() ? "" : ", ") + key;
   }
-  KVS_LOG(kInfo, "config", "SIGHUP: log_level and log_file are read again; {}",
+  KVS_LOG(kInfo, "config", "SIGHUP: reloaded log_level and log_file; {}",
           restart.empty() ? "no other key has changed" : "changes that need a restart: " + restart);
 }
 
-// Handles one signal after the other until one of them stops the node.
+// Handles signals until one of them stops the node.
 void wait_for_signals(boost::asio::signal_set* signals, boost::asio::io_context* loop,
                       const std::function<void()>& reload) {
   signals->async_wait([=](const boost::system::error_code& error, int number) {
@@ -183,7 +185,7 @@ int serve(node::runtime::ServerOptions options, const std::function<void()>& rel
     failed = true;
     boost::asio::post(loop, [&] { loop.stop(); });
   };
-  // Before any thread starts, so that all of them inherit nothing that could take the signals.
+  // Set up signal handling before the server starts any threads.
   boost::asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
   wait_for_signals(&signals, &loop, reload);
 
@@ -202,8 +204,8 @@ int serve(node::runtime::ServerOptions options, const std::function<void()>& rel
   return failed ? 1 : 0;
 }
 
-// The name of the plugin in plugin_dir that has the id; `otherwise` if there is none.  A new
-// directory has no id, and loads no other plugins.
+// Returns the name of the plugin in plugin_dir with the given id, or `otherwise` if there is none.
+// For a new data directory the id is empty, and no plugins are loaded.
 std::string name_of(const std::string& id, const char* otherwise, Loader* loader) {
   if (id.empty()) return otherwise;
   for (const std::string& name : loader->available()) {
@@ -213,9 +215,9 @@ std::string name_of(const std::string& id, const char* otherwise, Loader* loader
   return otherwise;
 }
 
-// Names the plugins of log and state where the configuration does not.
+// Chooses the log and state plugins if the configuration does not name them.
 void choose_storage(Config* config, Loader* loader) {
-  // The server reports what cannot be read, and a plugin that did not write the directory.
+  // Ignore errors here.  The server reports an unreadable directory or a plugin mismatch.
   const auto found = node::runtime::read_identity(config->data_dir);
   const auto known = found && *found ? **found : node::runtime::IdentityFile();
   if (config->log.plugin.empty()) {
@@ -226,7 +228,7 @@ void choose_storage(Config* config, Loader* loader) {
   }
 }
 
-// Prints the configuration with the defaults of the plugins' options, as far as they can be loaded.
+// Prints the configuration, including default plugin options if the plugins can be loaded.
 int print_config(Config config, Loader* loader) {
   Result<std::vector<PluginOptions>> plugins = plugin_options(&config, loader);
   if (plugins) add_defaults(*plugins);
@@ -234,7 +236,7 @@ int print_config(Config config, Loader* loader) {
   return plugins ? 0 : complain(plugins.status().message(), 0);
 }
 
-// Lowers the bounds of the plugins to what the process may open.
+// Lowers plugin limits to fit the process's open file limit.
 Status fit_to_limits(Config* config, Loader* loader) {
   Result<std::vector<PluginOptions>> plugins = plugin_options(config, loader);
   if (!plugins) return plugins.status();
@@ -266,7 +268,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   const Config& config = line.config;
   Result<LogLevels> levels = parse_log_levels(config.log_level);
   if (!levels) return complain(levels.status().message(), kExitUsage);
-  // A question gets its answer and no story.
+  // Commands that only print information should not emit routine log lines.
   if (line.action != Action::kRun) levels = parse_log_levels("warn");
   LogOutput log(std::move(*levels), config.node_id);
   if (line.action == Action::kRun) {
@@ -281,8 +283,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   Metrics metrics;
   Services services(KVS_VERSION, &metrics,
                     [](const std::string& instance, Code, const std::string& message) {
-                      // The instance fails its calls from now on, which stops the node; here it is
-                      // only told.
+                      // Only log here.  The instance fails all further calls, which stops the node.
                       KVS_LOG(kError, "server", "plugin {}: {}", instance, message);
                     });
   int exit_code = 0;

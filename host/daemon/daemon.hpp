@@ -1,4 +1,4 @@
-// kvstore-server from its command line to its exit code.
+// The entry point of kvstore-server.
 #pragma once
 
 #include <string>
@@ -6,9 +6,12 @@
 
 namespace kvstore::host {
 
-// SIGHUP reads the configuration again and applies log_level and log_file.
-// Exit codes: 0 stopped on SIGTERM or SIGINT, 1 could not start or had to stop, 2 usage or
-// configuration.
+// Runs the server and returns its exit code:
+// - 0: stopped by SIGTERM or SIGINT.
+// - 1: failed to start, or stopped because of an error.
+// - 2: usage or configuration error.
+//
+// SIGHUP reloads the configuration and applies log_level and log_file.
 int run_daemon(const std::vector<std::string>& arguments);
 
 }  // namespace kvstore::host

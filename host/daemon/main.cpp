@@ -3,8 +3,7 @@
 
 #include "host/daemon/daemon.hpp"
 
-// An option of jemalloc: threads of its own give memory back that is not used any more, also while
-// the node has nothing to do.
+// Tells jemalloc to release unused memory from background threads, even while the node is idle.
 extern "C" {
 extern const char* malloc_conf;
 const char* malloc_conf = "background_thread:true";

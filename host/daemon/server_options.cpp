@@ -20,10 +20,11 @@ void set_raft(const Config& config, ServerOptions* out) {
   raft::Options& raft = out->node.raft;
   raft.heartbeat_ticks = static_cast<uint32_t>(ticks(c.heartbeat_ms, out->tick_ms));
   raft.election_ticks = static_cast<uint32_t>(ticks(c.election_timeout_ms, out->tick_ms));
-  // One more, as a write may begin just before a tick.
+  // Add one tick, because a write may start just before a tick.
   raft.disk_stall_ticks = static_cast<uint32_t>(ticks(c.disk_stall_ms, out->tick_ms)) + 1;
   out->node.apply_delay_ms_max = c.disk_stall_ms;
-  // Two ticks less: the first after an answer may come at once, and each a little late.
+  // Subtract two ticks: the first tick after a response may come immediately, and any tick may be
+  // slightly late.
   if (c.lease_reads) raft.vote_promise_ms = (raft.election_ticks - 2) * out->tick_ms;
   out->node.clock_drift_percent = c.clock_drift_percent;
   raft.append_bytes_max = c.append_message_bytes_max;
@@ -68,7 +69,7 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
 }
 
-// Completes a use with what the manifest says.
+// Builds a PluginUse from the plugin's manifest.
 Result<PluginUse> describe(const std::string& plugin, const std::string& instance,
                            const void* table, const std::string& options_json, Loader* loader,
                            Services* services) {

@@ -1,4 +1,4 @@
-// From the configuration and the loaded plugins to what the runtime needs.
+// Converts the configuration into options for the node runtime.
 #pragma once
 
 #include "base/status.hpp"
@@ -10,7 +10,7 @@
 
 namespace kvstore::host {
 
-// Loads every plugin that the configuration names; a failure is one line that says which and why.
+// Loads every configured plugin.  On failure, the one-line message names the plugin and the cause.
 Result<node::runtime::ServerOptions> make_server_options(const Config& config, Loader* loader,
                                                          Services* services, Metrics* metrics,
                                                          const std::string& version);

@@ -83,7 +83,7 @@ void fill_descriptors(const std::string& engine) {
   ::setenv("KVS_SERVER", limited.c_str(), 1);
   cluster.boot();
   given != nullptr ? ::setenv("KVS_SERVER", server.c_str(), 1) : ::unsetenv("KVS_SERVER");
-  CHECK(contains(node.log(), "the limit of open files is 1024, too low"));
+  CHECK(contains(node.log(), "the open file limit is 1024, too low"));
   CHECK(contains(node.log(), "max_connections of api-http: "));
   {
     Crowd watches(node, node.http_port(), 1100);

@@ -73,7 +73,7 @@ TEST_CASE("sighup-reads-the-configuration-again") {
                      [&] { return log_has("changes that need a restart: limits.reads_max\""); });
   std::ofstream(file) << "{";
   ::kill(node.pid(), SIGHUP);
-  cluster.wait_until("the complaint", [&] { return log_has("the configuration stays as it is"); });
+  cluster.wait_until("the complaint", [&] { return log_has("keeping the current configuration"); });
   cluster.put("k", "v");
   CHECK(node.stop() == 0);
   CHECK(log_has("msg=\"stopped\""));

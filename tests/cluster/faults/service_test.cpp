@@ -91,7 +91,7 @@ TEST_CASE("a-stop-on-a-stalled-disk-ends-and-says-why") {
     stop_with_stalled(faults, faults.node(0).data_dir() / "", [](Node& node) {
       CHECK(node.stop() == 1);
       // The log and the state are on this disk, and either thread may be the first to stall.
-      const std::string said = "stopping took too long, exiting; it waited for the ";
+      const std::string said = "stopping took too long, exiting; still waiting for the ";
       CHECK((contains(node.log(), said + "log thread") ||
              contains(node.log(), said + "apply thread")));
     });

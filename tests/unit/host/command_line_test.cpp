@@ -128,7 +128,7 @@ TEST_CASE_FIXTURE(Fixture, "the HTTP API has an address and a port") {
 TEST_CASE_FIXTURE(Fixture, "mistakes") {
   CHECK(fault({}).find("/node_id: this node has no name; add --node-id NAME") == 0);
   CHECK(fault({"--node-id", "n", "--grpc-port", "9"}) ==
-        "--grpc-port: there is no gRPC front end: the plugin api-grpc does not exist yet; use "
+        "--grpc-port: gRPC is not supported: the plugin api-grpc does not exist yet; use "
         "--http-port");
   CHECK(fault({"--nodeid", "n"}).find("--nodeid") != std::string::npos);
   CHECK(fault({"--nodeid", "n"}).find("see kvstore-server --help") != std::string::npos);
@@ -136,9 +136,9 @@ TEST_CASE_FIXTURE(Fixture, "mistakes") {
   CHECK(fault({"--node-id", "a", "--node-id", "b"}).find("--node-id") != std::string::npos);
   CHECK(fault({"extra", "--node-id", "n"}).find("extra") != std::string::npos);
   CHECK(fault({"--node-id", "n", "--http-port", "80x"}) ==
-        "--http-port: must be a port of 0..65535, is \"80x\"");
+        "--http-port: must be a port in 0..65535, got \"80x\"");
   CHECK(fault({"--node-id", "n", "--http-port", "65536"}) ==
-        "--http-port: must be a port of 0..65535, is \"65536\"");
+        "--http-port: must be a port in 0..65535, got \"65536\"");
   CHECK(fault({"--node-id", "n", "--bind-address", "x"}).find("--bind-address: /bind_address: ") ==
         0);
   CHECK(fault({"--node-id", "n", "--set", "raft.heartbeat_ms"}) ==
@@ -155,7 +155,7 @@ TEST_CASE_FIXTURE(Fixture, "mistakes") {
   CHECK(fault({"--node-id", "n", "--set", "log.options={\"a\": \"\xff\"}"}) ==
         "--set log.options: is not valid UTF-8");
   environment["KVSTORE_BOOTSTRAP"] = "yes";
-  CHECK(fault({"--node-id", "n"}) == "KVSTORE_BOOTSTRAP: must be true or false, is \"yes\"");
+  CHECK(fault({"--node-id", "n"}) == "KVSTORE_BOOTSTRAP: must be true or false, got \"yes\"");
   environment.clear();
   environment["KVSTORE_HTTP_PORT"] = "http";
   CHECK(fault({"--node-id", "n"}).find("KVSTORE_HTTP_PORT: must be a port") == 0);

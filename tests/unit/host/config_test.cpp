@@ -87,11 +87,12 @@ TEST_CASE("settings reach into roles and lists that the file does not mention") 
   CHECK(with("peers.0", "10.0.0.1:7001").peers == std::vector<std::string>{"10.0.0.1:7001"});
   CHECK(with("node_id", "123").node_id == "123");  // looks like a number
   CHECK(set_fault("apis.3.listen", "x") ==
-        "--set: apis.3.listen: \"3\" is no position 0..1 in a list");
-  CHECK(set_fault("node_id.x", "1") == "--set: node_id.x: \"x\" is below a key that is no object");
-  CHECK(set_fault("raft..x", "1") == "--set: raft..x: the key has an empty part");
+        "--set: apis.3.listen: \"3\" is not an index in 0..1 for this list");
+  CHECK(set_fault("node_id.x", "1") ==
+        "--set: node_id.x: \"x\" is under a key that is not an object");
+  CHECK(set_fault("raft..x", "1") == "--set: raft..x: the key has an empty component");
   CHECK(set_fault("raft.heartbeat_ms", "soon") ==
-        "--set: /raft/heartbeat_ms: must be an integer 10..10000, is a string \"soon\"");
+        "--set: /raft/heartbeat_ms: must be an integer 10..10000, got a string \"soon\"");
   CHECK(set_fault("auth.token", "x") == "--set: auth.token: is not available yet; remove it");
 }
 
@@ -127,23 +128,23 @@ TEST_CASE("wrong keys, types and values name place and remedy") {
   CHECK(fault(R"({"node_id": "n", "state_sync": {"zzzzzzzzz": 1}})") ==
         "a.json: /state_sync: unknown key \"zzzzzzzzz\"; remove it, or use one of: bytes, "
         "interval_ms");
-  CHECK(fault(R"({"node_id": 5})") == "a.json: /node_id: must be a string, is an integer 5");
+  CHECK(fault(R"({"node_id": 5})") == "a.json: /node_id: must be a string, got an integer 5");
   CHECK(fault(R"({"node_id": "n", "raft": []})") ==
-        "a.json: /raft: must be an object, is an array []");
+        "a.json: /raft: must be an object, got an array []");
   CHECK(fault(R"({"node_id": "n", "raft": {"heartbeat_ms": 5}})") ==
-        "a.json: /raft/heartbeat_ms: must be 10..10000, is 5");
+        "a.json: /raft/heartbeat_ms: must be 10..10000, got 5");
   CHECK(fault(R"({"node_id": "n", "raft": {"heartbeat_ms": 50.5}})") ==
-        "a.json: /raft/heartbeat_ms: must be an integer 10..10000, is a number 50.5");
+        "a.json: /raft/heartbeat_ms: must be an integer 10..10000, got a number 50.5");
   CHECK(fault(R"({"node_id": "n", "transport": {"options": {}}})") ==
         "a.json: /transport: the key \"plugin\" is missing; add it");
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:1"},
                                            {"plugin": "x"}]})") ==
         "a.json: /apis/1: the key \"listen\" is missing; add it");
   CHECK(fault(R"({"node_id": "no spaces"})") ==
-        "a.json: /node_id: is \"no spaces\", which does not have the form "
+        "a.json: /node_id: is \"no spaces\", which does not match the pattern "
         "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$");
   CHECK(fault(R"({"node_id": "n", "log_level": "loud"})")
-            .find("a.json: /log_level: \"loud\" is no log level; write trace") == 0);
+            .find("a.json: /log_level: \"loud\" is not a log level; use trace") == 0);
 }
 
 TEST_CASE("reserved keys and the storage shorthand") {
@@ -151,19 +152,19 @@ TEST_CASE("reserved keys and the storage shorthand") {
   CHECK(fault(R"({"node_id": "n", "auth": {}})") ==
         "a.json: /auth: is not available yet; remove it");
   CHECK(fault(R"({"node_id": "n", "storage": {"plugin": "x"}, "state": {"plugin": "y"}})") ==
-        "a.json: /storage: stands for log and state, but state is there too; keep one of them");
+        "a.json: /storage: is shorthand for log and state, but state is also set; remove one of "
+        "them");
 }
 
 TEST_CASE("addresses") {
   CHECK(fault(R"({"node_id": "n", "bind_address": "7001"})")
             .find("a.json: /bind_address: \"7001\" is not host:port") == 0);
   CHECK(fault(R"({"node_id": "n", "bind_address": "0.0.0.0:7001"})") ==
-        "a.json: /bind_address: \"0.0.0.0:7001\" listens on every address; say with "
-        "advertise_address which one other nodes are to use");
-  CHECK(
-      fault(R"({"node_id": "n", "advertise_address": "0.0.0.0:7001"})") ==
-      "a.json: /advertise_address: \"0.0.0.0:7001\" is nothing that others can connect to; name a "
-      "host and a port");
+        "a.json: /bind_address: \"0.0.0.0:7001\" listens on every address; set advertise_address "
+        "to the one that other nodes should use");
+  CHECK(fault(R"({"node_id": "n", "advertise_address": "0.0.0.0:7001"})") ==
+        "a.json: /advertise_address: \"0.0.0.0:7001\" is not an address that others can connect "
+        "to; use a specific host and port");
   CHECK(fault(R"({"node_id": "n", "peers": ["a:1", "b:0"]})").find("a.json: /peers/1: ") == 0);
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "nowhere"}]})")
             .find("a.json: /apis/0/listen: ") == 0);
@@ -189,9 +190,9 @@ TEST_CASE("what keys mean together") {
         "lower heartbeat_ms");
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:1"},
                                            {"plugin": "x", "listen": "127.0.0.1:2"}]})") ==
-        "a.json: /apis/1/name: two front ends are called \"x\"; give each a name of its own");
+        "a.json: /apis/1/name: two APIs are named \"x\"; give each a unique name");
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:7001"}]})") ==
-        "a.json: /apis/0/listen: \"127.0.0.1:7001\" is in use already; choose another port");
+        "a.json: /apis/0/listen: \"127.0.0.1:7001\" is already in use; choose another port");
   ConfigBuilder builder;
   REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})"));
   REQUIRE(builder.set("KVSTORE_SET raft.heartbeat_ms", "raft.heartbeat_ms", "9999"));
@@ -203,7 +204,7 @@ TEST_CASE("what keys mean together") {
 TEST_CASE("a front end off loopback is warned about") {
   Config c = with("apis.0.listen", "0.0.0.0:8081");
   REQUIRE(c.warnings.size() == 1);
-  CHECK(c.warnings[0].find("front end api-http listens on 0.0.0.0:8081 without TLS") == 0);
+  CHECK(c.warnings[0].find("API api-http listens on 0.0.0.0:8081 without TLS") == 0);
   CHECK(with("apis.0.listen", "[::1]:8081").warnings.empty());
   CHECK(with("apis.0.listen", "localhost:8081").warnings.empty());
 }
@@ -222,9 +223,9 @@ TEST_CASE("options of a plugin are checked against its schema") {
   CHECK(host::validate_options(schema, R"({"mode": "a", "other": 1})", "x"));
   CHECK(host::validate_options(schema, "", "x"));
   CHECK(host::validate_options(schema, R"({"mode": "c"})", "x").message() ==
-        "x/mode: must be one of [\"a\",\"b\"], is \"c\"");
+        "x/mode: must be one of [\"a\",\"b\"], got \"c\"");
   CHECK(host::validate_options(schema, R"({"list": [1, 12]})", "x").message() ==
-        "x/list/1: must be 0..9, is 12");
+        "x/list/1: must be 0..9, got 12");
   CHECK(host::validate_options("[", "{}", "x").code() == Code::kInternal);
   CHECK(host::validate_options(R"({"type": "bogus"})", "{}", "x").code() == Code::kInternal);
 }

@@ -90,39 +90,37 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
 }
 
 TEST_CASE_FIXTURE(Fixture, "the file") {
-  check_message(load_log("absent"), Code::kNotFound, "absent.so", "there is no such file",
-                "good, ");
-  check_message(load_log(kDir + "/absent.so"), Code::kNotFound, "absent.so",
-                "there is no such file", "correct the path");
+  check_message(load_log("absent"), Code::kNotFound, "absent.so", "no such file", "good, ");
+  check_message(load_log(kDir + "/absent.so"), Code::kNotFound, "absent.so", "no such file",
+                "correct the path");
 
   OpenDir temp;
   Loader other(temp.path(), &services);
   auto fault = [&](const std::string& plugin) {
     return other.log(plugin, "{}", "").status().message();
   };
-  CHECK(fault("x") ==
-        "plugin " + temp.path() +
-            "/x.so: there is no such file; that directory has no plugins; correct the "
-            "name, or set plugin_dir");
+  CHECK(fault("x") == "plugin " + temp.path() +
+                          "/x.so: no such file; that directory has no plugins; correct the name, "
+                          "or set plugin_dir");
   std::filesystem::create_directory(temp.path() + "/folder.so");
   CHECK(fault("folder") ==
-        "plugin " + temp.path() + "/folder.so: is not a regular file; name the .so file");
+        "plugin " + temp.path() + "/folder.so: is not a regular file; specify the .so file");
   std::ofstream(temp.path() + "/text.so") << "not an object";
   CHECK(contains(fault("text"), "/text.so: cannot be loaded: "));
-  CHECK(contains(fault("text"), "; rebuild it on this machine, or install what it needs"));
+  CHECK(contains(fault("text"), "; rebuild it on this machine, or install its dependencies"));
 
   std::filesystem::copy(kDir + "/good.so", temp.path() + "/secret.so");
   std::filesystem::permissions(temp.path() + "/secret.so", std::filesystem::perms::none);
   CHECK(as_ordinary_user([&] {
     return fault("secret") ==
            "plugin " + temp.path() +
-               "/secret.so: may not be read by this user; change its permissions";
+               "/secret.so: is not readable by this user; change its permissions";
   }));
 }
 
 TEST_CASE_FIXTURE(Fixture, "the object") {
   check_message(load_log("unresolved"), Code::kInvalid, "unresolved.so",
-                "kvs_test_function_that_exists_nowhere", "install what it needs");
+                "kvs_test_function_that_exists_nowhere", "install its dependencies");
   check_message(load_log("entry"), Code::kInvalid, "entry.so", "does not export kvs_plugin_entry",
                 "KVS_PLUGIN_ENTRY");
 }
@@ -130,7 +128,8 @@ TEST_CASE_FIXTURE(Fixture, "the object") {
 TEST_CASE_FIXTURE(Fixture, "the manifest") {
   check_message(load_log("null_manifest"), Code::kInvalid, "null_manifest.so", "returned NULL",
                 "rebuild");
-  check_message(load_log("magic"), Code::kInvalid, "magic.so", "magic number", "it is none");
+  check_message(load_log("magic"), Code::kInvalid, "magic.so", "magic number",
+                "is not a kvstore plugin");
   check_message(load_log("small_manifest"), Code::kIncompatible, "small_manifest.so",
                 "has 16 bytes", "rebuild it with this host's headers");
   check_message(load_log("major"), Code::kIncompatible, "major.so",
@@ -169,7 +168,7 @@ TEST_CASE_FIXTURE(Fixture, "load and options") {
   CHECK(status.code() == Code::kInvalid);
   CHECK(
       contains(status.message(),
-               "node1.json: /log/options/cache_bytes: must be 1..100, is 101 (option of plugin "));
+               "node1.json: /log/options/cache_bytes: must be 1..100, got 101 (option of plugin "));
   CHECK(contains(status.message(), "/good.so)"));
   CHECK(contains(load_log("good", R"({"cache_byte": 1})").message(),
                  "/log/options: unknown key \"cache_byte\"; did you mean \"cache_bytes\"?"));

@@ -51,10 +51,10 @@ TEST_CASE_FIXTURE(Fixture, "a low limit is divided between storage and clients")
   CHECK(value(api, "connections") == 250);
   CHECK(value(api, "watches") == 250);
   CHECK(warning ==
-        "the limit of open files is 1128, too low for the configuration: raise it with ulimit -n, "
-        "or LimitNOFILE of systemd, to 8128; files of log: 125 instead of 1000; files of state: "
-        "125 instead of 1000; connections of web: 250 instead of 2000; watches of web: 250 instead "
-        "of 2000");
+        "the open file limit is 1128, too low for the configuration: raise it with ulimit -n or "
+        "systemd's LimitNOFILE to 8128; files of log: 125 instead of 1000; files of state: 125 "
+        "instead of 1000; connections of web: 250 instead of 2000; watches of web: 250 instead of "
+        "2000");
 }
 
 TEST_CASE_FIXTURE(Fixture, "what one side does not need is for the other") {
@@ -67,6 +67,6 @@ TEST_CASE_FIXTURE(Fixture, "what one side does not need is for the other") {
 TEST_CASE_FIXTURE(Fixture, "a limit below the least values is refused") {
   const Status status = host::fit_descriptors(300, all).status();
   CHECK(status.code() == Code::kInvalid);
-  CHECK(status.message().find("the limit of open files is 300, but at least 393 are needed") == 0);
+  CHECK(status.message().find("the open file limit is 300, but at least 393 are needed") == 0);
   CHECK(host::fit_descriptors(393, all));
 }
