@@ -22,15 +22,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: b}
             exp_annotations:
-              summary: b does not answer Prometheus
-              action: Start it; if it stopped itself, its log says why.
+              summary: Prometheus cannot scrape b
+              action: Start the node. If it shut itself down, its log gives the reason.
       - eval_time: 5m
         alertname: KvstorePeerDown
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a, peer: 0b, node_id: node2}
             exp_annotations:
-              summary: node2 (0b) does not answer the leader a
-              action: kvstore-client cluster-status names it; start it, or remove it for good.
+              summary: node2 (0b) is not responding to the leader a
+              action: Find the member with kvstore-client cluster-status. Start it, or remove it permanently.
       - {eval_time: 5m, alertname: KvstoreAllDown, exp_alerts: []}
   - name: all nodes are dead
     interval: 15s
@@ -43,5 +43,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: no kvstore node answers Prometheus
-              action: Look at the machines and their network, then at the log of each node.
+              summary: Prometheus cannot scrape any kvstore node
+              action: Check the machines and the network, then each node's log.
