@@ -9,13 +9,13 @@ add_library(kvstore_client STATIC
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
-          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp alone
-# Who uses the installed library needs Poco to link, and no header of JSON.
+          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp only
+# Users of the installed library need Poco to link, but no JSON headers.
 target_link_libraries(kvstore_client
   PRIVATE Poco::Net Poco::Foundation $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>
   PUBLIC Threads::Threads)
 kvs_warnings(kvstore_client)
-# Poco holds any status that a server sends in an enum.
+# Poco stores the HTTP status in an enum, even if the server sends an out-of-range value.
 kvs_unchecked_enums(kvstore_client)
 kvs_precompile(kvstore_client json)
 
@@ -27,7 +27,7 @@ target_link_libraries(kvstore_client_bench PUBLIC kvstore_client kvstore::sdk)
 kvs_warnings(kvstore_client_bench)
 kvs_precompile(kvstore_client_bench std)
 
-# The program but for main(), for its tests.
+# The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
@@ -39,7 +39,7 @@ target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 nlohmann_json::nlohmann_json)
-# The format of snapshot files, which are checked here; nothing else of the core.
+# Needed to verify snapshot files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire)
 kvs_warnings(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

@@ -1,4 +1,4 @@
-// Reads one HTTP/1.1 answer and forgets its body: no more work per answer than a load test needs.
+// A minimal HTTP/1.1 response parser that discards the body.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +12,11 @@ class AnswerReader {
   enum class State : uint8_t {
     kMore,
     kDone,
-    kMalformed,  // no HTTP/1.1, no Content-Length, a head above 64 KiB, or bytes after the answer
+    kMalformed,  // not HTTP/1.1, no Content-Length, a header above 64 KiB, or trailing bytes
   };
 
   void reset();
-  // Takes the next bytes of the connection.
+  // Consumes the next bytes from the connection.
   State feed(std::string_view bytes);
 
   // Valid when kDone.

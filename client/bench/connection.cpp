@@ -63,7 +63,7 @@ Connection::Outcome Connection::finish_connect() {
   sockaddr_storage peer{};
   socklen_t peer_bytes = sizeof peer;
   if (::getpeername(fd_, reinterpret_cast<sockaddr*>(&peer), &peer_bytes) != 0) {
-    return Outcome::kNothing;  // still on its way
+    return Outcome::kNothing;  // still connecting
   }
   state_ = State::kIdle;
   return Outcome::kConnected;
@@ -110,7 +110,7 @@ Connection::Outcome Connection::handle_events(char* buffer, size_t capacity) {
     case State::kBusy:
       break;
   }
-  // A server that answers before it has read everything has reason to: look at that first.
+  // The server may reject a request before reading all of it, so check for a response first.
   const Outcome outcome = receive(buffer, capacity);
   if (outcome != Outcome::kNothing || state_ != State::kBusy) return outcome;
   return send_rest() ? Outcome::kNothing : fail(Outcome::kLost);
@@ -131,7 +131,7 @@ Connection::Outcome Connection::receive(char* buffer, size_t capacity) {
       case AnswerReader::State::kDone:
         break;
     }
-    // An answer to half a request leaves the connection useless.
+    // The connection cannot be reused if the request was only partly sent.
     const bool reusable = !answer_.closes() && sent_ == head_.size() + body_.size();
     state_ = State::kIdle;
     if (!reusable) close();

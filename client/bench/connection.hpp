@@ -1,4 +1,4 @@
-// One connection of a load test: a non-blocking socket with at most one request under way.
+// A load test connection: a non-blocking socket with at most one request in flight.
 #pragma once
 
 #include <cstdint>
@@ -24,11 +24,11 @@ class Connection {
   enum class Outcome : uint8_t {
     kNothing,        // wait for more events
     kConnected,      // now idle
-    kConnectFailed,  // now closed, and so after what follows
-    kAnswered,       // idle, or closed when the server ends the connection
-    kLost,           // the request's answer never came
-    kMalformed,      // the answer is none that a load test understands
-    kClosedIdle,     // the server closed a waiting connection, or spoke without being asked
+    kConnectFailed,  // now closed
+    kAnswered,       // now idle, or closed if the server ends the connection
+    kLost,           // no response arrived; now closed
+    kMalformed,      // the response could not be parsed; now closed
+    kClosedIdle,     // the server closed an idle connection or sent unexpected data; now closed
   };
 
   Connection(const Server& server, int epoll_fd, uint32_t tag)
@@ -37,12 +37,12 @@ class Connection {
   Connection& operator=(Connection&&) = delete;
   ~Connection() { close(); }
 
-  // Requires kClosed.  Tries all addresses of the server, the one that worked last first.  kNothing
-  // or kConnectFailed.
+  // Requires kClosed.  Tries every address of the server, starting with the last one that worked.
+  // Returns kNothing or kConnectFailed.
   Outcome connect();
-  // Requires kIdle.  Borrows the body until the answer.  kNothing or kLost.
+  // Requires kIdle.  Borrows the body until the response arrives.  Returns kNothing or kLost.
   Outcome send(const Request& request);
-  // What an event of the socket means; `buffer` is scratch.
+  // Handles an epoll event on the socket.  `buffer` is scratch space.
   Outcome handle_events(char* buffer, size_t capacity);
   void close();
 
@@ -60,14 +60,14 @@ class Connection {
 
   const Server& server_;
   size_t address_ = 0;  // in use, or the next one to try
-  size_t untried_ = 0;  // addresses, while it connects
+  size_t untried_ = 0;  // addresses left to try while connecting
   int epoll_fd_;
   uint32_t tag_;
   int fd_ = -1;
   State state_ = State::kClosed;
   std::string head_;
   std::string_view body_;
-  size_t sent_ = 0;  // of head and body together
+  size_t sent_ = 0;  // bytes sent, counting head and body
   AnswerReader answer_;
 };
 

@@ -56,7 +56,7 @@ double Histogram::mean() const {
 
 uint64_t Histogram::percentile(double percent) const {
   assert(percent > 0 && percent <= 100);
-  // A hair less, so that rounding does not push a whole number to the next one.
+  // Scale down slightly, so that rounding error cannot push an integer up to the next one.
   const double exact = percent / 100 * static_cast<double>(count_);
   const auto wanted = static_cast<uint64_t>(std::ceil(exact * (1 - 1e-12)));
   uint64_t seen = 0;

@@ -1,5 +1,5 @@
-// A histogram of durations with a high dynamic range: buckets that are narrow for short durations
-// and wide for long ones, so that every value is kept within 1/1024 of itself in fixed memory.
+// A high dynamic range histogram of durations.  Bucket width grows with the value, which gives a
+// relative precision of 1/1024 in fixed memory.
 #pragma once
 
 #include <cstddef>
@@ -19,12 +19,12 @@ class Histogram {
   void merge(const Histogram& other);
 
   uint64_t count() const { return count_; }
-  // Exact; 0 without values.
+  // These are exact.  They return 0 if the histogram is empty.
   uint64_t min() const { return count_ == 0 ? 0 : min_; }
   uint64_t max() const { return max_; }
   double mean() const;
-  // The value that `percent` (above 0, at most 100) of all values do not exceed, at most 1/1024 too
-  // large; 0 without values.
+  // Returns the percentile for `percent` in (0, 100], or 0 if the histogram is empty.  The result
+  // is at most 1/1024 too large.
   uint64_t percentile(double percent) const;
 
  private:

@@ -6,8 +6,8 @@
 namespace kvstore::bench {
 namespace {
 
-// A prime above the largest number of keys: multiplying by it modulo the number of keys changes
-// the order and loses none.
+// A prime larger than the maximum key count.  Multiplying by it modulo the key count permutes the
+// indexes.
 constexpr uint64_t kSpread = 2'654'435'761;
 
 // expm1(x) / x and log1p(x) / x, which are 1 at 0.

@@ -1,4 +1,4 @@
-// Which key an operation takes: in turn, all alike, or some much more often than others.
+// Key selection: sequential, uniform or Zipfian.
 #pragma once
 
 #include <cstdint>
@@ -27,8 +27,7 @@ class Zipfian {
   double low_, high_, cut_;
 };
 
-// Indexes 0..keys-1.  The frequent ones of kZipfian are spread over the whole range, so that they
-// are no neighbours.
+// Chooses indexes in 0..keys-1.  With kZipfian, the hot keys are scattered over the whole range.
 class KeyChooser {
  public:
   KeyChooser(Distribution distribution, uint64_t keys, double theta);

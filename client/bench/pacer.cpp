@@ -7,7 +7,7 @@ namespace kvstore::bench {
 
 uint64_t Pacer::intended(uint64_t index, uint64_t now_ns) const {
   if (plan_.rate <= 0) return now_ns;
-  // From the index, not from the request before: errors of rounding do not add up.
+  // Compute from the index, so that rounding errors do not accumulate.
   return start_ns_ + static_cast<uint64_t>(static_cast<double>(index) * 1e9 / plan_.rate);
 }
 

@@ -1,9 +1,9 @@
-// When the requests of a load test begin.
+// Schedules the requests of a load test.
 //
-// Closed loop: whenever a connection is free.  Open loop: request i is meant to begin i / rate
-// after the start, whether or not the ones before are answered.  Latency counts from that moment,
-// so a server that stalls is charged for every request that it kept from being sent (no coordinated
-// omission).
+// In a closed loop, a request starts whenever a connection is free.  In an open loop, request i is
+// scheduled at i / rate after the start, regardless of earlier responses.  Latency is measured from
+// the scheduled time, so a server stall counts against every request that it delays.  This avoids
+// coordinated omission.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +12,11 @@
 
 namespace kvstore::bench {
 
-// Pure: times are nanoseconds of the caller's clock.
+// Reads no clock.  All times are nanoseconds on the caller's clock.
 class Pacer {
  public:
   struct Plan {
-    double rate = 0;  // requests a second; 0: closed loop
+    double rate = 0;  // requests per second; 0: closed loop
     uint64_t warmup_ns = 0;
     uint64_t duration_ns = 0;  // measured, after the warm-up; unused with `count`
     uint64_t count = 0;        // measured requests; 0: by duration
@@ -29,15 +29,15 @@ class Pacer {
 
   Pacer(const Plan& plan, uint64_t start_ns) : plan_(plan), start_ns_(start_ns) {}
 
-  // The next request, if one is to begin by now.
+  // Returns the next request if it is due.
   std::optional<Start> take(uint64_t now_ns);
-  // When take() gives the next one: `now_ns` or before means at once, kNever that there is no more.
+  // Returns when the next request is due, possibly in the past, or kNever if there are no more.
   uint64_t next_ns(uint64_t now_ns) const;
-  // When measuring begins, and when the last request is meant to begin (kNever with `count`).
+  // The start and end of the measured period.  The end is kNever if `count` is set.
   uint64_t measure_ns() const { return start_ns_ + plan_.warmup_ns; }
   uint64_t end_ns() const { return plan_.count != 0 ? kNever : measure_ns() + plan_.duration_ns; }
-  // Measured requests of the plan that were not taken by `now_ns`: an open loop falls behind when
-  // all connections are busy.
+  // Returns the number of measured requests that were due by `now_ns` but not taken.  An open loop
+  // falls behind when all connections are busy.
   uint64_t overdue(uint64_t now_ns) const;
   uint64_t measured_count() const { return measured_; }
 

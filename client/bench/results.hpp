@@ -1,4 +1,4 @@
-// What a load test measured.
+// Load test results.
 #pragma once
 
 #include <array>
@@ -11,11 +11,11 @@
 
 namespace kvstore::bench {
 
-// Of answered requests only: an error has no latency.
+// Covers successful requests only.
 struct OperationResult {
-  Histogram latency;    // nanoseconds from the intended start to the complete answer
-  uint64_t misses = 0;  // of these: gets of a key that is not there
-  uint64_t bytes = 0;   // of the answers' bodies
+  Histogram latency;    // nanoseconds from the scheduled start to the complete response
+  uint64_t misses = 0;  // gets of a missing key; included in `latency`
+  uint64_t bytes = 0;   // total size of the response bodies
 };
 
 struct Results {
@@ -28,7 +28,7 @@ struct Results {
   Histogram total() const;
   uint64_t answered() const;
   uint64_t error_count() const;
-  // Of all measured requests, 0..1.
+  // The fraction of measured requests that failed, 0..1.
   double error_share() const;
 };
 

@@ -18,7 +18,7 @@ constexpr size_t kBufferBytes = size_t{256} << 10;
 constexpr int kEventsMax = 256;
 constexpr uint32_t kTimerTag = ~uint32_t{0};
 
-// CLOCK_MONOTONIC, as the timer below.
+// Uses CLOCK_MONOTONIC, like the timerfd below.
 uint64_t now_ns() {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(
                                    std::chrono::steady_clock::now().time_since_epoch())
@@ -40,7 +40,7 @@ struct Runner::Link {
   Connection connection;
   Operation operation = Operation::kGet;
   Pacer::Start start;
-  uint64_t since_ns = 0;  // kConnecting, kBusy: since when; kClosed: when to connect again
+  uint64_t since_ns = 0;  // kConnecting, kBusy: start time; kClosed: time to reconnect
 };
 
 Runner::Runner(const Config& config, OnTick on_tick)
@@ -61,7 +61,7 @@ std::optional<std::string> Runner::run(Results* results) {
   loop();
   const uint64_t end = now_ns();
   if (!stopped_) count_unfinished(end);
-  // Time without answers at the end counts when requests were meant to be made in it.
+  // Include time after the last response if requests were scheduled during it.
   const uint64_t planned = std::min(pacer_->end_ns(), end);
   const uint64_t last = config_.count != 0 ? last_answer_ns_ : std::max(planned, last_answer_ns_);
   const uint64_t first = std::min(pacer_->measure_ns(), last);
@@ -70,7 +70,7 @@ std::optional<std::string> Runner::run(Results* results) {
   return std::nullopt;
 }
 
-// Requests without an answer when the test is given up.
+// Counts requests that are unsent or in flight at the end of the test as errors.
 void Runner::count_unfinished(uint64_t now) {
   const uint64_t unsent =
       config_.count != 0 ? config_.count - pacer_->measured_count() : pacer_->overdue(now);
@@ -88,7 +88,7 @@ std::optional<std::string> Runner::prepare() {
   event.data.u32 = kTimerTag;
   if (epoll_fd_ < 0 || timer_fd_ < 0 ||
       ::epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, timer_fd_, &event) != 0) {
-    return std::string("no epoll instance: ") + std::strerror(errno);
+    return std::string("cannot set up epoll: ") + std::strerror(errno);
   }
   for (const client::Endpoint& endpoint : config_.servers) {
     const auto limit = std::chrono::duration_cast<std::chrono::milliseconds>(config_.timeout);
@@ -122,7 +122,7 @@ void Runner::loop() {
 }
 
 bool Runner::is_over(uint64_t now) const {
-  // Where a server never answers, or none is there, somebody has to say that it is enough.
+  // The test must end even if no server is reachable or responds.
   const uint64_t timeout = ns_of(config_.timeout);
   const uint64_t open_ns = std::max(last_connected_ns_, started_ns_);
   const bool hopeless = last_connected_ns_ == 0 || config_.count != 0;

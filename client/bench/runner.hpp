@@ -1,4 +1,4 @@
-// Carries a load test out: one thread, one epoll instance, all connections.
+// Runs a load test, using one thread and one epoll instance for all connections.
 #pragma once
 
 #include <cstdint>
@@ -15,8 +15,8 @@
 
 namespace kvstore::bench {
 
-// Called about every 50 ms: how much of the test is over, 0..1, and the answers so far.  false ends
-// the test early.
+// Called about every 50 ms with the completed fraction of the test (0..1) and the number of
+// responses so far.  Return false to stop the test.
 using OnTick = std::function<bool(double share, uint64_t answered)>;
 
 class Runner {
@@ -26,8 +26,8 @@ class Runner {
   Runner(const Runner&) = delete;
   Runner& operator=(const Runner&) = delete;
 
-  // Blocks until the test is over.  An error text when there was none: a server's name cannot be
-  // resolved, or no server was ever reached.
+  // Blocks until the test ends.  Returns an error message if the test could not run, for example
+  // because a host name cannot be resolved or no server was ever reached.
   std::optional<std::string> run(Results* results);
 
  private:
@@ -54,7 +54,7 @@ class Runner {
   std::optional<Pacer> pacer_;
   std::vector<Server> servers_;
   std::vector<Link> links_;
-  std::deque<uint32_t> idle_;  // indexes of links, the one that waits longest first
+  std::deque<uint32_t> idle_;  // indexes into links_, longest idle first
   std::vector<char> buffer_;
   Request request_;
   Results* results_ = nullptr;

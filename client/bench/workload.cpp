@@ -53,7 +53,7 @@ Workload::Workload(const Config& config)
       encoded_prefix_(client::percent_encode(config.prefix)),
       read_query_(name_of(config.consistency)),
       cluster_field_(config.cluster.empty() ? "" : "X-Kvstore-Cluster: " + config.cluster + "\r\n"),
-      // Values are pieces of this, from different offsets.
+      // Values are slices of this buffer at varying offsets.
       value_(random_bytes(config.value_bytes_max + 1024, random_)) {}
 
 std::string Workload::key(uint64_t index) const {
@@ -75,7 +75,7 @@ std::string_view Workload::choose_value() {
   return std::string_view(value_).substr(random_() % 1024, bytes);
 }
 
-// Puts of different keys: two of the same would make the server wait for the first.
+// Uses distinct keys, because the server serializes puts to the same key.
 std::string Workload::batch_body() {
   std::unordered_set<uint64_t> chosen;
   std::string out = "{\"operations\":[";

@@ -78,12 +78,12 @@ void print_bench_table(const Config& config, const Results& results, std::ostrea
   table.print(out, colours);
   if (config.batch > 1) {
     const uint64_t puts = results.operations[0].latency.count() * config.batch;
-    out << "\na put is a batch of " << config.batch << ": " << fixed(rate_of(puts, results), 1)
+    out << "\neach put is a batch of " << config.batch << ": " << fixed(rate_of(puts, results), 1)
         << " keys/s written\n";
   }
   out << '\n' << fixed(results.seconds, 3) << " s measured";
   out << ", latencies in ms";
-  if (misses != 0) out << ", " << misses << " gets of keys that are not there";
+  if (misses != 0) out << ", " << misses << " gets of missing keys";
   const Cell share{std::to_string(results.error_count()) + " errors (" +
                        fixed(results.error_share() * 100, 3) + " %)",
                    results.error_count() == 0 ? Colour::kGood : Colour::kBad};

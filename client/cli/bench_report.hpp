@@ -1,4 +1,4 @@
-// The outcome of a load test, for people and for programs.
+// Formats load test results as a table or as JSON.
 #pragma once
 
 #include <ostream>
@@ -8,12 +8,12 @@
 
 namespace kvstore::cli {
 
-// One row per operation that was asked for and one for all; errors by kind below.  Latencies are in
+// Prints one row per operation in the mix, a total row, and errors by kind.  Latencies are in
 // milliseconds.
 void print_bench_table(const bench::Config& config, const bench::Results& results,
                        std::ostream& out, bool colours);
 
-// Latencies are in microseconds; a rate is answers per second.
+// Latencies are in microseconds.  Rates are in responses per second.
 Json bench_document(const bench::Config& config, const bench::Results& results);
 
 }  // namespace kvstore::cli

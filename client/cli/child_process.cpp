@@ -11,7 +11,7 @@
 namespace kvstore::cli {
 namespace {
 
-// With a null pointer at the end.
+// Returns a null-terminated array, as exec expects.
 std::vector<char*> pointers_to(const std::vector<std::string>& texts) {
   std::vector<char*> out;
   for (const std::string& text : texts) out.push_back(const_cast<char*>(text.c_str()));
@@ -19,7 +19,7 @@ std::vector<char*> pointers_to(const std::vector<std::string>& texts) {
   return out;
 }
 
-// The environment of this process with `variables` in place of those of the same names.
+// Returns this process's environment, with `variables` added or overridden.
 std::vector<std::string> environment_with(std::vector<std::string> variables) {
   const size_t own = variables.size();
   for (char** variable = environ; *variable != nullptr; ++variable) {

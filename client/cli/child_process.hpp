@@ -1,4 +1,4 @@
-// A command that this process runs and watches over.
+// Runs and supervises a child process.
 #pragma once
 
 #include <csignal>
@@ -10,21 +10,21 @@
 
 namespace kvstore::cli {
 
-// It gets SIGTERM when this process ends before it.  In the foreground of a terminal it shares the
-// process group, so that it can read the keyboard; elsewhere it has a group of its own, and
-// signals reach its children, too.
+// The child receives SIGTERM if this process exits first.  In the foreground of a terminal, the
+// child shares this process group so that it can read input.  Otherwise it has its own group, so
+// signals also reach its children.
 class ChildProcess {
  public:
-  // `variables`: "NAME=VALUE", beside the environment of this process.  Returns an errno, 0 when it
-  // runs.
+  // Starts `command`, adding `variables` ("NAME=VALUE") to the inherited environment.  Returns 0 on
+  // success, or an errno value.
   int start(const std::vector<std::string>& command, const std::vector<std::string>& variables,
             const sigset_t& mask);
 
   bool is_running() const { return pid_ > 0; }
   void send(int signal) const;
-  // Passes on a signal that this process got, unless the terminal sent it to both.
+  // Forwards a signal to the child, unless the terminal already sent it to both processes.
   void forward(const siginfo_t& signal) const;
-  // The exit code, or 128 + N after signal N, once it has ended.
+  // Returns the exit code (128 + N for signal N), or nullopt if the child has not exited.
   std::optional<int> reap();
 
  private:

@@ -1,4 +1,4 @@
-// kvstore-client as a function: parses, calls, prints.
+// The entry point and commands of kvstore-client.
 #pragma once
 
 #include <istream>
@@ -10,24 +10,24 @@
 
 namespace kvstore::cli {
 
-// The outside world, so that tests can watch it.
+// The standard streams, which tests can replace.
 struct Io {
   std::istream& in;
   std::ostream& out;
   std::ostream& err;
-  bool colours = false;   // `out` is a terminal that wants them
-  bool progress = false;  // `err` is a terminal: long work may show how far it is
+  bool colours = false;   // `out` is a terminal with colours enabled
+  bool progress = false;  // `err` is a terminal, so progress may be shown
   bool out_is_terminal = false;
 };
 
-// The whole program; returns its exit code.
+// Runs the program and returns its exit code.
 int run(int argc, const char* const* argv, Io& io);
 
-// What the commands share: reports an error on `err`, and as a document on `out` in JSON format.
+// Reports an error on `err`, and also on `out` with --format json.  Returns the exit code.
 int fail(const Options& options, Io& io, const client::Error& error);
-// The same for failures on this side, such as a file that cannot be read.
+// Like fail(), for local errors such as an unreadable file.
 int fail_locally(const Options& options, Io& io, const std::string& message);
-// Prints one JSON document; text that is no JSON is reported as a malformed answer.
+// Prints one JSON document.  Reports invalid JSON as a malformed response.
 int print_json_text(const Options& options, Io& io, const std::string& text);
 
 int run_put(const Options& options, client::Client& client, Io& io);
@@ -44,7 +44,7 @@ int run_lease_keepalive(const Options& options, client::Client& client, Io& io);
 int run_lease_get(const Options& options, client::Client& client, Io& io);
 int run_lease_list(const Options& options, client::Client& client, Io& io);
 int run_lease_revoke(const Options& options, client::Client& client, Io& io);
-// The last command of a process: signals no longer have their usual effect.
+// Must be the last command in the process, because it blocks signals permanently.
 int run_lock(const Options& options, const client::ClientOptions& servers, Io& io);
 
 int run_cluster_status(const Options& options, client::Client& client, Io& io);

@@ -1,4 +1,4 @@
-// bench.
+// The bench command.
 #include <csignal>
 
 #include "bench/runner.hpp"
@@ -16,8 +16,7 @@ using bench::Results;
 
 volatile std::sig_atomic_t signalled = 0;
 
-// Ctrl-C ends the test, and what was measured so far is still reported.  A second one ends the
-// program.
+// The first Ctrl-C stops the test and reports the results so far.  The second exits the program.
 class InterruptGuard {
  public:
   InterruptGuard() {
@@ -51,7 +50,7 @@ std::optional<std::string> run_phase(const Config& config, const char* title, Io
   Progress progress(io, title);
   progress.set_total(1000, "");
   bench::Runner runner(config, [&](double share, uint64_t answered) {
-    progress.update(static_cast<uint64_t>(share * 1000), std::to_string(answered) + " answers");
+    progress.update(static_cast<uint64_t>(share * 1000), std::to_string(answered) + " responses");
     return signalled == 0;
   });
   return runner.run(results);
@@ -73,7 +72,7 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
     if (!endpoint) return fail(options, io, endpoint.error());
     config.servers.push_back(std::move(*endpoint));
   }
-  // Several servers may belong to several clusters.
+  // The servers might belong to different clusters, so pin one.
   config.cluster = options.cluster;
   if (config.cluster.empty() && config.servers.size() > 1) {
     if (const auto health = client.health()) config.cluster = health->info.cluster;

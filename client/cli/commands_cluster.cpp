@@ -7,7 +7,7 @@
 namespace kvstore::cli {
 namespace {
 
-// What a member stores with: one name, or that of the log and that of the state.
+// Returns the member's storage engine, or "log+state" if it uses two different engines.
 std::string engine_of(const client::Member& member) {
   std::string log, state;
   for (const client::PluginUse& plugin : member.plugins) {
@@ -60,12 +60,12 @@ int print_added(const Options& options, const client::AddResult& added, bool lea
   }
   if (!added.reason.empty()) {
     io.out << escape(options.node_id)
-           << " is admitted and joins once this is solved: " << escape(added.reason) << '\n';
+           << " is admitted and will join once this is resolved: " << escape(added.reason) << '\n';
     return code;
   }
   io.out << "OK " << escape(options.node_id) << ' ' << escape(added.state);
-  if (added.state == "pending") io.out << " (joins by itself once it runs)";
-  if (added.state == "learner" && !learner) io.out << " (votes by itself once it has caught up)";
+  if (added.state == "pending") io.out << " (joins automatically once it is running)";
+  if (added.state == "learner" && !learner) io.out << " (becomes a voter once it has caught up)";
   io.out << '\n';
   return kExitDone;
 }
@@ -93,7 +93,7 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   if (!status->problem.empty()) {
     io.err << escape(status->problem) << '\n';
   } else if (status->source == "local") {
-    io.err << "the leader did not answer: how far the members are is unknown\n";
+    io.err << "the leader did not respond: replication progress is unknown\n";
   }
   return kExitDone;
 }
@@ -161,7 +161,7 @@ int run_transfer_leader(const Options& options, client::Client& client, Io& io) 
   if (options.format == Format::kJson) {
     print_answer_document(options.node_id, {{"leader", true}}, io);
   } else {
-    io.out << "OK " << escape(options.node_id) << " leads\n";
+    io.out << "OK " << escape(options.node_id) << " is the leader\n";
   }
   return kExitDone;
 }
@@ -180,7 +180,7 @@ int run_compact(const Options& options, client::Client& client, Io& io) {
   const auto done = client.compact(revision);
   if (!done) return fail(options, io, done.error());
   if (options.format == Format::kJson) return print_json_text(options, io, done->json);
-  io.out << "OK revisions from " << done->compacted_revision << " on can be read\n";
+  io.out << "OK revisions from " << done->compacted_revision << " onward are readable\n";
   return kExitDone;
 }
 

@@ -1,4 +1,4 @@
-// import: writes what was exported, from this program, Consul or etcd.
+// The import command, which loads an export from kvstore, Consul or etcd.
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
@@ -15,25 +15,25 @@
 namespace kvstore::cli {
 namespace {
 
-// One request has at most so much; the servers take 1,000 operations and 4 MiB.
+// Limits for one batch.  Servers accept 1,000 operations and 4 MiB.
 constexpr size_t kImportKeysMax = 1000;
 constexpr uint64_t kImportBytesMax = uint64_t{3} << 20;
-// A larger value has a request of its own.
+// Larger values are sent in separate requests.
 constexpr uint64_t kImportValueBytesMax = uint64_t{1} << 20;
 
-// What an entry takes in the body of a request, where keys and values are base64.
+// Estimates an entry's size in a request body, where keys and values are base64.
 uint64_t body_bytes(const ImportEntry& entry) {
   constexpr uint64_t kFieldBytes = 128;
   return (entry.key.size() + entry.value.size()) * 4 / 3 + kFieldBytes;
 }
 
-// Writes entries in batches, in their order.
+// Writes entries in order, in batches.
 class ImportWriter {
  public:
   ImportWriter(const Options& options, client::Client& client)
       : client_(client), keep_existing_(options.keep_existing) {}
 
-  // False after an error.
+  // Returns false on error.
   bool add(ImportEntry& entry) {
     const uint64_t bytes = body_bytes(entry);
     const bool is_full = puts_.size() == kImportKeysMax || bytes_ + bytes > kImportBytesMax;
@@ -60,7 +60,7 @@ class ImportWriter {
     return true;
   }
 
-  uint64_t done() const { return done_; }  // the number of the last entry that is done
+  uint64_t done() const { return done_; }  // the number of the last completed entry
   uint64_t written() const { return written_; }
   uint64_t kept() const { return kept_; }
   const std::optional<client::Error>& error() const { return error_; }
@@ -88,7 +88,7 @@ class ImportWriter {
   }
 
   bool fail_with(client::Error error) {
-    error.request = {};  // the whole import is repeated, not one request of it
+    error.request = {};  // the user retries the import, not a single request
     error_ = std::move(error);
     return false;
   }
@@ -96,7 +96,7 @@ class ImportWriter {
   client::Client& client_;
   const bool keep_existing_;
   std::vector<client::Operation> puts_;
-  uint64_t bytes_ = 0;  // of puts_, in the body of a request
+  uint64_t bytes_ = 0;  // encoded size of puts_
   uint64_t last_ = 0;   // the number of the last entry in puts_
   uint64_t done_ = 0, written_ = 0, kept_ = 0;
   std::optional<client::Error> error_;
@@ -125,7 +125,7 @@ class Import {
   }
 
  private:
-  // Reads the whole file, so that a bad one changes nothing.
+  // Validates the whole file first, so that an invalid file changes nothing.
   std::optional<std::string> check(std::istream& in, uint64_t bytes) {
     Progress progress(io_, "checking");
     progress.set_total(bytes, "bytes");
@@ -159,7 +159,7 @@ class Import {
                         : client::Error{client::ErrorKind::kCancelled, "local_failure", *problem};
     const int code = fail(options_, io_, error);
     if (const uint64_t done = std::max(writer_.done(), options_.skip); done != 0) {
-      io_.err << "Entries done: " << done << ". To go on, run it again with --skip " << done
+      io_.err << "Entries done: " << done << ". To resume, run it again with --skip " << done
               << '\n';
     }
     return code;
@@ -175,9 +175,9 @@ class Import {
       io_.out << '\n';
     }
     if (leased_ != 0) {
-      io_.err << leased_ << " keys were left out: they belong to leases of the other cluster\n";
+      io_.err << leased_ << " keys were skipped: they belong to leases in the source cluster\n";
     }
-    if (flagged_ != 0) io_.err << flagged_ << " keys had flags, which are not kept\n";
+    if (flagged_ != 0) io_.err << flagged_ << " keys had flags, which were not imported\n";
     return kExitDone;
   }
 

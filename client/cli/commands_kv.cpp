@@ -107,7 +107,7 @@ void add_row(const client::Item& item, Table& table) {
                                  : shorten(item.value, kListValueColumns)}});
 }
 
-// A line for each key as it comes: a document, the key, or the key with all there is.
+// Streams one line per key: a JSON document, the key alone, or the key with its metadata and value.
 int list_all(const Options& options, client::Client& client, Io& io) {
   Io quiet = printing(io);
   Progress progress(quiet, "list");
@@ -175,7 +175,7 @@ int run_list(const Options& options, client::Client& client, Io& io) {
   progress.set_total(0, "keys");
   uint64_t count = 0;
   const auto result = client.list(options.list, [&](const client::Item& item) {
-    // Keys that are printed as they come show how far it is.
+    // No progress line is needed if keys are printed as they arrive.
     if (json || !keys_only) progress.update(++count);
     if (json) {
       items.push_back(item_document(item, !keys_only));

@@ -22,7 +22,7 @@ Json to_document(const client::Lease& lease) {
       {"id", lease.id}, {"ttl_ms", lease.ttl.count()}, {"remaining_ms", lease.remaining.count()}};
 }
 
-// What a grant and a keep-alive say alike.
+// Prints the result of a grant or keep-alive.
 int print_lease(const Options& options, const client::Result<client::Lease>& lease, Io& io) {
   if (!lease) return fail(options, io, lease.error());
   if (options.format == Format::kJson) {
@@ -49,7 +49,7 @@ int run_lease_keepalive(const Options& options, client::Client& client, Io& io) 
   const std::chrono::milliseconds ttl = lease->ttl;
   auto valid_until = sent + ttl;
   while (true) {
-    // After a failure it is tried again as long as the lease may live.
+    // After a failure, keep retrying for as long as the lease may still be valid.
     std::this_thread::sleep_for(lease ? ttl / 3 : std::min(ttl / 3, kRenewPause));
     sent = Clock::now();
     lease = client.keep_alive(options.lease_id);

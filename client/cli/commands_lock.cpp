@@ -1,7 +1,7 @@
-// lock: runs a command while it holds a lock.
+// The lock command, which runs another command while holding a lock.
 //
-// A lock is a line of keys KEY/LEASE, each bound to the lease of one who wants it.  The one that
-// was created first holds the lock, and the others wait for the key before theirs to go.
+// A lock is a queue of keys named KEY/LEASE, each attached to one contender's lease.  The oldest
+// key holds the lock.  Every other contender waits for its predecessor's key to be deleted.
 #include <cstring>
 #include <thread>
 
@@ -21,18 +21,18 @@ namespace {
 using Clock = EventLoop::Clock;
 using Time = Clock::time_point;
 
-// Besides those of the command, as of timeout(1) and env(1).
+// Exit codes of `lock` itself, following timeout(1) and env(1).
 constexpr int kExitNotAcquired = 124;
 constexpr int kExitLockFailed = 125;
 constexpr int kExitCannotRun = 126;
 constexpr int kExitNoCommand = 127;
-constexpr int kExitSignal = 128;  // and its number
+constexpr int kExitSignal = 128;  // plus the signal number
 
 constexpr std::chrono::milliseconds kRetryPause{300};
 
 struct Held {
   std::string key;
-  uint64_t revision = 0;  // grows from holder to holder
+  uint64_t revision = 0;  // increases with each holder
 };
 
 bool may_pass(const client::Error& error) {
@@ -40,14 +40,15 @@ bool may_pass(const client::Error& error) {
          error.kind == client::ErrorKind::kNoLeader;
 }
 
-// Shown to those who wait.
+// Identifies this process to other waiters.
 std::string describe_self() {
   char host[256] = "";
   ::gethostname(host, sizeof host - 1);
   return std::string(host) + " pid " + std::to_string(::getpid());
 }
 
-// The key before `own` in the line, none at its head; an error when `own` is gone.
+// Returns the key before `own` in the queue, or nullopt if `own` is first.  Fails if `own` no
+// longer exists.
 client::Result<std::optional<client::Item>> find_predecessor(client::Client& client,
                                                              const std::string& prefix,
                                                              const Held& own, uint64_t* revision) {
@@ -73,7 +74,7 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
   return before;
 }
 
-// Blocks until the key of `lease` is the first one of the line.
+// Joins the queue and blocks until the key for `lease` is first.
 client::Result<Held> wait_in_line(client::Client& client, const std::string& name, uint64_t lease,
                                   const std::function<void(const std::string& holder)>& on_wait) {
   const std::string prefix = name + "/";
@@ -99,7 +100,7 @@ client::Result<Held> wait_in_line(client::Client& client, const std::string& nam
     } else {
       error = before.error();
     }
-    // The lease decides how long this may go on.
+    // Retries are limited by the lifetime of the lease.
     if (!may_pass(error)) return error;
     std::this_thread::sleep_for(kRetryPause);
   }
@@ -124,7 +125,7 @@ class Lock {
   }
 
  private:
-  // Once this much of the lease is left the command is asked to end; at the end it is killed.
+  // The command gets SIGTERM when this much of the lease remains, and SIGKILL when it expires.
   Clock::duration margin() const { return ttl_ / 3; }
 
   void grant() {
@@ -194,7 +195,7 @@ class Lock {
 
   void lose(const std::string& reason) {
     if (kill_at_ || exit_code_) return;
-    fail_locally(options_, io_, "the lock is lost: " + reason);
+    fail_locally(options_, io_, "the lock was lost: " + reason);
     if (!child_.is_running()) {
       exit_code_ = kExitLockFailed;
       return;
@@ -231,7 +232,7 @@ class Lock {
       kill_at_ = Time::max();
     }
     if (wait_until_ && now >= *wait_until_) {
-      fail_locally(options_, io_, "the lock is held by another");
+      fail_locally(options_, io_, "the lock is held by another client");
       exit_code_ = kExitNotAcquired;
     }
   }
@@ -242,7 +243,7 @@ class Lock {
     exit_code_ = kExitLockFailed;
   }
 
-  // Deletes the key, so that the next one has its turn.
+  // Revokes the lease, which deletes the key and passes the lock to the next waiter.
   void release() {
     if (lease_ == 0) return;
     client::CallLimits limits;
@@ -252,7 +253,9 @@ class Lock {
             .submit([lease = lease_](client::Client& c) { return c.revoke_lease(lease); }, limits)
             .get();
     if (revoked || revoked.error().kind == client::ErrorKind::kNotFound) return;
-    fail_locally(options_, io_, "the lock ends with its lease: " + revoked.error().message);
+    fail_locally(
+        options_, io_,
+        "cannot release the lock; it will expire with its lease: " + revoked.error().message);
   }
 
   const Options& options_;
@@ -262,11 +265,11 @@ class Lock {
   const std::chrono::milliseconds ttl_;
   client::CallLimits waiting_;
   uint64_t lease_ = 0;  // 0: not granted yet
-  Time valid_until_{};  // the lease lives at least so long
+  Time valid_until_{};  // the lease is valid at least until then
   Time renew_at_ = Time::max();
-  std::string problem_ = "no server answers";  // of the last renewal that failed
-  std::optional<Time> wait_until_;             // for the turn
-  std::optional<Time> kill_at_;                // set once the lock is lost
+  std::string problem_ = "no server responded";  // from the last failed renewal
+  std::optional<Time> wait_until_;               // deadline for acquiring the lock
+  std::optional<Time> kill_at_;                  // set once the lock is lost
   ChildProcess child_;
   std::optional<int> exit_code_;  // set at the end
 };
@@ -277,7 +280,7 @@ int run_lock(const Options& options, const client::ClientOptions& servers, Io& i
   EventLoop loop;
   client::AsyncOptions pool;
   pool.client = servers;
-  pool.threads = 2;  // one waits for the turn, the other one renews the lease
+  pool.threads = 2;  // one waits for the lock, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
   return Lock(options, io, loop, *client).run();

@@ -68,7 +68,7 @@ std::string summary_of(const SnapshotFileReader& reader) {
          std::to_string(reader.keys()) + " keys, " + format_bytes(reader.bytes());
 }
 
-// Reads a whole file through the reader, and gives each piece to `sink` as well, if there is one.
+// Feeds a whole file to `reader`.  Also passes each chunk to `sink`, if set.
 Failure read_file(const std::string& path, Progress* progress, SnapshotFileReader* reader,
                   const std::function<Failure(std::string_view)>& sink = {}) {
   std::error_code status;
@@ -95,7 +95,7 @@ Failure read_file(const std::string& path, Progress* progress, SnapshotFileReade
   return std::nullopt;
 }
 
-// Where a download goes: checked on its way, to a file or a stream.
+// Verifies a snapshot download while writing it to a file or stream.
 class Download {
  public:
   Download(Io& io, std::string path)
@@ -122,7 +122,7 @@ class Download {
   void end_progress() { progress_.finish(); }
   Failure finish(bool replace) {
     if (Status s = reader_->finish(); !s) return s.message();
-    if (out_ != nullptr) return std::nullopt;  // the program checks its output
+    if (out_ != nullptr) return std::nullopt;  // run() checks standard output
     return file_->commit(replace);
   }
   const SnapshotFileReader& reader() const { return *reader_; }
@@ -130,7 +130,7 @@ class Download {
  private:
   Failure write(uint64_t offset, std::string_view bytes) {
     if (offset == 0 && reader_->bytes() != 0) {
-      // Another server, with another file.
+      // The download restarted on another server, whose snapshot is different.
       if (out_ != nullptr) return "the download was interrupted";
       if (Failure failed = file_->restart()) return failed;
       reader_ = std::make_unique<SnapshotFileReader>();
@@ -138,14 +138,14 @@ class Download {
     if (Status s = reader_->feed(bytes); !s) return s.message();
     if (file_) return file_->write(bytes);
     out_->write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-    if (!*out_) return "standard output cannot be written";
+    if (!*out_) return "cannot write to standard output";
     return std::nullopt;
   }
 
   Progress progress_;
   const std::string path_;
   std::unique_ptr<SnapshotFileReader> reader_;
-  std::ostream* out_ = nullptr;  // not null: instead of the file
+  std::ostream* out_ = nullptr;  // if set, used instead of the file
   std::optional<DurableOutput> file_;
   Failure failure_;
 };
@@ -159,7 +159,7 @@ void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
   table.print(io.out, io.colours);
 }
 
-// Why nothing can be placed there; what an interrupted attempt left does not count.
+// Checks that `dir` can be restored into.  Ignores files left by an interrupted restore.
 Failure check_data_dir(const fs::path& dir, bool force) {
   std::error_code status;
   if (!fs::exists(dir, status)) {
@@ -167,7 +167,7 @@ Failure check_data_dir(const fs::path& dir, bool force) {
     return std::nullopt;
   }
   if (fs::exists(dir / "node.json", status)) {
-    return dir.string() + " belongs to a cluster already: restore into an empty directory";
+    return dir.string() + " already belongs to a cluster: restore into an empty directory";
   }
   const std::string placed = wire::kRestoreFileName, plan = wire::kRestorePlanName;
   for (fs::directory_iterator it(dir, status), end; !status && it != end; it.increment(status)) {
@@ -177,8 +177,8 @@ Failure check_data_dir(const fs::path& dir, bool force) {
     if (name == placed && force) continue;
     if (name == placed) {
       return it->path().string() +
-             " is there already, and waits for kvstore-server --bootstrap; "
-             "--force replaces it";
+             " already exists and is ready for kvstore-server --bootstrap; use --force to replace "
+             "it";
     }
     return dir.string() + " is not empty (" + escape(name) + "): restore into an empty directory";
   }
@@ -186,7 +186,7 @@ Failure check_data_dir(const fs::path& dir, bool force) {
   return std::nullopt;
 }
 
-// Makes the directory and those above it, each of them durable in the one above.
+// Creates `dir` and any missing parents, and syncs each new directory entry.
 Failure make_directories(const fs::path& dir) {
   std::error_code status;
   if (fs::is_directory(dir, status)) return std::nullopt;
@@ -200,17 +200,17 @@ Failure make_directories(const fs::path& dir) {
   return sync_directory(above.string());
 }
 
-// The revision with which the new cluster begins.
+// Returns the initial revision of the new cluster, or an error message.
 std::variant<uint64_t, std::string> new_revision(const Options& options, uint64_t saved) {
   if (options.keep_revisions) return saved;
   const uint64_t gap = options.revision_gap.value_or(wire::kRevisionGap);
   if (saved < wire::kRestoredRevisionMax && gap <= wire::kRestoredRevisionMax - saved)
     return saved + gap;
-  return "--revision-gap " + std::to_string(gap) + " leads above revision " +
-         std::to_string(wire::kRestoredRevisionMax) + ", the highest: use a smaller one";
+  return "--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
+         std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap";
 }
 
-// Before the file itself, so that the new cluster never begins without it.
+// The plan must be written before the snapshot, so that a new cluster never starts without it.
 Failure write_plan(const fs::path& dir, uint32_t fingerprint, uint64_t revision) {
   const std::string place = (dir / wire::kRestorePlanName).string();
   DurableOutput plan(place, place + ".tmp");
@@ -228,7 +228,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
   std::error_code status;
   if (to_file && !options.force && fs::exists(options.file, status)) {
-    return fail_locally(options, io, options.file + " exists; --force replaces it");
+    return fail_locally(options, io, options.file + " already exists; use --force to replace it");
   }
   Download download(io, options.file);
   if (Failure failed = download.open()) return fail_locally(options, io, *failed);
@@ -285,8 +285,7 @@ int run_snapshot_restore(const Options& options, Io& io) {
     return fail_locally(options, io, *failed);
   }
   Progress progress(io, "snapshot restore");
-  // A file that is not good changes nothing, so it is read whole before, and once more for the
-  // copy.
+  // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first;
   if (Failure failed = read_file(options.file, &progress, &first)) {
     return fail_locally(options, io, *failed);
@@ -315,11 +314,10 @@ int run_snapshot_restore(const Options& options, Io& io) {
     document["new_revision"] = std::get<uint64_t>(revision);
     print_json(document, io.out);
   } else {
-    io.out
-        << "OK " << summary_of(reader) << " in " << escape(place) << '\n'
-        << "The new cluster begins at revision " << std::get<uint64_t>(revision) << ".\n"
-        << "Start kvstore-server with --bootstrap on this data directory: it begins a new cluster "
-           "from it.\n";
+    io.out << "OK " << summary_of(reader) << " in " << escape(place) << '\n'
+           << "The new cluster starts at revision " << std::get<uint64_t>(revision) << ".\n"
+           << "Start kvstore-server with --bootstrap on this data directory to create the new "
+              "cluster.\n";
   }
   return kExitDone;
 }

@@ -1,4 +1,4 @@
-// txn.
+// The txn command.
 #include "commands.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -8,7 +8,7 @@
 namespace kvstore::cli {
 namespace {
 
-// What a server takes as the body of a transaction by default, and more.
+// Larger than the servers' default limit for a transaction body.
 constexpr uint64_t kDocumentBytesMax = uint64_t{8} << 20;
 
 std::optional<std::string> read_document(const Options& options, Io& io, std::string* error) {
@@ -31,7 +31,7 @@ std::optional<std::string> read_document(const Options& options, Io& io, std::st
   return text;
 }
 
-// What one operation came to, in words.
+// Describes the result of one operation.
 std::string summary_of(const client::OperationResult& result, const std::string& op) {
   if (op == "put") return "revision " + std::to_string(result.mod_revision);
   if (op == "get" && result.count == 0) return "no such key";
@@ -41,7 +41,7 @@ std::string summary_of(const client::OperationResult& result, const std::string&
 
 void print_table(const client::TxnResult& txn, Io& io) {
   const Json document = Json::parse(txn.json, nullptr, false);
-  io.out << (txn.succeeded ? "OK" : "a compare does not hold: the else branch ran") << ", revision "
+  io.out << (txn.succeeded ? "OK" : "a comparison failed: the else branch ran") << ", revision "
          << txn.revision << '\n';
   if (txn.results.empty()) return;
   Table table({"#", "OPERATION", "RESULT", "KEY", "VALUE"});

@@ -1,4 +1,4 @@
-// watch: changes as they happen.
+// The watch command.
 #include "commands.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -11,7 +11,7 @@ bool is_put(const client::Change& change) {
   return change.kind == client::ChangeKind::kPut;
 }
 
-// One document on one line, so that programs can read it as it comes.
+// Prints one document per line, so that programs can parse the output incrementally.
 void print_json_line(const client::Change& change, Io& io) {
   Json line = {{"type", is_put(change) ? "put" : "delete"}, {"revision", change.revision}};
   if (is_put(change)) {
@@ -51,7 +51,7 @@ int run_watch(const Options& options, client::Client& client, Io& io) {
     } else {
       print_text_line(change, io);
     }
-    // Whoever reads a pipe wants a change when it happens.
+    // Flush, so that the reader of a pipe sees each change immediately.
     io.out.flush();
     return io.out.good() && ++count != options.count;
   });

@@ -1,5 +1,4 @@
-// Completion scripts, written from the parser's own definitions: what is not defined is not
-// completed, and what is defined is.
+// Generates shell completion scripts from the parser's definitions, so that the two always agree.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -13,11 +12,11 @@ struct Word {
   std::string text, description;
 };
 
-// What may stand somewhere on the command line.
+// The words that are valid after a given command.
 struct Context {
   std::string path;  // "member add"; empty: no command yet
   std::vector<Word> words;
-  bool files = false;  // and the names of files
+  bool files = false;  // file names are valid too
 };
 
 struct Definitions {
@@ -87,7 +86,7 @@ void collect(const CLI::App& app, const CLI::App* parent, const std::string& pat
   }
 }
 
-// In single quotes for a shell.
+// Single-quotes `text` for a shell.
 std::string quoted(const std::string& text) {
   std::string out = "'";
   for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
@@ -109,8 +108,8 @@ std::string alternatives_of_options(const Definitions& definitions) {
   return joined(definitions.choices, " | ", [](const auto& entry) { return entry.first; });
 }
 
-// The same in both shells: which command stands there (`command`), and which option waits for its
-// value (`expects`).
+// Returns script code shared by both shells.  It finds the current command (`command`) and the
+// option that is waiting for a value (`expects`).
 std::string scanner(const Definitions& definitions) {
   return R"(    [[ $word == '=' ]] && continue
     if [[ -n $expects ]]; then
@@ -180,7 +179,7 @@ complete -F _kvstore_client kvstore-client
   return out;
 }
 
-// "name:description" as _describe wants it.
+// Formats "name:description" for zsh's _describe.
 std::string described(const Word& word) {
   return quoted(word.description.empty() ? word.text : word.text + ":" + word.description);
 }

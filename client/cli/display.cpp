@@ -7,8 +7,8 @@
 namespace kvstore::cli {
 namespace {
 
-// Length of the UTF-8 character that `bytes` begins with; 0 when it begins with none (overlong
-// forms, surrogates and values above U+10FFFF are none).
+// Returns the length of the first UTF-8 character in `bytes`, or 0 if it is invalid.  Overlong
+// forms, surrogates and values above U+10FFFF are invalid.
 size_t utf8_length(std::string_view bytes) {
   const auto at = [&](size_t i) { return static_cast<uint8_t>(bytes[i]); };
   const uint8_t lead = at(0);
@@ -42,7 +42,7 @@ std::string escape_byte(char c) {
   return {'\\', 'x', kHex[byte >> 4], kHex[byte & 15]};
 }
 
-// The next character of `bytes` as shown, and how many bytes it took.
+// Returns the display form of the first character in `bytes`, and its length in bytes.
 std::pair<std::string, size_t> show_next(std::string_view bytes) {
   const size_t length = utf8_length(bytes);
   if (length == 0) return {escape_byte(bytes[0]), 1};

@@ -1,4 +1,4 @@
-// Text for people: columns, escapes of bytes that are no text, colours.
+// Human-readable output: tables, escaping and colours.
 #pragma once
 
 #include <ostream>
@@ -10,17 +10,17 @@ namespace kvstore::cli {
 
 bool is_utf8(std::string_view bytes);
 
-// True for UTF-8 without control characters; tabs and line ends count as text when `lines`.
+// Returns true for UTF-8 without control characters.  `lines` allows tabs and line breaks.
 bool is_text(std::string_view bytes, bool lines);
 
-// Bytes on one line: text as it is; control characters, backslashes and bytes that are no UTF-8 as
-// escapes of C.
+// Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
+// UTF-8.
 std::string escape(std::string_view bytes);
 
-// The room for a value beside other columns.
+// Maximum width of a value in a table.
 inline constexpr size_t kValueColumns = 60;
 
-// `escape`, cut after `columns` characters with "..." in place of the rest; never inside an escape.
+// Like escape(), but truncates after `columns` characters and adds "...".  Never splits an escape.
 std::string shorten(std::string_view bytes, size_t columns);
 
 enum class Colour { kNone, kGood, kBad, kStrong };
@@ -34,7 +34,7 @@ struct Cell {
 class Table {
  public:
   explicit Table(std::vector<std::string> titles);
-  // As many cells as there are titles.
+  // Adds a row.  Requires one cell per title.
   void add(std::vector<Cell> cells);
   void print(std::ostream& out, bool colours) const;
 

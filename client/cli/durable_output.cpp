@@ -57,7 +57,7 @@ std::optional<std::string> DurableOutput::commit(bool replace) {
   if (::fsync(fd_) != 0) return file_error(temporary_);
   const unsigned flags = replace ? 0 : RENAME_NOREPLACE;
   int moved = ::renameat2(AT_FDCWD, temporary_.c_str(), AT_FDCWD, path_.c_str(), flags);
-  // Not every file system can refuse to replace: then the check at the beginning is all there is.
+  // Some file systems lack RENAME_NOREPLACE.  On those, rely on the caller's earlier check.
   if (moved != 0 && errno == EINVAL) moved = ::rename(temporary_.c_str(), path_.c_str());
   if (moved != 0) return file_error(path_);
   committed_ = true;

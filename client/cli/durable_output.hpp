@@ -1,4 +1,4 @@
-// A file that is there whole and safe from a power cut, or not at all.
+// Atomic, durable file creation.
 #pragma once
 
 #include <optional>
@@ -7,11 +7,11 @@
 
 namespace kvstore::cli {
 
-// Written beside its place, and moved there by commit(), after it reached the disk.  Dropped
-// before, nothing is left of it.  Errors are one line that names the file.
+// Writes to a temporary file, which commit() syncs and renames into place.  If the object is
+// destroyed before commit(), the temporary file is deleted.  Errors are one line and name the file.
 class DurableOutput {
  public:
-  // `temporary` is in the directory of `path`; one that is there is overwritten.
+  // `temporary` must be in the same directory as `path`.  It is overwritten if it exists.
   DurableOutput(std::string path, std::string temporary);
   ~DurableOutput();
   DurableOutput(const DurableOutput&) = delete;
@@ -19,9 +19,9 @@ class DurableOutput {
 
   std::optional<std::string> open();
   std::optional<std::string> write(std::string_view bytes);
-  // Forgets what was written.
+  // Discards everything written so far.
   std::optional<std::string> restart();
-  // Without `replace` a file that came to be under the name meanwhile stays.
+  // Syncs and renames the file.  Unless `replace` is true, fails if `path` exists.
   std::optional<std::string> commit(bool replace);
 
  private:
@@ -30,7 +30,7 @@ class DurableOutput {
   bool committed_ = false;
 };
 
-// Makes the names in a directory safe.
+// Makes the entries of a directory durable.
 std::optional<std::string> sync_directory(const std::string& directory);
 
 }  // namespace kvstore::cli

@@ -11,7 +11,7 @@ EventLoop::EventLoop() {
   for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGCHLD, SIGRTMIN}) {
     ::sigaddset(&waited_for_, signal);
   }
-  // Ignored, as some programs leave it, it would take away how a child ended.
+  // If SIGCHLD was inherited as ignored, the child's exit status would be discarded.
   ::signal(SIGCHLD, SIG_DFL);
   ::pthread_sigmask(SIG_BLOCK, &waited_for_, &inherited_mask_);
   // Poco blocks it before main().

@@ -1,4 +1,4 @@
-// One thread that waits for signals and for other threads at the same time.
+// A single-threaded loop that waits for signals and for tasks posted by other threads.
 #pragma once
 
 #include <chrono>
@@ -10,8 +10,8 @@
 
 namespace kvstore::cli {
 
-// Signals lose their usual effect, for good, in the thread that makes a loop and in all that begin
-// later.  So it is made first, by a command that is the last one of the process.
+// The constructor permanently blocks signals in the calling thread and in threads that it starts
+// later.  Create the loop before any other thread, and only in the last command of the process.
 class EventLoop {
  public:
   using Clock = std::chrono::steady_clock;
@@ -23,7 +23,7 @@ class EventLoop {
   // [any-thread]  Runs `task` in a later wait().
   void post(std::function<void()> task);
 
-  // Runs what was posted, or returns a signal.  Nothing after tasks, and when `until` has come.
+  // Waits for a signal and returns it.  Returns nullopt after running posted tasks, or at `until`.
   std::optional<siginfo_t> wait(Clock::time_point until);
 
   // The signals that were blocked when the process began.

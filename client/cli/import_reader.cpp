@@ -13,7 +13,7 @@ constexpr size_t kImportBufferBytes = size_t{256} << 10;
 
 }  // namespace
 
-// The input with the number of bytes that were taken from it.
+// A stream buffer that counts the bytes consumed.
 class ImportReader::Buffer final : public std::streambuf {
  public:
   explicit Buffer(std::istream& in) : in_(in), chunk_(kImportBufferBytes, '\0') {}
@@ -34,13 +34,13 @@ class ImportReader::Buffer final : public std::streambuf {
   uint64_t before_ = 0;  // the bytes before the chunk
 };
 
-// The events of one JSON document, as nlohmann::json::sax_parse() delivers them.
+// Handles the nlohmann::json::sax_parse() events of one JSON document.
 class ImportReader::Parser final : public nlohmann::json_sax<Json> {
  public:
   Parser(ImportReader& reader, const Buffer& buffer, const Sink& sink)
       : reader_(reader), buffer_(buffer), sink_(sink) {}
 
-  // Empty after the sink ended it.
+  // Empty if the sink stopped the parse.
   const std::optional<std::string>& error() const { return error_; }
 
   bool start_array(std::size_t) override {
@@ -76,7 +76,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     --depth_;
     if (!in_entry_) return true;
     in_entry_ = false;
-    // etcd leaves an empty value out.
+    // etcd omits empty values.
     has_value_ |= dialect_ == Dialect::kEtcd;
     if (entry_.key.empty()) return fail("it has no key");
     if (!has_value_) return fail("it has no value");
@@ -116,7 +116,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
   }
   bool null() override {
     if (!in_entry_) return outside();
-    return field_ == "value" ? fail("its value was left out: export with list --all") : unknown();
+    return field_ == "value" ? fail("its value was omitted: export with list --all") : unknown();
   }
   bool boolean(bool) override { return in_entry_ ? unknown() : outside(); }
   bool number_integer(number_integer_t) override { return in_entry_ ? unknown() : outside(); }
@@ -126,7 +126,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
   bool binary(binary_t&) override { return unknown(); }
 
   bool parse_error(std::size_t, const std::string&, const Json::exception& e) override {
-    // The text begins with positions that are relative to this document.
+    // Drop the position in the message.  It is relative to this document, not to the input.
     const std::string_view what = e.what();
     const size_t begin = what.find("syntax error");
     begins_at_ = buffer_.taken();
@@ -142,7 +142,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     in_entry_ = true;
     has_value_ = false;
   }
-  // A value that belongs to no entry.
+  // Handles a value outside any entry.
   bool outside() {
     if (dialect_ == Dialect::kEtcd) return true;
     begins_at_ = buffer_.taken();
@@ -181,7 +181,7 @@ std::optional<std::string> ImportReader::read(const Sink& sink) {
     }
   }
   bytes_ = buffer.taken();
-  if (in_.bad()) return "it cannot be read to its end";
+  if (in_.bad()) return "cannot read to the end of the input";
   return std::nullopt;
 }
 

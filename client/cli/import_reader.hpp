@@ -1,4 +1,4 @@
-// Reads keys with their values from what kvstore-client, Consul and etcd export.
+// Reads the export formats of kvstore-client, Consul and etcd.
 #pragma once
 
 #include <chrono>
@@ -11,28 +11,28 @@
 namespace kvstore::cli {
 
 struct ImportEntry {
-  uint64_t number = 0;  // in the input, from 1
+  uint64_t number = 0;  // position in the input, starting at 1
   std::string key, value;
   std::chrono::milliseconds ttl{0};  // 0: none
-  uint64_t lease = 0;                // of the cluster that it comes from; 0: none
-  uint64_t flags = 0;                // of Consul
+  uint64_t lease = 0;                // lease in the source cluster; 0: none
+  uint64_t flags = 0;                // Consul only
 };
 
-// Delivers the entries of `in` in their order, holding one of them at a time.  The format shows in
+// Delivers the entries of `in` in order, holding only one in memory.  The format is detected from
 // the first bytes:
-//   {"key": "a", "value": "YQ==", ...}                    list --all --format json, one a line
+//   {"key": "a", "value": "YQ==", ...}                    list --all --format json, one per line
 //   [{"key": "a", "flags": 0, "value": "YQ=="}, ...]      consul kv export
 //   {"header": {...}, "kvs": [{"key": "YQ==", ...}, ...]} etcdctl get --prefix "" -w json
-// An entry with a field that is not known is an error, so that nothing is lost in silence.
+// An unknown field in an entry is an error, so that no data is dropped silently.
 class ImportReader {
  public:
-  // false stops reading.
+  // Return false to stop reading.
   using Sink = std::function<bool(ImportEntry& entry)>;
 
   explicit ImportReader(std::istream& in) : in_(in) {}
 
-  // Until the end of the input or of the sink's interest.  An error names the entry and the byte
-  // where it begins.
+  // Reads until the input ends or the sink returns false.  An error gives the entry's number and
+  // byte offset.
   std::optional<std::string> read(const Sink& sink);
 
   uint64_t bytes() const { return bytes_; }      // read so far

@@ -14,16 +14,16 @@ namespace kvstore::cli {
 
 using Json = nlohmann::ordered_json;
 
-// One document, indented, with a line end.  Bytes that are no UTF-8 are replaced: keys go by
-// add_key.
+// Prints one indented document and a newline.  Invalid UTF-8 is replaced, so use add_key() for
+// keys.
 inline void print_json(const Json& document, std::ostream& out) {
   out << document.dump(2, ' ', false, Json::error_handler_t::replace) << '\n';
 }
 
-// "key", or "key_base64" for a key that is no UTF-8.
+// Sets "key", or "key_base64" if the key is not valid UTF-8.
 void add_key(Json& object, std::string_view key);
 
-// As the server's documents show it; "value" is base64.
+// Returns the item in the server's JSON format, where "value" is base64.
 Json item_document(const client::Item& item, bool with_value);
 
 }  // namespace kvstore::cli

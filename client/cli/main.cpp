@@ -1,4 +1,4 @@
-// kvstore-client: the command line of a kvstore cluster.
+// kvstore-client: the command-line client for kvstore.
 #include <cstdlib>
 #include <iostream>
 #include <string_view>

@@ -49,17 +49,16 @@ constexpr CommandName kNames[] = {
 
 void add_read_options(CLI::App& app, Parsed& parsed) {
   add_consistency(app, parsed);
-  app.add_option(
-         "--max-staleness", parsed.max_staleness,
-         "With --consistency stale: refuse what may be older, 1ms to 1h; no bound if absent")
+  app.add_option("--max-staleness", parsed.max_staleness,
+                 "With --consistency stale: fail if the data may be older than this, 1ms to 1h "
+                 "(default: no limit)")
       ->type_name("DURATION");
   app.add_option("--min-revision", parsed.options.read.min_revision,
                  "Wait until the node has applied this revision; 0: any")
       ->check(check_whole_number)
       ->type_name("N")
       ->capture_default_str();
-  app.add_option("--revision", parsed.options.read.revision,
-                 "As it was at this revision; 0: the newest")
+  app.add_option("--revision", parsed.options.read.revision, "Read at this revision; 0: the latest")
       ->check(check_whole_number)
       ->type_name("N")
       ->capture_default_str();
@@ -67,25 +66,24 @@ void add_read_options(CLI::App& app, Parsed& parsed) {
 
 void add_if_revision(CLI::App& app, Parsed& parsed) {
   app.add_option("--if-revision", parsed.options.condition.mod_revision,
-                 "Only if the key's current mod_revision is this one")
+                 "Only if the key's current mod_revision is N")
       ->check(check_whole_number)
       ->type_name("N");
 }
 
 void add_request_id(CLI::App& app, Parsed& parsed) {
-  CLI::Option* id =
-      app.add_option("--request-id", parsed.options.request.id,
-                     "The write takes effect once, however often it is sent with this id; 1 to 128 "
-                     "characters of visible ASCII; a random one if absent")
-          ->type_name("ID");
+  CLI::Option* id = app.add_option("--request-id", parsed.options.request.id,
+                                   "Execute the write only once, even if it is resent with this "
+                                   "id; 1 to 128 visible ASCII characters (default: random)")
+                        ->type_name("ID");
   app.add_option("--request-revision", parsed.options.request.revision,
-                 "With the id of an earlier write: the revision that was named with it")
+                 "When retrying a write: the revision that was reported with its request id")
       ->check(check_whole_number)
       ->type_name("N")
       ->needs(id);
   app.add_flag_callback(
          "--no-request-id", [&parsed] { parsed.options.request_ids = false; },
-         "Send no id: a write whose answer is lost is not sent again")
+         "Send no request id, and do not retry a write whose response is lost")
       ->excludes(id);
 }
 
@@ -109,58 +107,59 @@ void add_key_commands(CLI::App& app, Parsed& parsed) {
 
   CLI::App& get = add_command(app, parsed, Command::kGet, "get", "Print the value of a key");
   add_key(get, parsed);
-  get.add_flag("--raw", options.raw, "Print the bytes as they are, without a newline");
+  get.add_flag("--raw", options.raw, "Print the raw bytes, without a newline");
   get.add_option("--output", options.output, "Write the bytes to this file")->type_name("FILE");
   add_read_options(get, parsed);
 
   CLI::App& list = add_command(app, parsed, Command::kList, "list", "List keys in byte order");
-  list.add_option("--prefix", options.list.prefix, "Only keys that begin so");
-  CLI::Option* limit = list.add_option("--limit", options.list.limit, "At most this many; 0: all")
-                           ->check(check_whole_number)
-                           ->type_name("N")
-                           ->capture_default_str();
+  list.add_option("--prefix", options.list.prefix, "List only keys with this prefix");
+  CLI::Option* limit =
+      list.add_option("--limit", options.list.limit, "Maximum number of keys; 0: no limit")
+          ->check(check_whole_number)
+          ->type_name("N")
+          ->capture_default_str();
   list.add_flag("--all", options.all,
-                "All of one revision, each printed as it comes, whole values included")
+                "Stream all keys at a single revision, with their full values")
       ->excludes(limit);
-  list.add_flag("--reverse", options.list.reverse, "From the last key to the first");
-  list.add_flag("--keys-only", options.list.keys_only, "Keys without their values");
+  list.add_flag("--reverse", options.list.reverse, "List in descending order");
+  list.add_flag("--keys-only", options.list.keys_only, "Omit the values");
   add_read_options(list, parsed);
 
-  CLI::App& del =
-      add_command(app, parsed, Command::kDelete, "delete", "Delete a key, or many keys");
+  CLI::App& del = add_command(app, parsed, Command::kDelete, "delete", "Delete one or more keys");
   parsed.delete_key_option = del.add_option("KEY", options.key, "The key");
   parsed.delete_key_option->type_name("");
   parsed.delete_prefix_option =
-      del.add_option("--prefix", options.prefix, "Every key that begins so, piece by piece");
-  del.add_flag("--all", options.all, "Every key there is, piece by piece");
+      del.add_option("--prefix", options.prefix, "Delete all keys with this prefix, in chunks");
+  del.add_flag("--all", options.all, "Delete all keys, in chunks");
   add_if_revision(del, parsed);
   add_request_id(del, parsed);
 
-  CLI::App& txn = add_command(app, parsed, Command::kTxn, "txn",
-                              "Run a transaction: compares, and one of two lists of operations");
-  txn.add_option("FILE", options.file, "The JSON document of POST /txn; - reads standard input")
+  CLI::App& txn =
+      add_command(app, parsed, Command::kTxn, "txn",
+                  "Run a transaction: comparisons select one of two lists of operations");
+  txn.add_option("FILE", options.file, "The JSON body for POST /txn; - reads standard input")
       ->required()
       ->type_name("PATH");
   add_request_id(txn, parsed);
 
   CLI::App& import = add_command(app, parsed, Command::kImport, "import",
-                                 "Write the keys of an export: of this program, Consul or etcd");
+                                 "Import keys exported from kvstore, Consul or etcd");
   import
       .add_option("FILE", options.file,
                   "Output of list --all --format json, consul kv export, or etcdctl get --prefix "
                   "\"\" -w json; - reads standard input")
       ->required()
       ->type_name("PATH");
-  import.add_flag("--keep-existing", options.keep_existing, "Leave keys as they are that exist");
+  import.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
   import
       .add_option("--skip", options.skip,
-                  "Leave out so many entries at the beginning, to go on where an import has ended")
+                  "Skip the first N entries, to resume an interrupted import")
       ->check(check_whole_number)
       ->type_name("N")
       ->capture_default_str();
 }
 
-// What `delete` is to delete: exactly one of the three.
+// Validates the options of `delete`.  Returns the usage error, or "" if they are valid.
 std::string check_delete(const Parsed& parsed) {
   const bool key = parsed.delete_key_option->count() != 0;
   const bool prefix = parsed.delete_prefix_option->count() != 0;
@@ -168,7 +167,7 @@ std::string check_delete(const Parsed& parsed) {
     return "delete: exactly one of KEY, --prefix and --all is required";
   }
   if (prefix && parsed.options.prefix.empty()) {
-    return "delete: --prefix is empty, which is every key; --all is for that";
+    return "delete: --prefix is empty; use --all to delete every key";
   }
   if (!key && parsed.options.condition.mod_revision) return "delete: --if-revision needs a KEY";
   return {};
@@ -178,18 +177,18 @@ void add_watch_command(CLI::App& app, Parsed& parsed) {
   client::WatchOptions& watch = parsed.options.watch;
   CLI::App& command = add_command(app, parsed, Command::kWatch, "watch",
                                   "Print changes as they happen, until interrupted");
-  CLI::Option* key = command.add_option("KEY", parsed.options.key, "This key alone");
+  CLI::Option* key = command.add_option("KEY", parsed.options.key, "Watch only this key");
   key->type_name("");
-  command.add_option("--prefix", watch.prefix, "Keys that begin so; without KEY and this, all")
+  command.add_option("--prefix", watch.prefix, "Watch keys with this prefix (default: all keys)")
       ->excludes(key);
   command
       .add_option("--from-revision", watch.from_revision,
-                  "The first revision wanted; 0: from now on")
+                  "Start at this revision; 0: new changes only")
       ->check(check_whole_number)
       ->type_name("N")
       ->capture_default_str();
-  command.add_flag("--prev", watch.with_prev, "Also print what was replaced or deleted");
-  command.add_option("--count", parsed.options.count, "End after this many changes; 0: go on")
+  command.add_flag("--prev", watch.with_prev, "Also print the previous value");
+  command.add_option("--count", parsed.options.count, "Exit after N changes; 0: no limit")
       ->check(check_whole_number)
       ->type_name("N")
       ->capture_default_str();
@@ -198,8 +197,8 @@ void add_watch_command(CLI::App& app, Parsed& parsed) {
 void add_cluster_commands(CLI::App& app, Parsed& parsed) {
   Options& options = parsed.options;
   add_command(app, parsed, Command::kClusterStatus, "cluster-status",
-              "Show the leader, the members and how far they are");
-  add_command(app, parsed, Command::kHealth, "health", "Show whether the node can serve");
+              "Show the leader, the members and their replication progress");
+  add_command(app, parsed, Command::kHealth, "health", "Show whether the node can serve requests");
   const auto add_name = [&](CLI::App& command) {
     command.add_option("NAME", options.node_id, "The node's name (its --node-id)")
         ->required()
@@ -208,34 +207,35 @@ void add_cluster_commands(CLI::App& app, Parsed& parsed) {
 
   CLI::App* member = app.add_subcommand("member", "Add, remove or list members");
   member->fallthrough()->require_subcommand(1);
-  CLI::App& add = add_command(*member, parsed, Command::kMemberAdd, "add", "Admit a node");
+  CLI::App& add =
+      add_command(*member, parsed, Command::kMemberAdd, "add", "Add a node to the cluster");
   add_name(add);
-  add.add_option("ADDRESS", options.address, "Its Raft address, HOST:PORT")
+  add.add_option("ADDRESS", options.address, "The node's Raft address, HOST:PORT")
       ->required()
       ->type_name("");
-  add.add_flag("--learner", options.learner, "Keep it without a vote");
+  add.add_flag("--learner", options.learner, "Keep the node as a non-voting learner");
   CLI::App& remove =
-      add_command(*member, parsed, Command::kMemberRemove, "remove", "Remove a node for good");
+      add_command(*member, parsed, Command::kMemberRemove, "remove", "Remove a node permanently");
   add_name(remove);
-  remove.add_flag("--force", options.force, "Even if the rest may lose its quorum");
+  remove.add_flag("--force", options.force,
+                  "Remove the node even if the cluster may lose its quorum");
   add_command(*member, parsed, Command::kMemberList, "list", "List the members");
   add_name(add_command(*member, parsed, Command::kMemberPromote, "promote",
-                       "Give a learner a vote once it has caught up"));
+                       "Promote a learner to a voter once it has caught up"));
 
   add_name(add_command(app, parsed, Command::kTransferLeader, "transfer-leader",
-                       "Hand leadership over to a member"));
+                       "Transfer leadership to a member"));
   CLI::App& compact =
-      add_command(app, parsed, Command::kCompact, "compact", "Give up old revisions");
+      add_command(app, parsed, Command::kCompact, "compact", "Discard old revisions");
   parsed.revision_option = compact.add_option("--revision", options.revision,
-                                              "The oldest one to keep readable; the newest if "
-                                              "absent");
+                                              "Oldest revision to keep (default: the latest)");
   parsed.revision_option->check(check_whole_number)->type_name("N");
   add_command(app, parsed, Command::kMetrics, "metrics", "Print the node's Prometheus metrics");
 }
 
 void add_completion_command(CLI::App& app, Parsed& parsed) {
   CLI::App& completion = add_command(app, parsed, Command::kCompletion, "completion",
-                                     "Print a script that completes this program's arguments");
+                                     "Print a shell completion script");
   completion.add_option("SHELL", parsed.shell, "bash or zsh")
       ->required()
       ->check(CLI::IsMember({"bash", "zsh"}))
@@ -253,18 +253,18 @@ void add_program_options(CLI::App& app, Parsed& parsed) {
       ->type_name("URL[,URL]")
       ->capture_default_str();
   app.add_option("--cluster", parsed.options.cluster,
-                 "The id of the servers' cluster (see cluster-status): do nothing in another one")
+                 "Expected cluster id (see cluster-status); servers in other clusters are skipped")
       ->envname("KVSTORE_CLUSTER")
       ->type_name("ID");
   app.add_option("--protocol", parsed.protocol, "http; grpc needs a plugin")
       ->check(CLI::IsMember({"http", "grpc"}))
       ->type_name("NAME")
       ->capture_default_str();
-  app.add_option("--format", parsed.format, "table for people, json for programs")
+  app.add_option("--format", parsed.format, "Output format")
       ->check(CLI::IsMember({"json", "table"}))
       ->type_name("NAME")
       ->capture_default_str();
-  app.add_option("--timeout", parsed.timeout, "Time for everything, such as 500ms, 2s or 1m")
+  app.add_option("--timeout", parsed.timeout, "Timeout including retries, such as 500ms, 2s or 1m")
       ->type_name("DURATION")
       ->capture_default_str();
 }
@@ -279,7 +279,7 @@ std::vector<std::string> split_servers(const std::string& text) {
   return out;
 }
 
-// Converts what the parser took as text.  Empty: done; otherwise the usage error.
+// Converts options that were parsed as text.  Returns the usage error, or "" on success.
 std::string convert(Parsed& parsed) {
   Options& options = parsed.options;
   if (parsed.protocol == "grpc") {
@@ -289,7 +289,8 @@ std::string convert(Parsed& parsed) {
   options.servers = split_servers(parsed.servers);
   const auto timeout = parse_duration(parsed.timeout);
   if (!timeout) {
-    return "--timeout: '" + parsed.timeout + "' is no duration from 1ms to 1h, such as 500ms or 2s";
+    return "--timeout: '" + parsed.timeout +
+           "' is not a duration from 1ms to 1h, such as 500ms or 2s";
   }
   options.timeout = *timeout;
   if (parsed.consistency == "lease") options.read.consistency = client::Consistency::kLease;
@@ -311,7 +312,7 @@ std::string convert(Parsed& parsed) {
     const auto staleness = parse_duration(parsed.max_staleness);
     if (!staleness) {
       return "--max-staleness: '" + parsed.max_staleness +
-             "' is no duration from 1ms to 1h, such as 500ms or 2s";
+             "' is not a duration from 1ms to 1h, such as 500ms or 2s";
     }
     if (parsed.consistency != "stale") return "--max-staleness needs --consistency stale";
     options.read.max_staleness = *staleness;
@@ -319,12 +320,12 @@ std::string convert(Parsed& parsed) {
   options.list.read = options.read;
   if (options.command == Command::kList && options.all) options.list.limit = 0;
   if (options.raw && (options.format == Format::kJson || !options.output.empty())) {
-    return "get: --raw excludes --format json and --output";
+    return "get: --raw cannot be combined with --format json or --output";
   }
   return {};
 }
 
-// "member add", as far as the arguments name a command.
+// Returns the command named by the arguments, such as "member add".  It may be partial or empty.
 std::string command_of(const CLI::App& app) {
   const auto chosen = app.get_subcommands();
   if (chosen.empty()) return {};
@@ -336,21 +337,21 @@ std::string command_of(const CLI::App& app) {
 
 std::string check_whole_number(const std::string& text) {
   const bool digits = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
-  return digits ? "" : "'" + text + "' is no whole number";
+  return digits ? "" : "'" + text + "' is not a whole number";
 }
 
 CLI::App& add_command(CLI::App& parent, Parsed& parsed, Command command, const std::string& name,
                       const std::string& description) {
   CLI::App* app = parent.add_subcommand(name, description);
-  app->fallthrough();  // options of the program may follow the command
+  app->fallthrough();  // global options may follow the command
   app->callback([&parsed, command] { parsed.options.command = command; });
   return *app;
 }
 
 void add_consistency(CLI::App& app, Parsed& parsed) {
   app.add_option("--consistency", parsed.consistency,
-                 "What reads see: linearizable every acknowledged write; lease the same while "
-                 "clocks run alike; stale what the asked node has")
+                 "Read consistency: linearizable sees every acknowledged write; lease does too if "
+                 "clock drift is bounded; stale sees the contacted node's local state")
       ->check(CLI::IsMember({"linearizable", "lease", "stale"}))
       ->type_name("LEVEL")
       ->capture_default_str();
@@ -384,7 +385,7 @@ std::optional<std::chrono::milliseconds> parse_duration(std::string_view text,
 
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,
                                          std::ostream& err) {
-  CLI::App app("Talks to a kvstore cluster over HTTP.", kProgram);
+  CLI::App app("Command-line client for the HTTP API of a kvstore cluster.", kProgram);
   Parsed parsed;
   app.require_subcommand(1);
   app.footer(kExitCodes);

@@ -1,4 +1,4 @@
-// The command line of kvstore-client as data.
+// The parsed command line of kvstore-client.
 #pragma once
 
 #include <chrono>
@@ -51,42 +51,42 @@ enum class Format { kTable, kJson };
 
 struct Options {
   Command command = Command::kHealth;
-  // Of every command.
+  // Global options.
   std::vector<std::string> servers;
-  std::string cluster;  // the id that they have to have; empty: that of the first answer
+  std::string cluster;  // expected cluster id; if empty, taken from the first response
   std::chrono::milliseconds timeout{5000};
   Format format = Format::kTable;
-  // Of some commands; the parser lets only those through that fit the command.
+  // Per-command options.  The parser rejects those that do not apply to the command.
   std::string key;
   std::string value;  // "-": standard input
   std::string file;   // put, txn, import: read from here; "-": standard input; snapshot: the file
-  std::string data_dir;                  // snapshot restore: of the node that begins the cluster
-  std::optional<uint64_t> revision_gap;  // snapshot restore; absent: the usual one
+  std::string data_dir;                  // snapshot restore: the first node's data directory
+  std::optional<uint64_t> revision_gap;  // snapshot restore; unset: the default
   bool keep_revisions = false;           // snapshot restore
   bool raw = false;
   std::string output;
   client::ListOptions list;
   client::WatchOptions watch;
-  uint64_t count = 0;  // watch: end after this many changes; 0: go on
+  uint64_t count = 0;  // watch: exit after this many changes; 0: no limit
   client::Condition condition;
-  client::Lifetime lifetime;              // of put; lease grant: its ttl
-  uint64_t lease_id = 0;                  // of lease; grant: 0 lets the server choose
-  bool once = false;                      // lease keepalive: do not go on
+  client::Lifetime lifetime;              // put; also the TTL for lease grant and lock
+  uint64_t lease_id = 0;                  // lease commands; for grant, 0 lets the server choose
+  bool once = false;                      // lease keepalive: renew only once
   std::vector<std::string> command_line;  // lock: the command and its arguments
-  std::chrono::milliseconds wait{0};      // lock: for the turn; 0: as long as it takes
-  bool keep_existing = false;             // import: of the cluster's own keys
-  uint64_t skip = 0;                      // import: entries at the beginning of the file
-  std::string prefix;                     // delete: all keys that begin so
+  std::chrono::milliseconds wait{0};      // lock: time to wait for the lock; 0: no limit
+  bool keep_existing = false;             // import: do not overwrite existing keys
+  uint64_t skip = 0;                      // import: number of leading entries to skip
+  std::string prefix;                     // delete: all keys with this prefix
   bool all = false;                       // list: as a stream; delete: every key
   uint64_t revision = 0;                  // compact; 0: the newest
   client::ReadOptions read;
-  client::RequestId request;  // of a write: what it is recognised by; empty: a random one
-  bool request_ids = true;    // false: none
+  client::RequestId request;  // writes: the request id; empty: a random one
+  bool request_ids = true;    // false: send no request id
   std::string node_id;
   std::string address;
   bool learner = false;
   bool force = false;
-  // Of bench: servers, timeout and consistency stand above.
+  // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;
   bool preload = false;
   double max_error_percent = 1;
@@ -95,12 +95,14 @@ struct Options {
   std::string title() const;
 };
 
-// "500ms", "2s", "5m", "1h", or a number of seconds; from 1 ms to `max`.  Empty: no such duration.
+// Parses "500ms", "2s", "5m", "1h" or a number of seconds.  Returns nullopt if the text is invalid
+// or the duration is outside 1 ms..`max`.
 std::optional<std::chrono::milliseconds> parse_duration(
     std::string_view text, std::chrono::milliseconds max = std::chrono::hours(1));
 
-// Options, or the exit code of a program that has said all there is to say: 0 after --help,
-// --version and `completion` on `out`, 2 after a usage error on `err`.
+// Returns the options, or an exit code if there is nothing left to run.  The code is 0 after
+// printing help, the version or a completion script to `out`, and 2 after printing a usage error to
+// `err`.
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,
                                          std::ostream& err);
 

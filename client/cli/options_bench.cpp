@@ -27,7 +27,7 @@ class Checker {
       *out = *number;
     } else {
       fail(option, text,
-           "is no whole number from " + std::to_string(min) + " to " + std::to_string(max));
+           "is not a whole number from " + std::to_string(min) + " to " + std::to_string(max));
     }
   }
 
@@ -37,7 +37,7 @@ class Checker {
     if (number && *number >= min && *number <= max) {
       *out = *number;
     } else {
-      fail(option, text, std::string("is no number from ") + range);
+      fail(option, text, std::string("is not a number from ") + range);
     }
   }
 
@@ -50,7 +50,7 @@ class Checker {
       *out = std::chrono::nanoseconds(0);
     } else {
       fail(option, text,
-           std::string("is no duration from ") + (zero ? "0" : "1ms") +
+           std::string("is not a duration from ") + (zero ? "0" : "1ms") +
                " to 1h, such as 500ms or 10s");
     }
   }
@@ -73,7 +73,7 @@ void convert_value_bytes(const std::string& text, bench::Config* config, Checker
   const auto max = dots == std::string::npos ? min : parse_number<uint64_t>(text.substr(dots + 2));
   if (!min || !max || *min > *max || *max > kMax) {
     check->fail("--value-bytes", text,
-                "is no size N or range MIN..MAX of sizes from 0 to " + std::to_string(kMax));
+                "is not a size N or range MIN..MAX of sizes from 0 to " + std::to_string(kMax));
     return;
   }
   config->value_bytes_min = *min;
@@ -103,8 +103,8 @@ void convert_mix(const std::string& text, bench::Config* config, Checker* check)
   }
   if (good && sum == 100) return;
   check->fail("--mix", text,
-              "is no list of put, get, delete and list, each at most once, with percentages that "
-              "make 100, such as put=10,get=90");
+              "is not a valid mix: give put, get, delete and list at most once each, with "
+              "percentages that add up to 100, such as put=10,get=90");
 }
 
 void add_load_options(CLI::App& app, BenchTexts& texts) {
@@ -112,21 +112,21 @@ void add_load_options(CLI::App& app, BenchTexts& texts) {
     return app.add_option(name, text, help)->type_name(type)->capture_default_str();
   };
   add("--connections", texts.connections,
-      "Keep-alive connections, 1 to 10000, dealt out to the servers in turn; each has one request "
-      "under way",
+      "Keep-alive connections, 1 to 10000, assigned to the servers round-robin; each has one "
+      "request in flight",
       "N");
   add("--rate", texts.rate,
-      "Open loop: requests a second in all, above 0 to 10000000, at even intervals; latency counts "
-      "from the moment a request was due. 0: closed loop, every connection as fast as it can",
+      "Total requests per second, up to 10000000, evenly spaced (open loop); latency is measured "
+      "from the scheduled start. 0: every connection sends as fast as it can (closed loop)",
       "N");
   texts.duration_option =
       add("--duration", texts.duration, "How long to measure, 1ms to 1h", "DURATION");
   add("--count", texts.count,
       "Measure this many requests instead, up to 1000000000; 0: measure for --duration", "N")
       ->excludes(texts.duration_option);
-  add("--warmup", texts.warmup, "Load before measuring begins, 0 to 1h", "DURATION");
+  add("--warmup", texts.warmup, "Warm-up time before measuring, 0 to 1h", "DURATION");
   add("--max-errors", texts.max_errors,
-      "Exit code 1 when more than this share of the requests fails, 0 to 100", "PERCENT");
+      "Exit with code 1 if more than this percentage of requests fail, 0 to 100", "PERCENT");
 }
 
 void add_data_options(CLI::App& app, BenchTexts& texts, Parsed& parsed) {
@@ -134,39 +134,40 @@ void add_data_options(CLI::App& app, BenchTexts& texts, Parsed& parsed) {
     return app.add_option(name, text, help)->type_name(type)->capture_default_str();
   };
   add("--mix", texts.mix,
-      "Share of each operation in percent, 100 together: put, get, delete, list", "OP=N[,OP=N]");
-  add("--keys", texts.keys, "Different keys, 1 to 1000000000", "N");
-  add("--distribution", texts.distribution, "Which key comes next", "NAME")
+      "Percentage of each operation (put, get, delete, list); must add up to 100", "OP=N[,OP=N]");
+  add("--keys", texts.keys, "Number of distinct keys, 1 to 1000000000", "N");
+  add("--distribution", texts.distribution, "Key access distribution", "NAME")
       ->check(CLI::IsMember({"sequential", "uniform", "zipfian"}));
-  add("--theta", texts.theta, "Skew of zipfian, 0.01 to 10; more is more uneven", "NUMBER");
+  add("--theta", texts.theta, "Zipfian skew, 0.01 to 10; higher is more skewed", "NUMBER");
   add("--value-bytes", texts.value_bytes,
-      "Size of values in bytes, or the range of evenly spread sizes, 0 to 67108864", "N|MIN..MAX");
+      "Value size in bytes, or a range of uniformly distributed sizes, 0 to 67108864",
+      "N|MIN..MAX");
   add("--batch", texts.batch,
-      "Puts of one request, 1 to 1000 and at most --keys; above 1 they are sent as one batch", "N");
-  add("--list-limit", texts.list_limit, "Keys of one list, 1 to 1000", "N");
-  app.add_option("--prefix", parsed.options.bench.prefix,
-                 "What all keys begin with, at most 1024 bytes; the test writes and deletes below "
-                 "it")
+      "Puts per request, 1 to 1000 and at most --keys; above 1 they are sent as one batch", "N");
+  add("--list-limit", texts.list_limit, "Keys per list request, 1 to 1000", "N");
+  app.add_option(
+         "--prefix", parsed.options.bench.prefix,
+         "Key prefix, at most 1024 bytes; the test writes and deletes keys with this prefix")
       ->type_name("TEXT")
       ->capture_default_str();
-  app.add_flag("--request-ids", parsed.options.bench.request_ids,
-               "Puts, deletes and batches carry a random Idempotency-Key each, as the client "
-               "library's do");
-  app.add_flag("--preload", parsed.options.preload, "First write every key once");
-  add("--seed", texts.seed, "Of everything random, 0 to 18446744073709551615", "N");
+  app.add_flag(
+      "--request-ids", parsed.options.bench.request_ids,
+      "Send a random Idempotency-Key with each put, delete and batch, as the client library does");
+  app.add_flag("--preload", parsed.options.preload, "Write every key once before the test");
+  add("--seed", texts.seed, "Random seed, 0 to 18446744073709551615", "N");
 }
 
 }  // namespace
 
 void add_bench_command(CLI::App& app, Parsed& parsed) {
   CLI::App& bench = add_command(app, parsed, Command::kBench, "bench",
-                                "Load the servers and measure latencies and rates");
+                                "Run a load test and measure latency and throughput");
   add_load_options(bench, parsed.bench);
   add_data_options(bench, parsed.bench, parsed);
   add_consistency(bench, parsed);
   bench.footer(
-      "--timeout is the time for one request, and for connecting.  Ctrl-C ends the test "
-      "and reports.");
+      "--timeout applies to each request and to connecting.  Ctrl-C stops the test and prints the "
+      "results.");
 }
 
 std::string convert_bench(Parsed& parsed) {

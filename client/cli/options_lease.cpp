@@ -1,4 +1,4 @@
-// The command line of leases and TTLs.
+// Command-line options for leases, TTLs and locks.
 #include "options_parser.hpp"
 
 namespace kvstore::cli {
@@ -6,7 +6,7 @@ namespace {
 
 constexpr std::chrono::hours kTtlMax(365 * 24);
 
-// What the server takes for an id.
+// Checks that a lease id is in the range that the server accepts.
 std::string check_lease_id(const std::string& text) {
   if (std::string problem = check_whole_number(text); !problem.empty()) return problem;
   constexpr uint64_t kMax = (uint64_t{1} << 53) - 1;
@@ -20,7 +20,7 @@ void add_lifetime(CLI::App& app, Parsed& parsed) {
   CLI::Option* ttl =
       app.add_option("--ttl", parsed.ttl, "Delete the key after this time, 100ms to 8760h")
           ->type_name("DURATION");
-  app.add_option("--lease", parsed.options.lifetime.lease, "Delete the key with this lease")
+  app.add_option("--lease", parsed.options.lifetime.lease, "Delete the key when this lease ends")
       ->check(check_lease_id)
       ->excludes(ttl)
       ->type_name("ID");
@@ -31,27 +31,26 @@ void add_lease_commands(CLI::App& app, Parsed& parsed) {
   CLI::App* lease = app.add_subcommand("lease", "Grant, keep alive, show or revoke leases");
   lease->fallthrough()->require_subcommand(1);
   const auto add_id = [&](CLI::App& command) {
-    command.add_option("ID", options.lease_id, "The lease")
+    command.add_option("ID", options.lease_id, "The lease id")
         ->required()
         ->check(check_lease_id)
         ->type_name("");
   };
-  CLI::App& grant = add_command(*lease, parsed, Command::kLeaseGrant, "grant", "Make a lease");
-  grant.add_option("TTL", parsed.ttl, "How long it lives without a keepalive, 100ms to 8760h")
+  CLI::App& grant = add_command(*lease, parsed, Command::kLeaseGrant, "grant", "Create a lease");
+  grant.add_option("TTL", parsed.ttl, "Lifetime without a keepalive, 100ms to 8760h")
       ->required()
       ->type_name("");
-  grant.add_option("--id", options.lease_id, "Its id; the server chooses one if absent")
+  grant.add_option("--id", options.lease_id, "Lease id (default: chosen by the server)")
       ->check(check_lease_id)
       ->type_name("ID");
-  CLI::App& keepalive =
-      add_command(*lease, parsed, Command::kLeaseKeepAlive, "keepalive",
-                  "Give a lease its full time again and again, until interrupted");
+  CLI::App& keepalive = add_command(*lease, parsed, Command::kLeaseKeepAlive, "keepalive",
+                                    "Renew a lease periodically until interrupted");
   add_id(keepalive);
-  keepalive.add_flag("--once", options.once, "Only once");
+  keepalive.add_flag("--once", options.once, "Renew once, then exit");
   add_id(add_command(*lease, parsed, Command::kLeaseGet, "get", "Show a lease and its keys"));
   add_command(*lease, parsed, Command::kLeaseList, "list", "List all leases");
   add_id(add_command(*lease, parsed, Command::kLeaseRevoke, "revoke",
-                     "End a lease and delete its keys"));
+                     "Revoke a lease and delete its keys"));
 }
 
 void add_lock_command(CLI::App& app, Parsed& parsed) {
@@ -63,27 +62,25 @@ void add_lock_command(CLI::App& app, Parsed& parsed) {
       ->required()
       ->type_name("");
   lock.add_option("--ttl", parsed.ttl,
-                  "How long the lock outlives a holder that is cut off, 100ms to 8760h; 15s if "
-                  "absent")
+                  "How long the lock outlives a disconnected holder, 100ms to 8760h (default: 15s)")
       ->type_name("DURATION");
   lock.add_option("--wait", parsed.wait,
-                  "Give up when another still holds it after this time, 1ms to 8760h; no limit if "
-                  "absent")
+                  "Maximum time to wait for the lock, 1ms to 8760h (default: no limit)")
       ->type_name("DURATION");
   lock.footer(
-      "The command finds KVSTORE_LOCK_KEY and KVSTORE_LOCK_REVISION in its environment; the\n"
-      "revision grows from holder to holder.  When the lock is lost the command gets SIGTERM, and\n"
-      "SIGKILL after a third of --ttl.\n"
-      "Exit code: that of the command, or 128 + N after signal N; 124 --wait is over, 125 the "
-      "lock\n"
-      "failed or was lost, 126 the command cannot be run, 127 it does not exist.");
+      "KVSTORE_LOCK_KEY and KVSTORE_LOCK_REVISION are set in the command's environment.  The\n"
+      "revision increases with each holder.  If the lock is lost, the command receives SIGTERM,\n"
+      "then SIGKILL after a third of --ttl.\n"
+      "Exit code: the command's own, or 128 + N after signal N; 124 --wait expired, 125 the lock\n"
+      "failed or was lost, 126 the command cannot be run, 127 the command was not found.");
 }
 
 std::string convert_lease(Parsed& parsed) {
   if (!parsed.wait.empty()) {
     const auto wait = parse_duration(parsed.wait, kTtlMax);
     if (!wait) {
-      return "--wait: '" + parsed.wait + "' is no duration from 1ms to 8760h, such as 500ms or 10s";
+      return "--wait: '" + parsed.wait +
+             "' is not a duration from 1ms to 8760h, such as 500ms or 10s";
     }
     parsed.options.wait = *wait;
   }
@@ -96,7 +93,7 @@ std::string convert_lease(Parsed& parsed) {
   if (!ttl || *ttl < std::chrono::milliseconds(100)) {
     const bool grant = parsed.options.command == Command::kLeaseGrant;
     return std::string(grant ? "TTL" : "--ttl") + ": '" + parsed.ttl +
-           "' is no duration from 100ms to 8760h, such as 500ms or 10s";
+           "' is not a duration from 100ms to 8760h, such as 500ms or 10s";
   }
   parsed.options.lifetime.ttl = *ttl;
   return {};

@@ -1,4 +1,4 @@
-// How options.cpp and its parts share the parser's definitions.
+// Parser definitions shared by the options*.cpp files.
 #pragma once
 
 #include <string>
@@ -11,7 +11,7 @@ namespace kvstore::cli {
 
 inline constexpr const char* kProgram = "kvstore-client";
 
-// The numbers of `bench` as text: the parser takes any, convert_bench() names what is wrong.
+// The numeric options of `bench`, kept as text until convert_bench() validates them.
 struct BenchTexts {
   std::string connections = "16", rate = "0", duration = "10s", warmup = "1s", count = "0";
   std::string keys = "10000", distribution = "uniform", theta = "0.99", value_bytes = "256";
@@ -20,7 +20,7 @@ struct BenchTexts {
   CLI::Option* duration_option = nullptr;
 };
 
-// What the parser fills; checked and converted afterwards.
+// Raw parser output, before validation and conversion.
 struct Parsed {
   Options options;
   std::string servers = "http://127.0.0.1:8081";
@@ -42,7 +42,7 @@ struct Parsed {
 CLI::App& add_command(CLI::App& parent, Parsed& parsed, Command command, const std::string& name,
                       const std::string& description);
 
-// The parser itself would take "-1" for a very large number.  Empty: fine.
+// Returns an error unless `text` is all digits.  CLI11 would parse "-1" as a very large number.
 std::string check_whole_number(const std::string& text);
 
 void add_consistency(CLI::App& app, Parsed& parsed);
@@ -51,18 +51,18 @@ void add_consistency(CLI::App& app, Parsed& parsed);
 void add_lifetime(CLI::App& app, Parsed& parsed);
 void add_lease_commands(CLI::App& app, Parsed& parsed);
 void add_lock_command(CLI::App& app, Parsed& parsed);
-// Empty: done; otherwise the usage error.
+// Returns the usage error, or "" on success.
 std::string convert_lease(Parsed& parsed);
 
 void add_snapshot_commands(CLI::App& app, Parsed& parsed);
-// Empty: fine.
+// Returns the usage error, or "" on success.
 std::string check_snapshot(const Options& options);
 
 void add_bench_command(CLI::App& app, Parsed& parsed);
-// Empty: done; otherwise the usage error.
+// Returns the usage error, or "" on success.
 std::string convert_bench(Parsed& parsed);
 
-// The completion script of "bash" or "zsh" for everything that `app` defines.
+// Returns the "bash" or "zsh" completion script for everything that `app` defines.
 std::string completion_script(const CLI::App& app, const std::string& shell);
 
 }  // namespace kvstore::cli

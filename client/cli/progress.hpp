@@ -1,4 +1,4 @@
-// A line on standard error that shows how far a long command is.
+// A progress line on standard error for long-running commands.
 #pragma once
 
 #include <cstdint>
@@ -10,19 +10,19 @@
 
 namespace kvstore::cli {
 
-// Draws only where Io says that standard error is a terminal, and only when the work takes longer
-// than 300 ms; then at most every 100 ms.  The line is erased at the end.
+// The line is drawn only if Io::progress is set.  It appears after 300 ms, is updated at most every
+// 100 ms, and is erased at the end.
 class Progress {
  public:
   using ClockMs = std::function<uint64_t()>;
 
-  // `clock`: of tests; by default a steady one.
+  // Tests may supply `clock`.  The default is the steady clock.
   Progress(Io& io, std::string title, ClockMs clock = {});
   ~Progress();
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;
 
-  // What update() counts up to, 0: unknown; "bytes" as unit are shown as KiB, MiB.
+  // Sets the total amount of work, or 0 if unknown.  The unit "bytes" is scaled to KiB, MiB, etc.
   void set_total(uint64_t total, std::string unit);
   void update(uint64_t done, std::string_view note = "");
   // Erases the line, so that something else can be printed.
@@ -39,13 +39,13 @@ class Progress {
   bool drawn_ = false;
 };
 
-// For work that prints as it goes: it shows progress only while its output goes elsewhere.
+// For commands that stream their output: disables progress if standard output is a terminal.
 inline Io printing(const Io& io) {
   return {
       io.in, io.out, io.err, io.colours, io.progress && !io.out_is_terminal, io.out_is_terminal};
 }
 
-// 1536 as "1.5 KiB".
+// Formats 1536 as "1.5 KiB".
 std::string format_bytes(uint64_t bytes);
 
 }  // namespace kvstore::cli

@@ -73,12 +73,12 @@ int dispatch(const Options& options, client::Client& client, Io& io) {
     case Command::kBench:
       return run_bench(options, client, io);
     case Command::kCompletion:
-      break;  // done by the parser, which knows what there is to complete
+      break;  // handled by parse_options()
   }
   return kExitUsage;
 }
 
-// The program that reads standard output, such as `head`, has ended.
+// Returns true if the program reading standard output, such as `head`, has exited.
 bool reader_has_ended(const Io& io) {
   if (io.out) return false;
   pollfd out{STDOUT_FILENO, POLLOUT, 0};
@@ -102,7 +102,7 @@ int fail(const Options& options, Io& io, const client::Error& error) {
   }
   io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n';
   if (!request.id.empty()) {
-    io.err << "To be sure, run it again with --request-id " << escape(request.id)
+    io.err << "To retry safely, run it again with --request-id " << escape(request.id)
            << " --request-revision " << request.revision << '\n';
   }
   return exit_code(error.kind);
@@ -116,7 +116,8 @@ int print_json_text(const Options& options, Io& io, const std::string& text) {
   const Json document = Json::parse(text, nullptr, false);
   if (document.is_discarded()) {
     return fail(options, io,
-                {client::ErrorKind::kMalformedAnswer, "malformed_answer", "the answer is no JSON"});
+                {client::ErrorKind::kMalformedAnswer, "malformed_answer",
+                 "the response is not valid JSON"});
   }
   print_json(document, io.out);
   return kExitDone;
@@ -130,9 +131,9 @@ int run(int argc, const char* const* argv, Io& io) {
   if (!client) return fail(options, io, client.error());
   const int code = dispatch(options, *client, io);
   io.out.flush();
-  // A full disk behind standard output must not look like success.
+  // A failed write to standard output, such as on a full disk, must not look like success.
   if (!io.out && !reader_has_ended(io)) {
-    io.err << "kvstore-client: standard output cannot be written\n";
+    io.err << "kvstore-client: cannot write to standard output\n";
     return kExitRefused;
   }
   return code;

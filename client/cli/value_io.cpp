@@ -12,10 +12,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Smaller files are read whole, whatever size they claim to have.
+// Files that report at most this size are read to the end, ignoring the reported size.
 constexpr uint64_t kSmallFileBytes = 64 << 10;
 
-// Reads a stream without a known length.  Empty: too large or broken, see `error`.
+// Reads a stream of unknown length.  Sets `error` and returns nullopt if it is too large or fails.
 std::optional<std::string> read_all(std::istream& in, const std::string& name, std::string& error) {
   std::string value;
   std::string chunk(size_t{64} << 10, '\0');
@@ -62,7 +62,7 @@ std::optional<ValueInput> ValueInput::open(const std::string& path, std::istream
     error = file_error(path);
     return std::nullopt;
   }
-  // Only regular files have a size, and those of /proc and /sys a wrong one: 0 or a page.
+  // Only regular files have a size.  Files in /proc and /sys report a wrong one (0 or a page).
   const bool regular = fs::is_regular_file(path, status);
   const uint64_t bytes = regular ? fs::file_size(path, status) : 0;
   if (status) {

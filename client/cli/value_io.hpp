@@ -1,4 +1,4 @@
-// Values from and to files and standard streams.
+// Reads and writes values using files and standard streams.
 #pragma once
 
 #include <istream>
@@ -10,18 +10,18 @@
 
 namespace kvstore::cli {
 
-// Standard input has no length to announce, so it is read whole: no more than the servers' default
-// limit.
+// The length of standard input is unknown, so it is buffered in memory.  This limit matches the
+// servers' default maximum value size.
 inline constexpr uint64_t kStdinBytesMax = uint64_t{64} << 20;
 
-// "PATH: " and what errno says.
+// Returns "PATH: " followed by the errno message.
 std::string file_error(const std::string& path);
 
-// The value that `put` sends.  Keeps what it reads from alive.
+// The value that `put` sends.  Owns the underlying string or file.
 class ValueInput {
  public:
   static ValueInput of(std::string value);
-  // "-" reads `in` to its end.  Empty `input` and `error` set: it cannot be read.
+  // Opens `path`, or reads all of `in` if it is "-".  On failure, sets `error` and returns nullopt.
   static std::optional<ValueInput> open(const std::string& path, std::istream& in,
                                         std::string& error);
 
@@ -32,8 +32,8 @@ class ValueInput {
   client::ValueSource source_;
 };
 
-// Writes a value to a file: complete under its name, or not at all.  Devices and pipes are written
-// as the bytes come.
+// Writes a value to a file, which appears under its name only when complete.  Devices and pipes are
+// written directly.
 class FileOutput {
  public:
   explicit FileOutput(std::string path);

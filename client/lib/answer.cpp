@@ -20,12 +20,12 @@ ErrorKind kind_of(int status, const std::string& code, bool retryable) {
   return ErrorKind::kRefused;
 }
 
-// An answer without the error document: of a proxy, or of another kind of server.
+// Interprets a response without an error document, as sent by a proxy or an unrelated server.
 Refusal read_foreign(const HttpResponse& response, bool is_write) {
   Refusal out;
   out.error.http_status = response.status;
   out.error.code = "http_" + std::to_string(response.status);
-  out.error.message = "the server answers HTTP " + std::to_string(response.status) +
+  out.error.message = "the server returned HTTP " + std::to_string(response.status) +
                       " without an error document (is it a kvstore server?)";
   const int status = response.status;
   const bool busy = status == 429;

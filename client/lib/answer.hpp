@@ -1,4 +1,4 @@
-// What an answer of the server means: a success, or which kind of error.
+// Interprets server responses.
 #pragma once
 
 #include <chrono>
@@ -14,26 +14,26 @@
 
 namespace kvstore::client {
 
-// An error answer, with what it says about trying again.
+// An error response and its retry hints.
 struct Refusal {
   Error error;
-  bool retryable = false;  // by another server or later, and without harm
-  bool follow = false;     // only the leader takes this request
+  bool retryable = false;  // safe to retry later or on another server
+  bool follow = false;     // only the leader accepts this request
   std::optional<Endpoint> leader;
   std::chrono::milliseconds retry_after{0};
 };
 
-// `is_write`: an answer that does not say what became of the request leaves the outcome of a write
-// open. Requires a response that is no success.
+// Parses an unsuccessful response.  If `is_write` is true and the response does not state the
+// outcome, the error is kUnknownOutcome.
 Refusal read_refusal(const HttpResponse& response, bool is_write);
 
-// The "error" object of an answer, or of one operation of a batch; `is_write` as above.
+// Converts the "error" object of a response or batch operation.  `is_write` is as above.
 Error error_of(const Json& error, int status, bool is_write);
 
-// The server's node and revision headers.
+// Reads the response metadata from the headers.
 AnswerInfo read_info(const HttpResponse& response, const Endpoint& endpoint);
 
-// The mod_revision in an ETag, 0 when there is none.
+// Returns the mod_revision in the ETag, or 0 if there is none.
 uint64_t read_etag(const HttpResponse& response);
 
 }  // namespace kvstore::client

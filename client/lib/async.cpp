@@ -52,7 +52,7 @@ class AsyncClient::Pool {
       if (stopping_) return cancelled();
       if (queue_.size() >= queue_max_) {
         return Error{ErrorKind::kOverloaded, "overloaded",
-                     std::to_string(queue_max_) + " calls are waiting already"};
+                     std::to_string(queue_max_) + " calls are already queued"};
       }
       queue_.push_back({std::move(task), limits, begin_by});
     }
@@ -87,12 +87,12 @@ class AsyncClient::Pool {
     return entry;
   }
 
-  // Why the call is not to begin any more.
+  // Returns an error if the call was cancelled or timed out while queued.
   std::optional<Error> obstacle(const Entry& entry) const {
     if (entry.limits.cancel && entry.limits.cancel->is_cancelled()) return cancelled();
     if (Clock::now() < entry.begin_by) return std::nullopt;
     return Error{ErrorKind::kUnreachable, "timeout",
-                 "no thread was free in time: nothing was sent"};
+                 "timed out waiting for a free thread: nothing was sent"};
   }
 
   const std::chrono::milliseconds timeout_;
@@ -110,10 +110,10 @@ AsyncClient::~AsyncClient() = default;
 
 Result<AsyncClient> AsyncClient::create(const AsyncOptions& options) {
   if (options.threads < 1 || options.threads > kThreadsMax) {
-    return invalid_argument("threads is not from 1 to " + std::to_string(kThreadsMax));
+    return invalid_argument("threads must be from 1 to " + std::to_string(kThreadsMax));
   }
   if (options.queue_max < 1 || options.queue_max > kQueueMax) {
-    return invalid_argument("queue_max is not from 1 to " + std::to_string(kQueueMax));
+    return invalid_argument("queue_max must be from 1 to " + std::to_string(kQueueMax));
   }
   const auto cluster = std::make_shared<ClusterPin>(options.client.cluster);
   std::vector<Client> clients;

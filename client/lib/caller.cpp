@@ -9,7 +9,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr size_t kNamedLeadersMax = 16;
-constexpr int kLeaderHopsMax = 5;  // in a row, without an answer from anybody else
+constexpr int kLeaderHopsMax = 5;  // redirects followed per round
 constexpr milliseconds kBackoffFirst{50};
 constexpr milliseconds kBackoffLast{500};
 constexpr uint64_t kBytesPerSecond = uint64_t{4} << 20;
@@ -27,7 +27,8 @@ std::string join(const std::vector<std::pair<std::string, std::string>>& notes) 
 // Minimum time for an attempt.  A shorter one only makes the outcome unknown.
 constexpr milliseconds kAttemptMin{250};
 
-// Lets the server give up a little earlier than this side does: its answer tells more than silence.
+// Gives the server a slightly shorter timeout than the client's, because an error response is more
+// informative than no response.
 std::string with_server_timeout(const std::string& target, Clock::duration limit) {
   const auto patience = std::max(limit / 2, std::min(limit * 9 / 10, limit - kAttemptMin * 2 / 5));
   const auto wait = std::chrono::duration_cast<milliseconds>(patience).count();
@@ -35,14 +36,14 @@ std::string with_server_timeout(const std::string& target, Clock::duration limit
   return target + separator + "timeout=" + std::to_string(std::max<int64_t>(wait, 1)) + "ms";
 }
 
-// The state machine's own answers, as opposed to those of a server that did not get that far.
+// Returns true if the error came from the state machine, not from an earlier stage.
 bool is_judgement(const Error& error) {
   return error.kind == ErrorKind::kConditionFailed || error.code == "idempotency_mismatch";
 }
 
 }  // namespace
 
-// What one call has seen so far.
+// The retry state of one call.
 struct Caller::Progress {
   Deadline deadline;
   milliseconds backoff = kBackoffFirst;
@@ -51,12 +52,12 @@ struct Caller::Progress {
   bool any_connected = false;  // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
-  uint64_t revision = 0;              // the newest one known before the first attempt
-  std::optional<Error> last_refusal;  // of the last server that answered
+  uint64_t revision = 0;              // the latest revision known before the first attempt
+  std::optional<Error> last_refusal;  // from the last server that responded
   std::vector<std::pair<std::string, std::string>>
-      notes;                         // per server of this round: what went wrong
-  std::optional<Error> unknown;      // a write was sent, and what became of it is not known
-  std::optional<Answer> incomplete;  // the last one of that kind
+      notes;                         // the failure of each server in this round
+  std::optional<Error> unknown;      // set if a write was sent and its outcome is unknown
+  std::optional<Answer> incomplete;  // the last partially successful response
   std::optional<Result<Answer>> result;
 };
 
@@ -87,7 +88,7 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
   progress.deadline = now + timeout_ + milliseconds(bytes * 1000 / kBytesPerSecond);
   if (limits_.deadline) progress.deadline = std::min(progress.deadline, *limits_.deadline);
   if (progress.deadline <= now) {
-    return Error{ErrorKind::kUnreachable, "timeout", "the deadline is over: nothing was sent"};
+    return Error{ErrorKind::kUnreachable, "timeout", "the deadline has passed: nothing was sent"};
   }
   Result<Answer> result = run_rounds(call, progress);
   const bool repeated = progress.unknown || progress.incomplete;
@@ -98,17 +99,17 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
   if (result || !progress.unknown || result.error().kind == ErrorKind::kUnknownOutcome) {
     return result;
   }
-  // Under an id the cluster's judgement of one attempt is that of all of them.
+  // With a request id, the state machine's result for one attempt applies to all attempts.
   if (call.has_request_id() && is_judgement(result.error())) return result;
-  // The repetition failed, but the first attempt may have had its effect all the same.
+  // The retry failed, but the first attempt may still have taken effect.
   Error error = *progress.unknown;
-  error.message += "; repeated: " + result.error().message;
+  error.message += "; retry failed: " + result.error().message;
   return error;
 }
 
 Result<Answer> Caller::run_rounds(const Call& call, Progress& progress) {
   for (bool first = true;; first = false) {
-    // The wait before this round may have lasted longer than it should.
+    // The backoff sleep may have overrun the deadline.
     if (!first && Clock::now() >= progress.deadline) return give_up(call, progress);
     progress.servers_left = connections_.size();
     progress.any_connected = false;
@@ -142,10 +143,10 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   }
   HttpConnection& connection = connections_[current_];
   if (now >= progress.deadline) {
-    progress.notes.emplace_back(connection.endpoint().url(), "not asked, no time left");
+    progress.notes.emplace_back(connection.endpoint().url(), "not tried, no time left");
     return Step::kNextServer;
   }
-  // One silent server must not use up the time of the others.
+  // Split the remaining time, so that one unresponsive server cannot use all of it.
   const auto share_from = [&](Deadline start) {
     return start + (progress.deadline - start) / static_cast<int64_t>(progress.servers_left);
   };
@@ -155,15 +156,15 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
     progress.notes.emplace_back(connection.endpoint().url(), std::move(*error));
     return Step::kNextServer;
   }
-  // The time for the answer begins here: a request that is sent too late has an unknown outcome.
+  // Check the time again after connecting.  A request sent too late has an unknown outcome.
   const auto connected = Clock::now();
   if (connected >= progress.deadline) {
     progress.any_connected = true;
     progress.notes.emplace_back(connection.endpoint().url(), "connected, but no time left");
     return Step::kNextServer;
   }
-  // A write without an id waits for its answer, because a lost answer leaves its outcome open; so
-  // does a large one, which would have to be sent again.
+  // Two kinds of write get all the remaining time: one without an id, whose outcome would otherwise
+  // be unknown, and a large one, which is expensive to resend.
   const bool large = call.request.body != nullptr && call.request.body->bytes > kLargeBytes;
   const bool patient =
       (call.is_write && (large || !repeats_unknown(call))) || progress.servers_left == 1;
@@ -197,7 +198,7 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
       if (!call.is_incomplete || !call.is_incomplete(answer.response)) {
         return finish(std::move(answer));
       }
-      progress.notes.emplace_back(endpoint.url(), "did not do all of it");
+      progress.notes.emplace_back(endpoint.url(), "some operations did not complete");
       progress.incomplete = std::move(answer);
       return Step::kNextServer;
     }
@@ -213,7 +214,7 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
       if (!call.is_write) break;
       return finish(Error{ErrorKind::kUnknownOutcome, "wrong_cluster",
                           "outcome unknown: " + endpoint.url() + " " + exchange.message +
-                              ", and may have done it there"});
+                              ", and may have executed the write there"});
     case ExchangeEnd::kTimedOut:
     case ExchangeEnd::kConnectionLost:
       return judge_loss(call, exchange, progress);
@@ -225,11 +226,11 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
   return Step::kNextServer;
 }
 
-// The request was sent, and its answer never came.
+// Handles a request that was sent but received no response.
 Caller::Step Caller::judge_loss(const Call& call, const Exchange& exchange, Progress& progress) {
   const std::string url = connections_[current_].endpoint().url();
   progress.notes.emplace_back(url, exchange.message);
-  // Whether it was cancelled, the next attempt finds out before it sends anything.
+  // The next attempt checks for cancellation before it sends anything.
   if (!call.is_write) return Step::kNextServer;
   const std::string why = is_cancelled() ? "cancelled" : exchange.message;
   progress.unknown = Error{ErrorKind::kUnknownOutcome,
@@ -268,15 +269,15 @@ Caller::Step Caller::judge_refusal(const Call& call, const HttpResponse& respons
   return Step::kNextServer;
 }
 
-// The cluster cannot tell whether an earlier attempt was executed.  When there was none, a newer
-// revision proves it.
+// Handles "request_too_old": the cluster cannot tell whether an earlier attempt was executed.  If
+// there was no earlier attempt, it is safe to retry with a newer revision.
 Caller::Step Caller::judge_too_old(const Call& call, Error error, Progress& progress) const {
   const bool is_first = call.request_id.revision == 0 && !progress.unknown && !progress.incomplete;
   if (!is_first) {
     progress.result = std::move(error);
     return Step::kFinished;
   }
-  // A server that lags behind may not name one yet.
+  // A lagging server may not have reported a newer revision yet.
   const bool is_renewed = newest_revision_ > progress.revision;
   progress.revision = newest_revision_;
   progress.notes.emplace_back(connections_[current_].endpoint().url(), error.message);
@@ -286,8 +287,7 @@ Caller::Step Caller::judge_too_old(const Call& call, Error error, Progress& prog
 
 bool Caller::wait_for_next_round(Progress& progress) const {
   const auto left = std::chrono::duration_cast<milliseconds>(progress.deadline - Clock::now());
-  // Retry-After is the server's guess for everybody; asking again sooner, a few times, finds a new
-  // leader.
+  // Retry-After is only a general estimate.  A few earlier retries find a new leader sooner.
   const auto wait = std::min(progress.backoff, std::max(progress.retry_after, kBackoffFirst));
   if (left <= wait + std::min(kAttemptMin, timeout_ / 3)) return false;
   if (limits_.cancel) {
@@ -304,12 +304,13 @@ Error Caller::give_up(const Call& call, const Progress& progress) const {
   if (progress.last_refusal) {
     Error error = *progress.last_refusal;
     error.kind = ErrorKind::kNoLeader;
-    error.message =
-        "not possible within " + std::to_string(timeout_.count()) + " ms: " + join(progress.notes);
+    error.message = "could not complete within " + std::to_string(timeout_.count()) +
+                    " ms: " + join(progress.notes);
     return error;
   }
-  return {ErrorKind::kUnreachable, call.is_write ? "unreachable" : "timeout",
-          "no answer within " + std::to_string(timeout_.count()) + " ms: " + join(progress.notes)};
+  return {
+      ErrorKind::kUnreachable, call.is_write ? "unreachable" : "timeout",
+      "no response within " + std::to_string(timeout_.count()) + " ms: " + join(progress.notes)};
 }
 
 size_t Caller::find_or_add(const Endpoint& endpoint) {

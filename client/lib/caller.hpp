@@ -1,5 +1,4 @@
-// Sends one request to whichever server can answer it: failover, following the leader, safe
-// repetition.
+// Sends one request to the cluster, with failover, leader redirects and safe retries.
 #pragma once
 
 #include <chrono>
@@ -20,11 +19,11 @@ namespace kvstore::client {
 struct Call {
   HttpRequest request;
   bool is_write = false;
-  RequestId request_id;  // of a write; not empty: however often it is sent, it takes effect once
-  // Of a write with an id: whether a success leaves something to be done by a repetition.  When the
-  // repetitions come to nothing, that success is the result.
+  RequestId request_id;  // if set, the write takes effect only once across retries
+  // For a write with an id: returns true if a successful response is partial and should be retried.
+  // If the retries fail, the partial response is returned.
   std::function<bool(const HttpResponse&)> is_incomplete;
-  int accepted_status = 0;  // an answer beyond 2xx that is none the less a success (503 of health)
+  int accepted_status = 0;  // a non-2xx status to treat as success (503 for health)
 
   bool has_request_id() const { return !request_id.id.empty(); }
 };
@@ -32,7 +31,7 @@ struct Call {
 struct Answer {
   HttpResponse response;
   AnswerInfo info;
-  // An earlier attempt may have done what this answer calls undone.
+  // If true, an earlier attempt may have executed operations that this response reports as failed.
   bool is_repetition = false;
 };
 
@@ -43,7 +42,7 @@ class Caller {
 
   void set_limits(CallLimits limits) { limits_ = std::move(limits); }
 
-  // Blocks until an answer, a definite error or the end of the timeout.
+  // Blocks until there is a response, a permanent error or a timeout.
   Result<Answer> run(const Call& call);
 
  private:
@@ -66,13 +65,13 @@ class Caller {
   size_t find_or_add(const Endpoint& endpoint);
 
   const std::shared_ptr<ClusterPin> cluster_;
-  std::vector<HttpConnection> connections_;  // the given servers, then leaders that were named
+  std::vector<HttpConnection> connections_;  // configured servers, then discovered leaders
   size_t given_count_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
   CallLimits limits_;
-  uint64_t newest_revision_ = 1;  // that any answer named; an empty store counts as 1
-  size_t current_ = 0;            // index of the server to ask next
+  uint64_t newest_revision_ = 1;  // highest seen in any response; an empty store counts as 1
+  size_t current_ = 0;            // index of the server to try next
 };
 
 }  // namespace kvstore::client

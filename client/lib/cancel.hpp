@@ -1,4 +1,4 @@
-// The inside of a CancelToken: wakes calls that sleep and shuts the sockets they wait on.
+// The shared state of a CancelToken.  Cancelling wakes sleeping calls and shuts down their sockets.
 #pragma once
 
 #include <chrono>
@@ -14,7 +14,7 @@ class CancelState {
  public:
   void cancel();
   bool is_cancelled() const;
-  // Sleeps for `time`, shorter when cancelled.
+  // Sleeps for `time`, or until cancelled.
   void sleep(std::chrono::milliseconds time);
 
  private:
@@ -22,13 +22,13 @@ class CancelState {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   bool cancelled_ = false;
-  std::vector<int> sockets_;  // duplicates, so that none is closed and its number used again
+  std::vector<int> sockets_;  // duplicated, so that a descriptor cannot be closed and reused
 };
 
-// While it lives, cancelling shuts the socket down.
+// Registers a socket to be shut down on cancellation, for the lifetime of the guard.
 class CancelGuard {
  public:
-  // Null state: does nothing.
+  // Does nothing if `state` is null.
   CancelGuard(CancelState* state, int socket);
   ~CancelGuard();
   CancelGuard(const CancelGuard&) = delete;

@@ -7,7 +7,7 @@
 namespace kvstore::client {
 namespace {
 
-// A change of two values of 1 MiB is about 3 MiB of text.
+// A change with two 1 MiB values is about 3 MiB of text.
 constexpr size_t kLineBytesMax = 16 << 20;
 
 }  // namespace
@@ -27,7 +27,7 @@ bool ChangeLines::take(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
     rest_.append(bytes.substr(0, end));
-    if (rest_.size() > kLineBytesMax) return fail("a line of the watch is too long");
+    if (rest_.size() > kLineBytesMax) return fail("a line in the watch stream is too long");
     if (end == std::string_view::npos) return true;
     bytes.remove_prefix(end + 1);
     const std::string line = std::exchange(rest_, {});
@@ -42,13 +42,14 @@ bool ChangeLines::take_line(const std::string& line) {
   if (type == "put" || type == "delete") return take_change(*document);
   if (type == "progress") return take_progress(get_number(*document, "revision"));
   if (type == "error") return take_end(*document);
-  return fail("a line of the watch is no change");
+  return fail("a line in the watch stream is not a change");
 }
 
 bool ChangeLines::take_change(const Json& line) {
   auto change = read_change(line);
-  if (!change || change->revision == UINT64_MAX) return fail("a change of the watch is malformed");
-  // What was delivered before, over another connection.
+  if (!change || change->revision == UINT64_MAX)
+    return fail("malformed change in the watch stream");
+  // Skip changes that an earlier connection delivered.
   if (change->revision < next_) return true;
   if (change->revision == next_ && skip_ > 0) {
     --skip_;
@@ -61,7 +62,7 @@ bool ChangeLines::take_change(const Json& line) {
 }
 
 bool ChangeLines::take_progress(uint64_t revision) {
-  if (revision == UINT64_MAX) return fail("a line of the watch is malformed");
+  if (revision == UINT64_MAX) return fail("malformed line in the watch stream");
   if (revision + 1 > next_) {
     next_ = revision + 1;
     partial_ = skip_ = 0;
@@ -70,7 +71,7 @@ bool ChangeLines::take_progress(uint64_t revision) {
   return true;
 }
 
-// But for a compaction the watch goes on with another connection.
+// Only compaction ends the watch.  After any other error, it reconnects.
 bool ChangeLines::take_end(const Json& line) {
   const Json* error = find_object(line, "error");
   const std::string code = error != nullptr ? get_string(*error, "code") : "";

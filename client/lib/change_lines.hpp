@@ -1,5 +1,5 @@
-// Lines of a watch that arrive in pieces, over one connection after the other, as changes: each
-// once and in order.
+// Incremental parser for watch streams.  Delivers each change exactly once and in order, even
+// across reconnects.
 #pragma once
 
 #include <cstdint>
@@ -22,18 +22,18 @@ class ChangeLines {
               std::function<void(uint64_t)> on_progress)
       : sink_(sink), on_progress_(std::move(on_progress)), next_(from_revision) {}
 
-  // What comes now is another connection's, which was asked for changes from next() on: what the
-  // last one delivered of that revision is passed over.
+  // Prepares for a new connection that starts at revision next().  Changes from that revision that
+  // were already delivered will be skipped.
   void reconnect();
 
-  // Takes the next bytes and delivers the changes that are complete; false ends the watch: the sink
-  // had enough, or error() says why.
+  // Consumes `bytes` and delivers all complete changes.  Returns false if the sink stopped the
+  // watch or error() is set.
   bool take(std::string_view bytes);
 
-  // The first revision not delivered whole; 0: not known yet.
+  // The first revision that has not been fully delivered, or 0 if not yet known.
   uint64_t next() const { return next_; }
   const std::optional<Error>& error() const { return error_; }
-  // Why the server ended the last connection, as far as it said so.
+  // The server's reason for ending the last connection, if it gave one.
   const std::string& last_word() const { return last_word_; }
 
  private:
@@ -48,7 +48,7 @@ class ChangeLines {
   uint64_t next_;
   uint64_t partial_ = 0;  // changes of next_ that were delivered
   uint64_t skip_ = 0;     // of those, how many this connection will repeat
-  std::string rest_;      // of a line
+  std::string rest_;      // the incomplete last line
   std::string last_word_;
   std::optional<Error> error_;
 };

@@ -51,7 +51,7 @@ std::string list_query(const ListOptions& options, uint64_t limit) {
 
 constexpr const char* kClusterIdExample = "0f3a2b1c-5d4e-4f60-8a7b-9c0d1e2f3a4b";
 
-// As the servers write it: lower case hexadecimal digits in groups.
+// Checks for the servers' format: groups of lowercase hexadecimal digits.
 bool is_cluster_id(std::string_view text) {
   const std::string_view example = kClusterIdExample;
   return std::equal(text.begin(), text.end(), example.begin(), example.end(),
@@ -88,16 +88,16 @@ Result<Client> Client::create(const ClientOptions& options) {
 }
 
 Result<Client> Client::create(const ClientOptions& options, std::shared_ptr<ClusterPin> cluster) {
-  if (options.servers.empty()) return invalid_argument("no server is given");
+  if (options.servers.empty()) return invalid_argument("no server specified");
   if (options.servers.size() > kServersMax) {
-    return invalid_argument("more than " + std::to_string(kServersMax) + " servers are given");
+    return invalid_argument("more than " + std::to_string(kServersMax) + " servers specified");
   }
   if (options.timeout < std::chrono::milliseconds(1) || options.timeout > std::chrono::hours(1)) {
-    return invalid_argument("the timeout is not between 1 ms and 1 h");
+    return invalid_argument("the timeout must be between 1 ms and 1 h");
   }
   if (!options.cluster.empty() && !is_cluster_id(options.cluster)) {
-    return invalid_argument("'" + options.cluster + "' is not a cluster's id, such as " +
-                            kClusterIdExample + ": see cluster_id in the cluster's status");
+    return invalid_argument("'" + options.cluster + "' is not a cluster id such as " +
+                            kClusterIdExample + ": see cluster_id in the cluster status");
   }
   std::vector<Endpoint> endpoints;
   for (const std::string& server : options.servers) {
@@ -117,7 +117,7 @@ Result<PutResult> Client::put(std::string_view key, const ValueSource& value,
                               const RequestId& request) {
   if (key.empty()) return invalid_argument("the key is empty");
   if (lifetime.lease != 0 && lifetime.ttl.count() != 0) {
-    return invalid_argument("a key has either a lease or a TTL");
+    return invalid_argument("a key cannot have both a lease and a TTL");
   }
   Call call = write_call("PUT", with_query(key_target(key), lifetime_query(lifetime)));
   call.request.headers.emplace_back("Content-Type", "application/octet-stream");
@@ -142,7 +142,7 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options) 
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
   auto item = parse_item(answer->response.body);
-  if (!item) return malformed(answer->info, "key with a value");
+  if (!item) return malformed(answer->info, "key-value item");
   return GetResult{std::move(*item), answer->info};
 }
 
@@ -171,7 +171,7 @@ Result<DeleteResult> Client::del(std::string_view key, const Condition& conditio
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "result of a delete");
+  if (!document) return malformed(answer->info, "delete result");
   return DeleteResult{get_number(*document, "deleted"), answer->info};
 }
 
@@ -193,7 +193,7 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
     }
     if (page->cursor.empty()) return result;
     if (page->cursor == cursor)
-      return malformed(answer->info, "new page (the cursor stands still)");
+      return malformed(answer->info, "next page: the cursor did not advance");
     cursor = std::move(page->cursor);
     result.more = options.limit != 0 && result.count >= options.limit;
     if (result.more) return result;
@@ -202,11 +202,11 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
 
 Result<WatchEnd> Client::watch(const WatchOptions& options, const ChangeSink& sink) {
   if (!options.key.empty() && !options.prefix.empty()) {
-    return invalid_argument("a watch has a key or a prefix, not both");
+    return invalid_argument("a watch takes a key or a prefix, not both");
   }
   if (options.patience < std::chrono::milliseconds(1) ||
       options.silence < std::chrono::milliseconds(1)) {
-    return invalid_argument("patience and silence of a watch are 1 ms or more");
+    return invalid_argument("the watch options patience and silence must be at least 1 ms");
   }
   return impl_->watch(options, sink);
 }
@@ -220,7 +220,7 @@ Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
 }
 
 Result<Lease> Client::keep_alive(uint64_t id) {
-  // Repeating it does no harm, so that it counts as a read.
+  // A keep-alive is safe to retry, so treat it as a read.
   Call call = read_call(lease_target(id) + "/keepalive");
   call.request.method = "POST";
   auto answer = impl_->run(call);
@@ -238,7 +238,7 @@ Result<RevokeResult> Client::revoke_lease(uint64_t id) {
   auto answer = impl_->run(write_call("DELETE", lease_target(id)));
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "result of revoking a lease");
+  if (!document) return malformed(answer->info, "lease revoke result");
   return RevokeResult{get_number(*document, "deleted"), answer->info};
 }
 
@@ -252,7 +252,7 @@ Result<LeaseList> Client::list_leases() {
     if (!page) return malformed(answer->info, "list of leases");
     list.info = answer->info;
     for (Lease& lease : page->leases) {
-      if (lease.id <= after) return malformed(answer->info, "list of leases in order");
+      if (lease.id <= after) return malformed(answer->info, "sorted list of leases");
       list.leases.push_back(std::move(lease));
     }
     if (!page->more || page->leases.empty()) return list;
@@ -266,7 +266,7 @@ Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& si
   call.request.progress_extends = true;
   bool again = false;
   call.request.sink = [&](uint64_t offset, std::string_view bytes) {
-    // Another server begins anew: harmless as long as nothing was delivered.
+    // After a failover the stream restarts, which is safe only if nothing was delivered.
     if (offset == 0 && lines.count() == 0) lines = ItemLines(&sink);
     again = offset == 0 && lines.count() > 0;
     return !again && lines.take(bytes);
@@ -275,7 +275,7 @@ Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& si
   if (lines.error()) return *lines.error();
   if (again || (answer && !lines.ended())) {
     return Error{ErrorKind::kUnreachable, "connection_lost",
-                 "the stream was cut after " + std::to_string(lines.count()) + " keys"};
+                 "the stream was interrupted after " + std::to_string(lines.count()) + " keys"};
   }
   if (!answer) return answer.error();
   ListResult result{lines.count(), lines.more(), answer->info};
@@ -299,7 +299,7 @@ Result<AddResult> Client::add_member(const std::string& name, const std::string&
   auto answer = impl_->run_json(write_call("POST", kApi + "/cluster/nodes"), document);
   if (!answer) return answer.error();
   auto added = parse_add(answer->response.body);
-  if (!added) return malformed(answer->info, "result of adding a member");
+  if (!added) return malformed(answer->info, "member add result");
   added->info = answer->info;
   return std::move(*added);
 }
@@ -308,7 +308,7 @@ Result<AddResult> Client::promote_member(const std::string& name) {
   const auto now = status();
   if (!now) return now.error();
   for (const Member& member : now->members) {
-    // Admitting it again is what gives it a vote.
+    // Adding the member again as a voter promotes it.
     if (member.node_id == name) return add_member(name, member.address, false);
   }
   return Error{ErrorKind::kNotFound, "not_a_member", "no member has this name"};

@@ -1,4 +1,4 @@
-// What the files of Client's calls share.
+// Internals shared by the source files that implement Client.
 #pragma once
 
 #include <chrono>
@@ -24,10 +24,10 @@ inline Error invalid_argument(std::string message) {
 
 inline Error malformed(const AnswerInfo& info, const std::string& what) {
   return {ErrorKind::kMalformedAnswer, "malformed_answer",
-          info.server + ": the answer is no " + what + " (is it a kvstore server?)"};
+          info.server + ": the response is not a valid " + what + " (is it a kvstore server?)"};
 }
 
-// POST: of what may be done again without harm.
+// Builds a call that is safe to retry.  This includes some POST requests.
 inline Call read_call(std::string target, std::string method = "GET") {
   Call call;
   call.request.method = std::move(method);
@@ -57,7 +57,7 @@ class Client::Impl {
     limits_ = limits;
     caller_.set_limits(std::move(limits));
   }
-  // On connections of its own: calls go on beside it.
+  // A watch uses its own connections, separate from those of other calls.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
     return Watcher(servers_, cluster_, timeout_, limits_, options, sink).run();
   }
@@ -65,15 +65,15 @@ class Client::Impl {
   Caller& caller() { return caller_; }
   bool uses_request_ids() const { return request_ids_; }
 
-  // Makes the call one that takes effect once; an error for an id that no header can carry.
+  // Attaches a request id to the call.  Returns an error if the id is not valid in a header.
   std::optional<Error> identify(Call* call, const RequestId& request) const {
     if (request.id.empty() && !request_ids_) return std::nullopt;
     call->request_id = request.id.empty() ? RequestId(random_request_id()) : request;
     const std::string& id = call->request_id.id;
     if (!is_request_id(id)) {
-      return invalid_argument("the request id is not 1 to 128 characters of visible ASCII");
+      return invalid_argument("the request id must be 1 to 128 visible ASCII characters");
     }
-    // In quotes, so that every character stands for itself.
+    // Quote the id, so that every character is taken literally.
     call->request.headers.emplace_back("Idempotency-Key", quoted_string(id));
     return std::nullopt;
   }

@@ -1,4 +1,4 @@
-// Snapshots: downloads, and having a node take one.
+// Client calls that download or trigger a snapshot.
 #include <algorithm>
 #include <utility>
 
@@ -8,12 +8,12 @@
 namespace kvstore::client {
 namespace {
 
-// The end mark of a snapshot file, a frame that nothing follows (core/wire/README.md): type 2, 16
-// bytes of content, after a checksum.
+// A snapshot file ends with a frame of type 2 that holds a checksum and a 16-byte payload.  See
+// core/wire/README.md.
 constexpr size_t kEndBytes = 1 + 4 + 4 + 16;
 constexpr std::string_view kEndBegins("\x02\x10\0\0\0", 5);
 
-// Keeps the last bytes of what comes.
+// Keeps the last kEndBytes bytes of a stream.
 class Tail {
  public:
   void begin() { bytes_.clear(); }
@@ -43,7 +43,7 @@ Result<AnswerInfo> Client::save_snapshot(const ReadOptions& options, const Value
   if (!answer) return answer.error();
   if (!tail.is_end()) {
     return Error{ErrorKind::kUnreachable, "connection_lost",
-                 answer->info.server + ": the snapshot was cut before its end"};
+                 answer->info.server + ": the snapshot is truncated"};
   }
   return answer->info;
 }
@@ -58,7 +58,7 @@ Result<TakenSnapshot> Client::take_snapshot() {
         std::pair{"revision", &taken.revision}, std::pair{"first_index", &taken.first_index}}) {
     const auto found = document.find(name);
     if (found == document.end() || !found->is_number_unsigned()) {
-      return malformed(answer->info, "result of a snapshot");
+      return malformed(answer->info, "snapshot result");
     }
     *field = found->get<uint64_t>();
   }

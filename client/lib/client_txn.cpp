@@ -1,4 +1,4 @@
-// The calls of Client that work on many keys.
+// Client calls that operate on multiple keys.
 #include <algorithm>
 #include <optional>
 
@@ -9,9 +9,9 @@
 namespace kvstore::client {
 namespace {
 
-// One transaction of the server, so that its answer says exactly what it did.
+// A chunk fits in one server transaction, so its response reports exactly what was deleted.
 constexpr uint64_t kDeletePieceKeys = 10'000;
-// Room for the number of a piece behind it.
+// Leaves room to append the chunk number.
 constexpr size_t kDeleteIdBytesMax = 100;
 
 bool writes(const Operation& operation) {
@@ -46,7 +46,7 @@ Result<TxnResult> Client::txn_json(std::string_view document, const RequestId& r
   auto answer = impl_->run_text(std::move(call), document);
   if (!answer) return answer.error();
   auto result = parse_txn_result(answer->response.body);
-  if (!result) return malformed(answer->info, "result of a transaction");
+  if (!result) return malformed(answer->info, "transaction result");
   result->info = answer->info;
   return std::move(*result);
 }
@@ -63,11 +63,11 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
   if (!answer) return answer.error();
   auto result = parse_batch_result(answer->response.body);
   if (!result || result->results.size() != operations.size()) {
-    return malformed(answer->info, "result of a batch");
+    return malformed(answer->info, "batch result");
   }
   if (answer->is_repetition) {
     for (size_t i = 0; i < operations.size(); ++i) {
-      // What this attempt did not do, an earlier one may have done.
+      // An earlier attempt may have executed an operation that failed in this one.
       std::optional<Error>& error = result->results[i].error;
       if (error && is_transient(*error) && writes(operations[i])) {
         error->kind = ErrorKind::kUnknownOutcome;
@@ -82,7 +82,7 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
                                                const DeleteRangeOptions& options) {
   const bool unbounded = range.key.empty() && range.end.empty();
   if (range.kind != KeyRange::Kind::kAll && unbounded) {
-    return invalid_argument("the range names every key; KeyRange::all() is for that");
+    return invalid_argument("the range covers every key; use KeyRange::all() if that is intended");
   }
   const std::string target =
       kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeletePieceKeys);
@@ -104,13 +104,13 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
       Error error = answer.error();
       if (!error.request.id.empty()) error.request = id;
       if (result.deleted != 0) {
-        error.message += " (" + std::to_string(result.deleted) + " keys were deleted before)";
+        error.message += " (" + std::to_string(result.deleted) + " keys were already deleted)";
       }
       return error;
     }
     const auto document = parse_object(answer->response.body);
     if (!document || find_field(*document, "deleted") == nullptr) {
-      return malformed(answer->info, "result of a delete");
+      return malformed(answer->info, "delete result");
     }
     result.deleted += get_number(*document, "deleted");
     result.info = answer->info;
@@ -127,7 +127,7 @@ Result<CompactResult> Client::compact(uint64_t revision) {
       impl_->run_json(write_call("POST", kApi + "/admin/compact"), {{"revision", revision}});
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "result of compaction");
+  if (!document) return malformed(answer->info, "compaction result");
   CompactResult result;
   result.compacted_revision = get_number(*document, "compacted_revision");
   result.json = answer->response.body;

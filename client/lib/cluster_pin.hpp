@@ -1,4 +1,4 @@
-// The cluster that all servers of a client have to belong to.
+// Pins a client to one cluster id.
 #pragma once
 
 #include <mutex>
@@ -7,23 +7,23 @@
 
 namespace kvstore::client {
 
-// Header field of requests (the cluster that is meant) and of answers (the one that answers).
+// HTTP header that holds the expected cluster in a request and the actual cluster in a response.
 inline constexpr const char* kClusterField = "X-Kvstore-Cluster";
 
-// Threads: any.
+// Thread-safe.
 class ClusterPin {
  public:
-  // Empty: the first cluster that serves a request.
+  // If `id` is empty, pins the first cluster that serves a request.
   explicit ClusterPin(std::string id) : id_(std::move(id)) {}
 
-  // Empty while there is none.
+  // Empty until a cluster is pinned.
   std::string id() const {
     const std::lock_guard lock(mutex_);
     return id_;
   }
 
-  // Whether an answer of this cluster counts.  A server that cannot serve decides nothing: it may
-  // be the one that was put into the wrong cluster.
+  // Returns true if a response from cluster `id` is acceptable.  A server that cannot serve
+  // requests never sets the pin, because it may be the one that joined the wrong cluster.
   bool accepts(std::string_view id, bool served) {
     const std::lock_guard lock(mutex_);
     if (id_.empty() && served) id_ = id;

@@ -7,7 +7,7 @@
 namespace kvstore::client {
 namespace {
 
-// Of a number that may be anything.
+// Reads a duration from an untrusted number, capped at 100 years.
 std::chrono::milliseconds duration_of(const Json& object, const char* field) {
   constexpr uint64_t kMax = uint64_t{100} * 365 * 24 * 60 * 60 * 1000;
   return std::chrono::milliseconds(std::min(get_number(object, field), kMax));

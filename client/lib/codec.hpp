@@ -1,4 +1,4 @@
-// JSON documents of the HTTP API to and from the library's types.
+// Converts between the HTTP API's JSON documents and the library's types.
 #pragma once
 
 #include <optional>
@@ -17,10 +17,10 @@ struct ListPage {
   std::string cursor;  // empty: this is the last page
 };
 
-// Empty when it is no item.
+// Returns nullopt if `object` is not a valid item.
 std::optional<Item> item_of(const Json& object);
 
-// Empty when the text is no such document.
+// The parse functions return nullopt if `text` is not the expected document.
 std::optional<Item> parse_item(const std::string& text);
 std::optional<ListPage> parse_page(const std::string& text);
 std::optional<ClusterStatus> parse_status(const std::string& text);
@@ -34,10 +34,10 @@ std::optional<LeasePage> parse_leases(const std::string& text);
 std::optional<AddResult> parse_add(const std::string& text);
 std::optional<Health> parse_health(const std::string& text);
 
-// A line of a watch, of the type "put" or "delete".
+// Converts a watch line of type "put" or "delete".
 std::optional<Change> read_change(const Json& line);
 
-// `json` when it is an object, otherwise empty.
+// Returns nullopt unless `text` is a JSON object.
 std::optional<Json> parse_object(const std::string& text);
 
 }  // namespace kvstore::client

@@ -1,4 +1,4 @@
-// A server's base URL, taken apart and checked.
+// A server's parsed and validated base URL.
 #pragma once
 
 #include <cstdint>

@@ -20,7 +20,7 @@ namespace {
 constexpr size_t kChunkBytes = size_t{256} << 10;
 // For each address of a server.
 constexpr std::chrono::milliseconds kConnectLimit{2000};
-// How often a call that waits for a name server looks whether it was cancelled.
+// How often a call checks for cancellation while it waits for DNS.
 constexpr std::chrono::milliseconds kCancelInterval{50};
 
 Poco::Timespan time_left(Deadline deadline) {
@@ -38,7 +38,7 @@ std::string describe(const Poco::Exception& e) {
     return "connection reset by the server";
   }
   if (dynamic_cast<const Poco::Net::NoMessageException*>(&e) != nullptr) {
-    return "connection closed without an answer (is this the HTTP port?)";
+    return "connection closed without a response (is this the HTTP port?)";
   }
   const std::string text = e.displayText();
   return text.empty() ? e.name() : text;
@@ -53,8 +53,8 @@ std::string_view HttpResponse::header(std::string_view name) const {
   return {};
 }
 
-// Poco's session without its own reconnecting: only the caller knows whether a request may be sent
-// twice.
+// A Poco session with automatic reconnects disabled.  Only the caller knows whether a request may
+// be sent twice.
 class HttpConnection::Session : public Poco::Net::HTTPClientSession {
  public:
   explicit Session(const Endpoint& endpoint) : HTTPClientSession(endpoint.host, endpoint.port) {
@@ -81,7 +81,7 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
 
   int descriptor() { return socket().impl()->sockfd(); }
 
-  // Ends a request whose body could not be sent in full, so that an early answer can be read.
+  // Ends a request whose body could not be sent in full, so that an early response can be read.
   void abandon_request() {
     try {
       flushRequest();
@@ -140,7 +140,7 @@ Download receive_body(std::istream& in, const ValueSink& sink, const std::functi
   }
 }
 
-// The body of an answer without an end in sight: what has come is delivered at once.
+// Receives an unbounded response body, delivering data as soon as it arrives.
 Download receive_stream(std::istream& in, const ValueSink& sink,
                         const std::function<void()>& rearm) {
   std::string chunk(kChunkBytes, '\0');
@@ -178,7 +178,7 @@ std::optional<std::string> HttpConnection::connect(Deadline deadline, const Canc
   try {
     if (session_ && session_->is_idle()) return std::nullopt;
   } catch (const Poco::Exception&) {
-    // It was closed: a new one takes its place.
+    // The connection was closed.  Open a new one below.
   }
   session_.reset();
   const auto is_over = [&] {
@@ -243,8 +243,8 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
     if (upload == Upload::kSourceFailed) {
       return {ExchangeEnd::kSourceFailed, {}, "the value could not be read"};
     }
-    // A server may refuse a body before it read all of it: its answer is worth more than the
-    // failure.
+    // A server may reject a request before reading the whole body.  Prefer its response to the
+    // write error.
     complete = upload == Upload::kDone;
     if (!complete) session_->abandon_request();
   }
@@ -281,20 +281,20 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
     result.end = ended == Download::kStopped ? ExchangeEnd::kSinkStopped
                  : ended == Download::kLost  ? ExchangeEnd::kConnectionLost
                                              : ExchangeEnd::kAnswered;
-    result.message = "the answer ended";
+    result.message = "the response ended";
     return result;
   }
   uint64_t total = 0;
   const Download download =
       receive_body(in, to_sink ? request.sink : collect, rearm, deadline, extension, total);
-  if (too_large) return {ExchangeEnd::kTooLarge, {}, "the answer is too large"};
+  if (too_large) return {ExchangeEnd::kTooLarge, {}, "the response is too large"};
   if (download == Download::kStopped) return {ExchangeEnd::kSinkStopped, {}, "stopped"};
   if (download == Download::kTimedOut) return {ExchangeEnd::kTimedOut, {}, "timed out"};
   if (const auto* error = session_->networkException()) error->rethrow();
   const bool short_body = answer.hasContentLength() && request.method != "HEAD" &&
                           total != static_cast<uint64_t>(answer.getContentLength64());
   if (download == Download::kLost || short_body) {
-    return {ExchangeEnd::kConnectionLost, {}, "connection lost in the middle of the answer"};
+    return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   }
   result.end = ExchangeEnd::kAnswered;
   return result;

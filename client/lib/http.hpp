@@ -1,5 +1,4 @@
-// One HTTP/1.1 connection to one server, with the outcome of each exchange told apart by how far it
-// got.
+// An HTTP/1.1 connection to one server.  Reports how far each exchange got before it failed.
 #pragma once
 
 #include <chrono>
@@ -30,16 +29,15 @@ struct HttpRequest {
   std::string target;  // path and query, percent-encoded
   Headers headers;
   const ValueSource* body = nullptr;  // borrowed; null: no body
-  // Takes the body of a 200 answer instead of HttpResponse::body.  Other answers are always
-  // collected.
+  // If set, receives the body of a 200 response.  Other bodies go to HttpResponse::body.
   ValueSink sink;
-  // Told the size of that body first, if it is announced.
+  // Called before `sink` with the body size, if the response declares it.
   std::function<void(uint64_t bytes)> on_size;
-  // Every piece for the sink starts the time anew: an answer without an end of its own.
+  // If true, each received chunk restarts the timeout.  For responses of unknown length.
   bool progress_extends = false;
-  CancelState* cancel = nullptr;  // borrowed; null: nobody cancels
-  // Not 0: the body of a 200 answer goes to the sink as it comes, for as long as it takes, unless
-  // nothing comes for so long.  The deadline is then that of the answer's head alone.
+  CancelState* cancel = nullptr;  // borrowed; may be null
+  // If nonzero, the body of a 200 response is streamed to the sink with this idle timeout.  The
+  // deadline then applies only to the response header.
   std::chrono::milliseconds silence{0};
 };
 
@@ -48,28 +46,28 @@ struct HttpResponse {
   Headers headers;
   std::string body;  // at most kAnswerBytesMax
 
-  // The first header of that name in any case, empty when there is none.
+  // Returns the first header called `name`, ignoring case, or "" if there is none.
   std::string_view header(std::string_view name) const;
 };
 
 inline constexpr uint64_t kAnswerBytesMax = uint64_t{256} << 20;
 
 enum class ExchangeEnd {
-  kAnswered,              // a complete answer
+  kAnswered,              // a complete response was received
   kNotConnected,          // the server never saw the request
-  kTimedOut,              // sent, and the deadline passed before the answer was complete
-  kConnectionLost,        // sent, and the connection failed before the answer was complete
-  kTooLarge,              // the answer is larger than kAnswerBytesMax
+  kTimedOut,              // sent, and the deadline passed before the response was complete
+  kConnectionLost,        // sent, and the connection failed before the response was complete
+  kTooLarge,              // the response is larger than kAnswerBytesMax
   kSourceFailed,          // HttpRequest::body could not be read; the server has no complete request
   kSinkStopped,           // HttpRequest::sink returned false
   kOtherCluster,          // the server belongs to another cluster and did nothing
-  kOtherClusterAnswered,  // the same, but it may have done what was asked
+  kOtherClusterAnswered,  // as above, but it may have executed the request
 };
 
 struct Exchange {
   ExchangeEnd end = ExchangeEnd::kNotConnected;
   HttpResponse response;  // valid when kAnswered
-  std::string message;    // otherwise: why, for people ("connection refused")
+  std::string message;    // otherwise a readable reason, such as "connection refused"
 };
 
 class HttpConnection {
@@ -81,12 +79,11 @@ class HttpConnection {
 
   const Endpoint& endpoint() const { return endpoint_; }
 
-  // Connects to the first address of the host that accepts it, unless the connection of the last
-  // exchange is still open.  Blocks until `deadline` at most, and not after a cancellation. Nothing
-  // when connected, else why not, for people.
+  // Reuses the open connection, or connects to the first address of the host that accepts.  Stops
+  // at `deadline` or on cancellation.  Returns an error message, or nullopt on success.
   std::optional<std::string> connect(Deadline deadline, const CancelState* cancel);
 
-  // After connect().  Blocks until the answer is complete or `deadline` passed.
+  // Sends a request and waits for the full response until `deadline`.  Call connect() first.
   Exchange exchange(const HttpRequest& request, Deadline deadline);
 
  private:

@@ -31,7 +31,7 @@ bool ItemLines::take(std::string_view bytes) {
 
 bool ItemLines::take_line(const std::string& line) {
   if (ended_) {
-    error_ = malformed("goes on after its end");
+    error_ = malformed("continues after its end marker");
     return false;
   }
   if (auto item = parse_item(line)) {
@@ -44,12 +44,13 @@ bool ItemLines::take_line(const std::string& line) {
     ended_ = true;
     more_ = get_bool(*document, "more");
     revision_ = get_number(*document, "revision");
-    if (get_number(*document, "count") != count_) error_ = malformed("lost some of them");
+    if (get_number(*document, "count") != count_)
+      error_ = malformed("has the wrong number of keys");
     return !error_;
   }
   const Json* failure = document ? find_object(*document, "error") : nullptr;
   if (failure == nullptr) {
-    error_ = malformed("has a line that is none");
+    error_ = malformed("has a malformed line");
   } else {
     const bool retryable = get_bool(*failure, "retryable");
     error_ = Error{retryable ? ErrorKind::kUnreachable : ErrorKind::kRefused,

@@ -1,4 +1,4 @@
-// Lines of JSON that arrive in pieces, as items.
+// Incremental parser for a stream of items in newline-delimited JSON.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,11 @@ class ItemLines {
  public:
   explicit ItemLines(const ItemSink* sink) : sink_(sink) {}
 
-  // Takes the next bytes and delivers the items that are complete; false ends the stream: the sink
-  // had enough, or error() says what came instead of an item.
+  // Consumes `bytes` and delivers all complete items.  Returns false if the sink stopped the stream
+  // or error() is set.
   bool take(std::string_view bytes);
 
-  // The line that ends a whole stream has come.
+  // True once the end marker has been received.
   bool ended() const { return ended_; }
   bool more() const { return more_; }
   uint64_t revision() const { return revision_; }
@@ -31,7 +31,7 @@ class ItemLines {
   bool take_line(const std::string& line);
 
   const ItemSink* sink_;
-  std::string line_;  // so far
+  std::string line_;  // the incomplete last line
   bool ended_ = false;
   bool more_ = false;
   bool stopped_ = false;

@@ -1,4 +1,4 @@
-// Lenient access to fields of an answer: a field of another type counts as absent.
+// Lenient access to response fields.  A field of the wrong type is treated as missing.
 #pragma once
 
 #include <cstdint>

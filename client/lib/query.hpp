@@ -1,4 +1,4 @@
-// Queries that several calls make.
+// Query string helpers shared by several calls.
 #pragma once
 
 #include <string>

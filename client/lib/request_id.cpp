@@ -9,7 +9,7 @@ namespace kvstore::client {
 std::string random_request_id() {
   constexpr char kDigits[] = "0123456789abcdef";
   constexpr int kBits = 128;
-  std::random_device device;  // the kernel's: processes that start alike must not meet
+  std::random_device device;  // not seeded, so identical processes get different ids
   std::string id;
   for (int bits = 0; bits < kBits; bits += 32) {
     uint32_t word = device();

@@ -1,4 +1,4 @@
-// Ids under which a write takes effect once (the header Idempotency-Key).
+// Request ids (the Idempotency-Key header), which make a write take effect only once.
 #pragma once
 
 #include <string>
@@ -12,7 +12,7 @@ std::string random_request_id();
 // 1..128 characters of visible ASCII.
 bool is_request_id(std::string_view text);
 
-// In double quotes, as a string of HTTP's structured fields.
+// Quotes `text` as an HTTP structured field string.
 std::string quoted_string(std::string_view text);
 
 }  // namespace kvstore::client

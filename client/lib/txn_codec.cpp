@@ -7,7 +7,7 @@
 namespace kvstore::client {
 namespace {
 
-// Keys may be any bytes, so they always travel encoded.
+// Keys may contain any bytes, so they are always sent as base64.
 void set_bytes(Json& object, const std::string& name, const std::string& bytes) {
   object[name + "_base64"] = base64_encode(bytes);
 }

@@ -32,10 +32,11 @@ Result<WatchEnd> Watcher::run() {
   for (size_t turn = 0; !result_; ++turn) {
     HttpConnection& connection = connections_[turn % connections_.size()];
     if (turn % connections_.size() == 0 && turn != 0 && !heard_) {
-      // Everybody was asked in vain.
+      // Every server has been tried without success.
       const auto left = std::chrono::duration_cast<milliseconds>(give_up_ - Clock::now());
       if (left <= backoff) {
-        return Error{ErrorKind::kUnreachable, "unreachable", "no server serves the watch" + notes_};
+        return Error{ErrorKind::kUnreachable, "unreachable",
+                     "no server can serve the watch" + notes_};
       }
       if (limits_.cancel) {
         limits_.cancel->state().sleep(backoff);
@@ -106,7 +107,7 @@ bool Watcher::take_text(std::string_view text) {
   return stop(std::move(error));
 }
 
-// Whether another connection is worth a try.
+// Returns true if the watch should reconnect.
 bool Watcher::judge(const Exchange& exchange, const Endpoint& server) {
   if (result_) return false;
   if (!lines_.last_word().empty()) notes_ += "; " + server.url() + ": " + lines_.last_word();

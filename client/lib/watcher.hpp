@@ -1,4 +1,4 @@
-// One watch over as many connections as it takes.
+// Runs one watch, reconnecting as needed.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ class Watcher {
   Result<WatchEnd> run();
 
  private:
-  // Whether the watch goes on after a piece of an answer, or a connection.
+  // These return true if the watch should continue.
   bool take_text(std::string_view text);
   bool judge(const Exchange& exchange, const Endpoint& server);
   bool stop(Error error);
@@ -41,11 +41,11 @@ class Watcher {
   const std::chrono::milliseconds timeout_;
 
   ChangeLines lines_;
-  std::string server_;  // that is asked
-  std::string notes_;   // what went wrong since the last sign of life
+  std::string server_;  // URL of the current server
+  std::string notes_;   // failures since data was last received
   Deadline give_up_;
   uint64_t opened_ = 0;
-  bool heard_ = false;  // something came over this connection
+  bool heard_ = false;  // data was received on this connection
   std::optional<Result<WatchEnd>> result_;
 };
 

@@ -193,7 +193,7 @@ TEST_CASE("an-older-backup-reuses-no-revision") {
   Node& node = cluster.make_node("sqlite", "restored");
   const Output placed = run_client(kNobody, restore_command(file, node) + " --revision-gap 1000");
   REQUIRE_MESSAGE(placed.code == 0, placed.text);
-  CHECK(contains(placed.text, "begins at revision 1003"));
+  CHECK(contains(placed.text, "starts at revision 1003"));
   node.set_flags({"--bootstrap"});
   node.start();
   cluster.wait_healthy(node);

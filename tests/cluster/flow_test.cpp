@@ -103,9 +103,9 @@ TEST_CASE("command-line-client") {
   CHECK(run_client(node, "txn " + file.string()).code == 0);
   const auto again = run_client(node, "txn - < " + file.string());
   CHECK(again.code == 1);
-  CHECK(contains(again.text, "a compare does not hold"));
+  CHECK(contains(again.text, "a comparison failed"));
   CHECK(contains(run_client(node, "delete --prefix t/").text, "OK 2 keys"));
-  CHECK(contains(run_client(node, "compact").text, "can be read"));
+  CHECK(contains(run_client(node, "compact").text, "onward are readable"));
   cluster[1].kill();
   CHECK(run_client(node, "get mykey").code == 3);
 }

@@ -93,7 +93,7 @@ TEST_CASE("an-export-of-etcd") {
   const Output output = run_client(cluster[0].url(), "import " + dir + "/export.json");
   CHECK(output.code == 0);
   CHECK(contains(output.text, "OK 22 keys written\n"));
-  CHECK(contains(output.text, "1 keys were left out"));
+  CHECK(contains(output.text, "1 keys were skipped"));
   CHECK(cluster.read_all(cluster[0], "") == expected);
 }
 

@@ -139,7 +139,7 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     REQUIRE(cluster.client().revoke_lease(only_lease(cluster)));
     CHECK(locker.wait() == 125);
     CHECK(text_of(trace) == "off\n");
-    CHECK(contains(text_of(log), "the lock is lost"));
+    CHECK(contains(text_of(log), "the lock was lost"));
   }
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);
@@ -152,7 +152,7 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     CHECK(locker.wait() == 125);
     // Killed before the lease can end.
     CHECK(Clock::now() - before < milliseconds(3300));
-    CHECK(contains(text_of(log), "the lock is lost"));
+    CHECK(contains(text_of(log), "the lock was lost"));
   }
   SUBCASE("the program is killed") {
     Locker locker(url, "job", obedient, log);

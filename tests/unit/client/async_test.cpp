@@ -121,7 +121,7 @@ TEST_CASE("what does not fit into the queue is refused at once, and never called
   const auto fourth = client.get("k").get();
   REQUIRE_FALSE(fourth);
   CHECK(fourth.error().kind == ErrorKind::kOverloaded);
-  CHECK(fourth.error().message == "2 calls are waiting already");
+  CHECK(fourth.error().message == "2 calls are already queued");
   bool called = false;
   const auto refused = client.submit_then([](Client& c) { return c.get("k"); },
                                           [&](const Result<GetResult>&) { called = true; });

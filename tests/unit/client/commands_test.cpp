@@ -285,7 +285,7 @@ TEST_CASE("membership") {
   };
   CHECK(run_with(add("voter"), {"member", "add", "n4", "h:4"}).out == "OK n4 voter\n");
   CHECK(run_with(add("pending"), {"member", "add", "n4", "h:4"}).out ==
-        "OK n4 pending (joins by itself once it runs)\n");
+        "OK n4 pending (joins automatically once it is running)\n");
   CHECK(run_with(add("learner"), {"member", "add", "n4", "h:4", "--learner"}).out ==
         "OK n4 learner\n");
   const auto json = run_with(add("voter"), {"member", "add", "n4", "h:4", "--format=json"});
@@ -297,9 +297,9 @@ TEST_CASE("membership") {
       run_with(json_reply(200, R"({"node_id":"n3","address":"h:3","state":"learner",
       "members":[{"node_id":"n3","address":"h:3","role":"learner"}]})"),
                {"member", "promote", "n3"});
-  CHECK(promoted.out == "OK n3 learner (votes by itself once it has caught up)\n");
+  CHECK(promoted.out == "OK n3 learner (becomes a voter once it has caught up)\n");
   CHECK(run_with(json_reply(200, kStatus), {"member", "promote", "n9"}).code == 1);
-  CHECK(run_with(json_reply(200, "{}"), {"transfer-leader", "n4"}).out == "OK n4 leads\n");
+  CHECK(run_with(json_reply(200, "{}"), {"transfer-leader", "n4"}).out == "OK n4 is the leader\n");
   const auto refused =
       run_with(error_reply(409, "quorum_loss", false, "no"), {"member", "remove", "n4"});
   CHECK(refused.code == 5);
@@ -383,7 +383,7 @@ TEST_CASE("a compare that does not hold is exit code 1, in both formats") {
       json_reply(200, R"({"succeeded":false,"revision":9,"results":[{"op":"get","item":null}]})");
   const auto table = run_with(reply, {"txn", "-"}, "{}");
   CHECK(table.code == 1);
-  CHECK(table.out.find("a compare does not hold") == 0);
+  CHECK(table.out.find("a comparison failed") == 0);
   CHECK(table.out.find("no such key") != std::string::npos);
   const auto json = run_with(reply, {"txn", "-", "--format", "json"}, "{}");
   CHECK(json.code == 1);
@@ -428,7 +428,7 @@ TEST_CASE("compact gives up what is older than the revision, or than the newest"
   });
   const auto newest = run_cli({"compact", "--server", server.url()});
   CHECK(newest.code == 0);
-  CHECK(newest.out == "OK revisions from 4 on can be read\n");
+  CHECK(newest.out == "OK revisions from 4 onward are readable\n");
   CHECK(body == R"({"revision":4})");
   const auto given =
       run_cli({"compact", "--revision", "3", "--format", "json", "--server", server.url()});

@@ -238,7 +238,7 @@ TEST_CASE("without a leader for the whole timeout the error says so") {
   CHECK(result.error().kind == ErrorKind::kNoLeader);
   CHECK(result.error().code == "no_leader");
   CHECK(result.error().message ==
-        "not possible within 300 ms: " + server.url() + ": no_leader happened");
+        "could not complete within 300 ms: " + server.url() + ": no_leader happened");
   CHECK(server.requests().size() > 1);
 }
 

@@ -85,7 +85,7 @@ TEST_CASE("bad entries are named with their place") {
       {R"([{"key":"a","flags":0,"value":"MQ==","namespace":"x"}])",
        "entry 1, byte 1: field 'namespace' is unknown or has the wrong type"},
       {R"({"key":"a","value":null,"value_bytes":2000000})",
-       "entry 1, byte 0: its value was left out: export with list --all"},
+       "entry 1, byte 0: its value was omitted: export with list --all"},
       {R"({"items":[]})", "entry 1, byte 0: this is a page of keys: export with list --all"},
       {R"({"key":"a"})", "entry 1, byte 0: it has no value"},
       {R"([{"flags":0,"value":""}])", "entry 1, byte 1: it has no key"},
@@ -156,7 +156,7 @@ TEST_CASE("keys of leases are left out and counted") {
   const auto result = run_cli({"--server", server.url(), "import", "-"}, kEtcd);
   CHECK(result.code == 0);
   CHECK(result.out == "OK 2 keys written\n");
-  CHECK(result.err == "1 keys were left out: they belong to leases of the other cluster\n");
+  CHECK(result.err == "1 keys were skipped: they belong to leases in the source cluster\n");
 }
 
 }  // namespace

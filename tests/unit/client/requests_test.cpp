@@ -452,7 +452,7 @@ TEST_CASE("arguments that no server needs to see are refused here") {
   CHECK(server.requests().empty());
   ClientOptions options;
   options.servers = {};
-  CHECK(Client::create(options).error().message == "no server is given");
+  CHECK(Client::create(options).error().message == "no server specified");
   options.servers = {"https://a:1"};
   CHECK(Client::create(options).error().message ==
         "server 'https://a:1': https is not supported, use http://");

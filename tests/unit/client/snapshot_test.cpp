@@ -130,12 +130,12 @@ TEST_CASE("what is cut, damaged, something else or refused leaves no file") {
     const char* said;
   };
   const Row rows[] = {
-      {"cut at the end", binary(bytes.substr(0, bytes.size() - 1)), 3, "cut before its end"},
-      {"cut before the last frame", binary(bytes.substr(0, bytes.size() - 25)), 3, "cut"},
+      {"cut at the end", binary(bytes.substr(0, bytes.size() - 1)), 3, "the snapshot is truncated"},
+      {"cut before the last frame", binary(bytes.substr(0, bytes.size() - 25)), 3, "truncated"},
       {"cut connection", binary(bytes, Reply::Action::kCutBody), 3, ""},
       {"a flipped bit", binary(flipped), 5, "wrong checksum"},
       {"no snapshot", binary("{\"hello\": 1}"), 5, "no kvstore snapshot"},
-      {"nothing", binary(""), 3, "cut"},
+      {"nothing", binary(""), 3, "truncated"},
       {"refused", error_reply(400, "invalid", false, "no"), 5, ""},
   };
   for (const Row& row : rows) {
@@ -230,7 +230,7 @@ TEST_CASE("restore places a good file in an empty directory, and changes nothing
   write_file(dir.at("member/node.json"), "{}");
   const CliResult member = restore("f", dir.at("member"), true);
   CHECK(member.code == 5);
-  CHECK(member.err.find("belongs to a cluster already") != std::string::npos);
+  CHECK(member.err.find("already belongs to a cluster") != std::string::npos);
   fs::create_directories(dir.at("other/photos"));
   const CliResult other = restore("f", dir.at("other"), true);
   CHECK(other.code == 5);

@@ -212,7 +212,7 @@ TEST_CASE("a range is deleted in pieces, and an error says what is gone") {
   REQUIRE_FALSE(failed);
   CHECK(told == 20'000);
   CHECK(failed.error().code == "no_space");
-  CHECK(failed.error().message.find("20000 keys were deleted before") != std::string::npos);
+  CHECK(failed.error().message.find("20000 keys were already deleted") != std::string::npos);
   CHECK(server.requests()[0].query == "start=a%26&end=b&limit=10000");
   calls = 0;
   options.on_progress = [](uint64_t) { return false; };

@@ -1,23 +1,26 @@
-// Calls that do not block: a bounded queue before a few threads, each with a Client of its own.
+// A non-blocking client: a bounded queue served by a pool of threads, each with its own Client.
 //
 //   auto client = AsyncClient::create({});
 //   std::future<Result<PutResult>> put = client->put("k", "v");
 //   auto refused = client->submit_then([](Client& c) { return c.get("k"); },
 //                                      [](Result<GetResult> got) { ... });
 //
-// Order.  Calls begin in the order in which they were submitted, but run at the same time: wait for
-// a write before a read that has to see it.
+// Ordering: calls start in submission order but run concurrently.  If a read must see a write, wait
+// for the write before submitting the read.
 //
-// Bounds.  At most `threads` calls run and `queue_max` wait; one more is refused with kOverloaded
-// at once.  A call that has waited for the whole timeout of the client's options, or until its
-// deadline, is not sent: it ends with kUnreachable, code "timeout".  Its timeout itself begins when
-// it leaves the queue.
+// Limits:
+// - At most `threads` calls run and `queue_max` calls wait.  Further calls fail immediately with
+//   kOverloaded.
+// - A call that stays queued past ClientOptions::timeout or its deadline is not sent.  It fails
+//   with kUnreachable, code "timeout".
+// - The timeout restarts when the call leaves the queue.
 //
-// Callbacks run on the threads, exactly once per accepted call, never within submit_then().  They
-// may submit further calls; they hold a thread up while they run, and must not destroy the
-// AsyncClient or throw.
+// Callbacks run exactly once per accepted call, and never inside submit_then().  They run on a pool
+// thread and occupy it until they return.  Callbacks of calls cancelled by the destructor run on
+// the destructor's thread.  Callbacks may submit further calls.  They must not throw or destroy the
+// AsyncClient.
 //
-// Threads: all functions but the destructor from any, at the same time.
+// Threads: all functions except the destructor are thread-safe.
 #pragma once
 
 #include <cstddef>
@@ -35,23 +38,22 @@ namespace kvstore::client {
 
 struct AsyncOptions {
   ClientOptions client;
-  size_t threads = 4;       // 1..256: connections per server, too
+  size_t threads = 4;       // 1..256; also the number of connections per server
   size_t queue_max = 1024;  // 1..1,000,000
 };
 
 class AsyncClient {
  public:
-  // Checks the options and starts the threads; connects to nobody.  Errors: kInvalidArgument.
+  // Validates the options and starts the threads.  Does not connect.  Errors: kInvalidArgument.
   static Result<AsyncClient> create(const AsyncOptions& options);
 
   AsyncClient(AsyncClient&&) noexcept;
   AsyncClient& operator=(AsyncClient&&) = delete;
-  // Calls that wait end with kCancelled; those that run are waited for, no longer than their
-  // timeout.
+  // Fails queued calls with kCancelled, and waits for running calls to finish or time out.
   ~AsyncClient();
 
-  // Runs `call`, any copyable function of a Client& that gives a Result.  An exception that it
-  // throws comes out of the future.
+  // Queues `call`, a copyable function that takes a Client& and returns a Result.  If it throws,
+  // the future rethrows the exception.
   template <typename F>
   std::future<std::invoke_result_t<F&, Client&>> submit(F call, const CallLimits& limits = {}) {
     using Outcome = std::invoke_result_t<F&, Client&>;
@@ -70,7 +72,8 @@ class AsyncClient {
     return future;
   }
 
-  // The same with a callback that takes the result.  An error: refused, and `done` is never called.
+  // Like submit(), but passes the result to `done`.  If the call is rejected, returns the error and
+  // never calls `done`.
   template <typename F, typename D>
   std::optional<Error> submit_then(F call, D done, const CallLimits& limits = {}) {
     using Outcome = std::invoke_result_t<F&, Client&>;
@@ -82,7 +85,7 @@ class AsyncClient {
         limits);
   }
 
-  // The calls of Client that are needed most.
+  // Shortcuts for the most common Client calls.
   std::future<Result<PutResult>> put(std::string key, std::string value, Condition condition = {},
                                      const CallLimits& limits = {});
   std::future<Result<GetResult>> get(std::string key, ReadOptions options = {},
@@ -91,7 +94,7 @@ class AsyncClient {
                                         const CallLimits& limits = {});
 
  private:
-  // Called once, with a client or with the reason why there is none.
+  // Called once, with either a client or the error that prevents the call from running.
   using Task = std::function<void(Client* client, const Error* error)>;
   class Pool;
 

@@ -1,24 +1,25 @@
-// The C++ client of kvstore: blocking calls over HTTP with failover between servers.
+// The kvstore C++ client: blocking calls over HTTP, with failover between servers.  See
+// <kvstore/client/async.hpp> for non-blocking calls.
 //
-// A Client keeps one connection per server and uses it again.  Calls are blocking and bounded by
-// the timeout of the options.  Not thread-safe: one Client per thread; several Clients know nothing
-// of each other.
+// A Client keeps one persistent connection per server.  ClientOptions::timeout limits each call.  A
+// Client is not thread-safe, so use one per thread.  Clients share no state.
 //
-// Failover.  Every call goes to the server that answered last and moves on along the list.  Reads
-// are repeated with the next server on any failure.  So are writes of keys (put, del, txn, batch,
-// delete_range), which carry a request id under which the cluster executes them once, whatever
-// becomes of their answers.  A cluster remembers ids for a day, or until 100,000 further ones came;
-// a repetition that comes later is not executed and ends with kUnknownOutcome, code
-// "request_too_old". Another write, or one without an id (ClientOptions::request_ids), is repeated
-// only when it provably had no effect: the connection could not be made, or the answer says so
-// (committed "no", retryable); when its answer is lost it ends with kUnknownOutcome.  An answer
-// that names the leader is followed there.
+// Failover and retries:
+// - A call starts with the server that responded last, then tries the others in order.  It follows
+//   redirects to the leader.
+// - Reads are retried on the next server after any failure.
+// - Key writes (put, del, txn, batch, delete_range) are retried in the same way.  They carry a
+//   request id, so the cluster executes them only once even if a response is lost.
+// - The cluster remembers an id for a day, or until 100,000 newer ids have arrived.  A later retry
+//   is not executed and fails with kUnknownOutcome, code "request_too_old".
+// - Other writes, and writes without an id (see ClientOptions::request_ids), are retried only if
+//   they are known to have had no effect: either connecting failed, or the response is retryable
+//   and has committed "no".  If the response is lost, they fail with kUnknownOutcome.
 //
-// Clusters.  All servers have to belong to one cluster: ClientOptions::cluster, or the first one
-// that answers.  Servers of another one are passed over, and execute nothing; when no other is
-// reachable the call ends with kUnreachable, code "wrong_cluster", whose message names both.
-//
-// <kvstore/client/async.hpp> has calls that do not block.
+// All servers must belong to one cluster: ClientOptions::cluster, or else the first cluster that
+// responds.  Servers in other clusters execute nothing and are skipped.  If only such servers are
+// reachable, the call fails with kUnreachable, code "wrong_cluster", and the message names both
+// clusters.
 #pragma once
 
 #include <memory>
@@ -38,21 +39,23 @@ class ClusterPin;
 
 class Client {
  public:
-  // Checks the options; connects to nobody.  Errors: kInvalidArgument.
+  // Validates the options and creates a client.  Does not connect.  Errors: kInvalidArgument.
   static Result<Client> create(const ClientOptions& options);
 
   Client(Client&&) noexcept;
   Client& operator=(Client&&) noexcept;
   ~Client();
 
-  // Bounds all calls from now on, until the next limits; {} removes them.
+  // Applies `limits` to all subsequent calls, replacing any earlier limits.  Pass {} to clear them.
   void limit_calls(CallLimits limits);
 
-  // Keys are 1 byte to the server's limit (4096 by default), any bytes.
+  // Stores `value` under `key`.  A key may contain any bytes.  Its length must be between 1 and the
+  // server's limit (4096 by default).
   //
-  // request: for a program that repeats the write in another call, or another life; empty: a random
-  // one, unless the options say otherwise.  Error::request has what such a repetition needs.
-  // The same id with another key, value or condition is kRefused, code "idempotency_mismatch".
+  // Pass `request` to retry a write from a later call or another process; Error::request holds the
+  // value to pass.  If it is empty, a random id is used unless ClientOptions::request_ids is false.
+  // Reusing an id with a different key, value or condition fails with kRefused, code
+  // "idempotency_mismatch".
   Result<PutResult> put(std::string_view key, const ValueSource& value,
                         const Condition& condition = {}, const Lifetime& lifetime = {},
                         const RequestId& request = {});
@@ -60,90 +63,96 @@ class Client {
                         const Condition& condition = {}, const Lifetime& lifetime = {},
                         const RequestId& request = {});
 
-  // The value and all revisions; kNotFound when there is no such key.
+  // Returns the key's value and revision numbers, or kNotFound if the key does not exist.
   Result<GetResult> get(std::string_view key, const ReadOptions& options = {});
-  // The value's bytes alone, in bounded memory.
+  // Streams only the value to `sink`, using bounded memory.
   Result<GetResult> get(std::string_view key, const ReadOptions& options, const ValueSink& sink);
 
-  // An absent key is no error: deleted is 0.
+  // Deletes `key`.  A missing key is not an error; `deleted` is 0 in that case.
   Result<DeleteResult> del(std::string_view key, const Condition& condition = {},
                            const RequestId& request = {});
 
   // Delivers keys in byte order, page by page.
   Result<ListResult> list(const ListOptions& options, const ItemSink& sink);
-  // The same as one stream of one revision, large values included, in bounded memory.  Not repeated
-  // with another server once an item was delivered: kUnreachable then, with what arrived so far.
+  // Like list(), but streams a single revision, including large values, using bounded memory.  Once
+  // an item has been delivered, a lost connection is not retried and results in kUnreachable.
   Result<ListResult> stream(const ListOptions& options, const ItemSink& sink);
 
-  // Delivers every change, once and in order, from a revision on, until the sink returns false.  A
-  // connection that ends is replaced by another one, to any of the servers, which goes on where the
-  // last one ended.  Blocks; a token of limit_calls() ends it with kCancelled, a deadline does not
-  // count.  Errors: kRefused with the code "compacted" when the history that it needs is gone,
-  // kUnreachable when no server serves it for options.patience.
+  // Delivers every change from a given revision, exactly once and in order.  Blocks until the sink
+  // returns false.  If the connection ends, the watch resumes at the same point on any server.  The
+  // deadline set by limit_calls() does not apply.
+  //
+  // Errors:
+  // - kCancelled if the token set by limit_calls() is cancelled.
+  // - kRefused, code "compacted", if the required history has been compacted.
+  // - kUnreachable if no server is available for options.patience.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink);
-  // A lease for keys to be put under, with `id` in 1..2^53-1 or, with 0, one that the server
-  // chooses; kConditionFailed when the id is taken.
+  // Creates a lease that keys can be attached to.  `id` must be in 1..2^53-1, or 0 to let the
+  // server choose.  Returns kConditionFailed if the id is in use.
   Result<Lease> grant_lease(std::chrono::milliseconds ttl, uint64_t id = 0);
-  // These give kNotFound, code "lease_not_found", when there is no such lease (any more).
+  // The next three calls return kNotFound, code "lease_not_found", if the lease does not exist.
   Result<Lease> keep_alive(uint64_t id);
   Result<Lease> get_lease(uint64_t id);
-  // Deletes the keys of the lease, up to 1,000 in one revision.
+  // Revokes the lease and deletes its keys, up to 1,000 per revision.
   Result<RevokeResult> revoke_lease(uint64_t id);
   Result<LeaseList> list_leases();
 
-  // Atomic.  A compare that does not hold is no error: `succeeded` is false then, and the results
-  // are those of else_ops.  The request id is that of put(); without writes none is sent.  Of
-  // results above 4 KiB a repetition (info.replayed) may lack the values.
+  // Runs a transaction atomically.  A failed comparison is not an error: `succeeded` is false and
+  // the results come from else_ops.
+  //
+  // `request` works as in put().  A read-only transaction sends no id.  A replayed response
+  // (info.replayed) may omit the values if the results exceed 4 KiB.
   Result<TxnResult> txn(const Txn& txn, const RequestId& request = {});
-  // The same with the document of POST /txn, which the server checks.
+  // Like txn(), but takes the JSON body of POST /txn.  The server validates it.
   Result<TxnResult> txn_json(std::string_view document, const RequestId& request = {});
 
-  // Independent operations, each with its own outcome: an error of one is in its result.  Not
-  // atomic together; operations on the same key take effect in their order.
+  // Runs independent operations.  Each has its own result, which may hold an error.  The batch is
+  // not atomic, but operations on the same key take effect in order.
   //
-  // request: as of put.  Under it what the cluster could not do at the moment is tried again,
-  // and nothing else, until the timeout: then an error kNoLeader or kUnknownOutcome is left.
+  // `request` works as in put().  With a request id, only the operations that failed temporarily
+  // are retried.  Those still failing at the timeout report kNoLeader or kUnknownOutcome.
   Result<BatchResult> batch(const std::vector<Operation>& operations,
                             const RequestId& request = {});
 
-  // Deletes piece by piece, each piece of up to 10,000 keys atomic, under an id of its own and with
-  // the whole timeout.  After an error the keys that are gone stay gone; a repetition goes on.
+  // Deletes a range in chunks of up to 10,000 keys.  Each chunk is atomic and has its own request
+  // id and timeout.  After an error, deleted keys stay deleted, and a retry deletes the rest.
   Result<DeleteRangeResult> delete_range(const KeyRange& range,
                                          const DeleteRangeOptions& options = {});
 
-  // Gives up the history below `revision` (1 or more).
+  // Discards the history before `revision`, which must be at least 1.
   Result<CompactResult> compact(uint64_t revision);
 
-  // The whole state of one node as a file, from which a new cluster can begin ("kvstore-client
-  // snapshot restore"): of one moment, in bounded memory.  The sink's offset 0 begins a new file:
-  // another server was asked.  kUnreachable, code "connection_lost", when the file was cut; what is
-  // in it is for the reader of the file to check, by its checksums.  info.revision: one that it
-  // certainly holds.
+  // Streams a point-in-time snapshot of one node's state to `sink`, using bounded memory.
+  // "kvstore-client snapshot restore" can create a new cluster from the resulting file.  The
+  // snapshot includes at least the revision in the returned AnswerInfo.
+  //
+  // After a failover, the sink is called with offset 0 again and must start a new file.  A
+  // truncated download fails with kUnreachable, code "connection_lost".  This call does not verify
+  // the file's checksums.
   Result<AnswerInfo> save_snapshot(const ReadOptions& options, const ValueSink& sink);
 
-  // Makes the state of the asked node durable now and compacts its log behind it.  Harmless to
-  // repeat.
+  // Makes the contacted node's state durable and compacts its log.  Safe to retry.
   Result<TakenSnapshot> take_snapshot();
 
   Result<ClusterStatus> status();
 
-  // Admits a node, or gives a member this address and role, and waits, within the timeout, for it.
+  // Adds a node, or updates a member's address and role.  Waits for the node until the timeout.
   Result<AddResult> add_member(const std::string& name, const std::string& address, bool learner);
 
-  // Makes a learner a voter, now or as soon as it has caught up; a voter stays one.  kNotFound when
-  // there is no such member.
+  // Promotes a learner to a voter as soon as it has caught up.  Has no effect on a voter.  Returns
+  // kNotFound if there is no such member.
   Result<AddResult> promote_member(const std::string& name);
 
-  // kNotFound when there is no such member.  `force` overrides the protection of the quorum.
+  // Removes a member, or returns kNotFound.  `force` skips the check that protects the quorum.
   Result<AnswerInfo> remove_member(const std::string& name, bool force);
 
-  // Returns when `name` leads.
+  // Transfers leadership to `name` and waits until it is the leader.
   Result<AnswerInfo> transfer_leader(const std::string& name);
 
-  // The health of the first server that answers; being unhealthy is an answer, no error.
+  // Returns the health of the first server that responds.  An unhealthy server is not an error.
   Result<Health> health();
 
-  // Prometheus text of the first server that answers.
+  // Returns the metrics of the first server that responds, in the Prometheus text format.
   Result<std::string> metrics();
 
  private:

@@ -1,4 +1,4 @@
-// What ends a call early: a deadline, or somebody who has lost interest.
+// Deadlines and cancellation for client calls.
 #pragma once
 
 #include <chrono>
@@ -9,29 +9,29 @@ namespace kvstore::client {
 
 class CancelState;
 
-// Cancels the calls that it was given to, for good.  Copies are the same token.
+// Cancels the calls that use it.  Cancellation is permanent, and copies share the same state.
 //
-// A cancelled call ends at once, also while it waits for an answer; only connecting is waited for,
-// 2 s at most.  It ends with kCancelled when it certainly had no effect, and a write that was sent
-// with kUnknownOutcome.
+// A cancelled call returns immediately, even while waiting for a response.  Only a connection
+// attempt can delay it, by at most 2 s.  The call fails with kCancelled if it is known to have had
+// no effect.  A write that was already sent fails with kUnknownOutcome.
 //
-// Threads: cancel() and is_cancelled() from any, at any time.
+// Threads: cancel() and is_cancelled() are thread-safe.
 class CancelToken {
  public:
   CancelToken();
   void cancel() const;
   bool is_cancelled() const;
 
-  // Of the library's own use.
+  // For internal use by the library.
   CancelState& state() const { return *state_; }
 
  private:
   std::shared_ptr<CancelState> state_;
 };
 
-// Of one or more calls, beside the timeout of the client's options.
+// Limits for one or more calls, in addition to ClientOptions::timeout.
 struct CallLimits {
-  // The calls end here even when their timeout is not over.  Unset: the timeout alone counts.
+  // If set, calls end at this time even if their timeout has not expired.
   std::optional<std::chrono::steady_clock::time_point> deadline;
   std::optional<CancelToken> cancel;
 };

@@ -1,4 +1,4 @@
-// Errors of the client library as values: what went wrong, and what the caller may do about it.
+// Error and result types.  The library returns errors as values.
 #pragma once
 
 #include <cassert>
@@ -11,22 +11,22 @@
 
 namespace kvstore::client {
 
-// What an error means to the caller.  Only kUnknownOutcome leaves open whether a write took effect:
-// after every other error it did not.
+// The category of an error.  After kUnknownOutcome, a write may or may not have taken effect.
+// After any other error, it has not.
 enum class ErrorKind {
-  kInvalidArgument,  // refused by the library: nothing was sent
+  kInvalidArgument,  // rejected by the library; nothing was sent
   kNotFound,         // no such key, lease or member
-  kConditionFailed,  // a condition of the request does not hold
-  kUnreachable,      // no server could be reached, or none answered a read in time
-  kNoLeader,         // servers answer, but the cluster could not take the request in time
+  kConditionFailed,  // a condition in the request is not met
+  kUnreachable,      // no server was reachable, or a read timed out
+  kNoLeader,         // servers respond, but the cluster could not accept the request in time
   kUnknownOutcome,   // the write was sent and may or may not take effect
-  kRefused,          // the server refuses this request; repeating it does not help
-  kCancelled,        // a callback, a token or the end of the client stopped the call
-  kOverloaded,       // too many calls wait in an AsyncClient: nothing was sent
-  kMalformedAnswer,  // the server's answer is none of this API
+  kRefused,          // the server rejected the request; retrying will not help
+  kCancelled,        // stopped by a callback, a token or the client's destructor
+  kOverloaded,       // the AsyncClient queue is full; nothing was sent
+  kMalformedAnswer,  // the response does not conform to this API
 };
 
-// Identifies a write when it is sent again.
+// Identifies a write across retries.
 struct RequestId {
   RequestId() = default;
   template <typename Text,
@@ -35,8 +35,7 @@ struct RequestId {
       : id(std::string_view(text)), revision(known_revision) {}
 
   std::string id;  // 1..128 characters of visible ASCII; empty: none
-  // The newest revision that was known before the first attempt.  0: this call is the first
-  // attempt.
+  // The latest revision known before the first attempt, or 0 if this call is the first attempt.
   uint64_t revision = 0;
 };
 
@@ -46,17 +45,17 @@ struct Error {
   // "invalid_argument", "unreachable", "timeout", "connection_lost", "cancelled", "overloaded",
   // "malformed_answer", "wrong_cluster".
   std::string code;
-  std::string message;  // one line for people, without a final full stop
-  int http_status = 0;  // 0: the error is not an answer of a server
+  std::string message;  // one human-readable line, without a final full stop
+  int http_status = 0;  // 0 if the error did not come from a server
   // After kConditionFailed on a key: the revision of its current value, 0 when the key is absent or
   // unknown.
   uint64_t current_revision = 0;
-  // After kUnknownOutcome of a write with an id: the same call with this one finds out, and does
-  // what was not done.
+  // Set when a write with an id fails with kUnknownOutcome.  Pass it to the same call to learn the
+  // outcome.  That call also performs the write if it has not taken effect.
   RequestId request{};
 };
 
-// A value or the error that explains its absence.
+// Holds either a value or an Error.
 template <typename T>
 class [[nodiscard]] Result {
  public:

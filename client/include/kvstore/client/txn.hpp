@@ -1,4 +1,4 @@
-// Transactions, batches and ranges of keys: what goes into and comes out of the calls.
+// Argument and result types for transactions, batches and key ranges.
 #pragma once
 
 #include <cstdint>
@@ -13,25 +13,25 @@
 
 namespace kvstore::client {
 
-// One key, or all keys of a part of the order of bytes.
+// A single key or a range of keys in byte order.
 struct KeyRange {
   enum class Kind { kKey, kPrefix, kBetween, kAll };
   Kind kind = Kind::kKey;
   std::string key;  // the key, the prefix, or the first key
-  std::string end;  // kBetween: the first key behind it; empty: there is none
+  std::string end;  // kBetween: the exclusive end; empty means unbounded
 
   static KeyRange of_key(std::string key) { return {Kind::kKey, std::move(key), {}}; }
-  // Not empty.
+  // `prefix` must not be empty.
   static KeyRange of_prefix(std::string prefix) { return {Kind::kPrefix, std::move(prefix), {}}; }
-  // Not both empty.
+  // At least one of `start` and `end` must be non-empty.
   static KeyRange between(std::string start, std::string end) {
     return {Kind::kBetween, std::move(start), std::move(end)};
   }
   static KeyRange all() { return {Kind::kAll, {}, {}}; }
 };
 
-// Holds when it holds for every key of the range.  An absent key has the numbers 0, and a value
-// that is unequal to any.
+// A transaction condition, which must hold for every key in the range.  For a missing key, all
+// numeric targets are 0 and the value is unequal to every value.
 struct Compare {
   enum class Target { kValue, kModRevision, kCreateRevision, kVersion, kLease, kExists };
   enum class Op { kEqual, kNotEqual, kLess, kGreater };
@@ -40,7 +40,7 @@ struct Compare {
   Op op = Op::kEqual;
   std::string value;    // kValue
   uint64_t number = 0;  // the other targets
-  bool exists = true;   // kExists, with op kEqual; of a range only false: it has no keys
+  bool exists = true;   // kExists, with op kEqual; a range allows only false (it is empty)
 
   static Compare mod_revision(std::string key, uint64_t number, Op op = Op::kEqual) {
     Compare out;
@@ -66,19 +66,19 @@ struct Compare {
   }
 };
 
-// One operation of a transaction or of a batch.  Values have at most 1 MiB here.
+// One operation in a transaction or batch.  Values are limited to 1 MiB.
 struct Operation {
   enum class Kind { kPut, kDelete, kGet, kRange };
   Kind kind = Kind::kGet;
-  KeyRange range;           // kPut, kGet, and all of a batch: one key
+  KeyRange range;           // must be a single key for kPut, for kGet and in a batch
   std::string value;        // kPut
-  bool prev = false;        // kPut, kDelete: return what was replaced or deleted
+  bool prev = false;        // kPut, kDelete: return the previous items
   bool keys_only = false;   // items without values
-  bool count_only = false;  // kRange: the count alone
-  bool reverse = false;     // kRange: from the end
-  uint64_t limit = 0;       // kRange and kDelete of a range: at most so many keys; 0: all
+  bool count_only = false;  // kRange: return only the count
+  bool reverse = false;     // kRange: descending key order
+  uint64_t limit = 0;       // kRange, kDelete of a range: maximum keys; 0: no limit
   Lifetime lifetime;        // kPut
-  Condition condition;      // of a batch alone: on the key of a put or delete
+  Condition condition;      // batches only: condition for a put or delete
 
   static Operation put(std::string key, std::string value, const Lifetime& lifetime = {}) {
     Operation out;
@@ -108,44 +108,45 @@ struct Operation {
   }
 };
 
-// When every compare holds then_ops, otherwise else_ops; atomic, at one revision.  At most 128
-// compares and 128 operations in each branch, 1 MiB together, with the servers' default limits.
+// Runs then_ops if all compares hold, and else_ops otherwise, atomically at one revision.  By
+// default, servers allow 128 compares, 128 operations per branch and 1 MiB in total.
 struct Txn {
   std::vector<Compare> compares;
   std::vector<Operation> then_ops, else_ops;
 };
 
 struct OperationResult {
-  std::vector<Item> items;     // read, or with `prev` the ones replaced or deleted
+  std::vector<Item> items;     // the items read, or the previous items if `prev` was set
   uint64_t count = 0;          // keys read or deleted
-  bool more = false;           // kRange: the limit left keys out
-  bool omitted = false;        // of a repetition: there were items, which were not kept
-  uint64_t mod_revision = 0;   // kPut: the key's
-  bool replayed = false;       // of a batch: done by an earlier attempt under the same request id
-  std::optional<Error> error;  // of a batch: this operation was not done, or kUnknownOutcome
+  bool more = false;           // kRange: the result was truncated by the limit
+  bool omitted = false;        // replayed response: the items were not retained
+  uint64_t mod_revision = 0;   // kPut: the key's new mod_revision
+  bool replayed = false;       // batch: executed by an earlier attempt with the same id
+  std::optional<Error> error;  // batch: the operation failed, or its outcome is unknown
 };
 
 struct TxnResult {
   bool succeeded = false;  // every compare held
   uint64_t revision = 0;
   std::vector<OperationResult> results;  // one per operation of the branch that ran
-  std::string json;                      // the whole answer
+  std::string json;                      // the raw response body
   AnswerInfo info;
 };
 
 struct BatchResult {
-  std::vector<OperationResult> results;  // one per operation, in their order
-  uint64_t failed = 0;                   // of these: with an error
+  std::vector<OperationResult> results;  // one per operation, in order
+  uint64_t failed = 0;                   // number of results with an error
   uint64_t revision = 0;
   std::string json;
   AnswerInfo info;
 };
 
 struct DeleteRangeOptions {
-  // Told after each piece how many keys are gone so far; false ends it with kCancelled.
+  // Called between chunks with the number of keys deleted so far.  Return false to stop the call
+  // with kCancelled.
   std::function<bool(uint64_t deleted)> on_progress;
-  // As of a put, but 1..100 characters.  Under it the whole call may be repeated: it goes on where
-  // it ended, and deletes nothing more once it was through.
+  // As for put(), but limited to 1..100 characters.  A retry with the same id resumes where the
+  // call stopped.  If the call had completed, the retry deletes nothing.
   std::string request_id;
 };
 
@@ -155,7 +156,7 @@ struct DeleteRangeResult {
 };
 
 struct CompactResult {
-  uint64_t compacted_revision = 0;  // the oldest that can still be read
+  uint64_t compacted_revision = 0;  // the oldest readable revision
   std::string json;
   AnswerInfo info;
 };

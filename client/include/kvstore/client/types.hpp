@@ -1,4 +1,4 @@
-// What goes into and comes out of the calls of kvstore::client::Client.
+// Argument and result types for kvstore::client::Client.
 #pragma once
 
 #include <chrono>
@@ -14,70 +14,69 @@ namespace kvstore::client {
 struct ClientOptions {
   // Base URLs, "http://host:port" or "host:port", tried in this order.  At least one, at most 64.
   std::vector<std::string> servers{"http://127.0.0.1:8081"};
-  // Time for one call with all its retries, 1 ms..1 h.  A large value extends it by a second per 4
-  // MiB.
+  // Timeout for one call, including retries, 1 ms..1 h.  Sending a large value extends it by one
+  // second per 4 MiB.
   std::chrono::milliseconds timeout{5000};
-  // Writes of keys, whether one or many, carry a random request id, under which they take effect
-  // once: so those whose outcome is unknown are repeated, with the next server, until the timeout.
-  // Without ids such a write ends with kUnknownOutcome at once.
+  // If true, key writes carry a random request id and take effect only once.  A write with an
+  // unknown outcome is then retried on the next server until the timeout.  If false, such a write
+  // fails immediately with kUnknownOutcome.
   bool request_ids = true;
-  // Also repeat writes without an id whose outcome is unknown.  Such a write may take effect twice,
-  // and the second time after a later write of somebody else: only for writes where that does no
-  // harm.  When the repetition does not succeed either, the error stays kUnknownOutcome.
+  // If true, writes without an id are also retried when their outcome is unknown.  Such a write may
+  // take effect twice, possibly after another client's later write, so use this only where that is
+  // harmless.  If the retry also fails, the error is still kUnknownOutcome.
   bool repeat_unknown_writes = false;
-  // The id of the cluster that all servers belong to, as its status shows it; empty: that of the
-  // first answer.  Servers of another cluster are not used.
+  // The expected cluster id, as shown in the cluster status.  If empty, the id in the first
+  // response is used.  Servers in other clusters are skipped.
   std::string cluster{};
 };
 
-// Which of the servers answered, and what the store looked like to it.
+// Response metadata.
 struct AnswerInfo {
-  std::string server;     // the URL that answered
-  std::string node;       // its node name, empty when the answer does not say
-  uint64_t revision = 0;  // the store's revision, 0 when the answer does not say
-  // An earlier attempt under the same request id took effect, and this is its answer.
+  std::string server;     // URL of the server that responded
+  std::string node;       // its node name; empty if not reported
+  uint64_t revision = 0;  // the store's revision; 0 if not reported
+  // True if this is the stored response to an earlier attempt with the same request id.
   bool replayed = false;
-  // The same, without values (or items) that the cluster does not keep for repetitions: above 4
+  // True if a replayed response omits values or items.  The cluster does not retain them above 4
   // KiB.
   bool shortened = false;
-  std::string cluster{};  // the id of the server's cluster, empty when the answer does not say
+  std::string cluster{};  // the server's cluster id; empty if not reported
 };
 
-// A condition on the key that a write changes; both unset: none.
+// A precondition on the key being written.  By default, the write is unconditional.
 struct Condition {
-  std::optional<uint64_t> mod_revision;  // the key's current mod_revision is this one
-  bool absent = false;                   // the key does not exist
+  std::optional<uint64_t> mod_revision;  // the key's mod_revision must equal this
+  bool absent = false;                   // the key must not exist
 };
 
-// How long a put lets its key live; both unset: until it is deleted.  At most one is set.  A later
-// put decides anew: without a lifetime the key stays.
+// Controls when a key expires.  Set at most one field.  By default, the key does not expire.  Every
+// put replaces the key's lifetime, so a put without one makes the key permanent.
 struct Lifetime {
-  uint64_t lease = 0;                // the key goes with this lease
-  std::chrono::milliseconds ttl{0};  // the key goes after this time, 100 ms..365 days
+  uint64_t lease = 0;                // delete the key when this lease ends
+  std::chrono::milliseconds ttl{0};  // delete the key after this time, 100 ms..365 days
 };
 
 enum class Consistency {
   kLinearizable,  // sees every write acknowledged before the call
-  kLease,         // the same as long as clocks run at about the same speed; saves a round
-  kStale,         // whatever the asked node has applied
+  kLease,         // linearizable if clock drift is bounded; saves a round trip
+  kStale,         // sees whatever the contacted node has applied
 };
 
 struct ReadOptions {
   Consistency consistency = Consistency::kLinearizable;
-  // With kStale: refuse what may be older than this, 1 ms or more.  Unset: any age.
+  // With kStale, fail if the data may be older than this (at least 1 ms).  Unset means no limit.
   std::optional<std::chrono::milliseconds> max_staleness;
   // Wait until the node has applied this revision; 0: any.
   uint64_t min_revision = 0;
-  // As it was at this revision; 0: the newest.  kRefused with the code "compacted" when it is given
-  // up, "future_revision" when it does not exist yet.
+  // Read at this revision; 0 means the latest.  Fails with kRefused and code "compacted" if it has
+  // been compacted, or code "future_revision" if it does not exist yet.
   uint64_t revision = 0;
-  // Of a read into a sink: told the value's size before its bytes, if the answer announces it.
+  // For reads into a sink: called with the value's size before any data, if the size is known.
   std::function<void(uint64_t bytes)> on_size;
 };
 
-// A value on its way up.  `read` copies bytes at `offset` into `buffer` and returns how many, 0
-// only on failure.  It is called again from offset 0 when the request is repeated with another
-// server.
+// Supplies a value to upload.  `read` copies the bytes at `offset` into `buffer` and returns their
+// count, or 0 on failure.  Reading restarts at offset 0 if the request is retried.
 struct ValueSource {
   uint64_t bytes = 0;
   std::function<size_t(uint64_t offset, char* buffer, size_t capacity)> read;
@@ -86,8 +85,8 @@ struct ValueSource {
   static ValueSource of(std::string_view value);
 };
 
-// A value on its way down.  Offsets grow without gaps, but for a new start at 0 when the read is
-// repeated with another server.  false ends the call with kCancelled.
+// Receives a downloaded value in contiguous chunks.  The offset restarts at 0 if the read is
+// retried on another server.  Return false to stop the call with kCancelled.
 using ValueSink = std::function<bool(uint64_t offset, std::string_view bytes)>;
 
 struct PutResult {
@@ -100,18 +99,18 @@ struct DeleteResult {
   AnswerInfo info;
 };
 
-// A key with its value.  Revisions are 0 where the answer does not carry them.
+// A key and its value.  Revisions that the response does not include are 0.
 struct Item {
   std::string key;
   std::string value;
-  // The value's size, also where the value itself is left out: lists leave out large ones.
+  // The value's size, even if the value is omitted.  Lists omit large values.
   uint64_t value_bytes = 0;
   bool value_omitted = false;
   uint64_t create_revision = 0;
   uint64_t mod_revision = 0;
   uint64_t version = 0;
   uint64_t lease = 0;                // 0: none
-  std::chrono::milliseconds ttl{0};  // of its own; 0: none
+  std::chrono::milliseconds ttl{0};  // per-key TTL; 0: none
 };
 
 struct GetResult {
@@ -121,18 +120,18 @@ struct GetResult {
 
 struct ListOptions {
   std::string prefix;
-  uint64_t limit = 1000;  // 0: everything
+  uint64_t limit = 1000;  // 0: no limit
   bool keys_only = false;
-  bool reverse = false;  // from the last key to the first
+  bool reverse = false;  // descending key order
   ReadOptions read;
 };
 
-// false ends the listing with kCancelled.
+// Receives one item.  Return false to stop the listing with kCancelled.
 using ItemSink = std::function<bool(const Item& item)>;
 
 struct ListResult {
   uint64_t count = 0;  // items delivered
-  bool more = false;   // the limit ended the listing before the last key
+  bool more = false;   // the listing was truncated by the limit
   AnswerInfo info;
 };
 
@@ -143,62 +142,62 @@ struct PluginUse {
 
 struct Member {
   std::string node_id;  // the name
-  std::string address;  // of the Raft transport
+  std::string address;  // Raft transport address
   std::string role;     // "voter", "learner" or "pending"
   std::string state;    // "probe", "replicate", "snapshot"; empty when unknown
   bool is_leader = false;
-  bool reported = false;  // the answer carries the leader's view: what follows
+  bool reported = false;  // true if the leader reported the fields below
   bool healthy = false;
   uint64_t match_index = 0;
   uint64_t lag = 0;
-  std::string problem;             // why it does not take part; empty: nothing is known
-  std::vector<PluginUse> plugins;  // empty while the asked node does not know them
+  std::string problem;             // why it is not participating; empty if no problem is known
+  std::vector<PluginUse> plugins;  // empty if unknown to the contacted node
 };
 
-// The state of a node that is durable at least up to here.
+// The position up to which a node's state is known to be durable.
 struct TakenSnapshot {
   uint64_t index = 0, term = 0, revision = 0;
-  uint64_t first_index = 0;  // of the node's log
+  uint64_t first_index = 0;  // first index in the node's log
   AnswerInfo info;
 };
 
 struct ClusterStatus {
   std::string cluster_name, cluster_id;
-  std::string node_id, role;       // of the node that answered
+  std::string node_id, role;       // of the responding node
   std::string leader;              // name; empty: none known
   std::string leader_api_address;  // empty: unknown
   uint64_t term = 0, commit_index = 0, applied_index = 0, first_index = 0, last_index = 0;
   uint64_t revision = 0;
   std::vector<Member> members;
-  std::string source;   // "leader", or "local" when the leader did not tell how far the members are
-  std::string problem;  // explains a missing leader and names a remedy; empty if there is one
-  std::string json;     // the whole answer
+  std::string source;   // "leader", or "local" if the leader did not report member progress
+  std::string problem;  // why there is no leader, and what to do; empty if there is one
+  std::string json;     // the raw response body
   AnswerInfo info;
 };
 
 struct AddResult {
   std::string node_id, address;
-  std::string state;  // "voter", "learner" or "pending": the rest happens by itself
-  // Why it is pending; and whether it stays so until that is solved.
+  std::string state;  // "voter", "learner" or "pending"; the remaining steps are automatic
+  // Why the node is pending.  If `blocked` is true, it stays pending until the cause is fixed.
   std::string reason;
   bool blocked = false;
   std::string json;
   AnswerInfo info;
 };
 
-// A lease lives for `ttl` from the last time that it was granted or kept alive, counted from when
-// that call was sent; a change of the leader may let it live longer.  Its keys go with it.
+// A lease lasts for `ttl` from the time its last grant or keep-alive request was sent.  A leader
+// change may extend it.  Its keys are deleted when it ends.
 struct Lease {
   uint64_t id = 0;
   std::chrono::milliseconds ttl{0};
-  std::chrono::milliseconds remaining{0};  // as the leader counts; 0 after grant and keep-alive
-  std::vector<std::string> keys;           // filled by get_lease() alone, at most 1,000
+  std::chrono::milliseconds remaining{0};  // by the leader's clock; 0 after grant, keep-alive
+  std::vector<std::string> keys;           // set only by get_lease(); at most 1,000
   bool more_keys = false;
   AnswerInfo info;
 };
 
 struct LeaseList {
-  std::vector<Lease> leases;  // by id
+  std::vector<Lease> leases;  // sorted by id
   AnswerInfo info;
 };
 
@@ -214,8 +213,8 @@ struct HealthCheck {
 };
 
 struct Health {
-  bool ok = false;        // it serves
-  bool degraded = false;  // it serves, but a check fails
+  bool ok = false;        // the node is serving requests
+  bool degraded = false;  // the node is serving requests, but a check is failing
   std::string node_id, role;
   std::vector<HealthCheck> checks;
   std::string json;

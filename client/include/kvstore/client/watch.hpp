@@ -1,4 +1,4 @@
-// What goes into and comes out of Client::watch().
+// Argument and result types for Client::watch().
 #pragma once
 
 #include <chrono>
@@ -12,19 +12,19 @@
 namespace kvstore::client {
 
 struct WatchOptions {
-  std::string key;     // this key alone; empty: the prefix
+  std::string key;     // watch only this key; if empty, `prefix` is used
   std::string prefix;  // empty: every key
-  // The first revision wanted; 0: what comes from now on.  One that does not exist yet is waited
-  // for.
+  // The first revision to deliver; 0 means new changes only.  If the revision does not exist yet,
+  // the watch waits for it.
   uint64_t from_revision = 0;
-  bool with_prev = false;  // deliver what was replaced or deleted, too
-  // How long to go on looking for a server after the last sign of life of one, 1 ms or more.  The
-  // first server is looked for within the timeout of the client's options.
+  bool with_prev = false;  // also deliver the previous item
+  // How long to keep reconnecting after data was last received, at least 1 ms.  The first
+  // connection uses ClientOptions::timeout instead.
   std::chrono::milliseconds patience{60'000};
-  // A server that says nothing for so long is given up for another, 1 ms or more: longer than the
+  // Switch servers if nothing is received for this long.  Must be at least 1 ms and longer than the
   // servers' watch_heartbeat_ms.
   std::chrono::milliseconds silence{45'000};
-  // Told now and then how far everything was delivered.
+  // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
 };
 
@@ -33,18 +33,18 @@ enum class ChangeKind { kPut, kDelete };
 struct Change {
   ChangeKind kind = ChangeKind::kPut;
   uint64_t revision = 0;
-  Item item;                 // after a delete the key alone; values above 1 MiB are left out
-  std::optional<Item> prev;  // with_prev: before the change; empty: there was nothing
+  Item item;                 // only the key for a delete; values above 1 MiB are omitted
+  std::optional<Item> prev;  // with_prev: the item before the change, if there was one
   bool more = false;         // further changes of the same revision follow
 };
 
-// false ends the watch.
+// Receives one change.  Return false to end the watch.
 using ChangeSink = std::function<bool(const Change& change)>;
 
 struct WatchEnd {
-  // Everything up to it was delivered: go on from the next one.
+  // All changes up to this revision were delivered.  Resume from revision + 1.
   uint64_t revision = 0;
-  uint64_t connections = 0;  // how many it took
+  uint64_t connections = 0;  // number of connection attempts
 };
 
 }  // namespace kvstore::client
