@@ -2,7 +2,7 @@ find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_package(nlohmann_json REQUIRED)
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
-# The API's description is compiled in, in parts: one for each group of handlers.
+# The OpenAPI document is compiled in, with one fragment for each group of handlers.
 set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin health)
 set(fragments "")
 foreach(name ${KVS_OPENAPI_FRAGMENTS})

@@ -48,7 +48,7 @@ const StatusRow& row_of(kvs_status status) {
   return kUnknownRow;
 }
 
-// "code" of a control verb's document: more exact than the status.
+// Returns the "code" field of a control verb's result, which is more specific than its status.
 std::string code_of(const kvs_slice& json) {
   if (json.len == 0) return {};
   const auto document = nlohmann::json::parse(sdk::view(json), nullptr, false);
@@ -111,7 +111,7 @@ ApiError error_from_result(const kvs_result& result) {
   if (!code.empty()) error.code = to_utf8(code);
   if (result.committed != KVS_COMMITTED_NO) error.committed_unknown = true;
   if (error.committed_unknown) {
-    // What may have been done is not simply to be repeated, and 504 alone says so.
+    // The request may have taken effect, so a retry is not safe. 429 and 503 would invite one.
     error.retryable = false;
     error.retry_after_s = 0;
     if (error.http_status == 503 || error.http_status == 429) error.http_status = 504;
@@ -149,7 +149,7 @@ ApiError error_from_txn(const kvs_result& result, bool has_request_id) {
     return mismatch;
   }
   if (result.status == KVS_E_COMPACTED) {
-    // It is so for every repetition, too.
+    // Not retryable: every retry would fail in the same way.
     error.code = "request_too_old";
   } else if (error.committed_unknown) {
     error.retryable = true;

@@ -17,7 +17,7 @@ std::string_view bearer_token(std::string_view authorization) {
   return authorization.substr(kBearer.size());
 }
 
-// The newest revision that the sender knew before its first attempt; 0 if it does not say.
+// Returns the newest revision that the client knew before its first attempt, or 0 if it sent none.
 uint64_t request_revision_of(const Request& request) {
   const auto header = request.headers->find("Idempotency-Revision");
   if (!header) return 0;

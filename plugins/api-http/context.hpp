@@ -1,4 +1,4 @@
-// What handlers work with besides the request.
+// State shared by all handlers.
 #pragma once
 
 #include <atomic>
@@ -15,13 +15,13 @@ namespace kvstore::http {
 struct Context {
   std::shared_ptr<Engine> engine;
   const Config& config;
-  std::atomic<uint32_t> sync_waiters{0};  // requests for health that wait for this node to catch up
+  std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
 
   const sdk::Host& host() const { return engine->host(); }
 };
 
-// The call that carries a request's deadline, flags and credentials.  Borrows from the request.
-// deadline_ms: what to use when the request names none; 0: the configured default.
+// Returns a kvs_call with the deadline, flags and credentials of `request`, from which it borrows.
+// `deadline_ms` is the timeout to use if the request has none; 0 selects the configured default.
 kvs_call make_call(const Context& context, const Request& request, const Params& params,
                    uint64_t deadline_ms = 0);
 

@@ -5,12 +5,12 @@
 namespace kvstore::http {
 namespace {
 
-// How long shut() waits for completions that a drained host no longer owes.
+// How long shut() waits for completions that the host should already have drained.
 constexpr std::chrono::milliseconds kShutPatience{2000};
 
-// Of an event loop's thread.
-thread_local bool t_ends_calls = false;  // it calls end_calls()
-thread_local bool t_calls_wait = false;  // for it
+// Call batching state of an event loop thread.
+thread_local bool t_ends_calls = false;  // this thread uses end_calls()
+thread_local bool t_calls_wait = false;  // calls are waiting for end_calls()
 
 }  // namespace
 
@@ -25,7 +25,7 @@ Reader& Reader::operator=(Reader&& other) noexcept {
 }
 
 void Reader::close() noexcept {
-  // A reader that arrives after shut() is the host's to clean up.
+  // The host cleans up any reader that arrives after shut().
   if (reader_ != nullptr && !engine_->is_shut()) engine_->table()->read_close(reader_);
   reader_ = nullptr;
 }
@@ -78,7 +78,7 @@ bool Snapshot::read(uint64_t bytes_max, std::string* out) const {
 
 namespace {
 
-// An answer that a thread waits for.
+// The result of read_open, for a thread that blocks on it.
 struct ReadWait {
   std::mutex mutex;
   std::condition_variable answered;
@@ -94,7 +94,7 @@ struct ReadWait {
     wait->reader = reader;
     wait->term = result->at.term;
     wait->done = true;
-    wait->answered.notify_all();  // inside the lock: the waiter ends its life
+    wait->answered.notify_all();  // under the lock, because the waiter destroys *wait
   }
 };
 

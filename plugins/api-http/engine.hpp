@@ -1,4 +1,4 @@
-// The host's engine as handlers use it: completions become closures, failures become answers.
+// C++ wrapper around kvs_engine. Runs closures on completion and turns failures into responses.
 #pragma once
 
 #include <atomic>
@@ -23,8 +23,8 @@ namespace kvstore::http {
 
 class Engine;
 
-// An open reader; closes itself.  Its functions may block on the disk: use it on the exchange's
-// thread only.  They throw ApiError.
+// An open reader, closed by the destructor. Its methods may block on disk I/O, so call them only on
+// the exchange's thread. They throw ApiError on failure.
 class Reader {
  public:
   Reader() = default;
@@ -34,19 +34,20 @@ class Reader {
   Reader& operator=(Reader&& other) noexcept;
   ~Reader() { close(); }
 
-  // The revision that all its functions read.
+  // Returns the revision at which this reader reads.
   uint64_t revision() const;
   uint64_t term() const { return term_; }  // 0: not known
 
-  // Calls sink(const kvs_item&) when the key exists; false when it does not.
+  // Calls sink(const kvs_item&) if the key exists. Returns false if it does not.
   template <typename Sink>
   bool get(std::string_view key, Sink&& sink) const;
-  // Calls sink(const kvs_item&) -> bool for each item of `rest` until it returns false, and cuts
-  // `rest` down to what was not looked at, also when it throws.  True when there may be more items:
-  // it looks at a bounded number of keys, so maybe none was delivered.
+  // Calls sink(const kvs_item&) -> bool for each item in `rest` until the sink returns false.
+  // Shrinks `rest` to the keys not yet examined, even if it throws. Returns true if there may be
+  // more items. One call examines a bounded number of keys, so it may return true without
+  // delivering any.
   template <typename Sink>
   bool scan(KeyRange* rest, bool keys_only, uint64_t limit, uint64_t bytes_max, Sink&& sink) const;
-  // Appends bytes [offset, offset + bytes) of the value, fewer at its end.
+  // Appends bytes [offset, offset + bytes) of the value, or fewer if the value ends earlier.
   void value_read(std::string_view key, uint64_t offset, uint64_t bytes, std::string* out) const;
 
  private:
@@ -57,7 +58,7 @@ class Reader {
   uint64_t term_ = 0;
 };
 
-// A large value on its way in; closes itself.
+// An upload of a large value, closed by the destructor.
 class Upload {
  public:
   Upload() = default;
@@ -73,7 +74,7 @@ class Upload {
   kvs_upload* upload_ = nullptr;
 };
 
-// The node's state on its way out as a file; closes itself.  read() may block on the disk.
+// A download of the node's state, closed by the destructor. read() may block on disk I/O.
 class Snapshot {
  public:
   Snapshot() = default;
@@ -83,7 +84,7 @@ class Snapshot {
   Snapshot& operator=(Snapshot&& other) noexcept;
   ~Snapshot();
 
-  // Appends the next bytes, at most bytes_max; false behind the last one.  Throws ApiError when the
+  // Appends up to `bytes_max` bytes. Returns false at the end of the file. Throws ApiError if the
   // file cannot be completed.
   bool read(uint64_t bytes_max, std::string* out) const;
 
@@ -92,48 +93,51 @@ class Snapshot {
   kvs_blob* blob_ = nullptr;
 };
 
-// Runs fn and turns what it throws into the exchange's answer.
+// Runs `fn`. If it throws, sends the exception as the error response of `exchange`.
 template <typename Fn>
 void guarded(const sdk::Host& host, Exchange& exchange, Fn&& fn) noexcept;
 
-// Concurrency: [any-thread] but for shut().  Every function that takes an
-// exchange answers it with the error when the engine refuses the call or completes it with one; the
-// closure runs for success only, on a host thread (read_open's: on the exchange's thread).
+// Starts engine calls for handlers.
 //
-// Completions own the engine together with the instance, so that one that the host delivers late
-// finds everything in place.
+// If the engine rejects a call or completes it with an error, a method that takes an exchange
+// responds with that error. The closure runs only on success. It runs on a host thread, except that
+// the closure of read_open() runs on the exchange's thread.
+//
+// Pending completions share ownership of the Engine, so a late completion is safe.
+//
+// Concurrency: [any-thread], except for shut().
 class Engine : public std::enable_shared_from_this<Engine> {
  public:
   Engine(const kvs_engine* table, const sdk::Host& host) : table_(table), host_(host) {}
 
-  // fn(const kvs_result&); the result is borrowed.
+  // Submits a transaction, then calls fn(const kvs_result&). The result is borrowed.
   template <typename Fn>
   void txn(const ExchangePtr& exchange, const kvs_call& call, const kvs_txn& txn, Fn fn);
-  // As txn, but fn gets every outcome, also the refusal of the call itself (then inside txn_any).
+  // Like txn(), but `fn` receives every outcome. If the engine rejects the call, `fn` runs inline.
   template <typename Fn>
   void txn_any(const ExchangePtr& exchange, const kvs_call& call, const kvs_txn& txn, Fn fn);
   template <typename Fn>
   void control(const ExchangePtr& exchange, const kvs_call& call, const char* verb,
                std::string_view json, Fn fn);
-  // As control, but fn gets failures as well.
+  // Like control(), but `fn` also receives failed completions.
   template <typename Fn>
   void control_any(const ExchangePtr& exchange, const kvs_call& call, const char* verb,
                    std::string_view json, Fn fn);
   template <typename Fn>
   void upload_write(const ExchangePtr& exchange, const Upload& upload, std::string_view chunk,
                     Fn fn);
-  // fn(Reader), on the exchange's thread.
+  // Opens a reader, then calls fn(Reader) on the exchange's thread.
   template <typename Fn>
   void read_open(const ExchangePtr& exchange, const kvs_call& call, const kvs_read_options& options,
                  Fn fn) {
     read_open(exchange, call, options, std::move(fn), {});
   }
-  // on_error, on the exchange's thread as well, takes a failed completion instead of the exchange;
-  // a refusal of the call itself is still thrown.
+  // As above, but passes a failed completion to `on_error`, on the exchange's thread, instead of
+  // responding. Still throws if the engine rejects the call.
   template <typename Fn>
   void read_open(const ExchangePtr& exchange, const kvs_call& call, const kvs_read_options& options,
                  Fn fn, UniqueFunction<void(const ApiError&)> on_error);
-  // Blocks until the engine answers: for an exchange's thread.  Throws ApiError.
+  // Blocks until the reader is open. Call it only on an exchange's thread. Throws ApiError.
   Reader read_open_and_wait(const kvs_call& call, const kvs_read_options& options);
   // Throws ApiError.
   Upload upload_open(const kvs_call& call, uint64_t total_bytes);
@@ -141,12 +145,12 @@ class Engine : public std::enable_shared_from_this<Engine> {
   Snapshot snapshot_open(const kvs_call& call);
   std::string metrics() const;
 
-  // An event loop calls this at the end of each round.  From the first time on, the engine begins
-  // with the calls of this thread only then, so that they wake its threads once.
+  // Called by an event loop at the end of each round. After the first call, the engine defers this
+  // thread's calls until the next end_calls(), so that a whole round wakes the engine only once.
   void end_calls() const;
 
-  // After this nothing of the host's engine is touched.  Waits a moment for completions that are
-  // owed although the host should have drained them; false when some did not come.
+  // Ends all use of the host's engine. The host should have drained all completions by now. Waits
+  // briefly for any that are still pending, and returns false if they do not arrive.
   bool shut();
   bool is_shut() const { return shut_.load(std::memory_order_acquire); }
 
@@ -158,7 +162,7 @@ class Engine : public std::enable_shared_from_this<Engine> {
   struct Completion;
   template <typename Fn>
   struct ReadCompletion;
-  // The call as the host gets it.
+  // Returns `call`, with KVS_CALL_MORE set if this thread uses end_calls().
   static kvs_call mark(kvs_call call);
   void begin() { outstanding_.fetch_add(1, std::memory_order_relaxed); }
   void finish();

@@ -19,20 +19,20 @@ void guarded(const sdk::Host& host, Exchange& exchange, Fn&& fn) noexcept {
       exchange.fail(error_from_status(KVS_E_INTERNAL, e.what()));
     }
   } catch (...) {
-    // Not even the error could be built (no memory): an empty answer needs none.
+    // There is no memory to build the error. An empty response needs no allocation.
     Response empty;
     empty.status = 500;
     exchange.respond(std::move(empty));
   }
 }
 
-// Lives from the call to its completion.
+// The state of a pending call. Destroyed on completion.
 template <typename Fn, bool kAnyStatus>
 struct Engine::Completion {
   std::shared_ptr<Engine> engine;
   ExchangePtr exchange;
   Fn fn;
-  bool is_part = false;  // of an upload: nothing is written before a transaction names it
+  bool is_part = false;  // an upload part, which has no effect until a transaction uses it
 
   static void done(void* user, const kvs_result* result) noexcept {
     std::unique_ptr<Completion> self(static_cast<Completion*>(user));
@@ -46,7 +46,7 @@ struct Engine::Completion {
     engine->finish();
   }
 
-  // Runs submit(done, user, error); what was not taken is answered.
+  // Calls submit(done, user, error). Responds with the error if the engine rejects the call.
   template <typename Submit>
   static void start_or_answer(std::shared_ptr<Engine> engine, const ExchangePtr& exchange, Fn fn,
                               Submit&& submit, bool is_part = false) {
@@ -138,10 +138,10 @@ struct Engine::ReadCompletion {
   std::shared_ptr<Engine> engine;
   ExchangePtr exchange;
   Fn fn;
-  UniqueFunction<void(const ApiError&)> on_error;  // empty: the exchange gets the error
-  bool past = false;                               // a revision was named
+  UniqueFunction<void(const ApiError&)> on_error;  // empty: respond with the error
+  bool past = false;                               // the read specifies a revision
 
-  // Which is all that can be wrong with a read that was asked for well.
+  // A well-formed read can be invalid only because its revision does not exist yet.
   static ApiError name_future(ApiError error, bool past) {
     if (past && error.code == status_name(KVS_E_INVALID)) error.code = "future_revision";
     return error;

@@ -1,5 +1,4 @@
-// One request and its answer, as a handler sees them.  Nothing here knows which front (which HTTP
-// server) is behind it.
+// One request and its response, as seen by a handler. Independent of the HTTP server.
 #pragma once
 
 #include <atomic>
@@ -22,7 +21,7 @@ std::string_view method_name(Method method);
 
 bool equal_ignoring_case(std::string_view a, std::string_view b);
 
-// Header fields of a request; names are compared without regard to case.
+// The header fields of a request. Names are case-insensitive.
 class HeaderFields {
  public:
   virtual std::optional<std::string_view> find(std::string_view name) const = 0;
@@ -31,17 +30,16 @@ class HeaderFields {
   ~HeaderFields() = default;
 };
 
-// What the client asked.  Valid only while the handler function runs: what is needed later is
-// copied.
+// An HTTP request. Valid only while the handler function runs; copy anything that is needed later.
 struct Request {
   Method method = Method::kOther;
   std::string_view path;   // as sent: not decoded, without the query
-  std::string_view tail;   // what the route's pattern leaves open, as sent
+  std::string_view tail;   // the part that matches the route's "*", as sent
   std::string_view query;  // as sent, without the '?'
   const HeaderFields* headers = nullptr;
   std::string_view remote_address;
-  // The whole body, or its beginning when body_complete is false: Exchange::read_body gives the
-  // rest (only on routes that stream their bodies).
+  // The whole body, or its first part if body_complete is false. That happens only on routes that
+  // stream their bodies. Use Exchange::read_body() to read the rest.
   std::string_view body;
   bool body_complete = true;
   std::optional<uint64_t> content_length;
@@ -49,56 +47,57 @@ struct Request {
   std::string_view header(std::string_view name) const {
     return headers->find(name).value_or(std::string_view());
   }
-  // True when Content-Type names JSON, parameters aside.
+  // Returns true if Content-Type is application/json, ignoring parameters.
   bool is_json() const;
-  // True when the Accept header names this media type.
+  // Returns true if the Accept header lists `media_type`.
   bool accepts(std::string_view media_type) const;
 };
 
-// The rest of an answer that is too large to be held: pulled piece by piece on a thread that may
-// block, at the speed at which the client reads.
+// Produces a response body that is too large to hold in memory. The server pulls one piece at a
+// time, as fast as the client reads, on a thread that may block.
 class BodySource {
  public:
   virtual ~BodySource() = default;
-  // Appends the next piece, about 1 MiB at most, to the empty `out`.  KVS_OK: there may be more;
-  // KVS_E_END: `out` has the last piece (or nothing).  Anything else cuts the connection, which is
-  // the only way left to tell the client that the answer is not complete.
+  // Appends the next piece, at most about 1 MiB, to the empty `out`. Returns KVS_OK if more may
+  // follow, or KVS_E_END with the last piece, which may be empty. Any other status closes the
+  // connection, which is the only remaining way to signal an incomplete response.
   virtual kvs_status next(std::string* out) = 0;
 };
 
 struct StreamPiece;
 
-// An answer that comes bit by bit, or once something has happened, while no thread waits for it.
+// An incremental or delayed response that does not occupy a thread while it waits.
 //
-// The front calls start() and then take(), one call at a time, and each time when everything taken
-// before has been sent: so a stream knows what it has under way, and a client that does not read
-// holds nothing but that.
+// The server calls start() once and then take() repeatedly, never concurrently. It calls take()
+// only after it has sent the previous piece. A stream therefore knows how much data is in flight,
+// and a client that stops reading holds only that much.
 class Stream {
  public:
-  // No wake after it returned.
+  // `wake` must not be called after the destructor returns.
   virtual ~Stream() = default;
-  // `wake` may be called on any thread, as often as one likes: take() has something new.
+  // The stream calls `wake` when take() has new data. It may do so on any thread, at any time.
   virtual void start(std::function<void()> wake) = 0;
-  // Called at the beginning, after a wake, after what was taken is sent, and when it is due.
+  // Returns the next piece. Called after start(), after a wake, after the previous piece has been
+  // sent, and at StreamPiece::due_ns.
   virtual StreamPiece take(uint64_t now_ns) = 0;
 };
 
 struct Response {
   int status = 200;
   std::string_view content_type = "application/json";  // static
-  std::string headers;                                 // further fields, each "Name: value\r\n"
+  std::string headers;                                 // extra headers, each "Name: value\r\n"
   std::string body;
   std::unique_ptr<BodySource> source;  // follows `body`
-  // Bytes that `source` will give; nothing: unknown, sent in chunks.
+  // The total size of `source`. If it is unknown, the body is sent in chunks.
   std::optional<uint64_t> source_bytes;
-  // Gives the body instead; the connection ends with it.
+  // If set, produces the body. The connection closes when the stream ends.
   std::unique_ptr<Stream> stream;
-  // The stream gives the whole answer, status and all, by StreamPiece::answer: nothing else here
-  // counts.
+  // If true, the stream supplies the whole response, including the status, in StreamPiece::answer.
+  // The other fields of this struct are ignored.
   bool deferred = false;
   uint64_t revision = 0;   // X-Kvstore-Revision; 0: not known
   uint64_t term = 0;       // X-Kvstore-Term; 0: not known
-  bool close = false;      // end the connection after this answer
+  bool close = false;      // close the connection after this response
   std::string error_code;  // for the metrics; empty: no error
 
   void set_header(std::string_view name, std::string_view value) {
@@ -108,43 +107,44 @@ struct Response {
 
 struct StreamPiece {
   std::string text;                // may be empty
-  bool end = false;                // nothing follows
-  std::optional<Response> answer;  // of a deferred stream: the end; without a source or a stream
-  uint64_t due_ns = UINT64_MAX;    // when to ask again even if nothing happens
+  bool end = false;                // this is the last piece
+  std::optional<Response> answer;  // ends a deferred stream; has no source or stream
+  uint64_t due_ns = UINT64_MAX;    // when to call take() again without a wake
 };
 
-// A piece of a streamed body.  With an error it is the last: the client is gone, too slow, or sent
-// a malformed body; respond() with it (nobody may be left to read it).
+// A piece of a streamed request body. A piece with an error is the last one: the client
+// disconnected, was too slow, or sent a malformed body. Pass the error to respond(), even though
+// the client may be gone.
 struct BodyPiece {
   std::string_view bytes;  // valid during the call
   bool end = false;
   const ApiError* error = nullptr;
 };
 
-// Handlers get an exchange, start what is to be done, and return: they never block.  Answered
-// exactly once, by respond(); a second answer has no effect, and an exchange that is dropped
-// without an answer gets 500.
+// A request in progress. A handler receives an exchange, starts its work and returns without
+// blocking. It must call respond() exactly once; further calls are ignored. If an exchange is
+// dropped without a response, the client receives 500.
 //
-// Concurrency: every function may be called on any thread and returns at once.  Tasks and body
-// callbacks run one at a time on the exchange's own thread (after a long wait it may be another
-// one), which may block on the disk; so a handler that does everything there needs no lock.
+// Concurrency: every method may be called on any thread and returns immediately. Tasks and body
+// callbacks run one at a time on a worker thread, called "the exchange's thread", and may block on
+// disk I/O. That thread can change between tasks. State that only they access needs no lock.
 //
-// When the exchange ends early (the server stops, the client is gone), tasks and body callbacks not
-// yet begun are destroyed without being run, and a later respond() has no effect.
+// An exchange ends early if the server stops or the client disconnects. Pending tasks and body
+// callbacks are then destroyed without being run, and respond() has no effect.
 class Exchange {
  public:
   virtual ~Exchange() = default;
 
   virtual void respond(Response response) = 0;
   virtual void post(UniqueFunction<void()> task) = 0;
-  // Calls `done` once with the next piece of the body.  One call at a time.
+  // Calls `done` once with the next piece of the body. Only one call may be pending.
   virtual void read_body(UniqueFunction<void(const BodyPiece&)> done) = 0;
 
   void respond(const ApiError& error) { respond(error_response(error)); }
 
-  // Notes that the request has written something, or may have.
+  // Records that the request may have written data.
   void note_write() { wrote_.store(true, std::memory_order_relaxed); }
-  // Answers a request that failed inside: after a write its outcome is unknown to the client.
+  // Responds with `error`. After note_write(), reports the outcome as unknown instead.
   void fail(const ApiError& error) { respond(failure(error)); }
 
  protected:

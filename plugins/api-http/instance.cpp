@@ -40,7 +40,7 @@ void Instance::stop() {
   if (engine_->shut()) {
     service_.reset();
   } else {
-    // A completion still to come would find its service gone.
+    // Leak the service, because a pending completion may still use it.
     host_.log(KVS_LEVEL_HOST_BUG, "stop() was called while completions are outstanding");
     static_cast<void>(service_.release());
   }

@@ -1,4 +1,4 @@
-// One instance of the plugin: what lies behind kvs_api.
+// One instance of the plugin: the implementation of kvs_api.
 #pragma once
 
 #include <memory>
@@ -15,7 +15,7 @@
 
 namespace kvstore::http {
 
-// Concurrency: [main], but for bound_address: [any-thread].
+// Concurrency: [main], except that bound_address() is [any-thread].
 class Instance {
  public:
   // Throws sdk::Error for bad options.

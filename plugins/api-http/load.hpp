@@ -1,4 +1,4 @@
-// How much of something limited is taken at the moment, for the metrics.
+// Gauges for the current usage and the limit of a resource.
 #pragma once
 
 #include <cstdint>
@@ -9,8 +9,8 @@
 
 namespace kvstore::http {
 
-// The gauges NAME and NAME_limit with the label api="<instance>" and further ones.  Without the
-// host's metrics extension nothing is shown.  Concurrency: [any-thread].
+// Exports the gauges NAME and NAME_limit, labelled with api="<instance>" and `more_labels`. Does
+// nothing if the host has no metrics extension. Concurrency: [any-thread].
 class Load {
  public:
   Load(const sdk::Host& host, const std::string& name, const char* help,
@@ -18,7 +18,7 @@ class Load {
 
   void enter() { add(1); }
   void leave() { add(-1); }
-  // For what is counted elsewhere.
+  // Sets the usage of a resource that is counted elsewhere.
   void set(uint64_t taken);
 
  private:
@@ -28,7 +28,7 @@ class Load {
   uint64_t handle_ = 0;
 };
 
-// What stands between the quotes of a label: an instance's name comes from the config.
+// Escapes `value`, such as an instance name from the configuration, for use in a metric label.
 std::string label_value(std::string_view value);
 
 }  // namespace kvstore::http

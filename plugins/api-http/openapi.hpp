@@ -1,11 +1,11 @@
-// The description of the API that the server gives of itself.
+// The OpenAPI document that the server publishes.
 #pragma once
 
 #include <string>
 
 namespace kvstore::http {
 
-// An OpenAPI 3.0 document as JSON.
+// Returns the OpenAPI 3.0 document as JSON.
 const std::string& openapi_document();
 
 }  // namespace kvstore::http

@@ -48,7 +48,7 @@ struct ListenAddress {
   std::string host;
   uint16_t port = 0;
 };
-// "host:port", "[v6]:port", ":port" (all addresses).  Throws sdk::Error(KVS_E_INVALID).
+// Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
 ListenAddress parse_listen_address(const std::string& text);
 
 }  // namespace kvstore::http

@@ -26,7 +26,7 @@ Params::Params(std::string_view query, std::initializer_list<std::string_view> k
       if (pairs_[j].first == name) throw bad_request("parameter \"" + name + "\" is given twice");
     }
   }
-  // Of every route, also of those that have no use for them.
+  // Validate these on every route, even on routes that ignore them.
   static_cast<void>(duration_ms("timeout"));
   static_cast<void>(boolean("forward", true));
 }

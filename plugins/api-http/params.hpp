@@ -1,4 +1,4 @@
-// The query of a request, checked: every parameter is known, well-formed and given once.
+// Validated query parameters. Each one must be known, well-formed and specified only once.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ namespace kvstore::http {
 // All functions throw ApiError(400) naming the parameter.
 class Params {
  public:
-  // `known`: the names that the route takes.  "timeout" and "forward" go with every route.
+  // `known` lists the parameters of the route. Every route also accepts "timeout" and "forward".
   Params(std::string_view query, std::initializer_list<std::string_view> known);
 
   const std::string* text(std::string_view name) const;  // NULL when absent

@@ -1,4 +1,4 @@
-// How many requests of a kind may be under way, or how many bytes they may have.
+// Limits on the number or total size of concurrent requests.
 #pragma once
 
 #include <atomic>
@@ -9,16 +9,16 @@
 
 namespace kvstore::http {
 
-// So many places at a time, taken and given back without a lock.  [any-thread]
+// A lock-free counter of used slots, with a limit. [any-thread]
 class Places {
  public:
-  // `shown` shows what is taken; null: it is not shown.
+  // `shown` is the gauge that reports the usage. It may be null.
   explicit Places(uint64_t limit, Load* shown = nullptr) : limit_(limit), shown_(shown) {}
 
   uint64_t limit() const { return limit_; }
   uint64_t used() const { return used_.load(std::memory_order_relaxed); }
 
-  // False when there are not so many.
+  // Acquires slots. Returns false if too few are free.
   bool enter(uint64_t places = 1) {
     uint64_t used = used_.load(std::memory_order_relaxed);
     do {
@@ -38,7 +38,7 @@ class Places {
   std::atomic<uint64_t> used_{0};
 };
 
-// Places that were entered, given back by the destructor.
+// Owns slots that were acquired with enter(). The destructor releases them.
 class Place {
  public:
   Place() = default;

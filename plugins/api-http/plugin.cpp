@@ -1,4 +1,4 @@
-// The plugin's manifest and the kvstore.api/1 table: nothing here but the way across the C ABI.
+// The plugin's manifest and the kvstore.api/1 table, which forwards to Instance.
 #include <cstring>
 #include <string>
 

@@ -8,7 +8,7 @@ namespace kvstore::http {
 namespace {
 
 constexpr std::string_view kNoRoute = "none";
-// Codes come from this plugin and from the engine: few, but nobody promised how many.
+// Limits label cardinality. There are few error codes, but the engine guarantees no bound.
 constexpr size_t kErrorCodesMax = 100;
 constexpr const char* kOtherErrors = "other";
 

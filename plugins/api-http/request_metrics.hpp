@@ -1,4 +1,4 @@
-// Counts and latencies of requests, given to the host's metrics.
+// Request counts and latencies, reported through the host's metrics extension.
 #pragma once
 
 #include <array>
@@ -15,15 +15,18 @@
 
 namespace kvstore::http {
 
-// kvstore_http_requests_total{api,route,code="200"} and
-// kvstore_http_request_seconds{api,route}, from the end of the header to the last byte of the
-// answer; kvstore_http_errors_total{api,error="not_leader"}.  A status or an error has a series
-// once it was answered.
-// Without the host's metrics extension nothing is counted.  [any-thread]
+// Exports these metrics:
+// - kvstore_http_requests_total{api,route,code="200"}
+// - kvstore_http_request_seconds{api,route}: from the end of the request header to the last byte of
+//   the response
+// - kvstore_http_errors_total{api,error="not_leader"}
+//
+// The series for a status or an error code is created on first use. Does nothing if the host has no
+// metrics extension. [any-thread]
 class RequestMetrics {
  public:
   RequestMetrics(const sdk::Host& host, const Router& router, std::string_view instance_name);
-  // route NULL: a request that no route took.  error_code: the answer's, empty when it is no error.
+  // Records a response. `route` is null if no route matched. `error_code` is empty on success.
   void count(const Route* route, int http_status, const std::string& error_code,
              uint64_t elapsed_ns);
 
@@ -31,7 +34,7 @@ class RequestMetrics {
   static constexpr int kStatusMin = 200, kStatusMax = 599;
   struct Series {
     std::string labels;
-    std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: not made yet
+    std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
     uint64_t seconds = 0;
   };
   void make_series(std::string_view route, const std::string& instance_name, Series* series) const;
@@ -41,9 +44,9 @@ class RequestMetrics {
   const kvs_metrics* metrics_;
   std::map<std::string_view, Series> by_name_;
   std::map<const Route*, Series*> by_route_;
-  std::string instance_;                    // as a label's value
+  std::string instance_;                    // escaped for use in a label
   std::map<std::string, uint64_t> errors_;  // by code
-  std::mutex mutex_;                        // of errors_, and while a series is made
+  std::mutex mutex_;                        // guards errors_ and the creation of series
 };
 
 }  // namespace kvstore::http

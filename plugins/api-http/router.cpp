@@ -5,7 +5,7 @@
 namespace kvstore::http {
 namespace {
 
-// The part of the path that the pattern leaves open, or nothing when it does not match.
+// Returns true if `path` matches `pattern`, and stores the part that matches "*" in `tail`.
 bool matches(std::string_view pattern, std::string_view path, std::string_view* tail) {
   if (pattern.ends_with("/*")) {
     const std::string_view head = pattern.substr(0, pattern.size() - 1);

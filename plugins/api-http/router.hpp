@@ -1,4 +1,4 @@
-// Which handler answers which method and path.
+// Maps a method and a path to a handler.
 #pragma once
 
 #include <cstdint>
@@ -12,32 +12,32 @@ namespace kvstore::http {
 
 struct Context;
 
-// How many requests of a kind may be under way, and which metrics they count in.
+// Selects the concurrency limit and the metrics that apply to a route.
 enum class RouteClass : uint8_t {
-  kData,     // key-value requests: limited, 429 beyond
-  kWaiting,  // administrative requests that may take seconds: limited apart
-  kProbe,    // health and metrics: always answered
-  kWatch,    // streams, which hold no thread: limited by their number
+  kData,     // key-value requests; 429 above the limit
+  kWaiting,  // administrative requests that may take seconds; limited separately
+  kProbe,    // health and metrics; never limited
+  kWatch,    // streams, which hold no thread; limited by max_watches
 };
 
 struct Route {
   using Handler = void (*)(Context& context, const Request& request, const ExchangePtr& exchange);
-  // Judges a request by its head alone, before the body is read; throws ApiError.
+  // Validates the request header before the body is read. Throws ApiError.
   using HeadCheck = void (*)(const Context& context, const Request& request);
-  // Whether a request may have to wait for something, by its head.
+  // Returns true if the request may have to wait. Examines only the header.
   using WaitCheck = bool (*)(const Request& request);
 
   Method method;
-  // An exact path; with "/*" at the end also every longer one, whose rest (possibly with slashes)
-  // is Request::tail.
+  // An exact path, or a prefix followed by "/*". The part that matches "*" may contain slashes and
+  // becomes Request::tail.
   std::string_view pattern;
   RouteClass route_class;
   std::string_view name;  // label in metrics
   Handler handler;
   uint64_t body_bytes_max = 0;  // 0: the request has no body
-  bool streams_body = false;    // a longer body comes by Exchange::read_body
+  bool streams_body = false;    // the handler reads a longer body with Exchange::read_body
   HeadCheck check_head = nullptr;
-  WaitCheck may_wait = nullptr;  // NULL: it may
+  WaitCheck may_wait = nullptr;  // null: any request may wait
 };
 
 class Router {
@@ -47,7 +47,7 @@ class Router {
   struct Match {
     const Route* route = nullptr;
     std::string_view tail;
-    std::string allow;  // of a path that is known with other methods
+    std::string allow;  // the allowed methods, if only the path matched
   };
   // HEAD is served by a GET route unless it has its own.
   Match match(Method method, std::string_view path) const;

@@ -13,11 +13,11 @@ namespace {
 constexpr uint64_t kAskAgainNs = 10'000'000;
 // Requests with bodies up to this size are bounded by their number alone.
 constexpr uint64_t kSmallBodyBytes = 64 << 10;
-// What a response from a source holds at a time: a piece, and another one from which it was made.
+// Memory charged for a BodySource: one piece, and the buffer from which it was encoded.
 constexpr uint64_t kSourceBytes = 2 << 20;
-// An engine answers for its own status at once; one that does not must not keep the front end shut.
+// The engine normally returns its status immediately. If it does not, the server must still start.
 constexpr std::chrono::milliseconds kNameWait{500};
-constexpr size_t kShownClusterBytesMax = 64;  // of a cluster's id in a message
+constexpr size_t kShownClusterBytesMax = 64;  // length limit for a cluster id in a message
 
 ApiError saturated(const char* option, uint64_t limit, const char* what = " requests at a time (") {
   return error_from_status(KVS_E_BUSY, "more than " + std::to_string(limit) + what + option + ")");
@@ -33,7 +33,8 @@ ApiError unknown(std::string_view path, const Router::Match& match) {
   return error;
 }
 
-// Load balancers ask "/" whether the server answers, browsers any path before a request of a page.
+// Load balancers send OPTIONS to "/" as a health check. Browsers send it to any path as a
+// preflight.
 Response options_response(std::string_view path, const Router::Match& match) {
   const bool whole_server = path == "/" || path == "*";
   if (match.allow.empty() && !whole_server) throw unknown(path, match);
@@ -43,7 +44,7 @@ Response options_response(std::string_view path, const Router::Match& match) {
   return response;
 }
 
-// A body is stored as it is, so an encoding that is not undone would be lost.
+// Bodies are stored unchanged, so an encoded body would be stored with no record of its encoding.
 void check_encoding(const Request& request) {
   const std::string_view encoding = request.header("Content-Encoding");
   if (encoding.empty() || equal_ignoring_case(encoding, "identity")) return;
@@ -67,7 +68,7 @@ Load requests_of(const sdk::Host& host, std::string_view instance_name, const ch
 
 }  // namespace
 
-// Stands in for a client: the answer is the names.
+// A dummy exchange for ask_names(), which has no client.
 class Service::NamesQuery final : public Exchange {
  public:
   void respond(Response) override {}
@@ -114,9 +115,9 @@ Service::Admission Service::admit(Request* request) {
   return admission;
 }
 
-// A client names the cluster that it means, so that no other cluster carries its request out.
+// A client can specify the cluster id, so that no other cluster executes its request.
 void Service::check_cluster(const Route& route, const Request& request) {
-  const std::string_view own = cluster_id();  // always, so that it is known for the response
+  const std::string_view own = cluster_id();  // always fetched, because the response needs it
   const std::string_view wanted = request.header("X-Kvstore-Cluster");
   if (wanted.empty()) return;
   if (own == wanted) return;
@@ -125,7 +126,7 @@ void Service::check_cluster(const Route& route, const Request& request) {
                    "this node belongs to cluster " + std::string(own) + ", not to cluster " +
                        to_utf8(wanted.substr(0, kShownClusterBytesMax)));
   }
-  // It may have joined any cluster a moment ago.  Its status and health can still be asked for.
+  // The node may have just joined any cluster. Serve only requests for its status and health.
   const bool is_about_node =
       route.route_class == RouteClass::kProbe ||
       (route.route_class == RouteClass::kWaiting && route.method == Method::kGet);
@@ -156,11 +157,11 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
   if (route.check_head != nullptr) route.check_head(context_, request);
 }
 
-// Bodies arrive without holding a thread, so their number alone does not bound the memory.
+// Many bodies can arrive at once, because they hold no thread. Limit their total size as well.
 void Service::enter_body(const Route& route, const Request& request, Admission* admission) {
   const uint64_t length = request.content_length.value_or(route.body_bytes_max);
   if (length <= kSmallBodyBytes || route.body_bytes_max == 0) return;
-  // One that goes up in parts is held in two of them.
+  // An upload holds two parts in memory.
   enter_bytes(length > route.body_bytes_max ? 2 * route.body_bytes_max : length, admission);
 }
 
@@ -173,7 +174,7 @@ void Service::enter_bytes(uint64_t bytes, Admission* admission) {
 
 void Service::bound_response(const Request& request, Admission* admission, Response* response) {
   if (admission->route == nullptr || admission->route->route_class != RouteClass::kData) return;
-  admission->body.give_back();  // of the request
+  admission->body.give_back();  // the request body
   const uint64_t bytes = response->source != nullptr ? kSourceBytes : response->body.size();
   if (bytes <= kSmallBodyBytes) return;
   try {

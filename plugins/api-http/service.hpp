@@ -1,4 +1,4 @@
-// The API without any HTTP server: which handler, whether there is room for it, what is counted.
+// Routing, admission control and metrics. Independent of the HTTP server.
 #pragma once
 
 #include <atomic>
@@ -20,9 +20,11 @@
 
 namespace kvstore::http {
 
-// How the server uses it, per request: admit() by the head alone; then, unless refused, read the
-// body as route->body_bytes_max and streams_body say and call handle(); count() when the answer was
-// sent.
+// For each request, the server:
+// 1. Calls admit() when the header has arrived.
+// 2. If the request was admitted, reads the body according to Route::body_bytes_max and
+//    Route::streams_body, and calls handle().
+// 3. Calls count() after it has sent the response.
 //
 // Concurrency: [any-thread].
 class Service {
@@ -34,36 +36,36 @@ class Service {
   struct Admission {
     const Route* route = nullptr;  // NULL: unknown path or method
     Place place, body;
-    std::optional<Response> answer;  // send it; there is no handler to call
-    std::string fields;              // header fields of every answer, each "Name: value\r\n"
+    std::optional<Response> answer;  // if set, send it instead of calling the handler
+    std::string fields;              // headers for any response, each "Name: value\r\n"
     uint64_t started_ns = 0;
   };
-  // Sets request->tail.
+  // Selects the route, and checks the header and the limits. Sets request->tail.
   Admission admit(Request* request);
-  // Never throws; the exchange is answered, now or later.
+  // Runs the handler, which responds now or later. Never throws.
   void handle(const Admission& admission, const Request& request, const ExchangePtr& exchange);
-  // Before a response is sent: as long as the client takes it, it counts in max_body_bytes.  If
-  // there is no room for the response of a read, it becomes 429.
+  // Charges `response` against max_body_bytes while the client receives it. Call it before sending.
+  // If the response to a read exceeds the limit, replaces it with a 429 error.
   void bound_response(const Request& request, Admission* admission, Response* response);
-  // error_code: the answer's; empty when it is no error.
+  // Records a response in the metrics. `error_code` is empty on success.
   void count(const Admission& admission, int http_status, const std::string& error_code);
 
-  // At the end of each round of an event loop that calls handle().
+  // An event loop that calls handle() must call this at the end of each round.
   void end_round() const { context_.engine->end_calls(); }
 
-  // Asks the engine for the names of the node and its cluster and waits for the answer, but not for
-  // long.
+  // Requests the node name and the cluster id from the engine, and waits briefly for the result.
   void learn_names();
-  // For X-Kvstore-Node; empty while unknown: then the engine is asked again in the background.
+  // Returns the value of X-Kvstore-Node. While it is unknown, returns an empty string and queries
+  // the engine again in the background.
   std::string_view node_name() { return known_or_ask(node_name_); }
-  // For X-Kvstore-Cluster, the cluster's id; empty also while the node belongs to no cluster.
+  // The same for X-Kvstore-Cluster. It is also empty while the node belongs to no cluster.
   std::string_view cluster_id() { return known_or_ask(cluster_id_); }
-  // For X-Kvstore-Term and X-Kvstore-Revision: the answer's own, or the newest seen when it has
-  // none (0).
+  // These return the values of X-Kvstore-Term and X-Kvstore-Revision: the argument or, if that is
+  // 0, the newest value seen.
   uint64_t newest_term(uint64_t term) { return newest(&newest_term_, term); }
   uint64_t newest_revision(uint64_t revision) { return newest(&newest_revision_, revision); }
 
-  // For the server, which counts them.
+  // Returns the connection gauge, which the server updates.
   Load* connections() { return &connections_; }
 
   const Config& config() const { return context_.config; }
@@ -71,12 +73,12 @@ class Service {
 
  private:
   class NamesQuery;
-  // A text that is set once and then read by any thread.
+  // A string that is set once and can then be read by any thread.
   class OnceText {
    public:
     bool is_known() const { return known_.load(std::memory_order_acquire); }
     std::string_view get() const { return is_known() ? std::string_view(text_) : ""; }
-    // [one thread at a time]  Ignores an empty text, and every text after the first one.
+    // [one thread at a time] Keeps the first non-empty string and ignores all others.
     void set(std::string text) {
       if (text.empty() || is_known()) return;
       text_ = std::move(text);
@@ -108,7 +110,7 @@ class Service {
   std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
 
   std::atomic<uint64_t> ask_after_ns_{0};
-  std::mutex names_mutex_;  // of those who set names
+  std::mutex names_mutex_;  // serializes updates of the names
   std::condition_variable names_learnt_;
   OnceText node_name_, cluster_id_;
 };

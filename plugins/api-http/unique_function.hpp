@@ -1,4 +1,4 @@
-// A callable that is moved, never copied, so that it can own readers, uploads and exchanges.
+// A move-only std::function, which can own readers, uploads and exchanges.
 #pragma once
 
 #include <memory>

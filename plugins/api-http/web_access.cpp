@@ -10,7 +10,7 @@
 namespace kvstore::http {
 namespace {
 
-constexpr size_t kShownFieldBytesMax = 200;  // of a header field in a message
+constexpr size_t kShownFieldBytesMax = 200;  // length limit for a header value in a message
 
 std::string shown_field(std::string_view value) {
   return to_utf8(value.substr(0, kShownFieldBytesMax));
@@ -35,7 +35,7 @@ bool contains(const std::vector<std::string>& list, std::string_view value) {
                      [&](const std::string& entry) { return equal_ignoring_case(entry, value); });
 }
 
-// The page comes from this server.
+// Returns true if the page was loaded from this server.
 bool is_own_origin(std::string_view origin, std::string_view host) {
   const size_t slashes = origin.find("://");
   if (slashes == std::string_view::npos || host.empty()) return false;
@@ -62,7 +62,7 @@ std::optional<ApiError> WebAccess::check(const Request& request) const {
     if (is_own_origin(*origin, host) || is_allowed_origin(*origin)) return std::nullopt;
     return cross_origin("a web page of \"" + shown_field(*origin) + "\"");
   }
-  // A page that embeds an address of this server, as an image for example: it has no Origin.
+  // A page that embeds a URL of this server, for example as an image, sends no Origin.
   const std::string_view site = request.header("Sec-Fetch-Site");
   if (request.header("Sec-Fetch-Mode") == "no-cors" &&
       (site == "cross-site" || site == "same-site")) {
@@ -93,7 +93,7 @@ std::string WebAccess::response_fields(const Request& request, std::string_view 
   return out;
 }
 
-// HTTP/1.0 has no Host, and no browser speaks it.
+// An empty host is allowed: only HTTP/1.0 may omit Host, and browsers do not use HTTP/1.0.
 bool WebAccess::is_known_host(std::string_view host) const {
   if (host.empty() || (!on_loopback_ && hosts_.empty())) return true;
   const std::string_view name = without_port(host);

@@ -1,8 +1,8 @@
-// Decides which web pages may use the API, by the header fields Host, Origin and Sec-Fetch-*.
+// Decides which web pages may use the API, based on the Host, Origin and Sec-Fetch-* headers.
 //
-// A browser sends requests for any page to any address that it can reach, also to a node on the
-// visitor's own machine.  Origin names the page's site.  A page can also have its own name point to
-// the node's address (DNS rebinding): only Host shows that.
+// Any page can make a browser send requests to any reachable address, including a node on the
+// user's own machine. Origin identifies the site of the page. A site can also point its own host
+// name at the node's address (DNS rebinding), which only Host reveals.
 #pragma once
 
 #include <optional>
@@ -22,11 +22,11 @@ class WebAccess {
   WebAccess(const Config& config, bool on_loopback)
       : origins_(config.allowed_origins), hosts_(config.allowed_hosts), on_loopback_(on_loopback) {}
 
-  // The refusal of a request that must not be served; decides by the header alone.
+  // Returns an error if the request must be rejected. Examines only the header.
   std::optional<ApiError> check(const Request& request) const;
 
-  // Header fields for every response to the request.  They let a page of an allowed origin read the
-  // response.  `allow`: the methods of the path, for a CORS preflight.
+  // Returns the CORS headers for any response to `request`. They let a page from an allowed origin
+  // read the response. `allow` lists the methods of the path, for a preflight.
   std::string response_fields(const Request& request, std::string_view allow) const;
 
  private:
@@ -38,8 +38,8 @@ class WebAccess {
   const bool on_loopback_;
 };
 
-// Returns true if only this machine can reach the address.  A name other than "localhost" counts as
-// not loopback: clients use the same name in Host.
+// Returns true if only this machine can reach the address. Returns false for host names other than
+// "localhost", because clients send the same name in Host.
 bool is_loopback(const ListenAddress& address);
 
 }  // namespace kvstore::http

@@ -1,4 +1,4 @@
-// Maintenance.
+// Maintenance routes: hash, compact and bump-revision.
 #include "context.hpp"
 #include "handlers/json_body.hpp"
 #include "handlers/kv_common.hpp"
@@ -7,7 +7,7 @@
 namespace kvstore::http {
 namespace {
 
-// Every member reads its whole state.
+// The timeout is long because every member reads its whole state.
 constexpr uint64_t kDefaultHashMs = 60'000;
 
 void handle_hash(Context& context, const Request& request, const ExchangePtr& exchange) {
@@ -17,7 +17,7 @@ void handle_hash(Context& context, const Request& request, const ExchangePtr& ex
       [exchange](const kvs_result& result) { exchange->respond(document_response(result)); });
 }
 
-// Verbs that take {"revision": N}.
+// Runs a control verb whose argument is {"revision": N}.
 void run_with_revision(const char* verb, Context& context, const Request& request,
                        const ExchangePtr& exchange) {
   const Params params(request.query, {});

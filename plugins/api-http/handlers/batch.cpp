@@ -19,21 +19,21 @@ namespace kvstore::http {
 namespace {
 
 constexpr uint64_t kBatchBodyBytesMax = 4 << 20;
-// Values in one answer, those of `prev` included; base64 makes 4 MiB of it.
+// Total size of the values in one response, including `prev`. This is 4 MiB in base64.
 constexpr uint64_t kBatchValueBytesMax = 3 << 20;
-// Transactions of one batch that are under way at a time.
+// Maximum number of concurrent transactions for one batch.
 constexpr size_t kInFlightMax = 64;
-// Writes with conditions in one transaction under a key.  What each of them found, should one fail,
-// has to fit into the 4 KiB that are kept for a repetition.
+// Maximum number of conditional writes in a transaction with an Idempotency-Key. If one condition
+// fails, the lookups for all of them must fit in the 4 KiB that are stored for a replay.
 constexpr uint64_t kConditionalOpsMax = 64;
-// For a batch that names no timeout.
+// Default timeout of a batch.
 constexpr uint64_t kBatchDeadlineMs = 10'000;
 
-// Runs on the exchange's thread; completions of transactions write the answers of their own
-// operations and post the rest there.
+// Executes one batch on the exchange's thread. The completion of a transaction stores the results
+// of its own operations, and posts the remaining work to that thread.
 class BatchRun : public std::enable_shared_from_this<BatchRun> {
  public:
-  // key: the Idempotency-Key; empty: none.
+  // `key` is the Idempotency-Key, or empty.
   BatchRun(Context& context, ExchangePtr exchange, const kvs_call& call, std::vector<BatchOp> ops,
            std::string key)
       : context_(context),
@@ -52,7 +52,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     if (key.empty()) {
       bounds.unit_ops_max = context_.config.max_txn_operations;
     } else {
-      // The bounds are constants then: every node has to divide the batch in the same way.
+      // Use constant bounds, because every node must split the batch in the same way.
       once_.emplace(std::move(key), digest_of_batch(ops_));
       bounds.conditional_ops_max = kConditionalOpsMax;
     }
@@ -69,25 +69,25 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
 
  private:
-  // A transaction.
+  // One transaction of the batch.
   struct Piece {
     BatchUnit ops;
-    std::string id;       // empty: none
-    uint64_t number = 0;  // of its unit
-    uint64_t round = 0;   // grows with each transaction that only found conditions that do not hold
+    std::string id;       // request id; empty: none
+    uint64_t number = 0;  // index of its unit
+    uint64_t round = 0;   // incremented on each resubmission after failed conditions
   };
   using PiecePtr = std::shared_ptr<const Piece>;
 
-  // What is to be done about a piece that ended.
+  // The next step after a piece completes.
   enum class Next {
-    kNothing,   // its operations have their answers
-    kRest,      // some have: their conditions do not hold; the others are tried without them
-    kUndone,    // the same, and a repetition may still do them
-    kDivide,    // none of them was done: they are tried one by one
-    kGiveUp,    // the same, once the log says so
-    kFindOut,   // its id is taken: by the same piece given up, or by another request
-    kAgain,     // it was done meanwhile, by another attempt: its answer is there
-    kMismatch,  // the key was used for another request
+    kNothing,   // all its operations have results
+    kRest,      // some conditions failed; resubmit the other operations
+    kUndone,    // its operations failed, but a retry of the batch may execute them
+    kDivide,    // no operation was executed; submit them individually
+    kGiveUp,    // cancel the piece in the log, then continue as for kDivide
+    kFindOut,   // its id was used, either by its cancellation or by a different request
+    kAgain,     // another attempt executed it; resubmit it to get the stored result
+    kMismatch,  // the Idempotency-Key was used for a different request
   };
 
   struct Answer {
@@ -147,8 +147,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     return error_from_status(KVS_E_TIMEOUT, "the time of the batch was over before this operation");
   }
 
-  // Under a key a repetition does what is undone and not what was done.  So that operations on one
-  // key keep their order, those behind an undone one wait for the repetition as well.
+  // With an Idempotency-Key, a retry executes only the outstanding operations. To preserve the
+  // order of operations on a key, those that follow an outstanding one must also wait for the
+  // retry.
   bool is_withheld(const Piece& piece) const {
     return std::any_of(piece.ops.begin(), piece.ops.end(),
                        [this](uint32_t i) { return undone_.count(ops_[i].op.range.key) != 0; });
@@ -164,7 +165,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         "goes with it, was not done");
   }
 
-  // Before a batch of several transactions: another batch under the key is refused as a whole.
+  // Claims the Idempotency-Key before a batch of several transactions, so that a different batch
+  // with the same key is rejected as a whole.
   void claim() {
     const OnceRequest::Mark mark(*once_);
     context_.engine->txn_any(
@@ -193,7 +195,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                              });
   }
 
-  // Makes sure that no attempt, now or later, carries out the piece as it is.
+  // Cancels the piece, so that no current or future attempt executes it in this form.
   void give_up(PiecePtr piece, bool id_is_taken) {
     ++in_flight_;
     const OnceRequest::Mark mark(*once_);
@@ -221,7 +223,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         if (divisible) return Next::kFindOut;
         if (is_only(piece)) return Next::kMismatch;
       } else if (divisible && !error.committed_unknown && !error.retryable) {
-        // What one of them is refused for is no fault of the others.
+        // One rejected operation must not make the others fail.
         return once_ ? Next::kGiveUp : Next::kDivide;
       }
       set_errors(piece, error);
@@ -317,7 +319,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                                                std::to_string(look.items[0].mod_revision));
   }
 
-  // look: of a failed condition, with the key's current version.
+  // For a failed condition, `look` holds the current version of the key. Otherwise it is null.
   void set_error(uint32_t i, const ApiError& error, const kvs_op_result* look,
                  bool replayed = false) {
     Answer& answer = answers_[i];
@@ -335,7 +337,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     out.push_back('}');
   }
 
-  // False when there is nothing to wait for.
+  // Starts the reads of the current wave. Returns false if they failed immediately.
   bool start_reading() {
     auto gets = std::make_shared<const std::vector<uint32_t>>(std::exchange(gets_, {}));
     const auto fail = [this, gets](const ApiError& error) {
@@ -425,16 +427,16 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   const std::string credential_, remote_address_;
   const std::vector<BatchOp> ops_;
   std::optional<OnceRequest> once_;
-  std::vector<Answer> answers_;  // by operation; written by one thread each
+  std::vector<Answer> answers_;  // one per operation, each written by a single thread
   ValueBudget budget_{kBatchValueBytesMax};
   std::vector<BatchWave> waves_;
   size_t next_wave_ = 0;
-  uint64_t units_ = 0, next_unit_ = 0;  // of all waves
-  std::deque<PiecePtr> queue_;          // of the wave that is under way
+  uint64_t units_ = 0, next_unit_ = 0;  // counted over all waves
+  std::deque<PiecePtr> queue_;          // unsubmitted pieces of the current wave
   std::vector<uint32_t> gets_;
   size_t in_flight_ = 0;
-  std::unordered_set<std::string_view> undone_;  // keys
-  size_t replayed_ = 0;                          // operations that an earlier attempt did
+  std::unordered_set<std::string_view> undone_;  // keys with an operation left for a retry
+  size_t replayed_ = 0;                          // operations executed by an earlier attempt
   bool shortened_ = false;
   uint64_t revision_ = 0, term_ = 0;
 };

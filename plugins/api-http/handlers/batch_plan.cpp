@@ -41,11 +41,11 @@ void add_write(const std::vector<BatchOp>& ops, uint32_t i, const BatchBounds& b
 std::vector<BatchWave> plan_batch(const std::vector<BatchOp>& ops, const BatchBounds& bounds) {
   std::vector<BatchWave> waves;
   std::vector<OpenUnits> open;
-  std::unordered_map<std::string_view, size_t> newest;  // the wave that last names a key
+  std::unordered_map<std::string_view, size_t> newest;  // the last wave that uses each key
   for (uint32_t i = 0; i < ops.size(); ++i) {
     const bool writes = ops[i].op.writes();
     const auto [found, is_new] = newest.try_emplace(ops[i].op.range.key, 0);
-    // A read comes after the write of its own wave.
+    // A read can stay in the same wave, because reads run after writes.
     if (!is_new && writes) ++found->second;
     const size_t number = found->second;
     if (number >= waves.size()) {

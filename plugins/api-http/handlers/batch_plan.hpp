@@ -1,4 +1,4 @@
-// In which order and in which transactions the operations of a batch are carried out.
+// Orders the operations of a batch and groups them into transactions.
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,10 @@
 
 namespace kvstore::http {
 
-// Operations of one transaction, by their places in the batch.
+// The operations of one transaction, as indexes into the batch.
 using BatchUnit = std::vector<uint32_t>;
 
-// First the writes, all at the same time, then the reads.
+// One stage of a batch. Its writes run concurrently, and its reads run after them.
 struct BatchWave {
   std::vector<BatchUnit> writes;
   std::vector<uint32_t> gets;
@@ -19,14 +19,16 @@ struct BatchWave {
 
 struct BatchBounds {
   uint64_t unit_ops_max = 128;
-  uint64_t conditional_ops_max = 1;     // of one transaction whose writes have conditions
-  uint64_t unit_bytes_max = 512 << 10;  // of keys and values; one operation may have more
+  uint64_t conditional_ops_max = 1;     // conditional writes per transaction
+  uint64_t unit_bytes_max = 512 << 10;  // keys and values; a single operation may exceed it
 };
 
-// Waves are carried out one after the other, so that operations on the same key take effect in the
-// order of the list.  Writes without a condition and without `prev` share transactions, and those
-// with a condition do among themselves.  One with `prev` has its own, since too large an item would
-// fail its neighbours.
+// Splits a batch into waves. Waves run sequentially, so operations on the same key take effect in
+// list order. Within a wave:
+// - Unconditional writes share transactions.
+// - Conditional writes share transactions only with each other.
+// - A write with `prev` has its own transaction, because an oversized item would make the other
+//   operations fail.
 std::vector<BatchWave> plan_batch(const std::vector<BatchOp>& ops, const BatchBounds& bounds);
 
 }  // namespace kvstore::http

@@ -1,4 +1,4 @@
-// The operations of a batch as the engine takes them.
+// Converts batch operations to engine transactions.
 #pragma once
 
 #include <vector>
@@ -11,8 +11,8 @@
 
 namespace kvstore::http {
 
-// The transaction of a unit; borrows the operations.  once: the batch has an Idempotency-Key; may
-// be null.
+// The transaction for one unit. Borrows the operations. `once` is null unless the batch has an
+// Idempotency-Key.
 class UnitTxn {
  public:
   UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit, const OnceRequest* once);
@@ -25,14 +25,14 @@ class UnitTxn {
 
   std::vector<kvs_op> then_;
   std::vector<kvs_compare> compares_;
-  std::vector<kvs_op> looks_;  // at the keys with conditions, when one does not hold
+  std::vector<kvs_op> looks_;  // else branch: reads the keys that have conditions
   kvs_txn txn_{};
 };
 
-// Whether the operation's condition held for what a look at its key found.
+// Returns true if `look`, the result of reading the key, satisfies the condition of `op`.
 bool condition_held(const BatchOp& op, const kvs_op_result& look);
 
-// Of all that the operations say.
+// Returns a digest of all fields of all operations.
 RequestDigest digest_of_batch(const std::vector<BatchOp>& ops);
 
 }  // namespace kvstore::http

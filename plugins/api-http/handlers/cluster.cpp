@@ -1,4 +1,4 @@
-// Cluster status and membership: JSON in, one control verb, JSON out.
+// Cluster status and membership routes. Each one calls a single control verb.
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
@@ -14,8 +14,8 @@ namespace {
 using nlohmann::json;
 
 constexpr uint64_t kDefaultAdmissionMs = 10'000;
-// The answer of a leader that waited to the end comes a little later through a follower.  Clients
-// do not wait much longer themselves.
+// Extra time for a follower to relay the response of a leader that used the full timeout. It is
+// short because clients do not wait much longer.
 constexpr uint64_t kDeadlineSlackNs = 50'000'000;
 
 std::string required_string(const json& document, const char* name) {
@@ -47,7 +47,7 @@ void handle_status(Context& context, const Request& request, const ExchangePtr& 
                json::object());
 }
 
-// 200 when the node has the role that was asked for, 202 while that is still going on.
+// Returns 200 if the node has the requested role, or 202 if the change is still in progress.
 int admission_status(const kvs_result& result, bool learner) {
   const json document = json::parse(sdk::view(result.json), nullptr, false);
   if (!document.is_object()) return 200;

@@ -1,4 +1,4 @@
-// Health: whether this node can serve, check by check, and whether it lives at all.
+// Health, readiness and liveness routes.
 #include <algorithm>
 #include <atomic>
 #include <utility>
@@ -17,12 +17,12 @@ namespace {
 
 using nlohmann::ordered_json;
 
-// How long ?sync waits unless `timeout` says otherwise, and how many may: probes are not limited
-// otherwise, and must not take every thread.
+// The default timeout and the concurrency limit for ?sync. Probes have no other limit, and must not
+// exhaust the server.
 constexpr uint64_t kSyncMs = 5'000;
 constexpr uint32_t kSyncWaitersMax = 16;
 
-// A place among them.
+// Holds one of the kSyncWaitersMax slots.
 class SyncSlot {
  public:
   explicit SyncSlot(std::atomic<uint32_t>* waiters) : waiters_(waiters) {
@@ -40,11 +40,11 @@ class SyncSlot {
   std::atomic<uint32_t>* waiters_;
 };
 
-// What a client wants to know of the checks.
+// The checks that a client requested.
 struct HealthPlan {
-  bool every_check = true;  // in the answer; otherwise those that fail
+  bool every_check = true;  // false: report only the failed checks
   std::vector<std::string> excluded;
-  std::string only;  // the one check of a sub-path; empty: all
+  std::string only;  // the check named in the path; empty: all
 };
 
 std::vector<std::string> split_names(const std::string& text) {
@@ -65,7 +65,7 @@ bool is_ok(const ordered_json& check) {
   return check.is_object() && check.value("ok", false);
 }
 
-// A failing check that does not keep the node from serving says so.
+// A check has "required": false if the node can serve without it.
 bool is_required(const ordered_json& check) {
   return !check.is_object() || check.value("required", true);
 }
@@ -89,13 +89,13 @@ void check_names(const HealthPlan& plan, const ordered_json& checks) {
   }
 }
 
-// Judges the checks that the client asks for.
+// Builds the response from the requested checks.
 Response judge(const HealthPlan& plan, ordered_json document, bool node_serves) {
   Response response;
   const ordered_json checks = document.value("checks", ordered_json::object());
   check_names(plan, checks);
   bool whole = true;
-  // With a choice of checks these alone decide.
+  // If the client selected checks, only those determine the status.
   bool serves = node_serves || !plan.only.empty() || !plan.excluded.empty();
   ordered_json shown = ordered_json::object();
   for (const auto& [name, check] : checks.items()) {
@@ -136,7 +136,8 @@ void ask_health(Context& context, const ExchangePtr& exchange, const kvs_call& c
                               });
 }
 
-// A linearizable read can be opened when this node has applied what the cluster had when asked.
+// Waits for this node to catch up. A linearizable read opens only after the node has applied
+// everything that was committed before the request.
 void sync_first(Context& context, const Request& request, const Params& params,
                 const ExchangePtr& exchange, HealthPlan plan) {
   kvs_read_options options{};
@@ -166,7 +167,7 @@ void handle_health(Context& context, const Request& request, const ExchangePtr& 
   serve(context, request, exchange, params, {});
 }
 
-// As health, but the checks that hold are shown only on demand.
+// Like /health, but reports passing checks only with ?verbose.
 void handle_ready(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"verbose", "exclude", "sync"});
   HealthPlan plan;
@@ -189,7 +190,7 @@ void handle_ready_check(Context& context, const Request& request, const Exchange
   serve(context, request, exchange, params, std::move(plan));
 }
 
-// Says only that this process answers, so "process" is its one check.
+// Liveness means only that the process responds, so "process" is the only check.
 void answer_live(const ExchangePtr& exchange, bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"

@@ -14,18 +14,18 @@ namespace kvstore::http {
 
 inline constexpr uint64_t kDocumentBytesMax = 64 << 10;
 
-// The request's body as an object whose fields are all known; throws ApiError.
+// Parses the body as a JSON object that has only `known` fields. Throws ApiError.
 nlohmann::json parse_document(const Request& request,
                               std::initializer_list<std::string_view> known);
 
-// A field that holds a duration, as in queries: text such as "250ms", or a number of seconds.
-// In milliseconds, at most kTtlMaxMs; throws ApiError naming the field.
+// Parses a duration: a string such as "250ms", or a number of seconds. Returns milliseconds, at
+// most kTtlMaxMs. Throws ApiError naming the field.
 uint64_t duration_field_ms(const nlohmann::json& field, const std::string& name);
-// A field that holds the id of a lease, 1..2^53-1.
+// Parses a lease id in the range 1..2^53-1. Throws ApiError naming the field.
 uint64_t lease_field(const nlohmann::json& field, const std::string& name);
 
-// For Route::check_head: 415 unless Content-Type names JSON.  Web pages of other sites can send a
-// body without a content type, but not this one.
+// A Route::check_head that throws ApiError(415) unless Content-Type is JSON. A cross-origin page
+// can send a body without a content type, but cannot send this type without a preflight.
 void check_is_json(const Context& context, const Request& request);
 
 }  // namespace kvstore::http

@@ -86,7 +86,7 @@ std::string replayed_header(const kvs_result& result) {
 }
 
 std::string replayed_header(bool shortened) {
-  // What was too large to be kept is not in the body: that is told apart from there being nothing.
+  // The second header distinguishes data that was too large to store from data that did not exist.
   return shortened ? "Idempotency-Replayed: true\r\nIdempotency-Shortened: true\r\n"
                    : "Idempotency-Replayed: true\r\n";
 }

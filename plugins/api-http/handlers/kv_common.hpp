@@ -1,4 +1,4 @@
-// What the key-value handlers share.
+// Helpers shared by the key-value handlers.
 #pragma once
 
 #include <string>
@@ -8,14 +8,14 @@
 
 namespace kvstore::http {
 
-// The key that the path names; throws ApiError(400) for an empty, malformed or oversize one.
+// Returns the key in the path. Throws ApiError(400) if it is empty, malformed or too long.
 std::string key_of(const Context& context, const Request& request);
 
-// The id under which a write takes effect once, from Idempotency-Key; empty: none.  Goes into
-// kvs_call::request_id, which borrows it until the call returned.  Throws ApiError(400).
+// Returns the Idempotency-Key, or an empty string if there is none. When used as
+// kvs_call::request_id, the string must stay valid until the call returns. Throws ApiError(400).
 std::string request_id_of(const Request& request);
 
-// A range of one key, borrowed.
+// Returns a range that contains only `key`. Borrows `key`.
 kvs_range one_key(std::string_view key);
 
 // True when the value is not in the item and must be read with value_read().
@@ -27,22 +27,22 @@ inline bool value_is_apart(const kvs_item& item) {
 // lease or the key's own TTL.
 void append_versions(const kvs_item& item, std::string* out);
 
-// Appends the item as a JSON object.  A value that is not in the item is given as null with its
-// size in "value_bytes"; without `with_value` there is no "value".
+// Appends the item as a JSON object. If the item does not contain its value, "value" is null and
+// "value_bytes" holds the size. Omits "value" unless `with_value` is true.
 void append_item(const kvs_item& item, bool with_value, std::string* out);
-// The same without braces.
+// Like append_item(), but without the braces.
 void append_item_members(const kvs_item& item, bool with_value, std::string* out);
 
-// Ids of leases are 1..this.
+// The largest lease id. The smallest is 1.
 inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 53) - 1;
 
-// Fills revision and term, and says in Idempotency-Replayed when the answer is an earlier one.
+// Sets the revision and term of `response`. Adds Idempotency-Replayed if the result is a replay.
 void describe(const kvs_result& result, Response* response);
-// Those headers alone, for an answer that is an error.
+// These return only the replay headers, for example for an error response.
 std::string replayed_header(const kvs_result& result);
 std::string replayed_header(bool shortened);
 
-// The document of a control verb as the answer.
+// Returns a response whose body is the JSON result of a control verb.
 Response document_response(const kvs_result& result);
 
 }  // namespace kvstore::http

@@ -1,4 +1,4 @@
-// GET /api/v1/kv: pages of items as one JSON document; kv_stream.cpp has the lines.
+// GET /api/v1/kv: one page of items as a JSON document. See kv_stream.cpp for NDJSON.
 #include "handlers/kv_list.hpp"
 
 #include <algorithm>
@@ -14,9 +14,9 @@ namespace kvstore::http {
 namespace {
 
 constexpr uint64_t kDefaultLimit = 1000;
-// For scans of a request that names no timeout.
+// Default timeout of a scan.
 constexpr uint64_t kDefaultScanNs = 30'000'000'000;
-// Keys that a count looks at before it checks its deadline.
+// Number of keys counted between deadline checks.
 constexpr uint64_t kCountStep = 10000;
 
 ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
@@ -47,7 +47,8 @@ void check_deadline(const Context& context, uint64_t deadline_ns) {
   throw error_from_status(KVS_E_TIMEOUT, "the scan took longer than the request's timeout");
 }
 
-// A page has an item unless there is none: an empty one would look like the end of the list.
+// Scans until it finds an item or the range ends: an empty page would look like the end of the
+// list.
 Response page_response(const Context& context, ListPlan plan, const Reader& reader,
                        uint64_t deadline_ns) {
   Response response;

@@ -1,4 +1,4 @@
-// What the two forms of a list, pages and streams, have in common.
+// Declarations shared by paged and streamed lists.
 #pragma once
 
 #include <string>
@@ -10,25 +10,26 @@
 namespace kvstore::http {
 
 struct ListPlan {
-  KeyRange range;      // as asked: what a cursor belongs to
-  KeyRange rest;       // what is left of it after the cursor
+  KeyRange range;      // the requested range, to which cursors are tied
+  KeyRange rest;       // the part of `range` after the cursor
   uint64_t limit = 0;  // 0: all
   bool keys_only = false;
 };
 
-// Keys and values of one page; base64 makes 4 MiB of it.
+// Total size of the keys and values in one page. This is 4 MiB in base64.
 inline constexpr uint64_t kPageBytes = 3 << 20;
 inline constexpr std::string_view kLines = "application/x-ndjson";
 
-// The items of one revision, one JSON object a line, large values included, in bounded memory.  The
-// last line is {"end":true,"revision","count","more","cursor"?}, or {"error":{...}}: a stream
-// without either was cut.  When the engine ends the reader because the client takes too long, the
-// stream goes on with another one at the same revision.  search_ns: how long the search for the
-// next item may take.
+// Streams the items of one revision, one JSON object per line. Includes large values and uses
+// bounded memory. `search_ns` limits the time spent searching for each next item.
+//
+// The last line is {"end":true,"revision","count","more","cursor"?} or {"error":{...}}. A stream
+// with neither was truncated. If the engine expires the reader because the client is slow, the
+// stream continues with a new reader at the same revision.
 Response stream_response(Context& context, StreamCall call, ListPlan plan, Reader reader,
                          uint64_t search_ns);
 
-// The last line.  `cursor`: where to go on, empty when there is nothing more.
+// Appends the last line. `cursor` is the position to resume from, or empty if no items remain.
 void append_end_line(uint64_t revision, uint64_t count, const std::string& cursor,
                      std::string* out);
 

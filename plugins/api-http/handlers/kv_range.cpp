@@ -1,8 +1,9 @@
-// DELETE /api/v1/kv: a range of keys, in one transaction when it fits, else piece by piece.
+// DELETE /api/v1/kv: deletes a range, in one transaction if it fits and otherwise in pieces.
 //
-// Under an Idempotency-Key each piece takes effect once, and a repetition gets the results of those
-// that were done: it goes on where they end, and comes to the same end once there is one.  So a
-// piece is given up before smaller ones take its place (once.hpp); the sizes follow from that.
+// With an Idempotency-Key, each piece takes effect once. A retry replays the results of the
+// completed pieces and continues after them, unless one of them reached the end of the range. A
+// piece is cancelled before smaller ones replace it (see once.hpp), so every attempt uses the same
+// sizes.
 #include <array>
 #include <optional>
 
@@ -16,32 +17,32 @@
 namespace kvstore::http {
 namespace {
 
-// Keys that the engine takes in one transaction.
+// Maximum number of keys that the engine deletes in one transaction.
 constexpr uint64_t kPieceKeysMax = 10'000;
-// What a piece shrinks by when its keys and values are too many bytes for one transaction.
+// Factor by which a piece shrinks if its keys and values are too large for one transaction.
 constexpr uint64_t kShrink = 8;
-// For a request that names no timeout.
+// Default timeout of a range delete.
 constexpr uint64_t kRangeDeadlineMs = 30'000;
 
 struct RangePlan {
   KeyRange range;
-  uint64_t limit = 0;   // keys at most, in one transaction; 0: all of them
+  uint64_t limit = 0;   // delete at most this many keys, in one transaction; 0: no limit
   bool atomic = false;  // all or none
 };
 
-// What one transaction came to.
+// The outcome of one transaction.
 struct Piece {
   std::optional<ApiError> error;
   kvs_status status = KVS_OK;
   bool replayed = false;
-  bool is_mark = false;  // it has no operation
+  bool is_mark = false;  // the transaction has no operation
   uint64_t deleted = 0, revision = 0, term = 0;
 };
 
 // Runs on the exchange's thread.
 class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
  public:
-  // key: the Idempotency-Key; empty: none.
+  // `key` is the Idempotency-Key, or empty.
   RangeDelete(Context& context, ExchangePtr exchange, const kvs_call& call, RangePlan plan,
               std::string key)
       : context_(context),
@@ -91,7 +92,8 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     return digest.add(plan.limit).add(plan.atomic ? 1 : 0).sum();
   }
 
-  // Of the piece under way.  The first one at its first size has the key itself.
+  // Returns the request id of the current piece. The first piece, at its initial size, uses the
+  // Idempotency-Key itself.
   std::string id() const {
     if (!once_) return {};
     return number_ == 0 && shrunk_ == 0 ? once_->key() : once_->piece('d', number_, shrunk_);
@@ -162,7 +164,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     start_piece();
   }
 
-  // Makes sure that no attempt, now or later, carries out the piece at this size.
+  // Cancels the piece, so that no current or future attempt executes it at this size.
   void give_up(bool id_is_taken) {
     const OnceRequest::Mark mark(*once_);
     submit(mark.get(), id_is_taken ? &RangeDelete::go_on_smaller : &RangeDelete::go_on_given_up);
@@ -170,7 +172,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
 
   void go_on_given_up(const Piece& mark) {
     if (mark.status == KVS_E_CONFLICT) {
-      start_piece();  // it was done meanwhile, by another attempt: its result is there
+      start_piece();  // another attempt executed it; get the stored result
     } else {
       go_on_smaller(mark);
     }
@@ -226,7 +228,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   const RangePlan plan_;
   std::optional<OnceRequest> once_;
   uint64_t piece_keys_;
-  uint64_t number_ = 0, shrunk_ = 0;  // of the piece under way
+  uint64_t number_ = 0, shrunk_ = 0;  // these identify the current piece
   bool all_replayed_ = true;
   uint64_t deleted_ = 0, transactions_ = 0, revision_ = 0, term_ = 0;
 };

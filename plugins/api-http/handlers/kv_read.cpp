@@ -45,11 +45,11 @@ std::optional<EntityTags> tags_of(const Request& request, const char* name) {
   const auto value = request.headers->find(name);
   if (!value) return std::nullopt;
   auto tags = parse_entity_tags(*value);
-  // A tag that this server never gave matches nothing.
+  // A tag that this server cannot have issued matches nothing.
   return tags ? *tags : EntityTags{};
 }
 
-// The answer when the item need not be sent; nothing when it must.
+// Returns the 304 or 412 response to a conditional GET, or nullopt if the item must be sent.
 std::optional<Response> conditional_answer(const GetPlan& plan, const kvs_item& item) {
   if (plan.if_match && !plan.if_match->contains(item.mod_revision)) {
     ApiError error(412, "precondition_failed",
@@ -62,7 +62,7 @@ std::optional<Response> conditional_answer(const GetPlan& plan, const kvs_item& 
   return response;
 }
 
-// Everything of the answer but a value that stands apart.
+// Builds the response, except for a value that must be streamed. `tail` follows the value.
 Response item_response(const GetPlan& plan, const kvs_item& item, std::string* tail) {
   if (auto answer = conditional_answer(plan, item)) return std::move(*answer);
   Response response;
@@ -156,7 +156,7 @@ kvs_read_options parse_read_options(const Params& params) {
 
 bool read_may_wait(const Request& request) {
   QueryPairs pairs;
-  if (!parse_query(request.query, &pairs)) return false;  // it is malformed, and refused
+  if (!parse_query(request.query, &pairs)) return false;  // the handler will reject it
   bool stale = false;
   for (const auto& [name, value] : pairs) {
     if (name == "min_revision") return true;

@@ -1,4 +1,4 @@
-// What GET of a key and of a list share: consistency, and values streamed from a reader.
+// Read options and value streaming, shared by key reads and lists.
 #pragma once
 
 #include <string>
@@ -13,19 +13,19 @@ namespace kvstore::http {
 
 // Throws ApiError(400).
 kvs_read_options parse_read_options(const Params& params);
-// Whether a read may have to wait: for a leader's word, or for a revision.
+// Returns true if the read may have to wait for the leader or for a revision.
 bool read_may_wait(const Request& request);
 
-// Gives a value of known size in pieces of about 1 MiB.
+// Reads a value of known size in pieces of about 1 MiB.
 class ValuePieces {
  public:
   ValuePieces(std::string key, uint64_t value_bytes, bool base64)
       : key_(std::move(key)), value_bytes_(value_bytes), base64_(base64) {}
 
-  // Bytes that all pieces have together.
+  // Returns the total size of all pieces.
   uint64_t total_bytes() const;
   bool at_end() const { return offset_ == value_bytes_; }
-  // Appends the next piece; throws ApiError when the value is shorter than was said.
+  // Appends the next piece. Throws ApiError if the value is shorter than `value_bytes`.
   void next(const Reader& reader, std::string* out);
 
  private:

@@ -1,4 +1,4 @@
-// GET /api/v1/kv as lines of JSON.
+// GET /api/v1/kv as an NDJSON stream.
 #include <algorithm>
 
 #include "handlers/kv_common.hpp"
@@ -9,10 +9,10 @@
 namespace kvstore::http {
 namespace {
 
-// What a stream reads at a time.
+// Limits for one scan.
 constexpr uint64_t kStreamItems = 1000;
 constexpr uint64_t kStreamBytes = 768 << 10;
-// How long a new reader may take.
+// Timeout for opening a replacement reader.
 constexpr uint64_t kReopenNs = 5'000'000'000;
 
 class LineSource final : public BodySource {
@@ -31,7 +31,7 @@ class LineSource final : public BodySource {
     try {
       if (!ended_) search(out);
     } catch (const ApiError& e) {
-      // Whole lines stand before it; the status has been sent long ago.
+      // The status may already have been sent, so report the error after the last complete line.
       out->append(error_response(e).body);
       return KVS_E_END;
     }
@@ -41,7 +41,7 @@ class LineSource final : public BodySource {
   }
 
  private:
-  // Other versions and deleted keys are passed over: the next item may be far away.
+  // The scan skips other versions and deleted keys, so finding the next item can take a long time.
   void search(std::string* out) {
     const uint64_t until_ns = context_.host().now_ns() + search_ns_;
     do {
@@ -66,14 +66,14 @@ class LineSource final : public BodySource {
     try {
       more_ = reader_.scan(&plan_.rest, plan_.keys_only, items, kStreamBytes, take);
     } catch (...) {
-      account();  // they stand in `out`
+      account();  // the delivered items are already in `out`
       throw;
     }
     account();
     ended_ = !more_ || (plan_.limit != 0 && left_ == 0);
   }
 
-  // False when the item's value must be streamed before the scan goes on.
+  // Returns false if the item's value must be streamed before the scan continues.
   bool append(const kvs_item& item, std::string* out) {
     if (plan_.keys_only || !value_is_apart(item)) {
       append_item(item, !plan_.keys_only, out);
@@ -98,7 +98,7 @@ class LineSource final : public BodySource {
     return KVS_OK;
   }
 
-  // A reader that the engine ended is replaced once; a new one serves at least what failed.
+  // If the engine has expired the reader, retries once. A new reader lasts for at least one read.
   template <typename Fn>
   void read_with_patience(Fn read) {
     try {
@@ -114,7 +114,7 @@ class LineSource final : public BodySource {
     const kvs_call call = call_.make(context_.host().now_ns() + kReopenNs);
     kvs_read_options options{};
     options.struct_size = sizeof options;
-    options.consistency = KVS_READ_STALE;  // this node has had the revision
+    options.consistency = KVS_READ_STALE;  // this node has already applied the revision
     options.revision = revision_;
     reader_ = Reader();
     reader_ = context_.engine->read_open_and_wait(call, options);
@@ -126,7 +126,7 @@ class LineSource final : public BodySource {
   Reader reader_;
   const uint64_t revision_;
   const uint64_t search_ns_;
-  uint64_t left_;  // of the limit; 0: no limit
+  uint64_t left_;  // items left until the limit; 0: no limit
   uint64_t count_ = 0;
   bool more_ = false;
   bool ended_ = false;

@@ -1,6 +1,6 @@
-// PUT of a large value: the body goes up in parts while it arrives, and one transaction then refers
-// to the upload.  One part is written while the next one arrives: memory is two parts and a piece
-// of the body, whatever the value's size.
+// PUT of a large value. The body is uploaded in parts as it arrives, and one transaction then
+// refers to the upload. One part is written while the next one arrives. Memory use is two parts and
+// one piece of the body, regardless of the size of the value.
 #include <kvstore/sdk/guard.hpp>
 
 #include "handlers/kv_write.hpp"
@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kPartBytes = 1 << 20;
 
-// Everything runs on the exchange's thread; completions post themselves there.
+// Runs on the exchange's thread. Completions post their work to that thread.
 class PutUpload : public std::enable_shared_from_this<PutUpload> {
  public:
   PutUpload(Context& context, ExchangePtr exchange, const Request& request, WritePlan plan,
@@ -24,7 +24,7 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
         remote_address_(sdk::view(call.remote_address)) {
     call_.credential = sdk::slice(credential_);
     call_.remote_address = sdk::slice(remote_address_);
-    call_.request_id = sdk::slice(plan_.request_id);  // the plan has moved
+    call_.request_id = sdk::slice(plan_.request_id);  // the plan was moved
     if (request.is_json()) parser_.emplace(context.config.max_key_bytes);
     if (!parser_) total_bytes_ = request.content_length.value_or(0);
   }
@@ -59,8 +59,9 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
     }
   }
 
-  // Sends the next part when none is under way.  A full part waits until more of the value has
-  // come, so that how the body is cut never decides whether a value is uploaded.
+  // Writes the next part unless a write is in progress. A full part is held until more data
+  // arrives, so that the choice between an upload and an inline value depends only on the value's
+  // size.
   void flush() {
     if (writing_ || part_.empty() || (part_.size() <= kPartBytes && !ended_)) return;
     // A value that fits into one part goes into the transaction itself.
@@ -107,11 +108,11 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
   const WritePlan plan_;
   kvs_call call_;
   const std::string credential_, remote_address_;
-  std::optional<PutBodyParser> parser_;  // of a JSON body; otherwise the body is the value
+  std::optional<PutBodyParser> parser_;  // set for JSON; otherwise the body is the value
   Upload upload_;
   std::string part_;  // decoded and not yet written
   uint64_t value_bytes_ = 0;
-  uint64_t total_bytes_ = 0;  // of the value; 0: not known
+  uint64_t total_bytes_ = 0;  // size of the value; 0: unknown
   bool writing_ = false;
   bool reading_ = false;
   bool ended_ = false;

@@ -26,7 +26,7 @@ const kvs_item* item_at(const kvs_result& result, uint32_t index) {
   return &result.ops[index].items[0];
 }
 
-// The answer when a condition did not hold: the else branch looked at the key.
+// Builds the response for a failed condition from the key that the else branch read.
 Response precondition_failed(const kvs_result& result) {
   const kvs_item* item = item_at(result, 0);
   ApiError error(412, "precondition_failed",
@@ -133,7 +133,7 @@ std::vector<Condition> parse_conditions(const Request& request) {
     if (tags.any) {
       conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
     } else {
-      // Revision 0 would mean "absent", which is not what a tag can say.
+      // Also require that the key exists. Otherwise the tag "0" would match a missing key.
       conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
       conditions.push_back({KVS_CMP_MOD_REVISION, KVS_CMP_EQ, tags.revisions[0]});
     }

@@ -22,8 +22,8 @@ struct WritePlan {
   std::string key;
   std::vector<Condition> conditions;
   bool want_previous = false;
-  uint64_t lease = 0;      // of a put; 0: none
-  uint64_t ttl_ms = 0;     // of a put; 0: none
+  uint64_t lease = 0;      // put only; 0: none
+  uint64_t ttl_ms = 0;     // put only; 0: none
   std::string request_id;  // empty: none
 
   // Throws ApiError(400).
@@ -33,14 +33,14 @@ struct WritePlan {
 // Throws ApiError(400) for headers that cannot be expressed as conditions.
 std::vector<Condition> parse_conditions(const Request& request);
 
-// Proposes the put and answers with its outcome.  The value is `value` or, when upload is given,
-// what was uploaded.  `keep` lives until the transaction is complete.
+// Proposes the put and responds with its outcome. The value is `upload` if that is not null, and
+// otherwise `value`. `keep` is kept alive until the transaction completes.
 template <typename Keep>
 void submit_put(Context& context, const ExchangePtr& exchange, const kvs_call& call,
                 const WritePlan& plan, std::string_view value, kvs_upload* upload, Keep keep);
 
-// The transaction of a plan: `op` and then a look at the key's versions, or only the look when a
-// condition fails.  Its arrays point into this object.
+// The transaction for a plan. It executes `op` and then, if `look_after` is true, reads the key's
+// versions. If a condition fails, it only reads them. Its arrays point into this object.
 class WriteTxn {
  public:
   WriteTxn(const WritePlan& plan, kvs_op op, bool look_after);
@@ -55,7 +55,7 @@ class WriteTxn {
   kvs_txn txn_{};
 };
 
-// Answers of a completed transaction.
+// These build the response for a completed transaction.
 Response put_response(const kvs_result& result, std::string_view key, bool want_previous);
 Response delete_response(const kvs_result& result, std::string_view key, bool want_previous);
 

@@ -1,4 +1,4 @@
-// Leases: JSON in, one control verb, JSON out.
+// Lease routes. Each one calls a single control verb.
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
@@ -43,7 +43,7 @@ void handle_grant(Context& context, const Request& request, const ExchangePtr& e
   call_verb(context, request, params, exchange, "lease.grant", command);
 }
 
-// The only thing to post below a lease.
+// Keepalive is the only POST route under /leases/{id}.
 void handle_keep_alive(Context& context, const Request& request, const ExchangePtr& exchange) {
   if (!request.tail.ends_with(kKeepAlive)) {
     throw ApiError(404, "unknown_route", "only /leases/{id}/keepalive takes POST");

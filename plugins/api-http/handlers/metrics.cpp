@@ -1,4 +1,4 @@
-// Metrics in the Prometheus text format, as the host gives them.
+// Serves the host's metrics in the Prometheus text format.
 #include "context.hpp"
 #include "handlers/routes.hpp"
 
@@ -7,7 +7,7 @@ namespace {
 
 void handle_metrics(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {});
-  // Collecting may take locks and walk many series: not inside the handler.
+  // Collecting metrics may take locks and visit many series, so it must not run on the event loop.
   exchange->post([&context, exchange] {
     guarded(context.host(), *exchange, [&] {
       Response response;

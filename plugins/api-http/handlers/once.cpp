@@ -5,7 +5,7 @@
 namespace kvstore::http {
 namespace {
 
-// Above every revision.
+// Greater than any revision.
 constexpr uint64_t kNeverReached = uint64_t{1} << 63;
 
 }  // namespace

@@ -1,15 +1,17 @@
-// Requests that become several transactions and take effect once under an Idempotency-Key.
+// Idempotency for requests that are split into several transactions, called pieces.
 //
-// Every transaction of such a request has an id of its own, made of the key, the whole request and
-// its number among the pieces, and the engine executes an id once.  What a piece consists of has to
-// be the same in every attempt, on every node; where that depends on what the engine says, the log
-// decides: a piece that was refused and is to be replaced by smaller ones is first given up, by a
-// transaction without operations under the id of the piece.  Whichever of the two came first counts
-// for all attempts, since the engine says CONFLICT to the other one.
+// Each piece has its own request id, derived from the Idempotency-Key, the whole request and the
+// piece number. The engine executes each id only once.
 //
-// Under the key itself stands the only piece of a request, or its first one, or the claim: the
-// transaction without operations again, before the pieces.  All of them carry the digest of the
-// whole request, so that another request under the key is a CONFLICT before it has done anything.
+// A piece must have the same contents in every attempt and on every node. Where the contents depend
+// on a result from the engine, the log decides. Before a rejected piece is replaced by smaller
+// ones, it is cancelled by an empty transaction with the same id. Whichever of the two commits
+// first applies to all attempts, because the engine returns CONFLICT for the other.
+//
+// The Idempotency-Key itself is the id of the request's first transaction. That is either its first
+// piece or a claim, an empty transaction that precedes the pieces. It carries the digest of the
+// whole request, so a different request with the same key fails with CONFLICT before it has any
+// effect.
 #pragma once
 
 #include <array>
@@ -31,13 +33,13 @@ class OnceRequest {
     return piece_id(key_, digest_, kind, number, part);
   }
 
-  // For transactions that name no key.
+  // A placeholder for transactions that do not refer to a single key.
   static constexpr std::string_view kAnyKey{"\0", 1};
-  // Two compares that always hold and that no other request has.  Borrow `of_key`; one that the
-  // transaction names anyway costs no look-up.
+  // Returns two compares that are always true and unique to this request. They borrow `of_key`.
+  // Pass a key that the transaction already uses to avoid an extra lookup.
   std::array<kvs_compare, 2> compares(std::string_view of_key) const;
 
-  // The claim, or what gives a piece up.  Borrows this object.
+  // An empty transaction that claims the key or cancels a piece. get() points into this object.
   class Mark {
    public:
     explicit Mark(const OnceRequest& once);

@@ -1,4 +1,4 @@
-// The range that the query of GET /kv and DELETE /kv names.
+// The key range in the query of GET /kv and DELETE /kv.
 #pragma once
 
 #include "context.hpp"
@@ -6,7 +6,7 @@
 
 namespace kvstore::http {
 
-// From prefix, or start and end; every key without them.  Throws ApiError(400).
+// Parses `prefix`, or `start` and `end`. The default is all keys. Throws ApiError(400).
 KeyRange parse_range(const Context& context, const Params& params);
 
 }  // namespace kvstore::http

@@ -1,5 +1,5 @@
-// Every resource of the API adds its routes by one function; all of them are called in
-// all_routes().  A new route is one more file with its own add_..._routes.
+// Each API resource registers its routes in one function, which all_routes() calls. To add a
+// resource, add a file with its own add_..._routes().
 #pragma once
 
 #include "router.hpp"

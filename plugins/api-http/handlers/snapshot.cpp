@@ -1,4 +1,4 @@
-// The node's state as a file: GET gives it away, POST has the node keep one for itself.
+// Snapshot routes. GET downloads the node's state as a file. POST takes a local snapshot.
 #include <utility>
 
 #include "handlers/kv_common.hpp"
@@ -9,7 +9,7 @@
 namespace kvstore::http {
 namespace {
 
-// The state has to reach the disk.
+// The timeout is long because the state must be synced to disk.
 constexpr uint64_t kDefaultSyncMs = 60'000;
 constexpr uint64_t kSnapshotPieceBytes = 1 << 20;
 
@@ -18,7 +18,7 @@ class SnapshotSource final : public BodySource {
   SnapshotSource(const sdk::Host& host, Snapshot snapshot, std::string first)
       : host_(host), snapshot_(std::move(snapshot)), first_(std::move(first)) {}
 
-  // A failure cuts the connection: the file has no end mark then, either.
+  // A failure closes the connection, and leaves the file without its end marker.
   kvs_status next(std::string* out) override {
     if (!first_.empty()) {
       out->swap(first_);
@@ -38,8 +38,8 @@ class SnapshotSource final : public BodySource {
   std::string first_;
 };
 
-// What was acknowledged before the request is in the reader's revision, and the snapshot is of that
-// revision or a newer one.
+// The reader's revision includes every write acknowledged before the request. The snapshot is taken
+// at that revision or a later one.
 void handle_download(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"consistency", "max_staleness", "min_revision"});
   const kvs_call call = make_call(context, request, params);
@@ -53,7 +53,7 @@ void handle_download(Context& context, const Request& request, const ExchangePtr
         response.revision = reader.revision();
         response.term = reader.term();
         reader = Reader();
-        // What prevents it is said with a status of its own, as long as nothing was sent.
+        // Read the first piece now, while a failure can still be reported with its own HTTP status.
         std::string first;
         snapshot.read(kSnapshotPieceBytes, &first);
         response.set_header(

@@ -1,4 +1,4 @@
-// What long answers keep of the call that asked for them.
+// Call attributes for long-running responses.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace kvstore::http {
 
-// Who asks for a stream: what is left of a kvs_call when its request is gone.
+// A copy of the flags and client identity of a kvs_call that can outlive the request.
 struct StreamCall {
   explicit StreamCall(const kvs_call& call)
       : flags(call.flags),
@@ -15,7 +15,7 @@ struct StreamCall {
         credential(sdk::view(call.credential)),
         remote_address(sdk::view(call.remote_address)) {}
 
-  // Borrows from this.
+  // Returns a call that borrows from this object.
   kvs_call make(uint64_t deadline_ns) const {
     kvs_call call{};
     call.struct_size = sizeof call;

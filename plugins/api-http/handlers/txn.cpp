@@ -1,4 +1,4 @@
-// POST /api/v1/txn: compares, and one of two lists of operations, atomically.
+// POST /api/v1/txn: evaluates compares and executes one of two operation lists, atomically.
 #include "context.hpp"
 #include "handlers/json_body.hpp"
 #include "handlers/kv_common.hpp"
@@ -10,9 +10,9 @@
 namespace kvstore::http {
 namespace {
 
-// Base64 of what the engine takes in one transaction, and the fields around it.
+// Large enough for the engine's largest transaction in base64, plus the surrounding JSON.
 constexpr uint64_t kTxnBodyBytesMax = 2 << 20;
-// Above what one transaction delivers (4 MiB): nothing is left out.
+// Larger than the result limit of a transaction (4 MiB), so no value is omitted.
 constexpr uint64_t kTxnValueBytesMax = 8 << 20;
 
 // The transaction of a document, whose strings it borrows.

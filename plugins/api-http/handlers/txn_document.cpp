@@ -12,7 +12,7 @@
 namespace kvstore::http {
 namespace {
 
-// What may name the keys.
+// The ways in which an object may specify its keys.
 enum class Keys : uint8_t {
   kOne,         // a key
   kOneOrRange,  // a key or a range, and "all" for every key
@@ -30,7 +30,7 @@ std::optional<std::string> take_base64(FlatObject& object, std::string_view name
   return bytes;
 }
 
-// Bytes under `name` as text or under "<name>_base64".
+// Takes the field `name` as text, or the field "<name>_base64" as base64.
 std::optional<std::string> take_bytes(FlatObject& object, const std::string& name,
                                       const Config& config) {
   const std::string encoded = name + "_base64";
@@ -57,7 +57,7 @@ RangeSpec bounded(std::optional<std::string> start, std::optional<std::string> e
   return range;
 }
 
-// A range, or nothing when the object names none.
+// Returns nullopt if the object specifies no range.
 std::optional<RangeSpec> take_range(FlatObject& object, const Config& config) {
   auto prefix = take_bytes(object, "prefix", config);
   auto start = take_bytes(object, "start", config);
@@ -126,7 +126,7 @@ void take_limit(FlatObject& object, const Config& config, OpSpec* op) {
   op->limit = *limit;
 }
 
-// As in queries: a text such as "30s", or a number of seconds.
+// Accepts a string such as "30s" or a number of seconds, as queries do.
 uint64_t take_ttl_ms(FlatObject& object) {
   if (!object.has("ttl")) return 0;
   const auto text = object.is_string("ttl") ? object.take_string("ttl")
@@ -136,7 +136,7 @@ uint64_t take_ttl_ms(FlatObject& object) {
   return *ms;
 }
 
-// What only a put has.
+// Takes the fields that are specific to a put.
 void take_put(FlatObject& object, OpSpec* op) {
   auto value = take_value(object);
   if (!value) throw object.error("value", "missing");
@@ -160,7 +160,7 @@ OpName take_op_name(FlatObject& object, bool ranges) {
                      ranges ? "must be put, delete, get or range" : "must be put, delete or get");
 }
 
-// ranges: as a transaction has them; a batch has single keys alone.
+// `ranges` is true for transactions. Batches allow only single keys.
 OpSpec take_op(FlatObject& object, bool ranges, const Config& config) {
   OpSpec op;
   op.name = take_op_name(object, ranges);
@@ -211,7 +211,7 @@ uint32_t take_compare_op(FlatObject& object) {
   throw object.error("op", "must be =, !=, < or >");
 }
 
-// "exists" is a question about the version, which an absent key has as 0.
+// "exists" is implemented as a version compare, because a missing key has version 0.
 void take_exists(FlatObject& object, CompareSpec* compare) {
   const bool wanted = object.take_boolean("value").value_or(true);
   if (compare->op != KVS_CMP_EQ) throw object.error("op", "must be = with target exists");
@@ -251,7 +251,7 @@ CompareSpec take_compare(FlatObject& object, const Config& config) {
   return compare;
 }
 
-// Two puts of a key in one transaction have no order of effects that everybody would guess.
+// Rejects two puts of the same key in one branch, because their combined effect is not obvious.
 void check_puts(const std::vector<OpSpec>& ops, const char* list) {
   std::vector<std::pair<std::string_view, size_t>> puts;
   for (size_t i = 0; i < ops.size(); ++i) {

@@ -1,4 +1,4 @@
-// The JSON bodies of POST /txn and POST /batch as data.  The README has their fields.
+// Parses the JSON bodies of POST /txn and POST /batch. The plugin's README describes the fields.
 #pragma once
 
 #include <cstdint>
@@ -13,10 +13,10 @@
 
 namespace kvstore::http {
 
-// Values in transactions and batches; larger ones go up by PUT.
+// Maximum size of a value in a transaction or batch. Larger values require PUT.
 inline constexpr uint64_t kInlineValueBytesMax = 1 << 20;
 
-// The keys that an operation or a compare names.
+// The keys to which an operation or a compare applies.
 struct RangeSpec {
   uint32_t kind = KVS_RANGE_KEY;
   std::string key, end;
@@ -47,7 +47,7 @@ struct OpSpec {
   uint64_t ttl_ms = 0;  // 0: none
   bool has(uint32_t flag) const { return (flags & flag) != 0; }
   bool writes() const { return name == OpName::kPut || name == OpName::kDelete; }
-  // Reads of a range ask for one item more than the limit, to know whether there are more.
+  // A range read requests one item more than its limit, to detect whether more items exist.
   kvs_op to_abi() const;
 };
 
@@ -63,8 +63,8 @@ struct BatchOp {
   bool is_conditional() const { return if_absent || if_mod_revision.has_value(); }
 };
 
-// Both throw ApiError(400) that begins with the path of what is wrong ("then[3].value"), or 413 for
-// a value above kInlineValueBytesMax.
+// Both throw ApiError(400) with a message that starts with the path of the invalid field, such as
+// "then[3].value". They throw ApiError(413) for a value larger than kInlineValueBytesMax.
 TxnDocument parse_txn_document(std::string_view body, const Config& config);
 std::vector<BatchOp> parse_batch_document(std::string_view body, const Config& config);
 

@@ -33,7 +33,7 @@ void append_items(const char* field, const kvs_op_result& result, uint64_t count
   out->push_back(']');
 }
 
-// The one item of an operation on a single key, or null.
+// Appends the item of a single-key operation, or null.
 void append_single(const char* field, const kvs_op_result& result, bool with_value,
                    ValueBudget* budget, std::string* out) {
   if (result.item_count != 0) {
@@ -57,7 +57,7 @@ void append_range(const OpSpec& op, const kvs_op_result& result, bool omitted, V
   out->append(",\"more\":").append(count < found ? "true" : "false");
 }
 
-// A replay that was too large to be kept has either all of its items, without values, or none.
+// A shortened replay has either all of its items, without their values, or no items.
 bool lacks_items(const kvs_result& result) {
   return result.replayed == KVS_REPLAYED_SHORTENED &&
          std::all_of(result.ops, result.ops + result.op_count,

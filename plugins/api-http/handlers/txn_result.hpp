@@ -1,4 +1,4 @@
-// Results of operations as JSON, in transactions and batches alike.
+// Formats the operation results of transactions and batches as JSON.
 #pragma once
 
 #include <atomic>
@@ -10,27 +10,27 @@
 
 namespace kvstore::http {
 
-// How many bytes of values an answer may still hold.  [any-thread]
+// The number of value bytes that a response may still include. [any-thread]
 class ValueBudget {
  public:
   explicit ValueBudget(uint64_t bytes) : left_(bytes) {}
-  // False when they do not fit: then the value is left out.
+  // Reserves `bytes`. Returns false if they do not fit; the caller then omits the value.
   bool take(uint64_t bytes);
 
  private:
   std::atomic<uint64_t> left_;
 };
 
-// Appends `"op":"put","mod_revision":7,"prev":...` and the like, without braces, for the operation
-// at ops[index] of the result.  Items that a replay has lost are marked by `"omitted":true`.
+// Appends the JSON members for result.ops[index] without braces, for example
+// `"op":"put","mod_revision":7,"prev":...`. Adds `"omitted":true` if a replay lacks the items.
 void append_op_result(const OpSpec& op, const kvs_result& result, size_t index, ValueBudget* budget,
                       std::string* out);
 
-// `"item":{...}` of a key that was read.
+// Appends `"<field>":{...}` for an item that was read.
 void append_item_field(const char* field, const kvs_item& item, bool with_value,
                        ValueBudget* budget, std::string* out);
 
-// Throws ApiError(500) when the engine did not give one result for each operation.
+// Throws ApiError(500) unless the engine returned one result for each operation.
 void check_op_count(const kvs_result& result, size_t count);
 
 }  // namespace kvstore::http

@@ -1,4 +1,4 @@
-// GET /api/v1/watch: changes as they happen, as Server-Sent Events, lines of JSON, or a long poll.
+// GET /api/v1/watch: delivers changes as Server-Sent Events, as NDJSON or by long polling.
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
 #include "handlers/watch_stream.hpp"
@@ -12,7 +12,7 @@ constexpr std::string_view kLines = "application/x-ndjson";
 constexpr std::string_view kEventStream = "text/event-stream";
 constexpr uint64_t kWaitMaxMs = 600'000;
 
-// What is watched: a single key, or a range.
+// The watched key or range.
 struct Target {
   std::string key;
   KeyRange range;
@@ -51,7 +51,7 @@ Target parse_target(const Context& context, const Params& params) {
   return target;
 }
 
-// 0: from now on.
+// Returns the first revision to deliver, or 0 to deliver only future changes.
 uint64_t parse_from(const Request& request, const Params& params) {
   const std::string_view last_id = request.header("Last-Event-ID");
   if (!last_id.empty()) {
@@ -86,7 +86,7 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
     return plan;
   }
   if (request.accepts(kLines)) plan.format = WatchFormat::kLines;
-  // Lines have no other sign of life that every client passes over.
+  // NDJSON has no heartbeat that every client ignores, so it reports progress by default.
   plan.with_progress = params.boolean("progress", plan.format == WatchFormat::kLines);
   return plan;
 }
@@ -110,7 +110,7 @@ void handle_watch(Context& context, const Request& request, const ExchangePtr& e
   kvs_read_options now{};
   now.struct_size = sizeof now;
   now.consistency = KVS_READ_STALE;
-  // What this node has: a watch is served from it.
+  // A watch is served from this node's state, so read the local revision.
   context.engine->read_open(exchange, call, now,
                             [&context, exchange, head_only, plan, target = std::move(target),
                              credential = std::string(sdk::view(call.credential)),

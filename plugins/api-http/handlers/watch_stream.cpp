@@ -7,7 +7,7 @@
 namespace kvstore::http {
 namespace {
 
-// revision: what the engine names with the end of a watch.
+// `revision` is the one that the engine reported when it ended the watch.
 ApiError end_error(kvs_status status, uint64_t revision) {
   const std::string next = std::to_string(revision + 1);
   if (status == KVS_E_COMPACTED) {
@@ -69,10 +69,10 @@ void WatchStream::on_batch(void* user, kvs_status status, const kvs_event* e, ui
     } else {
       self->add(e, n, revision);
     }
-    // Progress alone is told with the next sign of life.
+    // Progress without events is reported with the next heartbeat.
     if (self->wake_ && (n != 0 || status != KVS_OK)) self->wake_();
   } catch (...) {
-    // No memory: what is in text_ may be cut, so nothing of it is sent.
+    // Out of memory. text_ may be truncated, so discard it.
     self->text_.clear();
     self->ended_ = true;
   }
@@ -93,7 +93,7 @@ void WatchStream::allow_next() {
   engine_->table()->watch_credit(handle_, 1);
 }
 
-// One batch is enough, but for the rest of its last revision.
+// A long poll returns one batch, plus the remainder of that batch's last revision.
 void WatchStream::add_to_document(const kvs_event* e, uint32_t n, uint64_t revision) {
   if (complete_) return;
   for (uint32_t i = 0; i < n; ++i) {
@@ -119,13 +119,13 @@ void WatchStream::end(kvs_status status, uint64_t revision) {
   ended_ = true;
   const ApiError error = end_error(status, revision);
   if (format_ == WatchFormat::kDocument) {
-    // Changes that are there are worth more than the reason why no more will come.
+    // If there are complete revisions, return them instead of the error.
     if (whole_bytes_ == 0) error_ = error;
     text_.resize(whole_bytes_);
     complete_ = true;
     return;
   }
-  // After a compaction the present has to be read first: there is nothing to resume from.
+  // After a compaction the client cannot resume. It must read the current state first.
   append_watch_end(format_, error, status == KVS_E_COMPACTED ? 0 : revision + 1, &text_);
 }
 
@@ -140,7 +140,7 @@ StreamPiece WatchStream::take(uint64_t now_ns) {
   StreamPiece piece;
   const bool first = due_ns_ == 0;
   if (text_.empty() && !ended_ && (first || now_ns >= due_ns_)) {
-    // The first one tells a client that has seen nothing yet where it stands.
+    // The first message tells the client its starting revision.
     if (with_progress_) {
       append_progress(format_, revision_, &text_);
     } else if (!first || format_ == WatchFormat::kEvents) {
@@ -161,7 +161,7 @@ StreamPiece WatchStream::take_document(uint64_t now_ns) {
   if (due_ns_ == 0) due_ns_ = now_ns + wait_ns_;
   StreamPiece piece;
   piece.due_ns = due_ns_;
-  // The rest of a revision that has begun is on its way.
+  // If a revision is incomplete, wait for the rest of it even after the deadline.
   const bool nothing_came = now_ns >= due_ns_ && text_.empty();
   if (!complete_ && !ended_ && !nothing_came) {
     if (now_ns >= due_ns_) piece.due_ns = UINT64_MAX;

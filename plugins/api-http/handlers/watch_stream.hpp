@@ -1,4 +1,4 @@
-// One watch of the engine as the stream of an answer.
+// Streams the events of an engine watch as an HTTP response.
 #pragma once
 
 #include <cstdint>
@@ -20,18 +20,19 @@ struct WatchPlan {
   bool with_progress = false;
   WatchFormat format = WatchFormat::kEvents;
   uint64_t heartbeat_ms = 0;
-  uint64_t wait_ms = 0;  // of a long poll
+  uint64_t wait_ms = 0;  // long poll only
 };
 
-// Memory: the engine gives one batch at a time, and the next only while less than kBufferMax of
-// text is under way.  A batch is about 128 KiB, or one change of two values of 1 MiB: a client that
-// does not read holds some hundred KiB, and never more than 4 MiB.
+// Memory: the engine delivers one batch at a time. The next batch is requested only while less than
+// kBufferMax bytes are unsent. A batch is about 128 KiB, or one change with two 1 MiB values. A
+// client that stops reading typically holds a few hundred KiB, and never more than 4 MiB.
 //
-// Concurrency: the engine's thread writes, the front's takes.
+// Concurrency: an engine thread adds events, and the event loop calls take().
 class WatchStream final : public Stream {
  public:
   static constexpr size_t kBufferMax = 128 << 10;
-  // Of the answer to a long poll, unless its first revision alone is larger.
+  // Size limit for the response to a long poll. A first revision that exceeds it causes a 413
+  // error.
   static constexpr size_t kDocumentMax = 4 << 20;
 
   // Throws ApiError when the engine refuses the watch.
@@ -63,14 +64,14 @@ class WatchStream final : public Stream {
   std::mutex mutex_;  // guards what follows
   std::function<void()> wake_;
   std::string text_;
-  size_t under_way_ = 0;  // taken, and not known to be sent
+  size_t under_way_ = 0;  // bytes returned by take() that may still be unsent
   bool credit_owed_ = false;
   bool ended_ = false;
-  uint64_t revision_;       // everything up to it is in text_ or was taken
-  uint64_t told_ = 0;       // the client knows that it has everything up to here
-  uint64_t due_ns_ = 0;     // of the next sign of life, or of the end of a long poll
-  bool complete_ = false;   // of a long poll: there is something to answer with
-  size_t whole_bytes_ = 0;  // of text_, up to the end of a revision
+  uint64_t revision_;       // changes up to here are in text_ or were taken
+  uint64_t told_ = 0;       // last revision reported to the client as complete
+  uint64_t due_ns_ = 0;     // time of the next heartbeat, or deadline of a long poll
+  bool complete_ = false;   // long poll: the response is ready
+  size_t whole_bytes_ = 0;  // length of the complete revisions in text_
   std::optional<ApiError> error_;
 };
 

@@ -46,7 +46,7 @@ void BodyDecoder::decode(std::string_view* input, size_t max, std::string* out) 
   }
 }
 
-// The next line, without its CRLF; nothing: it has not arrived completely.
+// Consumes the next line and returns it without CRLF. Returns nullopt if it is incomplete.
 std::optional<std::string_view> BodyDecoder::take_line(std::string_view* input) {
   const size_t lf = input->find('\n');
   if (std::min(lf, input->size()) > kChunkLineBytesMax) {

@@ -1,4 +1,4 @@
-// Finds the body of a request in the bytes that arrive.
+// Extracts a request body from the received bytes.
 #pragma once
 
 #include <cstdint>
@@ -11,13 +11,13 @@
 
 namespace kvstore::http {
 
-// Pure: no socket, no time.
+// Performs no I/O and does not read the clock.
 class BodyDecoder {
  public:
   explicit BodyDecoder(const RequestHead& head);
 
-  // Takes what it can use off the front of `input`, and appends at most `max` bytes of the body to
-  // `out`.  Throws ApiError(400) with close set for malformed chunks.
+  // Consumes bytes from the front of `input` and appends at most `max` body bytes to `out`. Throws
+  // ApiError(400), with `close` set, if a chunk is malformed.
   void decode(std::string_view* input, size_t max, std::string* out);
 
   bool at_end() const { return at_end_; }
@@ -35,7 +35,7 @@ class BodyDecoder {
   const bool chunked_;
   Next next_;
   bool at_end_;
-  uint64_t left_;  // of the body, or of the chunk
+  uint64_t left_;  // bytes left in the body or the current chunk
   size_t trailer_bytes_ = 0;
 };
 

@@ -55,7 +55,7 @@ bool Call::collect_body(net::BufferedSocket* socket) {
     check_body_length();
     text.reserve(std::min(request.content_length.value_or(0), route.body_bytes_max));
   }
-  // Only a further byte shows that a body exceeds the limit.
+  // Read one extra byte to detect a body that exceeds the limit.
   const uint64_t max = route.body_bytes_max + (route.streams_body ? 0 : 1);
   read_body(socket, max - text.size(), &text);
   if (text.size() > route.body_bytes_max) throw body_too_large(route.body_bytes_max);
@@ -67,7 +67,7 @@ void Call::describe_response(const Config& config, bool may_stay) {
   context.head_only = head.method() == Method::kHead;
   context.fields = admission.fields;
   context.idle_timeout_s = config.keep_alive_timeout_ms / 1000;
-  // A client that still waits for permission may or may not send the body.
+  // A client that is still waiting for "100 Continue" may or may not send the body.
   const bool rest_is_short = body.at_end() || (!continue_owed && body.rest_is_short());
   context.keep_alive = head.keep_alive() && may_stay && rest_is_short;
 }

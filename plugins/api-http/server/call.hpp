@@ -1,4 +1,4 @@
-// The request that a connection has under way.
+// The state of a connection's current request.
 #pragma once
 
 #include <cstdint>
@@ -14,28 +14,28 @@
 namespace kvstore::http {
 
 struct Call {
-  // Borrows both.
+  // Borrows both arguments.
   Call(const RequestHead& request_head, std::string_view remote_address);
 
-  // Reads as much of the body into `text` as the route wants.  False when more has to arrive.
+  // Reads the body into `text`, up to the route's limit. Returns false if more input is needed.
   // Throws ApiError.
   bool collect_body(net::BufferedSocket* socket);
-  // Appends at most `max` bytes of the body.  Throws ApiError.
+  // Appends at most `max` bytes of the body. Throws ApiError.
   void read_body(net::BufferedSocket* socket, size_t max, std::string* out);
 
-  // Sets `context`.  may_stay: the connection can be used for another request.
+  // Sets `context`. `may_stay` is true if the connection may be reused.
   void describe_response(const Config& config, bool may_stay);
 
   const RequestHead& head;
   Request request;
   Service::Admission admission;
   BodyDecoder body;
-  std::string text;          // of the body, for the handler
-  bool continue_owed;        // the client waits for permission to send the body
-  bool body_wanted = false;  // by the handler, and not there yet
-  bool may_write = false;    // the request is no mere read, and its handler has the whole body
+  std::string text;          // the body, for the handler
+  bool continue_owed;        // the client is waiting for "100 Continue"
+  bool body_wanted = false;  // the handler is waiting for more of the body
+  bool may_write = false;    // not a read, and the handler has the whole body
   ResponseContext context;
-  int status = 0;  // of the response; 0: not known, or counted
+  int status = 0;  // response status; 0: unknown or already counted
   std::string error_code;
 
  private:

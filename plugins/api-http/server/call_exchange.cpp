@@ -8,8 +8,9 @@ ExchangePtr CallExchange::handle() {
   return ExchangePtr(this, [self = shared_from_this()](Exchange*) { self->abandon(); });
 }
 
-// Runs fn under the lock unless there is an answer.  Then, unless something runs that will do so at
-// its end, passes tasks to the pool or wakes the connection.
+// Does nothing if there is already a response. Otherwise runs `fn` under the lock, and then
+// schedules the tasks or wakes the connection. A running handler or task does that last step when
+// it finishes.
 template <typename Fn>
 void CallExchange::change(Fn&& fn) {
   std::shared_ptr<net::Channel> connection;
@@ -42,7 +43,7 @@ void CallExchange::abandon() noexcept {
       response_ =
           failure(error_from_status(KVS_E_INTERNAL, "the request was dropped without an answer"));
     } catch (...) {
-      // No memory for a text: the status alone says it.
+      // Out of memory. Send the status without a body.
     }
   });
 }
@@ -115,7 +116,7 @@ void CallExchange::give_body(std::string bytes, bool end, std::optional<ApiError
   });
 }
 
-// What is destroyed may own the handle of this exchange, so it is destroyed without the lock.
+// The members cleared here may own this exchange's handle, so destroy them outside the lock.
 void CallExchange::give_up() {
   std::unique_lock lock(mutex_);
   answered_ = true;

@@ -1,5 +1,5 @@
-// The exchange of one request on an event loop: answers go to the connection, tasks and pieces of
-// the body run one at a time on the work pool.
+// The Exchange for a request on an event loop. It passes the response to the connection, and runs
+// tasks and body callbacks one at a time on the work pool.
 #pragma once
 
 #include <memory>
@@ -14,17 +14,18 @@
 
 namespace kvstore::http {
 
-// A task may use what its request refers to: the answer is visible to the connection only when no
-// task runs.
+// The connection sees the response only when no task is running, so a task may safely use the data
+// that its request refers to.
 class CallExchange final : public Exchange,
                            public net::Work,
                            public std::enable_shared_from_this<CallExchange> {
  public:
-  // connection: woken when next() has changed.  Tasks wait until go_on() is called.
+  // Wakes `connection` whenever next() changes. Tasks do not run until go_on() is called.
   CallExchange(std::shared_ptr<net::Channel> connection, net::WorkPool* pool)
       : connection_(std::move(connection)), pool_(pool) {}
 
-  // For the handler.  When its last copy is destroyed without an answer, the client gets 500.
+  // Returns the pointer to pass to the handler. If its last copy is destroyed without a response,
+  // the client receives 500.
   ExchangePtr handle();
 
   void respond(Response response) override;
@@ -32,9 +33,9 @@ class CallExchange final : public Exchange,
   void post(UniqueFunction<void()> task) override;
   void read_body(UniqueFunction<void(const BodyPiece&)> done) override;
 
-  // ---- of the connection, on its loop
+  // ---- Called by the connection, on its event loop
 
-  // The handler has returned: tasks may run.
+  // Allows tasks to run. Call it after the handler returns.
   void go_on();
 
   enum class Next : uint8_t {
@@ -44,9 +45,9 @@ class CallExchange final : public Exchange,
   };
   Next next() const;
   Response take_answer();
-  // error: of the last piece, when the body cannot be completed.
+  // Delivers a piece of the body. `error` is set on the last piece of an incomplete body.
   void give_body(std::string bytes, bool end, std::optional<ApiError> error);
-  // The connection takes no answer any more.  Destroys what has not been run, now and later.
+  // Detaches the connection. Pending and future tasks are destroyed without being run.
   void give_up();
 
  private:
@@ -63,7 +64,7 @@ class CallExchange final : public Exchange,
   UniqueFunction<void(const BodyPiece&)> body_wanted_;
   std::optional<Response> response_;
   bool answered_ = false;
-  bool busy_ = true;  // the handler or a task runs, or the pool has this exchange
+  bool busy_ = true;  // the handler or a task is running, or is queued in the pool
 };
 
 }  // namespace kvstore::http

@@ -15,21 +15,21 @@ class Clients {
  public:
   explicit Clients(Load* shown) : shown_(shown) {}
 
-  // How many there are now, this one included.
+  // Connection counts, including the new connection.
   struct Counts {
-    uint64_t all = 0;  // without those that are apart
+    uint64_t all = 0;  // excludes connections with a watch
     uint64_t of_address = 0;
   };
   Counts enter(const std::string& address);
   void leave(const std::string& address, bool apart);
-  // A connection with a watch is apart: max_watches bounds these.
+  // Excludes a connection from the total while it carries a watch. max_watches limits those.
   void set_apart(bool apart);
 
  private:
   mutable std::mutex mutex_;
   uint64_t open_ = 0;
   std::map<std::string, uint64_t> by_address_;
-  Load* const shown_;  // open_, for the metrics
+  Load* const shown_;  // exports open_
 };
 
 }  // namespace kvstore::http

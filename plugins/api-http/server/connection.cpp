@@ -10,15 +10,15 @@ namespace {
 
 constexpr int kEvictionTries = 16;
 constexpr int kPiecesAtOnce = 4;
-// Requests sent ahead are handled until so much of the responses is unsent.
+// Pipelined requests are handled until this many response bytes are unsent.
 constexpr size_t kAheadBytes = 64 << 10;
-// Longer bodies take long to parse, so their handlers run on the work pool.
+// Larger bodies are slow to parse, so their handlers run on the work pool.
 constexpr size_t kLoopBodyBytes = 64 << 10;
 constexpr size_t kBodyPieceBytes = 256 << 10;
-// After a response that ends the connection, the client may go on sending for so long: closing at
-// once would reset the connection and take the response away from it.
+// How long to keep reading after the last response. Closing while the client is still sending would
+// reset the connection, and the client could lose the response.
 constexpr uint64_t kLingerMs = 3000;
-// How long for the client to take a response if no limit on requests bounds their number.
+// Send timeout for responses that no concurrency limit applies to.
 constexpr uint64_t kUnlimitedSendMs = 2000;
 constexpr int kClientGoneStatus = 400;
 
@@ -58,7 +58,7 @@ Connection::Connection(ServerLoop* home, net::Socket socket, const Poco::Net::So
       address_(client.host().toString()),
       address_and_port_(client.toString()) {}
 
-// ---- the connection among others
+// ---- admission and eviction
 
 bool Connection::enter() {
   entered_ = true;
@@ -87,12 +87,12 @@ bool Connection::make_room(ServerLoop* home) {
   return false;
 }
 
-// Says why, as far as that is possible without waiting for the client.
+// Sends the error if that is possible without waiting, and closes the connection.
 void Connection::refuse_at_once(const ApiError& error) {
   socket_.output()->append(refusal_text(error));
   static_cast<void>(socket_.send(loop().now_ns()));
   socket_.end_sending();
-  // Closing over unread bytes would reset the connection.
+  // Closing a socket that has unread input would reset the connection.
   static_cast<void>(socket_.receive(loop().scratch(), loop().now_ns()));
   end();
 }
@@ -117,7 +117,7 @@ void Connection::end() {
   socket_.close();
 }
 
-// ---- turns
+// ---- event handling
 
 void Connection::on_turn(uint32_t events) {
   socket_.take_events(events);
@@ -135,7 +135,7 @@ void Connection::on_turn(uint32_t events) {
   }
 }
 
-// Does what can be done without the socket.  False when there is nothing.
+// Advances the state machine without socket I/O. Returns false if it made no progress.
 bool Connection::step() {
   switch (state_) {
     case State::kHead:
@@ -164,7 +164,7 @@ bool Connection::step() {
   return false;
 }
 
-// False when nothing can be moved now.
+// Sends and receives. Returns false if it made no progress.
 bool Connection::transfer() {
   const net::Socket::Io sent = socket_.send(loop().now_ns());
   if (sent == net::Socket::Io::kFailed) {
@@ -213,7 +213,7 @@ bool Connection::receive() {
   return false;
 }
 
-// The client sends nothing more, but may still read.
+// The client has stopped sending, but may still be reading.
 bool Connection::input_ended() {
   if (state_ == State::kBody) {
     respond(error_response(client_gone()));
@@ -226,7 +226,7 @@ bool Connection::input_ended() {
   return true;
 }
 
-// True if the connection is of no more use, although no transfer has failed.
+// Returns true if the connection should be closed even though no transfer has failed.
 bool Connection::is_over() {
   if (state_ == State::kCall && socket_.is_broken()) {
     call_->status = kClientGoneStatus;
@@ -238,7 +238,7 @@ bool Connection::is_over() {
   return state_ == State::kLinger && stopping_ && socket_.unsent() == 0 && !socket_.may_receive();
 }
 
-// Until the next turn.  False when the client has been waited for long enough.
+// Sets the timer for the next turn. Returns false if the client has already timed out.
 bool Connection::wait() {
   const uint64_t now_ns = loop().now_ns();
   if (is_over()) {
@@ -356,7 +356,7 @@ void Connection::start_handler() {
   if (request.body_complete && request.body.size() <= kLoopBodyBytes) {
     run_handler(exchange_->handle());
   } else {
-    // The exchange keeps the answer back until this has returned, so the request stays as it is.
+    // The exchange holds back the response until this task returns, so the request stays valid.
     exchange_->post([this, self = shared_from_this(), handle = exchange_->handle()]() mutable {
       run_handler(std::exchange(handle, nullptr));
     });
@@ -426,7 +426,7 @@ void Connection::set_send_patience(bool limited) {
       limited ? timeout_ms : std::min(timeout_ms, kUnlimitedSendMs), config().min_bytes_per_second);
 }
 
-// To something that is not a proper request.
+// Responds to input that could not be parsed as a request.
 void Connection::refuse(const ApiError& error) {
   Service::Admission none;
   none.started_ns = home_->service->host().now_ns();
@@ -477,7 +477,7 @@ bool Connection::follow_source() {
   std::string* const out = socket_.output();
   *out = source_->take();
   if (source_->has_failed()) {
-    // There is no other way left to tell the client that something is missing.
+    // Closing the connection is the only remaining way to signal an incomplete body.
     call_->context.keep_alive = false;
   } else if (!source_->at_end()) {
     if (out->empty()) source_->fetch(shared_from_this());
@@ -497,7 +497,7 @@ bool Connection::follow_stream() {
   Call& call = *call_;
   StreamPiece piece = stream_->take(loop().now_ns());
   stream_due_ns_ = piece.due_ns;
-  // For each piece anew: a client that takes nothing is cut.
+  // Restart the send timeout for each piece. A client that stops reading is disconnected.
   set_send_patience(true);
   if (piece.answer) {
     Response& answer = *piece.answer;

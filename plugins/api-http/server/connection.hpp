@@ -1,5 +1,5 @@
-// One client connection on its event loop: reads requests, has them handled one after the other,
-// and sends the responses.
+// One client connection on an event loop. Reads requests, handles them in order and sends the
+// responses.
 #pragma once
 
 #include <list>
@@ -24,7 +24,7 @@ namespace kvstore::http {
 
 class Connection;
 
-// One event loop and what its connections need.
+// An event loop and the state that its connections share.
 struct ServerLoop {
   ServerLoop(const sdk::Host& host, std::string name) : loop(host, std::move(name)) {}
 
@@ -32,7 +32,7 @@ struct ServerLoop {
   Service* service = nullptr;
   Clients* clients = nullptr;
   net::WorkPool* pool = nullptr;
-  // Idle ones can be closed for new ones, the first one first.
+  // Idle connections may be evicted to admit new ones, starting at the front of the list.
   std::list<Connection*> idle, busy;
 };
 
@@ -40,7 +40,7 @@ class Connection final : public net::Channel {
  public:
   Connection(ServerLoop* home, net::Socket socket, const Poco::Net::SocketAddress& client);
 
-  // Closes the connection that has been idle for longest.  False if none is idle.
+  // Closes the connection that has been idle the longest. Returns false if none is idle.
   static bool make_room(ServerLoop* home);
 
   void on_turn(uint32_t events) override;
@@ -49,15 +49,15 @@ class Connection final : public net::Channel {
 
  private:
   enum class State : uint8_t {
-    kHead,      // the header of a request arrives, or nothing
-    kBody,      // as much of the body as the handler wants
-    kCall,      // the handler is at work
-    kSource,    // the response is read from its source
-    kStream,    // the response comes from a stream
-    kResponse,  // the response is complete, and large
-    kSkip,      // a short rest of a body that no handler wanted
-    kLinger,    // the rest of a connection that ends: closing it at once would reset it
-    kLast,      // closes when everything is sent
+    kHead,      // idle, or reading a request header
+    kBody,      // reading the body, up to the route's limit
+    kCall,      // waiting for the handler's response
+    kSource,    // sending the response from a BodySource
+    kStream,    // sending the response from a Stream
+    kResponse,  // the response is complete; waiting until most of it is sent
+    kSkip,      // discarding the short remainder of an unread body
+    kLinger,    // discarding input before closing, to avoid a TCP reset
+    kLast,      // closing once all output is sent
   };
 
   int fd() const override { return socket_.fd(); }
@@ -98,15 +98,15 @@ class Connection final : public net::Channel {
   ServerLoop* const home_;
   net::BufferedSocket socket_;
   const std::string address_, address_and_port_;  // of the client
-  std::list<Connection*>::iterator place_;        // in idle or busy of home_
+  std::list<Connection*>::iterator place_;        // position in home_->idle or home_->busy
   State state_ = State::kHead;
 
-  size_t received_ = 0;       // in this turn
-  int pieces_ = 0;            // of a stream, in this turn
-  uint64_t head_due_ns_ = 0;  // in kHead
+  size_t received_ = 0;       // bytes received in this turn
+  int pieces_ = 0;            // stream pieces taken in this turn
+  uint64_t head_due_ns_ = 0;  // deadline in state kHead
 
   bool entered_ = false, idle_ = false;
-  bool apart_ = false;  // see Clients
+  bool apart_ = false;  // see Clients::set_apart()
   bool stopping_ = false;
   bool head_begun_ = false;
   size_t head_checked_ = 0;

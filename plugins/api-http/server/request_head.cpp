@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kTargetBytesMax = 16384;
 constexpr size_t kFieldsMax = 100;
 
-// Fields that mean something here and whose repetition would be ambiguous.
+// Fields that this server interprets and that would be ambiguous if repeated.
 constexpr std::string_view kSingleFields[] = {
     "Content-Length",   "Transfer-Encoding", "Host",          "Content-Type",
     "Content-Encoding", "If-Match",          "If-None-Match", "Authorization",
@@ -33,7 +33,7 @@ bool is_token(std::string_view text) {
   return !text.empty() && std::all_of(text.begin(), text.end(), is_token_char);
 }
 
-// RFC 9112, 3.2: a Host that is no host and port is refused, whoever it names.
+// RFC 9112, 3.2: a server must reject a Host field that is not a valid host and port.
 bool is_host(std::string_view text) {
   constexpr std::string_view kAllowed = "-._~%!$&'()*+,;=[]:";
   return std::all_of(text.begin(), text.end(), [&](char c) {
@@ -53,7 +53,8 @@ Method method_of(std::string_view name) {
 }  // namespace
 
 size_t find_head_end(std::string_view bytes, size_t* checked) {
-  // Nodes that take this port for the one of a peer learn their mistake from an answer.
+  // Respond immediately to a node that mistakes this port for a peer port, so that it can report
+  // that.
   if (!bytes.empty() && bytes.front() == '\0') throw refused(400, "this port speaks HTTP");
   for (size_t i = *checked; i < bytes.size();) {
     const size_t lf = bytes.find('\n', i);

@@ -1,4 +1,5 @@
-// A request's line and header fields.  Refuses what two parsers could understand differently.
+// Parses the request line and header fields. Rejects input that two parsers could interpret
+// differently.
 #pragma once
 
 #include <cstdint>
@@ -11,15 +12,15 @@
 
 namespace kvstore::http {
 
-// Length of the header that `bytes` begins with, its empty line included; 0: not complete yet.
-// Throws ApiError(400) as soon as a line is seen that does not end in CRLF.
-// `checked` is how far an earlier call for the same bytes came; updated.
+// Returns the length of the header at the start of `bytes`, including the empty line, or 0 if it is
+// incomplete. Throws ApiError(400) at the first line that does not end in CRLF. `checked` records
+// how far earlier calls have scanned the same bytes.
 size_t find_head_end(std::string_view bytes, size_t* checked);
 
 // Reused for every request of a connection.
 class RequestHead final : public HeaderFields {
  public:
-  // Parses a complete header.  Throws ApiError with close set: after a framing error nothing that
+  // Parses a complete header. Throws ApiError with close set: after a framing error nothing that
   // follows on the connection can be trusted.
   void parse(std::string_view head);
 
@@ -48,7 +49,7 @@ class RequestHead final : public HeaderFields {
   void take_expect();
   void refuse_duplicates() const;
 
-  std::string text_;  // that the views below point into
+  std::string text_;  // owns the bytes of the views below
   std::vector<Field> fields_;
   Method method_ = Method::kOther;
   std::string_view path_, query_;

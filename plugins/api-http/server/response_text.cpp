@@ -20,7 +20,7 @@ std::string_view reason_of(int status) {
       static_cast<Poco::Net::HTTPResponse::HTTPStatus>(status));
 }
 
-// The Date field's value, made once a second.
+// Returns the value of the Date field, which is formatted once per second.
 std::string_view date_now() {
   thread_local std::time_t second = 0;
   thread_local std::string text;
@@ -61,7 +61,7 @@ void append_head(const Response& response, const ResponseContext& context, std::
   } else if (!is_bodiless(response) && !is_open_ended(response)) {
     append_field("Content-Length", response.body.size() + response.source_bytes.value_or(0), out);
   }
-  // nginx otherwise collects an answer that comes bit by bit.
+  // Without this field, nginx buffers streamed responses.
   if (is_open_ended(response)) append_field("X-Accel-Buffering", "no", out);
   out->append(response.headers).append(context.fields);
   if (response.revision != 0) append_field("X-Kvstore-Revision", response.revision, out);

@@ -1,4 +1,4 @@
-// Responses as they go on the wire.
+// Serializes HTTP responses.
 #pragma once
 
 #include <cstdint>
@@ -16,20 +16,20 @@ struct ResponseContext {
   std::string_view node;        // X-Kvstore-Node; empty: not known
   std::string_view cluster;     // X-Kvstore-Cluster; empty: not known, or none
   uint64_t term = 0;            // X-Kvstore-Term; 0: not known
-  uint64_t idle_timeout_s = 0;  // Keep-Alive, when the connection stays; 0: not announced
-  std::string fields;           // further header fields, each "Name: value\r\n"
+  uint64_t idle_timeout_s = 0;  // Keep-Alive timeout of a reusable connection; 0: omit
+  std::string fields;           // extra headers, each "Name: value\r\n"
 };
 
-// True if only the end of the body tells its length: it is sent in chunks, or ends the connection.
+// Returns true if the body length is unknown. Such a body is chunked, or ends with the connection.
 bool is_open_ended(const Response& response);
 
-// Everything but what comes from a source or a stream.
+// Appends the header and `response.body`, but no data from a source or a stream.
 void append_response(const Response& response, const ResponseContext& context, std::string* out);
-// A piece of an open-ended body, and its end.
+// These append one piece of an open-ended body, and its terminator.
 void append_piece(std::string_view piece, const ResponseContext& context, std::string* out);
 void append_end(const ResponseContext& context, std::string* out);
 
-// A complete small response for a connection that is refused before it is served.
+// Returns a complete response for a connection that is rejected before any request is read.
 std::string refusal_text(const ApiError& error);
 
 }  // namespace kvstore::http

@@ -9,7 +9,7 @@ namespace kvstore::http {
 namespace {
 
 constexpr size_t kLoopsMax = 4;
-// What responses under way at stop() may take before their connections are cut.
+// How long stop() waits for responses in progress before it closes their connections.
 constexpr std::chrono::milliseconds kStopPatience{1000};
 
 size_t loop_count(const Config& config) {
@@ -36,7 +36,7 @@ Server::Server(Service* service, const ListenAddress& address)
           [this](net::Socket socket, const Poco::Net::SocketAddress& client) {
             accept(std::move(socket), client);
           },
-          // The descriptor of a client that says nothing is of more use to one that does.
+          // When descriptors run out, close an idle connection to admit a new one.
           [this] { Connection::make_room(loops_[0].get()); })),
       pool_("http-work", service->config().work_threads) {
   for (const auto& home : loops_) {

@@ -1,5 +1,4 @@
-// The HTTP server: event loops that own the connections, a listener, and threads for what may
-// block.
+// The HTTP server: a listener, event loops that own the connections, and a pool for blocking work.
 #pragma once
 
 #include <memory>
@@ -17,8 +16,8 @@
 
 namespace kvstore::http {
 
-// Lifecycle: the constructor binds and listens, and throws sdk::Error naming the address when it
-// cannot; start() accepts; stop() (once) ends everything and joins all threads.
+// Lifecycle: the constructor binds and listens, or throws sdk::Error naming the address. start()
+// begins accepting connections. stop(), called once, closes them and joins all threads.
 class Server {
  public:
   Server(Service* service, const ListenAddress& address);

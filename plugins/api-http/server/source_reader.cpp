@@ -11,7 +11,7 @@ void SourceReader::fetch(std::shared_ptr<net::Channel> connection) {
 }
 
 void SourceReader::close() {
-  // Otherwise the pool is its last owner.
+  // If a read is in progress, the pool is the last owner and will destroy the source.
   if (!is_ready() || response_.source == nullptr) return;
   ended_ = true;
   pool_->submit(shared_from_this());
@@ -35,12 +35,12 @@ void SourceReader::read_piece() {
   try {
     status = response_.source->next(&piece);
   } catch (...) {
-    // The status says it.
+    // `status` remains KVS_E_INTERNAL.
   }
   ended_ = status != KVS_OK;
   const bool broken = status != KVS_OK && status != KVS_E_END;
   if (broken && !begun_) {
-    // Nothing was sent yet, so the client can be told.
+    // Nothing has been sent yet, so an error response is still possible.
     append_response(
         error_response(error_from_status(KVS_E_INTERNAL, "the value could not be read")), context_,
         &text_);
@@ -54,7 +54,7 @@ void SourceReader::read_piece() {
   const bool first = !std::exchange(begun_, true);
   if (first) append_response(response_, context_, &text_);
   if (!is_open_ended(response_)) {
-    // Pieces are large: they are not copied, but for the first one.
+    // Pieces are large, so copy only the first one.
     if (first) text_.reserve(text_.size() + piece.size());
     first ? void(text_.append(piece)) : text_.swap(piece);
     return;

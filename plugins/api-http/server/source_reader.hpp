@@ -12,22 +12,23 @@
 
 namespace kvstore::http {
 
-// Used on the connection's loop: fetch(), then, when the connection was woken and is_ready(),
-// take(), and again until at_end().
+// Usage, on the connection's event loop: call fetch(), wait until the connection is woken and
+// is_ready() is true, then call take(). Repeat until at_end().
 class SourceReader final : public net::Work, public std::enable_shared_from_this<SourceReader> {
  public:
-  // The first piece comes with the head.  If it cannot be read, an error response comes instead.
+  // The first piece includes the response header. If it cannot be read, an error response replaces
+  // it.
   SourceReader(Response response, ResponseContext context, net::WorkPool* pool)
       : response_(std::move(response)), context_(std::move(context)), pool_(pool) {}
 
   void fetch(std::shared_ptr<net::Channel> connection);
   bool is_ready() const { return ready_.load(std::memory_order_acquire); }
-  // The bytes to send.
+  // Returns the bytes to send.
   std::string take() { return std::exchange(text_, {}); }
   bool at_end() const { return ended_; }
-  // The body is not complete: the connection must be cut after the bytes taken.
+  // If true, the body is incomplete. Close the connection after sending the bytes taken so far.
   bool has_failed() const { return failed_; }
-  // Destroys the source, which may block, on the pool.
+  // Destroys the source on the work pool, because its destructor may block.
   void close();
 
  private:
@@ -37,9 +38,9 @@ class SourceReader final : public net::Work, public std::enable_shared_from_this
   Response response_;
   const ResponseContext context_;
   net::WorkPool* const pool_;
-  std::shared_ptr<net::Channel> connection_;  // while a piece is read
+  std::shared_ptr<net::Channel> connection_;  // set while a piece is being read
   std::string text_;
-  uint64_t sent_ = 0;  // of the source's bytes
+  uint64_t sent_ = 0;  // bytes read from the source
   bool begun_ = false;
   bool ended_ = false;
   bool failed_ = false;

@@ -1,4 +1,4 @@
-// Base64 (RFC 4648), strict and incremental: values travel through it in pieces.
+// Strict, incremental base64 (RFC 4648). Values can be encoded and decoded in pieces.
 #pragma once
 
 #include <cstddef>
@@ -13,34 +13,34 @@ constexpr uint64_t base64_length(uint64_t bytes) {
   return (bytes + 2) / 3 * 4;
 }
 
-// Appends the encoding of `in`, padded.  To encode in pieces, make every piece but the last a
+// Appends the encoding of `in`, padded. To encode in pieces, make every piece but the last a
 // multiple of three bytes.
 void base64_append(std::string_view in, std::string* out);
 
-// The URL alphabet without padding, for cursors.
+// Encodes with the URL-safe alphabet and without padding. Used for cursors.
 std::string base64url_encode(std::string_view in);
-// False unless `in` is exactly what base64url_encode gives.
+// Returns false unless `in` is a possible output of base64url_encode().
 bool base64url_decode(std::string_view in, std::string* out);
 
-// Decodes the standard alphabet piece by piece.  Only canonical input is accepted: full padding, no
-// white space, no bits set behind the last byte.
+// An incremental decoder for the standard alphabet. Accepts only canonical input: full padding, no
+// whitespace, and no bits set after the last byte.
 class Base64Decoder {
  public:
-  // Appends what can be decoded; returns how many bytes it took: all, or those before the first one
-  // that does not belong there.
+  // Appends the decoded bytes to `out`, stopping at the first invalid character. Returns the number
+  // of characters consumed.
   size_t take(std::string_view in, std::string* out);
-  // True when it took all.
+  // Like take(), but returns true if all of `in` was consumed.
   bool feed(std::string_view in, std::string* out) { return take(in, out) == in.size(); }
-  // True when the input ended at a full group.
+  // Returns true if the input ended with a complete group.
   bool finish() const { return pending_ == 0; }
 
  private:
   bool feed_one(char c, std::string* out);
   bool close_group(std::string* out);
 
-  uint32_t bits_ = 0;     // of the group begun
-  uint32_t pending_ = 0;  // its characters so far, padding included
-  uint32_t padding_ = 0;  // '=' seen; after the group that has them nothing may follow
+  uint32_t bits_ = 0;     // bits of the current group
+  uint32_t pending_ = 0;  // characters in the current group, including padding
+  uint32_t padding_ = 0;  // number of '=' seen; a padded group must be the last
   bool ended_ = false;
 };
 

@@ -11,16 +11,16 @@ namespace {
 
 using nlohmann::json;
 
-// More than any object has; what is beyond would only be looked up for long.
+// More fields than any valid object has. Bounds the cost of the linear lookups.
 constexpr size_t kListFieldsMax = 32;
-// Of an unknown name in a message.
+// Length limit for an unknown name in a message.
 constexpr size_t kShownNameBytesMax = 64;
 
 std::string shown_name(std::string_view name) {
   return to_utf8(name.substr(0, kShownNameBytesMax));
 }
 
-// Follows the parser; where it stands says what may come.
+// A SAX handler. Its position in the document determines which tokens are valid.
 class ListReader final : public nlohmann::json_sax<json> {
  public:
   explicit ListReader(std::vector<FlatList> lists)
@@ -124,7 +124,7 @@ class ListReader final : public nlohmann::json_sax<json> {
     return std::string(lists_[list_].name) + "[" + std::to_string(count_) + "]";
   }
 
-  // A value that cannot stand here.
+  // Returns the error for a value that is not allowed at the current position.
   ApiError misplaced() const {
     switch (place_) {
       case Place::kDocument:
@@ -142,8 +142,8 @@ class ListReader final : public nlohmann::json_sax<json> {
   std::vector<FlatList> lists_;
   std::vector<bool> seen_;
   Place place_ = Place::kOutside;
-  size_t list_ = 0;     // the one that is read, or whose value comes next
-  uint64_t count_ = 0;  // of its objects so far
+  size_t list_ = 0;     // index of the current list
+  uint64_t count_ = 0;  // objects read from that list
   std::optional<FlatObject> object_;
   std::string field_;
 };

@@ -1,5 +1,5 @@
-// JSON bodies that are lists of flat objects, {"then": [{"op": "put", ...}, ...], ...}: read in one
-// pass, without a document in memory, and with the place of every mistake.
+// Parses JSON bodies that consist of lists of flat objects: {"then": [{"op": "put", ...}], ...}.
+// Works in one pass without building a document tree. Every error reports its location.
 #pragma once
 
 #include <cstdint>
@@ -22,8 +22,8 @@ struct FlatValue {
   bool boolean = false;
 };
 
-// One object of a list.  Whoever reads it takes its fields out; what nobody took is a mistake.
-// All functions that throw throw ApiError(400) that begins with the field's path, "then[3].value".
+// One object in a list. The caller takes the fields that it knows; any remaining field is an error.
+// Errors are thrown as ApiError(400), and start with the field's path, such as "then[3].value".
 class FlatObject {
  public:
   explicit FlatObject(std::string path) : path_(std::move(path)) {}
@@ -33,11 +33,12 @@ class FlatObject {
   const std::string& path() const { return path_; }
   bool has(std::string_view name) const;
   bool is_string(std::string_view name) const;
-  // Nothing when there is no such field; throw when it has another type.
+  // These remove and return a field. They return nullopt if it is missing, and throw if it has the
+  // wrong type.
   std::optional<std::string> take_string(std::string_view name);
   std::optional<uint64_t> take_unsigned(std::string_view name);
   std::optional<bool> take_boolean(std::string_view name);
-  // Throws for the first field that was not taken; `what` is the object, for the message.
+  // Throws for the first field that was not taken. `what` describes the object in the message.
   void reject_rest(std::string_view what) const;
 
   ApiError error(std::string_view field, std::string_view what) const;
@@ -55,8 +56,8 @@ struct FlatList {
   std::function<void(FlatObject object)> on_object;
 };
 
-// Reads the whole body; objects are given out in order.  Throws ApiError(400), also for what
-// on_object throws.
+// Parses the whole body and calls on_object for each object, in order. Throws ApiError(400), and
+// propagates exceptions from on_object.
 void parse_flat_lists(std::string_view body, std::vector<FlatList> lists);
 
 }  // namespace kvstore::http

@@ -25,12 +25,12 @@ std::optional<std::string> unquote(std::string_view text) {
     }
     out.push_back(c);
   }
-  return std::nullopt;  // not closed
+  return std::nullopt;  // no closing quote
 }
 
 std::optional<std::string> plain(std::string_view text) {
   for (const char c : text) {
-    // A comma would be a second key, from a second header.
+    // A comma could be the result of joining two headers.
     if (!is_visible(c) || c == '"' || c == ',') return std::nullopt;
   }
   return std::string(text);

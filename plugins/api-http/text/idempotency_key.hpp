@@ -1,4 +1,4 @@
-// The value of the header Idempotency-Key.
+// Parses the Idempotency-Key header.
 #pragma once
 
 #include <optional>
@@ -9,9 +9,9 @@ namespace kvstore::http {
 
 inline constexpr size_t kIdempotencyKeyBytesMax = 128;
 
-// A string of HTTP's structured fields, "..." with \" and \\ escaped, as the IETF's draft has it,
-// or as most clients send it: without the quotes.  1..128 characters of visible ASCII, with spaces
-// only in quotes.  Nothing for all else.
+// Accepts an HTTP structured-field string ("..." with \" and \\ escaped), as the IETF draft
+// specifies, or the unquoted form that most clients send. The key must have 1..128 visible ASCII
+// characters; spaces are allowed only within quotes. Returns nullopt for anything else.
 std::optional<std::string> parse_idempotency_key(std::string_view header);
 
 }  // namespace kvstore::http

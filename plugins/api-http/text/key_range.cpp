@@ -10,7 +10,7 @@ namespace {
 constexpr char kCursorVersion = 1;
 constexpr size_t kFingerprintBytes = 8;
 
-// FNV-1a; a guard against mistakes, not against forgery: a forged cursor reads what a range reads.
+// FNV-1a. Detects mistakes, not forgery: a forged cursor gives no more access than a range does.
 uint64_t fingerprint(const KeyRange& range) {
   uint64_t hash = 0xcbf29ce484222325ull;
   const auto mix = [&hash](std::string_view bytes) {

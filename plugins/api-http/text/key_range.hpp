@@ -1,4 +1,4 @@
-// The range that a list request names, and the cursor that continues it.
+// Key ranges and pagination cursors for list requests.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace kvstore::http {
 
-// Keys lower <= key < upper; without upper there is no end.
+// The keys with lower <= key < upper. Without `upper`, the range has no upper bound.
 struct KeyRange {
   std::string lower;
   std::optional<std::string> upper;
@@ -18,9 +18,9 @@ struct KeyRange {
 
   static KeyRange of_prefix(std::string_view prefix);
 
-  // Cuts the range down to what comes after `last` in its direction.
+  // Shrinks the range to the keys that follow `last` in scan order.
   void continue_after(std::string_view last);
-  // Cuts the range down to what a scan left, whose cursor this is (kvs_engine.scan).
+  // Shrinks the range to the keys not yet scanned. `cursor` comes from kvs_engine.scan.
   void continue_from(std::string_view cursor);
 
   // Borrows this object's strings.
@@ -29,9 +29,9 @@ struct KeyRange {
 };
 
 // A cursor carries the last key delivered and a fingerprint of the range it belongs to, so that it
-// cannot be used with another one.  Opaque to clients, safe in URLs.
+// cannot be used with another one. Opaque to clients, safe in URLs.
 std::string encode_cursor(const KeyRange& range, std::string_view last_key);
-// Nothing when the text is no cursor of this range.
+// Returns the last key delivered, or nullopt if `text` is not a cursor for this range.
 std::optional<std::string> decode_cursor(const KeyRange& range, std::string_view text);
 
 }  // namespace kvstore::http

@@ -54,7 +54,7 @@ bool PutBodyParser::feed(std::string_view text, std::string* value) {
   return true;
 }
 
-// The way of nearly all bytes of a value: up to the closing quote or an escape.
+// Fast path: consumes value bytes up to the closing quote or the next escape.
 size_t PutBodyParser::take_run(std::string_view text, std::string* value) {
   if (state_ == State::kValue) return decoder_.take(text, value);
   const auto ends = [this](char c) {

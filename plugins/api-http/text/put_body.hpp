@@ -1,5 +1,5 @@
-// The JSON body of a PUT, read piece by piece so that a value of any size needs no memory of its
-// own: {"key": "...", "value": "<base64>"}, or "text" with plain text instead of "value".
+// Parses the JSON body of a PUT incrementally, so that the value need not be held in memory. The
+// body is {"key": "...", "value": "<base64>"}, or has plain "text" instead of "value".
 #pragma once
 
 #include <cstdint>
@@ -11,16 +11,16 @@
 
 namespace kvstore::http {
 
-// One parser for all sizes, so that a large document and a small one are judged alike.  After a
-// failure error() says what is wrong, and the parser must not be fed any more.
+// Used for bodies of every size, so that all are validated in the same way. After a failure,
+// error() describes the problem, and feed() must not be called again.
 class PutBodyParser {
  public:
-  // key_bytes_max bounds what is kept of "key"; a longer one is a failure.
+  // Parsing fails if "key" is longer than `key_bytes_max`.
   explicit PutBodyParser(uint64_t key_bytes_max) : key_bytes_max_(key_bytes_max) {}
 
-  // Appends the value's bytes, as far as they are known, to `value`.
+  // Parses `text` and appends the newly decoded bytes to `value`. Returns false on error.
   bool feed(std::string_view text, std::string* value);
-  // At the end of the body: true when the document was complete and has a value.
+  // Call at the end of the body. Returns true if the document is complete and has a value.
   bool finish();
 
   bool has_key() const { return has_key_; }
@@ -50,22 +50,22 @@ class PutBodyParser {
   bool emit(std::string_view bytes, std::string* value);
   bool end_string();
   bool end_name();
-  // hint: what to do, after the place of the fault.
+  // Sets error() to `what`, the current offset and `hint`, which suggests a fix. Returns false.
   bool fail(std::string what, std::string_view hint = {});
 
   const uint64_t key_bytes_max_;
   State state_ = State::kStart;
   bool escaped_ = false;   // the last character was a backslash
   uint32_t hex_left_ = 0;  // digits of \uXXXX still to come
-  uint32_t unit_ = 0;      // the code unit they make
+  uint32_t unit_ = 0;      // the code unit being parsed
   uint32_t high_surrogate_ = 0;
-  uint64_t offset_ = 0;  // of the character being read, for messages
-  std::string name_;     // of the field being read
+  uint64_t offset_ = 0;  // offset of the current character, for messages
+  std::string name_;     // name of the current field
   std::string key_;
   bool has_key_ = false;
   bool has_value_ = false;
   Base64Decoder decoder_;
-  Utf8Check utf8_;  // of "text"
+  Utf8Check utf8_;  // validates "text"
   std::string error_;
 };
 

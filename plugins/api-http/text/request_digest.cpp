@@ -6,7 +6,7 @@
 namespace kvstore::http {
 namespace {
 
-// Keys of clients are visible ASCII.
+// Cannot occur in a client's key, which is visible ASCII.
 constexpr char kPieceMark = '\x01';
 
 void append_le64(uint64_t number, std::string* out) {

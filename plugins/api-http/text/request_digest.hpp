@@ -1,4 +1,4 @@
-// What a request asks for, in 128 bits, and the ids of its pieces.
+// The 128-bit digest of a request, and the request ids of its pieces.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,7 @@ struct RequestDigest {
   bool operator==(const RequestDigest&) const = default;
 };
 
-// Over a sequence of fields: texts and numbers that differ, or are divided otherwise, give another
-// digest.
+// Hashes a sequence of fields. The digest depends on their contents and on their boundaries.
 class DigestBuilder {
  public:
   DigestBuilder& add(std::string_view bytes);
@@ -24,9 +23,9 @@ class DigestBuilder {
   std::string fields_;
 };
 
-// The id of a piece of the request under `key`: at most 64 bytes, the same on every node, and equal
-// to no key that a header can carry.  kind tells apart what is numbered on its own; part divides a
-// piece further.
+// Returns the id of one piece of the request with Idempotency-Key `key`. The id has at most 64
+// bytes, is the same on every node, and never equals a client's key. Each `kind` is numbered
+// separately. `part` subdivides a piece.
 std::string piece_id(std::string_view key, const RequestDigest& digest, char kind, uint64_t number,
                      uint64_t part = 0);
 

@@ -1,4 +1,4 @@
-// Numbers, booleans and durations as they stand in queries and header fields.
+// Parses numbers, booleans and durations in queries and header fields.
 #pragma once
 
 #include <cstdint>
@@ -7,21 +7,22 @@
 
 namespace kvstore::http {
 
-// Without the spaces and tabs at both ends.
+// Removes leading and trailing spaces and tabs.
 std::string_view trim(std::string_view text);
 
-// Decimal digits only, within 64 bits.
+// Accepts only decimal digits. The value must fit in 64 bits.
 std::optional<uint64_t> parse_unsigned(std::string_view text);
 
-// "true", "1" and a bare name are true; "false" and "0" are false.
+// "true", "1" and the empty string are true. "false" and "0" are false.
 std::optional<bool> parse_boolean(std::string_view text);
 
 inline constexpr uint64_t kDurationMaxMs = uint64_t{24} * 3600 * 1000;
-// The longest TTL; the shortest one is the engine's to say.
+// The maximum TTL. The engine enforces the minimum.
 inline constexpr uint64_t kTtlMaxMs = 365 * kDurationMaxMs;
 
-// "250ms", "2s", "1.5s", "5m", "1h"; a bare number is seconds.  In milliseconds; at most max_ms,
-// which is at most kTtlMaxMs.
+// Parses "250ms", "2s", "1.5s", "5m", "1h" or a number of seconds, and returns milliseconds.
+// Returns nullopt if the duration is malformed or exceeds `max_ms`. Precondition: max_ms <=
+// kTtlMaxMs.
 std::optional<uint64_t> parse_duration_ms(std::string_view text, uint64_t max_ms = kDurationMaxMs);
 
 }  // namespace kvstore::http

@@ -1,22 +1,22 @@
-// UTF-8 that comes piece by piece.
+// Incremental UTF-8 validation.
 #pragma once
 
 #include <cstdint>
 
 namespace kvstore::http {
 
-// Checks one byte after the other (RFC 3629: no overlong forms, no surrogates, nothing above
+// Validates one byte at a time (RFC 3629: no overlong forms, no surrogates, nothing above
 // U+10FFFF).
 class Utf8Check {
  public:
-  // False, without any effect, when the byte cannot follow.
+  // Returns false, and leaves the state unchanged, if `c` is not a valid next byte.
   bool next(char c);
-  // No character is cut off.
+  // Returns true if the input so far ends at a character boundary.
   bool is_complete() const { return left_ == 0; }
 
  private:
   uint32_t left_ = 0;                 // bytes of the character still to come
-  uint8_t low_ = 0x80, high_ = 0xBF;  // what the next of them may be
+  uint8_t low_ = 0x80, high_ = 0xBF;  // valid range of the next continuation byte
 };
 
 }  // namespace kvstore::http

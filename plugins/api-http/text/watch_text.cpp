@@ -41,7 +41,7 @@ void append_id(uint64_t revision, std::string* out) {
 void append_change(WatchFormat format, const kvs_event& event, std::string* out) {
   if (format == WatchFormat::kEvents) {
     out->append("event: ").append(type_of(event)).push_back('\n');
-    // Resuming is possible behind whole revisions only.
+    // A client can resume only after a complete revision.
     if ((event.flags & KVS_EVENT_MORE) == 0) append_id(event.revision, out);
     out->append("data: ");
   }
@@ -74,7 +74,7 @@ void append_heartbeat(WatchFormat format, uint64_t revision, std::string* out) {
 
 void append_watch_end(WatchFormat format, const ApiError& error, uint64_t resume_from,
                       std::string* out) {
-  std::string document = error_response(error).body;  // {"error":{...}} and a line end
+  std::string document = error_response(error).body;  // {"error":{...}} and a newline
   document.resize(document.size() - 2);
   if (resume_from != 0) {
     document.append(",\"resume_from\":");

@@ -1,5 +1,4 @@
-// Changes as clients of a watch read them: Server-Sent Events, lines of JSON, or elements of an
-// array.
+// Formats watch events as Server-Sent Events, NDJSON lines or JSON array elements.
 #pragma once
 
 #include <cstdint>
@@ -17,16 +16,16 @@ enum class WatchFormat : uint8_t {
   kDocument,  // one JSON document, for a long poll
 };
 
-// Everything appends to `out`.
+// All functions append to `out`.
 
-// kDocument: an element, without a comma.
+// Appends one change. For kDocument, this is an array element without a comma.
 void append_change(WatchFormat format, const kvs_event& event, std::string* out);
-// Everything up to `revision` was delivered.  Not for kDocument.
+// Reports that all changes up to `revision` were delivered. Not valid for kDocument.
 void append_progress(WatchFormat format, uint64_t revision, std::string* out);
-// A sign of life that clients pass over.  An event stream's resume point moves to `revision` with
-// it.
+// Appends a heartbeat, which clients ignore. For kEvents, it moves the resume point to `revision`.
 void append_heartbeat(WatchFormat format, uint64_t revision, std::string* out);
-// Why the stream ends.  resume_from: the from_revision to go on with; 0: there is none.
+// Appends the error that ends the stream. `resume_from` is the from_revision with which the client
+// can resume, or 0 if it cannot.
 void append_watch_end(WatchFormat format, const ApiError& error, uint64_t resume_from,
                       std::string* out);
 
