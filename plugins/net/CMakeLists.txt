@@ -1,6 +1,6 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
-# Part of every plugin that serves clients over TCP.
+# Linked into every plugin that serves clients over TCP.
 add_library(kvstore_net STATIC buffered_socket.cpp event_loop.cpp listener.cpp socket.cpp work_pool.cpp)
 target_include_directories(kvstore_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(kvstore_net PUBLIC kvstore::sdk Poco::Net Poco::Foundation Threads::Threads)

@@ -31,7 +31,7 @@ Socket::Io BufferedSocket::receive(std::span<char> scratch, uint64_t now_ns) {
   if (!may_receive_) return Io::kLater;
   size_t bytes = 0;
   const Io io = socket_.receive(scratch, &bytes);
-  // What comes after a short read is another event, but for an end that was reported before.
+  // After a short read, new data raises a new event. An EOF that was already reported does not.
   if (io == Io::kLater || (bytes < scratch.size() && !half_closed_)) may_receive_ = false;
   if (io != Io::kOk) return io;
   receive_patience.moved(now_ns, bytes);
@@ -59,7 +59,7 @@ Socket::Io BufferedSocket::send(uint64_t now_ns) {
     clear(&output_);
     sent_ = 0;
   } else if (sent_ >= kKeptBytes && sent_ >= unsent()) {
-    // There may be something unsent forever while more is appended.
+    // Drop the sent bytes, because the buffer may never drain while more is being appended.
     output_.erase(0, std::exchange(sent_, 0));
   }
   return io;

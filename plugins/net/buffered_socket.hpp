@@ -1,4 +1,4 @@
-// A socket with the bytes that have arrived and those that are to be sent.
+// A socket with input and output buffers.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@
 
 namespace kvstore::net {
 
-// For the thread of an event loop.
+// Concurrency: use it only on the thread of its event loop.
 class BufferedSocket {
  public:
   using Io = Socket::Io;
@@ -23,22 +23,22 @@ class BufferedSocket {
   void end_sending() const { socket_.end_sending(); }
   void close() { socket_.close(); }
 
-  // Events are reported once, so they are remembered until a call shows that they are over.
+  // Records epoll events. They are edge-triggered, so each stays set until an I/O call exhausts it.
   void take_events(uint32_t events);
-  // The peer has ended its sending; there may be bytes that it sent before.
+  // Returns true if the peer has stopped sending. Unread input may remain.
   bool is_half_closed() const { return half_closed_; }
   bool is_broken() const { return broken_; }
   bool may_receive() const { return may_receive_; }
 
-  // Appends to input(), at most as much as `scratch` has room for.  kLater: nothing has arrived.
+  // Appends at most scratch.size() bytes to input(). Returns kLater if no data is available.
   Io receive(std::span<char> scratch, uint64_t now_ns);
   std::string_view input() const { return std::string_view(input_).substr(used_); }
   void consume(size_t bytes);
 
-  // What is to be sent is appended here.  May be replaced while unsent() is 0.
+  // Returns the output buffer. Append to it at any time; replace it only while unsent() is 0.
   std::string* output() { return &output_; }
   size_t unsent() const { return output_.size() - sent_; }
-  // kOk: something was sent.  kLater: nothing is to be sent, or nothing can be.
+  // Returns kOk if any bytes were sent, or kLater if the buffer is empty or the socket would block.
   Io send(uint64_t now_ns);
 
   Patience receive_patience, send_patience;
@@ -47,7 +47,7 @@ class BufferedSocket {
   Socket socket_;
   bool may_send_ = true, may_receive_ = true, half_closed_ = false, broken_ = false;
   std::string input_, output_;
-  size_t used_ = 0, sent_ = 0;  // of them
+  size_t used_ = 0, sent_ = 0;  // offsets into input_ and output_
 };
 
 }  // namespace kvstore::net

@@ -33,7 +33,7 @@ void Inbox::push(std::shared_ptr<Channel> channel) {
     channels_.push_back(std::move(channel));
     if (!sleeping_.exchange(false, std::memory_order_relaxed)) return;
   }
-  // Without the lock, which the loop needs as soon as it is awake.
+  // Signal outside the lock, because the loop takes it as soon as it wakes.
   interrupt();
 }
 
@@ -144,7 +144,7 @@ int EventLoop::sleep_ms() {
 }
 
 void EventLoop::turn(const std::shared_ptr<Channel>& channel) {
-  // First: what happens from here on is for another turn.
+  // Clear the flag first, so that any later wake() schedules another turn.
   channel->woken_.store(false);
   if (channel->state_ == Channel::State::kNew) open(channel);
   if (!channel->has_left()) channel->on_turn(0);
@@ -191,7 +191,7 @@ void EventLoop::leave(Channel* channel) {
   channels_.erase(at);
 }
 
-// Channels may leave while others are told.
+// Iterates over a copy, because channels may leave during the iteration.
 template <typename Fn>
 void EventLoop::for_each(Fn&& fn) {
   std::vector<std::shared_ptr<Channel>> all;

@@ -1,7 +1,7 @@
-// A thread that owns many connections and never blocks.
+// An event loop: one thread that owns many connections and never blocks.
 //
-// A round: wait for events, call every channel that has one, then those that other threads woke,
-// then those whose time has come.
+// In each round, the loop waits for events. It then calls the channels that have events, the
+// channels that were woken, and the channels whose timers have expired, in that order.
 #pragma once
 
 #include <atomic>
@@ -27,7 +27,7 @@ class EventLoop;
 
 inline constexpr uint64_t kNever = UINT64_MAX;
 
-// The channels that other threads have woken.  Outlives its loop, so that a late wake() is
+// The channels that other threads have woken. Outlives its loop, so that a late wake() is
 // harmless.
 class Inbox {
  public:
@@ -36,13 +36,13 @@ class Inbox {
   Inbox(const Inbox&) = delete;
   Inbox& operator=(const Inbox&) = delete;
 
-  // [any-thread] Writes the eventfd only if the loop sleeps.
+  // [any-thread] Queues a channel. Writes to the eventfd only if the loop is sleeping.
   void push(std::shared_ptr<Channel> channel);
   void interrupt();
 
-  // ---- of the loop
+  // ---- Called by the event loop
   int fd() const { return fd_; }
-  // False when there is something in the inbox.
+  // Marks the loop as sleeping. Returns false instead if the inbox is not empty.
   bool begin_sleep();
   void end_sleep() { sleeping_.store(false, std::memory_order_relaxed); }
   void take(std::vector<std::shared_ptr<Channel>>* channels);
@@ -58,25 +58,24 @@ class Inbox {
 
 // One descriptor on an event loop.
 //
-// Lifecycle: make_shared, then wake(): the loop registers the channel and keeps it until it calls
-// leave().  A channel whose loop has ended is destroyed by its last owner.
+// Lifecycle: create the channel with make_shared and call wake(). The loop registers it and keeps
+// it alive until the channel calls leave(). If the loop has stopped, the last owner destroys it.
 //
-// Concurrency: all functions are called on the loop's thread, but wake(): [any-thread].
+// Concurrency: wake() is [any-thread]. All other methods run on the loop's thread.
 class Channel : public std::enable_shared_from_this<Channel> {
  public:
   Channel(const Channel&) = delete;
   Channel& operator=(const Channel&) = delete;
   virtual ~Channel() = default;
 
-  // Has on_turn() called soon: once for all calls that come before it.
+  // Schedules a call to on_turn(). Calls made before it runs are coalesced.
   void wake();
 
-  // Something has happened: `events` of epoll (each is reported once), a wake(), or the time given
-  // to set_due().
+  // Called for edge-triggered epoll `events`, after wake(), and at the time passed to set_due().
   virtual void on_turn(uint32_t events) = 0;
-  // The loop ends: leave() as soon as possible.
+  // Called when the loop begins to stop. The channel should call leave() as soon as possible.
   virtual void on_stop() = 0;
-  // leave() now.
+  // The channel must call leave() before it returns.
   virtual void on_abort() = 0;
 
  protected:
@@ -84,9 +83,9 @@ class Channel : public std::enable_shared_from_this<Channel> {
 
   EventLoop& loop() const { return *loop_; }
   bool has_left() const { return state_ == State::kLeft; }
-  // The descriptor must be closed only after leave().
+  // Unregisters the channel. Call it before closing the descriptor.
   void leave();
-  // kNever: at no time.
+  // Schedules on_turn() for `due_ns`. kNever cancels the timer.
   void set_due(uint64_t due_ns);
 
  private:
@@ -100,33 +99,35 @@ class Channel : public std::enable_shared_from_this<Channel> {
   std::atomic<bool> woken_{false};
   State state_ = State::kNew;
   uint64_t due_ns_ = kNever;
-  // When the loop looks at due_ns_.  A later due_ns_ leaves it as it is, so most changes are free.
+  // When the loop next checks due_ns_. Postponing due_ns_ does not change it, so most updates are
+  // cheap.
   uint64_t timer_ns_ = kNever;
 };
 
 // Lifecycle: construct, start(), begin_stop(), join().
 class EventLoop {
  public:
-  // What one channel may receive in a round.
+  // Maximum number of bytes that one channel may receive in a round.
   static constexpr size_t kReceiveBytes = 64 << 10;
 
-  // name: of the thread.
+  // `name` is the thread name.
   EventLoop(const sdk::Host& host, std::string name);
   ~EventLoop();
   EventLoop(const EventLoop&) = delete;
   EventLoop& operator=(const EventLoop&) = delete;
 
-  // round_end: called at the end of each round, e.g. to pass on what the channels have collected.
+  // Calls `round_end` after each round, for example to flush the work that the channels have
+  // queued.
   void start(std::function<void()> round_end = {});
-  // Tells every channel to end; those that are left after `patience` are aborted.
+  // Asks every channel to stop, and aborts those that remain after `patience`.
   void begin_stop(std::chrono::milliseconds patience);
   void join();
 
   // ---- [loop]
 
-  // The time of this round.
+  // Returns the time at which the current round started.
   uint64_t now_ns() const { return now_ns_; }
-  // Room to receive into, shared by all channels.
+  // Returns a receive buffer that all channels share.
   std::span<char> scratch() { return scratch_; }
 
  private:
@@ -147,13 +148,13 @@ class EventLoop {
   const int epoll_fd_;
   const std::shared_ptr<Inbox> inbox_;
   std::thread thread_;
-  std::atomic<uint64_t> patience_ns_{0};  // not 0: stop
+  std::atomic<uint64_t> patience_ns_{0};  // nonzero once a stop has been requested
 
-  uint64_t now_ns_ = 0;  // the loop's thread only, like what follows
+  uint64_t now_ns_ = 0;  // this and the members below: loop thread only
   uint64_t abort_ns_ = kNever;
   std::vector<char> scratch_;
   std::unordered_map<Channel*, std::shared_ptr<Channel>> channels_;
-  std::vector<std::shared_ptr<Channel>> left_;  // in this round: events may still name them
+  std::vector<std::shared_ptr<Channel>> left_;  // kept for this round; events may refer to them
   std::set<std::pair<uint64_t, Channel*>> timers_;
 };
 

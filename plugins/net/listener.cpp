@@ -17,7 +17,7 @@ namespace {
 
 constexpr int kBacklog = 1024;
 constexpr int kAcceptsAtOnce = 64;
-constexpr uint64_t kPauseNs = 100'000'000;  // after a failed accept, e.g. for want of descriptors
+constexpr uint64_t kPauseNs = 100'000'000;  // after a failed accept, such as EMFILE
 
 Poco::Net::ServerSocket listen_on(const std::string& address, uint16_t port) {
   try {

@@ -18,7 +18,8 @@ class Listener final : public Channel {
  public:
   using OnAccept = std::function<void(Socket, const Poco::Net::SocketAddress& client)>;
 
-  // on_accept, on_no_descriptor: called on the loop.  on_no_descriptor may close a connection.
+  // Both callbacks run on the event loop. `on_no_descriptor` is called when file descriptors run
+  // out, and may close a connection.
   Listener(EventLoop* loop, const sdk::Host& host, const std::string& address, uint16_t port,
            OnAccept on_accept, std::function<void()> on_no_descriptor);
 

@@ -1,4 +1,4 @@
-// How long a client may take for one transfer.
+// The timeout for one transfer to or from a client.
 #pragma once
 
 #include <algorithm>
@@ -6,15 +6,15 @@
 
 namespace kvstore::net {
 
-// A fixed time, and what the bytes may take at the lowest tolerated rate.  Only the time in which
-// the client is waited for counts, so a busy engine is not held against it.
+// Allows a fixed time, plus the time that the bytes take at the minimum rate. Only time spent
+// waiting for the client counts, so a busy engine does not cause a client to time out.
 class Patience {
  public:
   Patience() = default;
   Patience(uint64_t timeout_ms, uint64_t min_bytes_per_second)
       : left_ns_(timeout_ms * 1'000'000), rate_(min_bytes_per_second) {}
 
-  // The client is waited for, from now on or since earlier.  Returns when that must end.
+  // Starts or continues waiting for the client. Returns the deadline.
   uint64_t wait(uint64_t now_ns) {
     if (since_ns_ == 0) since_ns_ = now_ns;
     return since_ns_ + left_ns_;
@@ -29,7 +29,7 @@ class Patience {
   static constexpr uint64_t kNsPerSecond = 1'000'000'000;
   uint64_t left_ns_ = 0;
   uint64_t rate_ = 1;
-  uint64_t since_ns_ = 0;  // 0: the client is not waited for
+  uint64_t since_ns_ = 0;  // start of the current wait; 0: not waiting
 };
 
 }  // namespace kvstore::net

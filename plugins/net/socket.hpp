@@ -1,4 +1,4 @@
-// A connected, non-blocking TCP socket.  All bytes of a connection pass through this class.
+// A connected, non-blocking TCP socket. All bytes of a connection pass through this class.
 #pragma once
 
 #include <cstddef>
@@ -9,13 +9,13 @@
 
 namespace kvstore::net {
 
-// Owns the descriptor.  One thread at a time.
+// Owns the descriptor. One thread at a time.
 class Socket {
  public:
   enum class Io : uint8_t {
     kOk,
-    kLater,   // nothing was moved: wait for the next event
-    kEnd,     // the peer has ended its sending
+    kLater,   // the call would block; wait for the next event
+    kEnd,     // the peer has stopped sending
     kFailed,  // the connection is broken
   };
 
@@ -28,7 +28,7 @@ class Socket {
 
   // On kOk, *got is at least 1.
   Io receive(std::span<char> room, size_t* got) const;
-  // On kOk, *sent is at least 1, and maybe less than there is.
+  // On kOk, *sent is at least 1 and may be less than bytes.size().
   Io send(std::string_view bytes, size_t* sent) const;
   void end_sending() const;
   void close();

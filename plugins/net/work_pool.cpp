@@ -77,7 +77,7 @@ void WorkPool::watch() {
     try {
       add_thread();
     } catch (const std::system_error&) {
-      // The process may have no more threads. The present ones go on.
+      // The process cannot create more threads. Continue with the existing ones.
     }
   }
 }
@@ -91,7 +91,7 @@ void WorkPool::stop() {
   }
   ready_.notify_all();
   full_.notify_all();
-  // No thread is added any more once the watcher has ended.
+  // Join the watcher first, so that no more threads are added.
   if (watcher_.joinable()) watcher_.join();
   for (std::thread& thread : threads_) thread.join();
   threads_.clear();

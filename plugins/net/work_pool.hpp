@@ -1,4 +1,4 @@
-// Threads for what may block, so that event loops never do.
+// A thread pool that keeps blocking work off the event loops.
 #pragma once
 
 #include <chrono>
@@ -19,18 +19,18 @@ class Work {
   virtual void run() noexcept = 0;
 };
 
-// Runs work in the order in which it comes.
+// Runs work in FIFO order.
 //
-// A few threads are enough while work is short.  Long scans or a slow disk can block all of them.
-// When nothing was taken from the queue for kStall, the pool adds a thread, up to kThreadsMax.
+// A few threads are enough for short tasks, but long scans or a slow disk can block them all. If
+// the queue makes no progress for kStall, the pool adds a thread, up to kThreadsMax.
 //
-// Lifecycle: construct, stop().  Concurrency: submit(): [any-thread].
+// Lifecycle: construct, stop(). Concurrency: submit() is [any-thread].
 class WorkPool {
  public:
   static constexpr size_t kThreadsMax = 256;
   static constexpr std::chrono::milliseconds kStall{10};
 
-  // name: of its threads.
+  // `name` is the name of the worker threads.
   WorkPool(std::string name, size_t threads);
   ~WorkPool() { stop(); }
   WorkPool(const WorkPool&) = delete;
@@ -38,15 +38,15 @@ class WorkPool {
 
   // After stop() the work is destroyed without being run.
   void submit(std::shared_ptr<Work> work);
-  // Waits for what runs.
+  // Discards queued work and waits for running work to finish.
   void stop();
 
  private:
   void add_thread();
   void work();
   void watch();
-  // Who has to be notified of what is left in the queue: an idle thread, else the watcher.  Null:
-  // nobody, or it was notified already.  The lock is held.
+  // Returns the condition to signal for queued work: that of an idle thread if there is one,
+  // otherwise that of the watcher. Returns null if no signal is needed. Requires mutex_.
   std::condition_variable* next_waiter();
   bool is_full() const { return !queue_.empty() && idle_ == 0; }
 
@@ -58,7 +58,7 @@ class WorkPool {
   std::thread watcher_;
   size_t idle_ = 0;
   uint64_t taken_ = 0;
-  bool waking_ = false;    // a thread was notified, and has not looked yet
+  bool waking_ = false;    // a thread was notified but has not woken yet
   bool watching_ = false;  // the watcher measures how long the pool is full
   bool stopping_ = false;
 };
