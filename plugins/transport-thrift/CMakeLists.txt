@@ -22,10 +22,10 @@ kvs_add_plugin(NAME transport-thrift
   SOURCES plugin.cpp transport.cpp server.cpp incoming.cpp peer.cpp lane.cpp tx_stream.cpp channel.cpp
           batch.cpp frame_transport.cpp socket.cpp settings.cpp
   LINK transport-thrift-wire ${KVS_THRIFT_LIBRARY})
-# A look-up of a name may end after the plugin was unloaded.
+# A DNS lookup may finish after the plugin has been unloaded.
 target_link_options(transport-thrift PRIVATE -Wl,-z,nodelete)
 kvs_warnings(transport-thrift)
-# Thrift holds a type's byte from the network in an enum before it looks at it.
+# Thrift stores a type byte from the network in an enum before it validates it.
 kvs_unchecked_enums(transport-thrift)
 kvs_unchecked_enums(transport-thrift-wire)
 kvs_precompile(transport-thrift json)

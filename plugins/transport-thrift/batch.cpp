@@ -19,7 +19,7 @@ constexpr int16_t kBatchField = 1;
   throw TProtocolException(TProtocolException::INVALID_DATA, "deliver: " + what);
 }
 
-// Where the batch lies in the frame; the struct around it is consumed.
+// Consumes the argument struct and returns the bytes of the batch within the frame.
 std::span<const uint8_t> locate_batch(TProtocol& in, FrameTransport& transport) {
   std::span<const uint8_t> batch;
   std::string name;
@@ -88,7 +88,7 @@ void read_deliver(TProtocol& in, FrameTransport& transport, kvs_node_id from, ui
     out->push_back({from, lane, 0, {batch.data(), size, &transport.frame(), &Frame::release}});
     batch = batch.subspan(size);
   }
-  // Only now: nothing throws between taking the references and handing them over.
+  // Take the references last, so that no exception can leak them.
   transport.frame().add_references(static_cast<uint32_t>(out->size()));
 }
 

@@ -1,6 +1,6 @@
-// The `deliver` call of peer_link.thrift, written and read without the copies that the generated
-// code makes: parts go straight into the frame that is sent, and received messages are slices of
-// the frame.  The bytes are the same as the generated code's, which a test proves.
+// Encodes and decodes the `deliver` call of peer_link.thrift without the copies that the generated
+// code makes. Message parts are written directly to the outgoing frame, and received messages are
+// slices of the incoming frame. A test verifies that the encoding matches the generated code.
 #pragma once
 
 #include <cstdint>
@@ -22,17 +22,17 @@ inline constexpr uint32_t kMessagePrefixBytes = 4;
 
 struct QueuedMessage {
   kvs_tx_message message;
-  uint32_t bytes;  // of all parts together
+  uint32_t bytes;  // total size of all parts
 };
 
-// Writes and flushes one deliver call with these messages (1..kBatchMessagesMax).  Throws
+// Writes and flushes one deliver call with these messages (1..kBatchMessagesMax). Throws
 // TException.
 void write_deliver(Protocol& out, FrameTransport& transport,
                    std::span<const QueuedMessage> messages);
 
-// Reads the arguments of one deliver call; the name was read already.  Fills `out`, whose payloads
-// hold references to the frame.  Throws TException when malformed, or a message is longer than
-// message_bytes_max; then no reference is left behind.
+// Reads the arguments of a deliver call whose name has already been read. Fills `out` with messages
+// whose payloads hold references to the frame. Throws TException, without taking any references, if
+// the call is malformed or a message exceeds `message_bytes_max`.
 void read_deliver(apache::thrift::protocol::TProtocol& in, FrameTransport& transport,
                   kvs_node_id from, uint32_t lane, uint64_t message_bytes_max,
                   std::vector<kvs_rx_message>* out);

@@ -11,13 +11,13 @@ namespace {
 
 using apache::thrift::transport::TTransportException;
 
-constexpr uint32_t kAnswerFrameMax = 64 << 10;  // hellos and messages of the other host are small
+constexpr uint32_t kAnswerFrameMax = 64 << 10;  // handshake and error responses are small
 constexpr size_t kReasonBytesMax = 1024;
 
 void tell_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
   try {
     channel.call(deadline_ns, [&](wire::PeerLinkClient& c) { c.refuse(why.code(), why.what()); });
-  } catch (const sdk::Error&) {  // it is told as a courtesy: the connection is closed anyway
+  } catch (const sdk::Error&) {  // best effort: the connection is closed anyway
   }
 }
 

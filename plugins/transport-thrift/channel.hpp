@@ -1,4 +1,4 @@
-// The dialling side of one connection: connected, greeted, then used by one thread.
+// An outgoing connection. After the handshake, one thread at a time uses it.
 #pragma once
 
 #include <chrono>
@@ -18,15 +18,14 @@
 
 namespace kvstore::transport_thrift {
 
-// Concurrency: interrupt() from any thread, all else from the one thread that uses the channel at a
-// time.
+// Concurrency: interrupt() may be called on any thread. Other methods must not run concurrently.
 class Channel {
  public:
-  // Takes the connected descriptor.
+  // Takes ownership of the connected descriptor.
   Channel(Context& context, int fd);
 
-  // Runs fn(client) with this deadline (ns), which ends with the call, and turns Thrift's
-  // exceptions into sdk::Error: TIMEOUT or UNREACHABLE.
+  // Runs fn(client) with a deadline that applies only to this call. Converts Thrift exceptions to
+  // sdk::Error with TIMEOUT or UNREACHABLE.
   template <typename Fn>
   void call(uint64_t deadline_ns, Fn&& fn) {
     transport_->set_deadline(deadline_ns);
@@ -56,17 +55,16 @@ class Channel {
   wire::PeerLinkClient client_;
 };
 
-// Ends the waiting of one dialling or calling thread from another thread, once and for all or only
-// for what is attached now.
+// Lets one thread interrupt another that is blocked in a connect or a call.
 class Interrupt {
  public:
   WakeFd& wake() noexcept { return wake_; }
-  // False when cancelled: then the channel was interrupted.
+  // Registers a channel. After cancel(), interrupts the channel and returns false.
   bool attach(const std::shared_ptr<Channel>& channel);
   void detach_all();
-  // Interrupts what is attached; later channels may be attached again.
+  // Interrupts the attached channels. Channels attached later are not affected.
   void interrupt_attached();
-  // For good.
+  // Interrupts all current and future channels.
   void cancel();
   bool cancelled() const;
 
@@ -77,17 +75,17 @@ class Interrupt {
   std::vector<std::shared_ptr<Channel>> attached_;
 };
 
-// The other end of a peer's connections.
+// A peer's address and the socket addresses that it resolves to.
 class Remote {
  public:
   explicit Remote(Address address)
       : address_(std::move(address)), resolved_(address_.host, address_.port) {}
   const Address& address() const noexcept { return address_; }
 
-  // Calls connect(const sdk::SocketAddress&) with one address of the host after the other until it
-  // returns, and begins with that one the next time: another service may answer at the first.
-  // Waits at most `limit` for the name server.  Throws sdk::Error; a refusal says more than a
-  // connection that failed.
+  // Calls connect(const sdk::SocketAddress&) for each resolved address until one succeeds. That
+  // address is tried first next time, because another service may be listening on an earlier one.
+  // Waits at most `limit` for DNS. If all addresses fail, throws sdk::Error. A rejected handshake
+  // takes precedence over a connection failure, because it is more informative.
   template <typename Connect>
   auto connect(std::chrono::milliseconds limit, Interrupt& interrupt, Connect&& connect) {
     const auto found = resolved_.find(limit, interrupt.wake().fd());
@@ -115,8 +113,9 @@ class Remote {
   sdk::HostAddresses resolved_;
 };
 
-// Connects to `at`, exchanges hellos for `kind` (a lane or kStreamKind) and lets the host judge the
-// answer.  Throws Refused when either host said no, else sdk::Error.
+// Connects to `at`, performs the handshake for `kind` (a lane or kStreamKind), and has the host
+// validate the response. Throws Refused if either host rejects the handshake, or sdk::Error for
+// other failures.
 std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_id id,
                               const sdk::SocketAddress& at, int32_t kind, uint64_t deadline_ns);
 

@@ -1,4 +1,4 @@
-// What all parts of one transport instance share: settings, the host and its callbacks, counters.
+// State shared within a transport instance: settings, the host, its callbacks and counters.
 #pragma once
 
 #include <atomic>
@@ -19,14 +19,13 @@ namespace kvstore::transport_thrift {
 inline constexpr int32_t kProtocolVersion = 1;
 inline constexpr int32_t kStreamKind = 255;  // lanes use their own number
 
-// The other host, or ours, did not accept the hello.
+// Thrown when the local or the remote host rejects a handshake.
 class Refused : public sdk::Error {
  public:
   using sdk::Error::Error;
 };
 
-// What another node said, as far as it can be a kvs_status: a host never gets a number of a
-// stranger's making.
+// Validates a status received from another node, so that the host never sees an undefined value.
 inline kvs_status checked_status(int32_t status) {
   switch (status) {
     case KVS_OK:
@@ -61,9 +60,9 @@ struct Counters {
   std::atomic<uint64_t> bytes_sent{0}, bytes_received{0};
   std::atomic<uint64_t> messages_dropped{0};    // accepted, then dropped with their session
   std::atomic<uint64_t> sends_refused{0};       // BUSY
-  std::atomic<uint64_t> sessions{0};            // begun
+  std::atomic<uint64_t> sessions{0};            // sessions started
   std::atomic<uint64_t> hellos_refused{0};      // on either side
-  std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, late hello, too many
+  std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, handshake timeout, limit
 };
 
 class Context {
@@ -86,14 +85,14 @@ class Context {
 
   uint64_t deadline_in(uint64_t ms) const noexcept { return host.now_ns() + ms * 1'000'000; }
 
-  // Logs a problem that unknown peers can cause: at most one warning a second, and the same reason
-  // once in ten minutes; the others only at DEBUG.
+  // Logs a problem that unknown peers can trigger. Logs at most one warning per second, and the
+  // same reason once every ten minutes. The rest is logged at DEBUG level.
   void complain(const std::string& what, const std::string& why) {
     host.log(is_news(why) ? KVS_LEVEL_WARN : KVS_LEVEL_DEBUG, what + ": " + why);
   }
 
-  // Asks the host about a hello and returns the peer it belongs to.  Throws Refused with the host's
-  // words.
+  // Has the host validate a handshake, and returns the peer's id. Throws Refused with the host's
+  // message.
   kvs_node_id judge(bool incoming, kvs_node_id dialed, const std::string& remote,
                     const std::string& remote_address) {
     if (remote.size() > kHelloBytesMax) {

@@ -17,11 +17,11 @@ using apache::thrift::transport::TSocket;
 using apache::thrift::transport::TTransportException;
 
 constexpr uint32_t kWriteBufferBytes = 64 << 10;
-constexpr uint32_t kKeepBytes = 4 << 20;  // larger buffers are given back after use
+constexpr uint32_t kKeepBytes = 4 << 20;  // larger buffers are freed after use
 constexpr uint32_t kReadAheadBytes = 16 << 10;
-constexpr uint32_t kHttpAnswer = 0x48545450;  // "HTTP", taken for the size of a frame
+constexpr uint32_t kHttpAnswer = 0x48545450;  // "HTTP" read as a frame size
 constexpr int kNoLimit = 0x7fffffff;
-constexpr uint32_t kFrameBytesMin = 4 << 10;  // so that a frame's memory is of use for the next one
+constexpr uint32_t kFrameBytesMin = 4 << 10;  // makes a frame's memory more likely to be reused
 
 std::shared_ptr<TConfiguration> limits(uint32_t message_bytes_max) {
   return std::make_shared<TConfiguration>(static_cast<int>(message_bytes_max), kNoLimit);
@@ -82,7 +82,7 @@ void FrameTransport::arm_send() {
   send_armed_ = deadline_ns_ != 0;
 }
 
-// Some bytes, 0 at the end of the connection.
+// Reads up to `n` bytes and returns the count, or 0 at the end of the connection.
 uint32_t FrameTransport::receive(uint8_t* to, uint32_t n) {
   if (ahead_begin_ == ahead_end_ && n < kReadAheadBytes) {
     arm_receive();
@@ -103,7 +103,7 @@ uint32_t FrameTransport::receive(uint8_t* to, uint32_t n) {
   return got;
 }
 
-// A frame whose messages the host has all released is used again.
+// Reuses the previous frame if the host has released all its messages.
 void FrameTransport::prepare_frame(uint32_t size) {
   if (frame_ != nullptr && frame_->unshared() && frame_->capacity() >= size) return;
   frame_.reset();

@@ -1,13 +1,14 @@
-// Thrift's framed transport with what a long-lived, hostile-proof peer connection needs.
+// A framed Thrift transport for long-lived connections with untrusted input.
 //
-// It differs from TFramedTransport in five ways: (1) received frames are reference counted, so that
-// messages are handed to the host without a copy; (2) the consumed-bytes counter is reset with
-// every frame (Thrift 0.17 never resets it on a side that only reads, and drops the connection
-// after 100 MiB); (3) the size of a frame is checked before anything is allocated, and a message
-// cannot run on into the next frame; (4) reads and writes obey one absolute deadline; (5) several
-// small frames cost one read from the socket.
+// It differs from TFramedTransport as follows:
+// - Received frames are reference counted, so messages reach the host without a copy.
+// - The consumed-bytes counter is reset for every frame. Thrift 0.17 never resets it on a side that
+//   only reads, and drops the connection after 100 MiB.
+// - The frame size is checked before any allocation, and a message cannot span frames.
+// - Reads and writes share one absolute deadline.
+// - One socket read can receive several small frames.
 //
-// One thread at a time.
+// Concurrency: one thread at a time.
 #pragma once
 
 #include <atomic>
@@ -27,7 +28,7 @@ class Frame {
  public:
   static Frame* allocate(size_t capacity);  // one reference; throws std::bad_alloc
   void add_references(uint32_t n) noexcept { references_.fetch_add(n, std::memory_order_relaxed); }
-  // The signature of kvs_buf::release.  [any-thread]
+  // Drops one reference. Usable as kvs_buf::release. [any-thread]
   static void release(void* frame) noexcept;
 
   bool unshared() const noexcept { return references_.load(std::memory_order_acquire) == 1; }
@@ -46,17 +47,18 @@ struct FrameRelease {
 
 class FrameTransport : public apache::thrift::transport::TFramedTransport {
  public:
-  // `fd` is a connected socket; the transport owns it from here on.
+  // Takes ownership of the connected socket `fd`.
   FrameTransport(int fd, sdk::Host host, uint32_t frame_bytes_max);
   ~FrameTransport() override;
 
-  // For every later read and write; 0: none.  Passing it throws TTransportException(TIMED_OUT).
+  // Sets the deadline for all later reads and writes; 0 means none. After the deadline, they throw
+  // TTransportException(TIMED_OUT).
   void set_deadline(uint64_t deadline_ns) noexcept { deadline_ns_ = deadline_ns; }
   void set_frame_bytes_max(uint32_t n);
 
-  // Waits for the next frame; false when the other side closed between two frames.
+  // Waits for the next frame. Returns false if the peer closed the connection between frames.
   bool next_frame() { return readFrame(); }
-  // What of the current frame has not been read yet.
+  // Returns the number of unread bytes in the current frame.
   uint32_t remaining() const noexcept { return static_cast<uint32_t>(rBound_ - rBase_); }
   const uint8_t* position() const noexcept { return rBase_; }
   void skip(uint32_t n) noexcept { rBase_ += n; }
@@ -64,7 +66,7 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
 
   int fd() const noexcept { return fd_; }
   uint64_t bytes_read() const noexcept { return bytes_read_; }
-  // The other side is an HTTP server.
+  // Returns true if the remote end sent an HTTP response.
   bool is_http() const noexcept { return http_; }
 
   void flush() override;

@@ -12,14 +12,14 @@ namespace {
 
 using apache::thrift::protocol::TProtocol;
 
-constexpr uint32_t kHelloFrameMax = 16 << 10;  // all that a stranger may make us allocate
+constexpr uint32_t kHelloFrameMax = 16 << 10;  // limits allocations before the handshake
 
 void set(wire::Answer& answer, kvs_status status, const std::string& message) {
   answer.status = status;
   answer.message = message;
 }
 
-// The generated dispatcher, but for the order of calls and for `deliver`, which is read without
+// Extends the generated dispatcher to enforce the order of calls and to read `deliver` without
 // copies.
 class Dispatcher : public wire::PeerLinkProcessor {
  public:
@@ -79,14 +79,14 @@ void Incoming::serve() {
                                  ? context_.deadline_in(context_.settings.stream_idle_timeout_ms)
                                  : 0);
     if (!transport_->next_frame()) return;
-    if (!stranger) transport_->set_deadline(0);  // the host takes the time it needs
+    if (!stranger) transport_->set_deadline(0);  // host callbacks have no time limit
     if (!dispatcher.process(protocol_, protocol_, nullptr)) {
       throw sdk::Error(KVS_E_INVALID, "an unexpected call");
     }
   }
 }
 
-// Everything but hello needs an accepted hello, and lanes and streams have calls of their own.
+// The handshake must come first. After it, lanes and streams each allow their own calls.
 bool Incoming::expects(const std::string& call) const {
   if (peer() == 0) return call == "hello";
   if (call == "refuse") return true;

@@ -1,7 +1,7 @@
-// One accepted connection: reads, answers the hello and the calls of a stream, hands messages to
-// the host.
+// An accepted connection. Responds to the handshake and to stream calls, and passes messages to the
+// host.
 //
-// Lifecycle: construct, run() on its own thread until the connection ends, destroy.
+// Lifecycle: construct, call run() on a dedicated thread until the connection ends, destroy.
 #pragma once
 
 #include <atomic>
@@ -21,16 +21,16 @@ namespace kvstore::transport_thrift {
 
 class Incoming : public wire::PeerLinkNull {
  public:
-  // Takes the descriptor.  on_greeted is told which peer has dialled its control lane.
+  // Takes ownership of `fd`. Calls `on_greeted` when a peer completes a control lane handshake.
   Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_greeted);
 
   void run();
   // [any-thread] Makes run() return soon.
   void interrupt() noexcept;
-  // [any-thread] The peer that was accepted, or 0.
+  // [any-thread] Returns the peer's id, or 0 until the handshake succeeds.
   kvs_node_id peer() const noexcept { return peer_.load(std::memory_order_acquire); }
 
-  // Calls of the other side; false: the connection must be closed.
+  // These handle and validate the peer's calls. They return false if the connection must be closed.
   bool handle_deliver(apache::thrift::protocol::TProtocol& in);
   bool expects(const std::string& call) const;
 
@@ -56,7 +56,7 @@ class Incoming : public wire::PeerLinkNull {
   std::atomic<kvs_node_id> peer_{0};
   std::atomic<bool> interrupted_{false};
   int32_t kind_ = 0;
-  bool ending_ = false;  // answer the call at hand, then close
+  bool ending_ = false;  // close after responding to the current call
   bool streaming_ = false;
   kvs_rx_stream stream_{};
   std::vector<kvs_rx_message> messages_;

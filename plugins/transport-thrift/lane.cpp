@@ -6,7 +6,7 @@
 namespace kvstore::transport_thrift {
 namespace {
 
-// What a message costs besides its bytes, so that empty ones are bounded too.
+// Overhead charged per message, so that the number of empty messages is also bounded.
 constexpr uint64_t kMessageCost = sizeof(QueuedMessage) + 16;
 
 uint64_t charge(const QueuedMessage& m) {
@@ -17,7 +17,7 @@ void release(const QueuedMessage& m) noexcept {
   if (m.message.release != nullptr) m.message.release(m.message.owner);
 }
 
-// The total of the parts; more than `max` gives max + 1.
+// Returns the total size of the parts, or max + 1 if it exceeds `max`.
 uint64_t total_bytes(const kvs_tx_message& m, uint64_t max) {
   uint64_t total = 0;
   for (uint32_t i = 0; i < m.part_count; ++i) {
@@ -73,7 +73,7 @@ bool Lane::failed() const {
   return failed_;
 }
 
-// With the lock.
+// Requires mutex_.
 kvs_status Lane::take(const kvs_tx_message& m, kvs_error* err) {
   const uint64_t max = context_.settings.message_bytes_max;
   if ((m.flags & kRejectFlags) != 0) return sdk::fail(err, KVS_E_INVALID, "unknown message flags");
@@ -137,7 +137,7 @@ void Lane::run() {
   }
 }
 
-// Writes frame after frame; releases every message, written or not.
+// Writes the messages in one or more frames. Releases all of them, even on failure.
 bool Lane::write_all(Channel& channel, Messages& messages) {
   bool ok = true;
   for (size_t begin = 0; begin < messages.size();) {

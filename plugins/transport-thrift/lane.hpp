@@ -1,9 +1,11 @@
-// The outgoing queue of one (peer, lane) and the thread that empties it.
+// The outgoing queue for one lane of one peer, and the thread that sends its messages.
 //
-// Lifecycle: start() -> any number of open()/close() -> stop().  Each open()..close() is one
-// session. Natural batching: what was queued while the previous write ran is the next frame; there
-// are no timers. Concurrency: send() from any thread; the others from the peer's link thread and
-// Peer::close(), see there.
+// Messages queued during one write form the next frame. Batching uses no timers.
+//
+// Lifecycle: start(), one open() and close() for each session, then stop().
+//
+// Concurrency: send() may be called on any thread. The owning Peer calls the other methods, on its
+// link thread or during startup and shutdown.
 #pragma once
 
 #include <condition_variable>
@@ -21,8 +23,8 @@ namespace kvstore::transport_thrift {
 
 class Lane {
  public:
-  // on_failed: the connection broke; on_writable: a queue that refused has room again.  Both are
-  // called on the lane's thread without its lock.
+  // on_failed reports a broken connection. on_writable reports free space in a queue that had
+  // rejected a message. Both run on the lane's thread, without its lock.
   struct Callbacks {
     std::function<void()> on_failed;
     std::function<void(uint64_t session, uint32_t lane)> on_writable;
@@ -32,18 +34,18 @@ class Lane {
       : context_(context), lane_(lane), callbacks_(std::move(callbacks)) {}
 
   void start();
-  // Ends the thread; the lane must be closed.  Not from the lane's own thread.
+  // Joins the thread. The lane must be closed. Must not be called on the lane's own thread.
   void stop();
 
   void open(std::shared_ptr<Channel> channel, uint64_t session);
-  // Releases everything queued and returns when the writer has let go of what it was writing: the
-  // channel must have been interrupted before.  Idempotent.
+  // Releases all queued messages, and waits for the sender to release those that it is writing. The
+  // channel must already have been interrupted. Idempotent.
   void close();
 
   // See kvs_transport_api::send.
   kvs_status send(const kvs_tx_message* m, uint32_t n, uint32_t* accepted, kvs_error* err);
   uint64_t queued_bytes() const;
-  // A write of the current session failed.
+  // Returns true if a write failed in the current session.
   bool failed() const;
 
  private:
@@ -64,7 +66,7 @@ class Lane {
   Messages queue_;
   std::shared_ptr<Channel> channel_;  // null: no session
   uint64_t session_ = 0;
-  uint64_t bytes_ = 0;  // charged for what is queued or being written
+  uint64_t bytes_ = 0;  // total cost of the messages queued or being written
   bool writing_ = false;
   bool failed_ = false;
   bool owes_writable_ = false;

@@ -1,4 +1,4 @@
-// A node's id as the host shows it everywhere.
+// Formats a node id in the same way as the host.
 #pragma once
 
 #include <cinttypes>

@@ -10,7 +10,7 @@
 namespace kvstore::transport_thrift {
 
 namespace {
-// The link thread has nothing else to do, and is woken when it has.
+// The DNS timeout can be long, because the link thread is woken if it has other work.
 constexpr std::chrono::milliseconds kLookupLimit{60'000};
 }  // namespace
 
@@ -155,7 +155,7 @@ Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
   return channels;
 }
 
-// One event per distinct refusal: a peer that keeps saying the same is not news.
+// Emits REJECTED only when the reason changes.
 void Peer::report_refused(const Refused& why) {
   std::string key = std::to_string(why.code()) + " " + why.what();
   report_trouble("refused: " + std::string(why.what()));
@@ -207,13 +207,13 @@ void Peer::serve(Channels channels) {
     quiet_.notify_all();
   }
   emit(KVS_PEER_DISCONNECTED, session, why, 0, {});
-  // A peer that takes us in and throws us out at once is not dialled in a tight loop.
+  // Keep the backoff after a short session, to avoid reconnecting in a tight loop.
   uint64_t lasted_ms = (context_.host.now_ns() - began_ns) / 1'000'000;
   if (lasted_ms >= context_.settings.backoff_max_ms) backoff_ms_ = context_.settings.backoff_min_ms;
 }
 
-// Returns when the session is over.  Nothing is ever received on a lane's connection after the
-// hello, so anything that makes a socket readable is its end.
+// Blocks until the session ends. A lane receives nothing after the handshake, so a readable socket
+// means that the connection has ended.
 kvs_status Peer::watch(const Channels& channels) {
   std::array<pollfd, KVS_LANE_COUNT + 1> polled{};
   for (size_t i = 0; i < channels.size(); ++i)

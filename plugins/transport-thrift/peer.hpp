@@ -1,10 +1,11 @@
-// One known peer: its address, its link thread and its three lanes.
+// A known peer: its address, its link thread and its three lanes.
 //
-// The link thread dials the lanes one after the other; when all three are up a session begins
-// (CONNECTED). It then only watches the three sockets; when one ends, or a write failed, or the
-// address changed, the whole session ends (DISCONNECTED) and it dials again after a back-off.  So
-// every event of a peer comes from the link thread, in order, but for WRITABLE, which comes from
-// the lane's thread within the session.
+// The link thread connects the lanes in order. When all three are up, a session begins (CONNECTED)
+// and the thread monitors their sockets. The session ends (DISCONNECTED) when a socket closes, a
+// write fails or the address changes. The thread then reconnects after a backoff.
+//
+// The link thread emits all of the peer's events, in order, except WRITABLE. A lane's thread emits
+// that one during the session.
 #pragma once
 
 #include <array>
@@ -26,16 +27,16 @@ namespace kvstore::transport_thrift {
 class Peer {
  public:
   Peer(Context& context, kvs_node_id id, std::shared_ptr<Remote> remote);
-  ~Peer();  // closed and joined by then
+  ~Peer();  // calls close() and join()
 
   void start();
   void set_remote(std::shared_ptr<Remote> remote);
   std::shared_ptr<Remote> remote() const;
-  // The peer is evidently there: ends a back-off.
+  // Ends the current backoff. Called when the peer is known to be up.
   void poke();
 
-  // When it returns, no event comes any more and every message is released.  Idempotent; not from a
-  // callback.
+  // After it returns, no more events are emitted and all messages have been released. Idempotent.
+  // Must not be called from a callback.
   void close();
   void join();
   bool finished() const noexcept { return finished_.load(std::memory_order_acquire); }

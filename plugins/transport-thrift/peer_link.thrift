@@ -1,26 +1,26 @@
-// What travels between two nodes.  Each connection is one-way: the dialling side calls, the accepting
-// side answers `hello` and the stream calls and otherwise only reads.  README.md tells the whole story.
+// The wire protocol between two nodes. Each connection is one-way: the connecting side makes the
+// calls. The accepting side responds only to `hello` and the stream calls. See README.md.
 namespace cpp kvstore.transport_thrift.wire
 
 struct Hello {
   1: i32 protocol  // version of this file's protocol: kProtocolVersion
   2: i32 kind      // a lane (0 control, 1 log, 2 client), or 255 for one bulk stream
-  3: binary hello  // the host's opaque hello, at most 4 KiB
+  3: binary hello  // the host's opaque handshake data, at most 4 KiB
 }
 
 struct Answer {
   1: i32 status      // kvs_status: 0 or a negative number
-  2: string message  // why, when status is not 0
-  3: binary hello    // in the answer to hello: the accepting host's hello
+  2: string message  // the reason, if status is not 0
+  3: binary hello    // in response to `hello`: the accepting host's handshake data
 }
 
 service PeerLink {
-  // The first call on every connection.  Not OK: the accepting side closes.
+  // The handshake, and the first call on every connection. On failure, the accepting side closes.
   Answer hello(1: Hello hello)
-  // The dialling host did not like the answer to its hello; the dialling side closes.
+  // The connecting host rejected the handshake response, and closes the connection.
   oneway void refuse(1: i32 status, 2: string message)
 
-  // Lanes only.  `batch` is a sequence of (u32 little endian length, bytes), at least one.
+  // Lanes only. `batch` is a sequence of (u32 little endian length, bytes), at least one.
   oneway void deliver(1: binary batch)
 
   // Streams only: one stream per connection, in this order.

@@ -144,9 +144,9 @@ const kvs_transport_api kApi = {
     stream_abort,
 };
 
-// Thrift reports some failures through one function for the whole process, without a context: the
-// one global that this plugin cannot avoid.  They are details of what the plugin itself reports,
-// hence DEBUG.
+// Thrift reports some failures through a process-wide function with no context argument, so this
+// global is unavoidable. The messages only add detail to the plugin's own, and are logged at DEBUG
+// level.
 std::atomic<const kvs_host*> g_thrift_log{nullptr};
 
 void thrift_output(const char* message) {

@@ -11,7 +11,7 @@
 namespace kvstore::transport_thrift {
 
 namespace {
-constexpr int kAcceptPauseMs = 100;  // after a failed accept, e.g. for want of descriptors
+constexpr int kAcceptPauseMs = 100;  // after a failed accept, such as EMFILE
 }
 
 void Server::start() {
@@ -49,7 +49,7 @@ size_t Server::connections() const {
   return n;
 }
 
-// Joins what has ended.
+// Joins the threads of finished connections.
 void Server::reap() {
   std::list<Connection> done;
   {
@@ -96,8 +96,8 @@ void Server::accept_one() {
   }
 }
 
-// Sends away the connection that has waited longest for its hello: a crowd of strangers must not
-// keep peers out.  False when there is none, or those sent away before are not gone yet.
+// Evicts the oldest connection that has not completed its handshake, so that unknown peers cannot
+// lock out members. Returns false if there is none, or if too many evicted ones are still closing.
 bool Server::make_room() {
   std::lock_guard lock(mutex_);
   if (connections_.size() >= 2 * size_t{context_.settings.incoming_connections_max}) return false;

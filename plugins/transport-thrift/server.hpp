@@ -1,4 +1,4 @@
-// Accepts connections and runs each on its own thread; bounded in number.
+// Accepts a limited number of connections, and serves each on its own thread.
 #pragma once
 
 #include <atomic>
@@ -24,7 +24,7 @@ class Server {
 
   // Throws sdk::Error that names the address.
   void start();
-  // Closes the listening socket and every connection; no callback after.  Idempotent.
+  // Closes the listening socket and all connections. No callbacks run afterwards. Idempotent.
   void stop();
   // Closes the connections of this peer, which may dial again.
   void disconnect(kvs_node_id peer);

@@ -1,4 +1,4 @@
-// Everything configurable, checked once at open().
+// The transport's settings, validated once by open().
 #pragma once
 
 #include <cstdint>
@@ -11,13 +11,12 @@ namespace kvstore::transport_thrift {
 
 inline constexpr uint32_t kHelloBytesMax = 4096;
 inline constexpr uint32_t kStreamHeaderBytesMax = 4096;
-inline constexpr uint32_t kBatchBytesLimit = 4 << 20;  // upper end of batch_bytes_max on any node
-inline constexpr uint64_t kMessageBytesLimit = 1u
-                                               << 30;  // upper end of the host's message_bytes_max
+inline constexpr uint32_t kBatchBytesLimit = 4 << 20;     // largest batch_bytes_max on any node
+inline constexpr uint64_t kMessageBytesLimit = 1u << 30;  // largest message_bytes_max of the host
 inline constexpr uint32_t kChunkBytesMin =
-    (1 << 20) + (64 << 10);  // a chunk of this size always passes
+    (1 << 20) + (64 << 10);  // a chunk of this size is always accepted
 
-// The half of the flags of peers and messages that a transport must understand.
+// Peer and message flags that a transport must reject if it does not understand them.
 inline constexpr uint32_t kRejectFlags = 0xffff0000u;
 
 extern const char* const kConfigSchema;
@@ -34,11 +33,11 @@ struct Settings {
   uint32_t backoff_min_ms = 50;
   uint32_t backoff_max_ms = 1000;
   uint32_t stream_idle_timeout_ms = 60'000;
-  // A cluster has at most 64 members, and each of the others makes three connections.  Those of a
-  // lost connection may stand for a while beside the new ones.
+  // A cluster has at most 64 members, and each peer opens three connections. Dead connections may
+  // briefly coexist with their replacements.
   uint32_t incoming_connections_max = 512;
   uint32_t incoming_streams_max = 4;
-  uint32_t peers_max = 128;  // members, and for a while those that were replaced
+  uint32_t peers_max = 128;  // members, plus recently replaced ones
 
   // Throws sdk::Error(KVS_E_INVALID) naming the option.
   static Settings read(const kvs_transport_options& options);

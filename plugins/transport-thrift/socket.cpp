@@ -40,7 +40,7 @@ void set_int(int fd, int level, int name, int value) noexcept {
   setsockopt(fd, level, name, &value, sizeof value);
 }
 
-// 0 when connected, else an errno; ETIMEDOUT and ECANCELED as their names say.
+// Returns 0 when connected, ETIMEDOUT on timeout, ECANCELED when woken, or another errno value.
 int finish_connect(int fd, uint32_t timeout_ms, int wake_fd) {
   pollfd polled[2] = {{fd, POLLOUT, 0}, {wake_fd, POLLIN, 0}};
   int ready = 0;
@@ -104,7 +104,7 @@ WakeFd::~WakeFd() {
 
 void WakeFd::notify() noexcept {
   uint64_t one = 1;
-  [[maybe_unused]] ssize_t n = ::write(fd_, &one, sizeof one);  // full means: already awake
+  [[maybe_unused]] ssize_t n = ::write(fd_, &one, sizeof one);  // if full, already signalled
 }
 void WakeFd::drain() noexcept {
   uint64_t count = 0;
@@ -142,7 +142,8 @@ Listener listen_on(const Address& address) {
         return {fd.take(), port};
       }
     }
-    // The first one is the one that is meant; the others are for hosts without its protocol.
+    // Report the error for the first address. The others are fallbacks for hosts without its
+    // protocol.
     if (error == 0) error = errno;
   }
   throw sdk::Error(KVS_E_IO, "cannot listen on " + address.text() + ": " + cause(error), error);

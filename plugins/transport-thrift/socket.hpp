@@ -1,6 +1,10 @@
-// The few socket calls that Thrift's own classes do not offer in the way a node needs them: a
-// connect that another thread can end, errors that name their cause, numeric IPv6 on hosts without
-// IPv6 routes, and the options that find dead peers.  Reading and writing is Thrift's TSocket.
+// Socket operations that Thrift's classes lack:
+// - a connect that another thread can cancel
+// - errors that include their cause
+// - numeric IPv6 addresses on hosts without IPv6 routes
+// - socket options that detect dead peers
+//
+// Reads and writes use Thrift's TSocket.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +15,7 @@
 
 namespace kvstore::transport_thrift {
 
-// "host:port"; an IPv6 address stands in brackets.
+// "host:port", with an IPv6 address in brackets.
 struct Address {
   std::string host;
   uint16_t port = 0;
@@ -23,7 +27,7 @@ struct Address {
 // Throws sdk::Error(KVS_E_INVALID) that quotes `text`.
 Address parse_address(std::string_view text);
 
-// Wakes a poll() from any thread.  The wake-up stays until drain().
+// Wakes a poll() from any thread. The descriptor stays readable until drain().
 class WakeFd {
  public:
   WakeFd();  // throws sdk::Error(KVS_E_IO)
@@ -39,21 +43,21 @@ class WakeFd {
   int fd_;
 };
 
-// Connects within timeout_ms.  Readiness of `wake_fd` ends it.  Returns a blocking descriptor.
-// Throws sdk::Error: UNREACHABLE with the cause, TIMEOUT, or CANCELLED when woken.
+// Connects within `timeout_ms` and returns a blocking descriptor. Throws sdk::Error: UNREACHABLE
+// with the cause, TIMEOUT, or CANCELLED if `wake_fd` becomes readable.
 int connect_to(const sdk::SocketAddress& address, uint32_t timeout_ms, int wake_fd);
 
 struct Listener {
   int fd = -1;
-  uint16_t port = 0;  // the one really bound
+  uint16_t port = 0;  // the port that was actually bound
 };
 
-// Binds the first address of the name that can be bound, and listens.  Throws sdk::Error(KVS_E_IO
-// or KVS_E_INVALID) that names the address and the cause.
+// Listens on the first resolved address that can be bound. Throws sdk::Error (KVS_E_IO or
+// KVS_E_INVALID) with the address and the cause.
 Listener listen_on(const Address& address);
 
-// No delay, keep-alive probes, and an error on the socket once the other side has been silent to
-// probes or data for dead_ms.  Best effort.
+// Enables TCP_NODELAY and keep-alive probes. The socket fails if the peer acknowledges neither
+// probes nor data for `dead_ms`. Best effort.
 void tune(int fd, uint32_t dead_ms) noexcept;
 
 // "ip:port".

@@ -55,7 +55,7 @@ std::shared_ptr<Peer> Transport::find(kvs_node_id id) const {
   return it == peers_.end() ? nullptr : it->second;
 }
 
-// A node that comes back under another id is found by what is known of its address.
+// Reuses the resolved addresses when a node returns at the same address with a new id.
 std::shared_ptr<Remote> Transport::remote_at(const Address& address) const {
   for (const auto& [id, peer] : peers_) {
     if (peer->remote()->address() == address) return peer->remote();

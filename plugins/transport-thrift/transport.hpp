@@ -1,4 +1,4 @@
-// One transport instance: the peers that are dialled, the server that is dialled, the streams.
+// A transport instance: outgoing peer connections, the server for incoming ones, and streams.
 #pragma once
 
 #include <atomic>
@@ -18,8 +18,8 @@
 
 namespace kvstore::transport_thrift {
 
-// Lifecycle and threads as kvs_transport_api says.  Failures are thrown as sdk::Error, but for
-// send().
+// See kvs_transport_api for the lifecycle and threading rules. All methods except send() report
+// failures by throwing sdk::Error.
 class Transport {
  public:
   Transport(const kvs_host* host, const kvs_transport_options& options) : context_(host, options) {}
@@ -38,7 +38,7 @@ class Transport {
 
   std::unique_ptr<TxStream> stream_open(kvs_node_id to, const kvs_slice& header,
                                         uint64_t total_bytes, uint32_t timeout_ms);
-  // Every stream that was opened must be given back.
+  // Must be called for every stream that stream_open() returned.
   void stream_close(std::unique_ptr<TxStream> stream);
 
  private:
@@ -54,11 +54,11 @@ class Transport {
                    if (auto peer = find(id)) peer->poke();
                  }};
 
-  std::mutex control_mutex_;  // peer_set, peer_remove, start, stop: one at a time
+  std::mutex control_mutex_;  // serializes peer_set, peer_remove, start and stop
   mutable std::shared_mutex peers_mutex_;
   std::atomic<Phase> phase_{Phase::kOpen};
   Peers peers_;
-  std::vector<std::shared_ptr<Peer>> removed_;  // closed, and their threads about to end
+  std::vector<std::shared_ptr<Peer>> removed_;  // closed, but not yet joined
 
   std::mutex streams_mutex_;
   std::set<TxStream*> streams_;

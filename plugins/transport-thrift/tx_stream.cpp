@@ -6,7 +6,7 @@ namespace {
 constexpr uint64_t kAbortNoticeMs = 200;
 }
 
-// Runs one call, remembers its failure, and repeats a failure of before.
+// Runs one call and records its failure. If an earlier call failed, throws that error instead.
 template <typename Fn>
 void TxStream::guarded(Fn&& fn) {
   if (failed_ != KVS_OK) throw sdk::Error(failed_, failure_);

@@ -1,5 +1,5 @@
-// One outgoing bulk stream: a connection of its own with ordinary two-way calls, so that the
-// receiver's pace is the sender's, and nothing is buffered but one chunk.
+// An outgoing bulk stream. It uses a dedicated connection and two-way calls, so the receiver
+// controls the rate and only one chunk is buffered.
 #pragma once
 
 #include <cstdint>
@@ -11,22 +11,22 @@
 
 namespace kvstore::transport_thrift {
 
-// Concurrency: one thread at a time; cancel() from any.  A stream that failed once keeps failing
-// the same way.
+// Concurrency: one thread at a time, except that any thread may call cancel(). After a failure, all
+// later calls fail with the same error.
 class TxStream {
  public:
   explicit TxStream(Context& context) : context_(context) {}
 
-  // These throw sdk::Error: TIMEOUT, UNREACHABLE, CLOSED after cancel(), or what the other host
-  // said.
+  // These throw sdk::Error: TIMEOUT, UNREACHABLE, CLOSED after cancel(), or the remote host's
+  // error.
   void open(kvs_node_id to, Remote& remote, const kvs_slice& header, uint64_t total_bytes,
             uint32_t timeout_ms);
   void write(const kvs_slice& chunk, uint32_t timeout_ms);
   void finish(uint32_t timeout_ms);
-  // Tells the other side, if that is possible at once.
+  // Notifies the receiver, if that is possible without a long wait.
   void abort() noexcept;
 
-  // Everything pending and later fails with CLOSED.
+  // Makes all pending and future calls fail with CLOSED.
   void cancel() { interrupt_.cancel(); }
 
  private:
