@@ -86,7 +86,8 @@ EventLoop::EventLoop(const sdk::Host& host, std::string name)
   event.events = EPOLLIN | EPOLLET;
   if (epoll_fd_ < 0 || inbox_->fd() < 0 ||
       ::epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, inbox_->fd(), &event) != 0) {
-    throw sdk::Error(KVS_E_IO, std::string("cannot make an epoll set: ") + std::strerror(errno));
+    throw sdk::Error(KVS_E_IO,
+                     std::string("cannot create an epoll instance: ") + std::strerror(errno));
   }
 }
 

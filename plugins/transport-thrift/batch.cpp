@@ -76,14 +76,15 @@ void read_deliver(TProtocol& in, FrameTransport& transport, kvs_node_id from, ui
                   uint64_t message_bytes_max, std::vector<kvs_rx_message>* out) {
   out->clear();
   std::span<const uint8_t> batch = locate_batch(in, transport);
-  if (batch.empty()) malformed("an empty batch");
+  if (batch.empty()) malformed("the batch is empty");
   while (!batch.empty()) {
     uint32_t size = 0;
-    if (batch.size() < kMessagePrefixBytes) malformed("cut in a length");
+    if (batch.size() < kMessagePrefixBytes) malformed("truncated message length");
     std::memcpy(&size, batch.data(), kMessagePrefixBytes);
     batch = batch.subspan(kMessagePrefixBytes);
     if (size > batch.size()) malformed("a message is longer than its batch");
-    if (size > message_bytes_max) malformed("a message of " + std::to_string(size) + " bytes");
+    if (size > message_bytes_max)
+      malformed("message too large: " + std::to_string(size) + " bytes");
     if (out->size() == kBatchMessagesMax) malformed("too many messages");
     out->push_back({from, lane, 0, {batch.data(), size, &transport.frame(), &Frame::release}});
     batch = batch.subspan(size);

@@ -42,7 +42,8 @@ void Channel::rethrow_as_error() {
     if (e.getType() == TTransportException::TIMED_OUT) throw sdk::Error(KVS_E_TIMEOUT, "timed out");
     throw sdk::Error(KVS_E_UNREACHABLE, std::string("connection lost: ") + e.what());
   } catch (const apache::thrift::TException& e) {
-    throw sdk::Error(KVS_E_UNREACHABLE, std::string("not a peer of this protocol: ") + e.what());
+    throw sdk::Error(KVS_E_UNREACHABLE,
+                     std::string("the remote end does not use the peer protocol: ") + e.what());
   }
 }
 
@@ -102,10 +103,10 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
   } catch (const sdk::Error& e) {
     if (channel->is_http()) {
       throw Refused(KVS_E_INVALID, remote +
-                                       " is an HTTP port, which is for clients: name the port "
+                                       " is an HTTP port, which is for clients: use the port "
                                        "of that node's bind_address instead");
     }
-    throw sdk::Error(e.code(), remote + ": no answer to the hello: " + e.what());
+    throw sdk::Error(e.code(), remote + ": no response to the handshake: " + e.what());
   }
   if (answer.status != KVS_OK) {
     context.counters.hellos_refused++;

@@ -97,7 +97,7 @@ class Context {
                     const std::string& remote_address) {
     if (remote.size() > kHelloBytesMax) {
       throw Refused(KVS_E_INVALID,
-                    "the hello is larger than " + std::to_string(kHelloBytesMax) + " bytes");
+                    "the handshake is larger than " + std::to_string(kHelloBytesMax) + " bytes");
     }
     kvs_hello h{};
     h.struct_size = sizeof h;
@@ -111,8 +111,8 @@ class Context {
     if (s != KVS_OK) throw Refused(s, err.message[0] != '\0' ? err.message : "refused by the host");
     if (peer == 0 || (!incoming && peer != dialed)) {
       host.log(KVS_LEVEL_HOST_BUG,
-               "on_hello accepted a connection but named no peer, or another one");
-      throw Refused(KVS_E_INTERNAL, "the host accepted the hello without naming the peer");
+               "on_hello accepted a connection but returned a missing or wrong peer id");
+      throw Refused(KVS_E_INTERNAL, "the host accepted the handshake without identifying the peer");
     }
     return peer;
   }

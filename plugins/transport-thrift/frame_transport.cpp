@@ -117,20 +117,20 @@ bool FrameTransport::readFrame() {
                            static_cast<uint32_t>(sizeof size) - have);
     if (got == 0 && have == 0) return false;
     if (got == 0)
-      throw TTransportException(TTransportException::END_OF_FILE, "cut in a frame header");
+      throw TTransportException(TTransportException::END_OF_FILE, "truncated frame header");
     have += got;
   }
   size = ntohl(size);
   http_ = size == kHttpAnswer;
   if (size > frame_bytes_max_) {
     throw TTransportException(TTransportException::CORRUPTED_DATA,
-                              "a frame of " + std::to_string(size) + " bytes, the limit is " +
+                              "frame too large: " + std::to_string(size) + " bytes, the limit is " +
                                   std::to_string(frame_bytes_max_));
   }
   prepare_frame(size);
   for (uint32_t have = 0; have < size;) {
     uint32_t got = receive(frame_->data() + have, size - have);
-    if (got == 0) throw TTransportException(TTransportException::END_OF_FILE, "cut in a frame");
+    if (got == 0) throw TTransportException(TTransportException::END_OF_FILE, "truncated frame");
     have += got;
   }
   setReadBuffer(frame_->data(), size);

@@ -81,7 +81,7 @@ void Incoming::serve() {
     if (!transport_->next_frame()) return;
     if (!stranger) transport_->set_deadline(0);  // host callbacks have no time limit
     if (!dispatcher.process(protocol_, protocol_, nullptr)) {
-      throw sdk::Error(KVS_E_INVALID, "an unexpected call");
+      throw sdk::Error(KVS_E_INVALID, "unexpected call");
     }
   }
 }
@@ -113,7 +113,7 @@ void Incoming::hello(wire::Answer& answer, const wire::Hello& theirs) {
     greet(answer, theirs);
   } catch (const sdk::Error& why) {
     context_.counters.hellos_refused++;
-    context_.complain("hello from " + remote_ + " refused", why.what());
+    context_.complain("handshake from " + remote_ + " refused", why.what());
     set(answer, why.code(), why.what());
     ending_ = true;
   }
@@ -121,13 +121,13 @@ void Incoming::hello(wire::Answer& answer, const wire::Hello& theirs) {
 
 void Incoming::greet(wire::Answer& answer, const wire::Hello& theirs) {
   if (theirs.protocol != kProtocolVersion) {
-    throw Refused(KVS_E_INCOMPATIBLE, "the other side speaks version " +
-                                          std::to_string(theirs.protocol) +
-                                          " of the Thrift peer protocol, this node version " +
-                                          std::to_string(kProtocolVersion));
+    throw Refused(KVS_E_INCOMPATIBLE,
+                  "the connecting node uses version " + std::to_string(theirs.protocol) +
+                      " of the Thrift peer protocol, but the accepting node uses version " +
+                      std::to_string(kProtocolVersion));
   }
   if (theirs.kind != kStreamKind && (theirs.kind < 0 || theirs.kind >= KVS_LANE_COUNT)) {
-    throw Refused(KVS_E_INVALID, "there is no lane " + std::to_string(theirs.kind));
+    throw Refused(KVS_E_INVALID, "invalid lane " + std::to_string(theirs.kind));
   }
   kvs_node_id peer = context_.judge(true, 0, theirs.hello, remote_);
   kind_ = theirs.kind;
@@ -141,7 +141,7 @@ void Incoming::greet(wire::Answer& answer, const wire::Hello& theirs) {
 }
 
 void Incoming::refuse(const int32_t status, const std::string& message) {
-  context_.complain("node " + node_text(peer()) + " at " + remote_ + " refused our hello",
+  context_.complain("node " + node_text(peer()) + " at " + remote_ + " refused our handshake",
                     message.substr(0, 200) + " (status " + std::to_string(status) + ")");
   ending_ = true;
 }
@@ -155,7 +155,9 @@ void Incoming::streamOpen(wire::Answer& answer, const std::string& header, const
   uint32_t others = context_.incoming_streams.fetch_add(1);
   if (others >= context_.settings.incoming_streams_max) {
     context_.incoming_streams.fetch_sub(1);
-    set(answer, KVS_E_BUSY, "the node is receiving " + std::to_string(others) + " streams already");
+    set(answer, KVS_E_BUSY,
+        "the node is already receiving " + std::to_string(others) +
+            " streams (incoming_streams_max)");
     ending_ = true;
     return;
   }
@@ -179,7 +181,7 @@ void Incoming::streamChunk(wire::Answer& answer, const std::string& data) {
   kvs_slice chunk = sdk::slice(data);
   kvs_status status = stream_.write(stream_.ctx, &chunk);
   context_.counters.bytes_received += data.size();
-  set(answer, status, status == KVS_OK ? "" : "the host failed to take a chunk");
+  set(answer, status, status == KVS_OK ? "" : "the host failed to write a chunk");
   if (status == KVS_OK) return;
   end_stream(status);
   ending_ = true;
@@ -190,7 +192,7 @@ void Incoming::streamFinish(wire::Answer& answer) {
   streaming_ = false;
   ending_ = true;
   context_.incoming_streams.fetch_sub(1);
-  set(answer, status, status == KVS_OK ? "" : "the host failed to take the whole");
+  set(answer, status, status == KVS_OK ? "" : "the host failed to finish the stream");
 }
 
 void Incoming::streamAbort() {

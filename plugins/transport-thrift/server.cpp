@@ -85,7 +85,8 @@ void Server::accept_one() {
   if (connections_.size() >= context_.settings.incoming_connections_max && !make_room()) {
     context_.counters.connections_closed++;
     context_.complain("connection from " + remote_text(fd) + " closed",
-                      "there are " + std::to_string(connections_.size()) + " already");
+                      "there are " + std::to_string(connections_.size()) +
+                          " open connections (incoming_connections_max)");
     ::close(fd);
     return;
   }

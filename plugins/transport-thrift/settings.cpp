@@ -20,17 +20,17 @@ const char* const kConfigSchema = R"({
   "additionalProperties": false,
   "properties": {
     "batch_bytes_max": {"type": "integer", "minimum": 4096, "maximum": 4194304, "default": 1048576,
-      "description": "queued messages are joined into frames of about this size"},
+      "description": "Approximate maximum size of a frame of batched messages."},
     "connect_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 1000},
     "hello_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 2000,
-      "description": "a connection without a complete hello by then is closed"},
+      "description": "Time allowed for the handshake before the connection is closed."},
     "dead_peer_timeout_ms": {"type": "integer", "minimum": 1000, "maximum": 600000, "default": 5000,
-      "description": "a peer that acknowledges nothing for this long is disconnected"},
+      "description": "A peer that acknowledges nothing for this long is disconnected."},
     "backoff_min_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 50},
     "backoff_max_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 1000},
     "stream_idle_timeout_ms": {"type": "integer", "minimum": 100, "maximum": 3600000,
       "default": 60000,
-      "description": "an incoming stream without a next call by then is aborted"},
+      "description": "An incoming stream that is idle for this long is aborted."},
     "incoming_connections_max": {"type": "integer", "minimum": 4, "maximum": 4096, "default": 512,
       "x-descriptors": 1},
     "incoming_streams_max": {"type": "integer", "minimum": 1, "maximum": 64, "default": 4},
@@ -46,10 +46,11 @@ Settings Settings::read(const kvs_transport_options& options) {
   s.listen = parse_address(sdk::view(options.listen_address));
   s.lane_queue_bytes_max = options.lane_queue_bytes_max;
   s.message_bytes_max = options.message_bytes_max;
-  if (s.lane_queue_bytes_max == 0) throw sdk::Error(KVS_E_INVALID, "lane_queue_bytes_max is 0");
+  if (s.lane_queue_bytes_max == 0)
+    throw sdk::Error(KVS_E_INVALID, "lane_queue_bytes_max must not be 0");
   if (s.message_bytes_max == 0 || s.message_bytes_max > kMessageBytesLimit) {
     throw sdk::Error(KVS_E_INVALID, "message_bytes_max must be 1.." +
-                                        std::to_string(kMessageBytesLimit) + ", is " +
+                                        std::to_string(kMessageBytesLimit) + ", got " +
                                         std::to_string(s.message_bytes_max));
   }
   sdk::Options o(options.config_json);
@@ -68,7 +69,7 @@ Settings Settings::read(const kvs_transport_options& options) {
   s.peers_max = read_u32(o, "peers_max", s.peers_max, 1, 256);
   o.reject_unknown();
   if (s.backoff_min_ms > s.backoff_max_ms) {
-    throw sdk::Error(KVS_E_INVALID, "/backoff_min_ms: is larger than backoff_max_ms");
+    throw sdk::Error(KVS_E_INVALID, "/backoff_min_ms: must not exceed backoff_max_ms");
   }
   return s;
 }

@@ -83,7 +83,7 @@ Address parse_address(std::string_view text) {
     host = host.substr(1, host.size() - 2);
     if (host.find(':') == std::string_view::npos) throw bad("brackets are for IPv6 addresses");
   } else if (host.find(':') != std::string_view::npos) {
-    throw bad("an IPv6 address stands in brackets, as in [::1]:7000");
+    throw bad("an IPv6 address must be enclosed in brackets, as in [::1]:7000");
   }
   if (host.empty()) throw bad("the host is missing");
   if (host.find('\0') != std::string_view::npos) throw bad("the host contains a NUL byte");

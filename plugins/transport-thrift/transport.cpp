@@ -80,7 +80,7 @@ void Transport::peer_set(const kvs_peer& peer) {
   if ((peer.flags & kRejectFlags) != 0) throw sdk::Error(KVS_E_UNSUPPORTED, "unknown peer flags");
   Address address = parse_address(sdk::view(peer.address));
   if (address.port == 0)
-    throw sdk::Error(KVS_E_INVALID, "address '" + address.text() + "': port 0");
+    throw sdk::Error(KVS_E_INVALID, "address '" + address.text() + "': port 0 is not allowed");
   std::lock_guard control(control_mutex_);
   if (phase_.load() == Phase::kStopped) throw sdk::Error(KVS_E_CLOSED, "the transport was stopped");
   std::shared_ptr<Remote> remote = remote_at(address);
@@ -119,7 +119,7 @@ void Transport::peer_remove(kvs_node_id id) {
 kvs_status Transport::send(kvs_node_id to, uint32_t lane, const kvs_tx_message* m, uint32_t n,
                            uint32_t* accepted, kvs_error* err) {
   *accepted = 0;
-  if (lane >= KVS_LANE_COUNT) return sdk::fail(err, KVS_E_INVALID, "there is no such lane");
+  if (lane >= KVS_LANE_COUNT) return sdk::fail(err, KVS_E_INVALID, "invalid lane");
   if (phase_.load(std::memory_order_relaxed) == Phase::kStopped) {
     return sdk::fail(err, KVS_E_CLOSED, "the transport was stopped");
   }

@@ -52,7 +52,7 @@ void TxStream::open(kvs_node_id to, Remote& remote, const kvs_slice& header, uin
 void TxStream::write(const kvs_slice& chunk, uint32_t timeout_ms) {
   guarded([&] {
     if (chunk.len > context_.settings.chunk_bytes_max()) {
-      throw sdk::Error(KVS_E_INVALID, "a chunk of " + std::to_string(chunk.len) +
+      throw sdk::Error(KVS_E_INVALID, "chunk too large: " + std::to_string(chunk.len) +
                                           " bytes, the limit is " +
                                           std::to_string(context_.settings.chunk_bytes_max()));
     }
