@@ -85,7 +85,8 @@ ApiError not_supported_yet(std::string_view what) {
 }
 
 ApiError idempotency_mismatch() {
-  return ApiError(422, "idempotency_mismatch", "the request id was used for another request");
+  return ApiError(422, "idempotency_mismatch",
+                  "the Idempotency-Key was already used for a different request: use a new key");
 }
 
 ApiError too_large(std::string_view what, uint64_t limit_bytes, std::string_view option) {
@@ -160,7 +161,8 @@ ApiError error_from_txn(const kvs_result& result, bool has_request_id) {
 ApiError error_after_write(const ApiError& error) {
   if (error.committed_unknown || error.deleted) return error;
   ApiError unknown = error_from_status(
-      KVS_E_INDETERMINATE, std::string("the request failed after it had written: ") + error.what());
+      KVS_E_INDETERMINATE,
+      std::string("the request failed but may have written data: ") + error.what());
   unknown.revision = error.revision;
   unknown.term = error.term;
   return unknown;

@@ -23,7 +23,7 @@ uint64_t request_revision_of(const Request& request) {
   if (!header) return 0;
   const auto revision = parse_unsigned(*header);
   if (!revision || *revision == 0) {
-    throw bad_request("Idempotency-Revision: must be a revision of the store, 1 or more");
+    throw bad_request("Idempotency-Revision: must be a revision number, 1 or greater");
   }
   return *revision;
 }

@@ -15,7 +15,8 @@ void guarded(const sdk::Host& host, Exchange& exchange, Fn&& fn) noexcept {
     } catch (const ApiError& e) {
       exchange.fail(e);
     } catch (const std::exception& e) {
-      host.log(KVS_LEVEL_ERROR, std::string("request failed inside: ").append(e.what()));
+      host.log(KVS_LEVEL_ERROR,
+               std::string("internal error while handling a request: ").append(e.what()));
       exchange.fail(error_from_status(KVS_E_INTERNAL, e.what()));
     }
   } catch (...) {
@@ -173,7 +174,7 @@ struct Engine::ReadCompletion {
         fail(std::move(self), name_future(error_from_result(*result), self->past));
         return;
       }
-      if (raw == nullptr) throw error_from_status(KVS_E_INTERNAL, "the engine gave no reader");
+      if (raw == nullptr) throw error_from_status(KVS_E_INTERNAL, "the engine returned no reader");
       go_on(std::move(self), std::move(reader));
     });
     self.reset();

@@ -11,7 +11,7 @@ Instance::Instance(const kvs_host* host, const kvs_api_options& options)
       engine_table_(options.engine),
       config_(parse_config(options.config_json)),
       listen_(parse_listen_address(std::string(sdk::view(options.listen_address)))) {
-  if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "no engine was given");
+  if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
 }
 
 void Instance::start() {

@@ -10,7 +10,8 @@ Load::Load(const sdk::Host& host, const std::string& name, const char* help,
   metrics_->series(metrics_->ctx, KVS_METRIC_GAUGE, name.c_str(), help, labels.c_str(), &handle_);
   uint64_t limit_handle = 0;
   metrics_->series(metrics_->ctx, KVS_METRIC_GAUGE, (name + "_limit").c_str(),
-                   "How many there may be; beyond it 429 or 503.", labels.c_str(), &limit_handle);
+                   "Configured limit, above which the server responds with 429 or 503.",
+                   labels.c_str(), &limit_handle);
   metrics_->set(metrics_->ctx, limit_handle, static_cast<double>(limit));
 }
 

@@ -33,8 +33,8 @@ void RequestMetrics::make_series(std::string_view route, const std::string& inst
                                  Series* series) const {
   series->labels = "api=\"" + instance_name + "\",route=\"" + std::string(route) + "\"";
   metrics_->series(metrics_->ctx, KVS_METRIC_HISTOGRAM, "kvstore_http_request_seconds",
-                   "Time from a request's header to its answer.", series->labels.c_str(),
-                   &series->seconds);
+                   "Time from receiving a request header to sending the response.",
+                   series->labels.c_str(), &series->seconds);
 }
 
 uint64_t RequestMetrics::requests_of(Series& series, int http_status) {
@@ -46,7 +46,7 @@ uint64_t RequestMetrics::requests_of(Series& series, int http_status) {
   if (handle != 0) return handle;
   const std::string labels = series.labels + ",code=\"" + std::to_string(http_status) + "\"";
   metrics_->series(metrics_->ctx, KVS_METRIC_COUNTER, "kvstore_http_requests_total",
-                   "HTTP requests answered.", labels.c_str(), &handle);
+                   "Completed HTTP requests.", labels.c_str(), &handle);
   slot.store(handle, std::memory_order_release);
   return handle;
 }
@@ -60,7 +60,7 @@ void RequestMetrics::count_error(const std::string& code) {
     if (found->second == 0) {
       const std::string labels = "api=\"" + instance_ + "\",error=\"" + label_value(name) + "\"";
       metrics_->series(metrics_->ctx, KVS_METRIC_COUNTER, "kvstore_http_errors_total",
-                       "Errors answered.", labels.c_str(), &found->second);
+                       "Error responses, by error code.", labels.c_str(), &found->second);
     }
   }
   metrics_->add(metrics_->ctx, found->second, 1);

@@ -19,16 +19,17 @@ constexpr uint64_t kSourceBytes = 2 << 20;
 constexpr std::chrono::milliseconds kNameWait{500};
 constexpr size_t kShownClusterBytesMax = 64;  // length limit for a cluster id in a message
 
-ApiError saturated(const char* option, uint64_t limit, const char* what = " requests at a time (") {
+ApiError saturated(const char* option, uint64_t limit,
+                   const char* what = " concurrent requests (") {
   return error_from_status(KVS_E_BUSY, "more than " + std::to_string(limit) + what + option + ")");
 }
 
 // The error for a path without a route, or without one for this method.
 ApiError unknown(std::string_view path, const Router::Match& match) {
   if (match.allow.empty()) {
-    return ApiError(404, "unknown_route", "there is nothing at " + to_utf8(path.substr(0, 200)));
+    return ApiError(404, "unknown_route", "no route matches " + to_utf8(path.substr(0, 200)));
   }
-  ApiError error(405, "method_not_allowed", "this path allows " + match.allow);
+  ApiError error(405, "method_not_allowed", "method not allowed: this path allows " + match.allow);
   error.headers = "Allow: " + match.allow + "\r\n";
   return error;
 }
@@ -62,7 +63,7 @@ struct Limit {
 
 Load requests_of(const sdk::Host& host, std::string_view instance_name, const char* name,
                  uint64_t limit) {
-  return Load(host, "kvstore_http_requests_open", "Requests under way.", instance_name,
+  return Load(host, "kvstore_http_requests_open", "Requests in progress.", instance_name,
               std::string(",class=\"") + name + "\"", limit);
 }
 
@@ -83,7 +84,7 @@ Service::Service(std::shared_ptr<Engine> engine, const Config& config,
       web_access_(config, on_loopback),
       metrics_(context_.host(), router_, instance_name),
       connections_(context_.host(), "kvstore_http_connections",
-                   "Connections open, without those that carry a watch.", instance_name, "",
+                   "Open connections, excluding watches.", instance_name, "",
                    config.max_connections),
       data_load_(requests_of(context_.host(), instance_name, "data", config.max_data_requests)),
       waiting_load_(requests_of(context_.host(), instance_name, "administration",
@@ -167,7 +168,8 @@ void Service::enter_body(const Route& route, const Request& request, Admission* 
 
 void Service::enter_bytes(uint64_t bytes, Admission* admission) {
   if (!body_bytes_.enter(bytes)) {
-    throw saturated("max_body_bytes", body_bytes_.limit(), " bytes of bodies at a time (");
+    throw saturated("max_body_bytes", body_bytes_.limit(),
+                    " bytes of request and response bodies in progress (");
   }
   admission->body = Place(&body_bytes_, bytes);
 }

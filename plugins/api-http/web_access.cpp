@@ -55,18 +55,18 @@ std::optional<ApiError> WebAccess::check(const Request& request) const {
   const std::string_view host = request.header("Host");
   if (!is_known_host(host)) {
     return ApiError(421, "unknown_host",
-                    "this server is not known as \"" + shown_field(without_port(host)) +
+                    "unknown host name \"" + shown_field(without_port(host)) +
                         "\": use its IP address, or add the name to the option allowed_hosts");
   }
   if (const auto origin = request.headers->find("Origin")) {
     if (is_own_origin(*origin, host) || is_allowed_origin(*origin)) return std::nullopt;
-    return cross_origin("a web page of \"" + shown_field(*origin) + "\"");
+    return cross_origin("a web page from \"" + shown_field(*origin) + "\"");
   }
   // A page that embeds a URL of this server, for example as an image, sends no Origin.
   const std::string_view site = request.header("Sec-Fetch-Site");
   if (request.header("Sec-Fetch-Mode") == "no-cors" &&
       (site == "cross-site" || site == "same-site")) {
-    return cross_origin("a web page of another site");
+    return cross_origin("a web page from another site");
   }
   return std::nullopt;
 }

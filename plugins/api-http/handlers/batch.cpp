@@ -144,7 +144,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
   bool is_late() const { return context_.host().now_ns() >= call_.deadline_ns; }
   static ApiError late() {
-    return error_from_status(KVS_E_TIMEOUT, "the time of the batch was over before this operation");
+    return error_from_status(KVS_E_TIMEOUT, "the batch timed out before this operation started");
   }
 
   // With an Idempotency-Key, a retry executes only the outstanding operations. To preserve the
@@ -161,8 +161,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   static ApiError withheld() {
     return error_from_status(
         KVS_E_TIMEOUT,
-        "not tried, since an earlier operation on the same key, or on one that "
-        "goes with it, was not done");
+        "not attempted because an earlier operation on this key, or on a key in "
+        "the same transaction, did not complete: retry the batch");
   }
 
   // Claims the Idempotency-Key before a batch of several transactions, so that a different batch
@@ -250,7 +250,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       ++failed;
     }
     if (failed == 0) {
-      throw error_from_status(KVS_E_INTERNAL, "a condition failed, and every one of them holds");
+      throw error_from_status(KVS_E_INTERNAL,
+                              "the transaction failed although all conditions hold");
     }
     return failed == unit.size() ? Next::kNothing : Next::kRest;
   }

@@ -78,10 +78,10 @@ void handle_remove(Context& context, const Request& request, const ExchangePtr& 
   const Params params(request.query, {"force"});
   std::string name;
   if (!percent_decode(request.tail, &name)) {
-    throw bad_request("the node's name in the path has a malformed % escape");
+    throw bad_request("the node name in the path has a malformed % escape");
   }
-  if (name.empty()) throw bad_request("the node's name in the path is empty");
-  if (!is_utf8(name)) throw bad_request("the node's name in the path is not UTF-8");
+  if (name.empty()) throw bad_request("the node name in the path is empty");
+  if (!is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
   const json command = {{"node_id", name}, {"force", params.boolean("force", false)}};
   pass_through(context, make_call(context, request, params), exchange, "cluster.remove", command);
 }

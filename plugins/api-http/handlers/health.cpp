@@ -28,7 +28,8 @@ class SyncSlot {
   explicit SyncSlot(std::atomic<uint32_t>* waiters) : waiters_(waiters) {
     if (waiters_->fetch_add(1) < kSyncWaitersMax) return;
     waiters_->fetch_sub(1);
-    throw error_from_status(KVS_E_BUSY, "too many health requests wait for this node to catch up");
+    throw error_from_status(KVS_E_BUSY,
+                            "too many health requests are waiting for this node to catch up");
   }
   SyncSlot(SyncSlot&& other) noexcept : waiters_(std::exchange(other.waiters_, nullptr)) {}
   SyncSlot& operator=(SyncSlot&&) = delete;
@@ -79,13 +80,13 @@ std::string known_names(const ordered_json& checks) {
 void check_names(const HealthPlan& plan, const ordered_json& checks) {
   for (const std::string& name : plan.excluded) {
     if (checks.contains(name)) continue;
-    throw bad_request("parameter \"exclude\": there is no check \"" + to_utf8(name) +
-                      "\"; there are " + known_names(checks));
+    throw bad_request("parameter \"exclude\": unknown check \"" + to_utf8(name) +
+                      "\"; available checks: " + known_names(checks));
   }
   if (!plan.only.empty() && !checks.contains(plan.only)) {
     throw ApiError(
         404, "unknown_check",
-        "there is no check \"" + to_utf8(plan.only) + "\"; there are " + known_names(checks));
+        "unknown check \"" + to_utf8(plan.only) + "\"; available checks: " + known_names(checks));
   }
 }
 
@@ -178,7 +179,7 @@ void handle_ready(Context& context, const Request& request, const ExchangePtr& e
 std::string check_name(const Request& request) {
   std::string name;
   if (!percent_decode(request.tail, &name) || name.empty()) {
-    throw ApiError(404, "unknown_check", "the path names no check");
+    throw ApiError(404, "unknown_check", "the path has no valid check name");
   }
   return name;
 }
@@ -194,7 +195,7 @@ void handle_ready_check(Context& context, const Request& request, const Exchange
 void answer_live(const ExchangePtr& exchange, bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"
-                            "\"message\":\"answers\"}}}\n"
+                            "\"message\":\"responding\"}}}\n"
                           : "{\"status\":\"ok\"}\n";
   exchange->respond(std::move(response));
 }
@@ -209,7 +210,7 @@ void handle_live_check(Context&, const Request& request, const ExchangePtr& exch
   const std::string name = check_name(request);
   if (name != "process") {
     throw ApiError(404, "unknown_check",
-                   "there is no check \"" + to_utf8(name) + "\"; there is process");
+                   "unknown check \"" + to_utf8(name) + "\"; available checks: process");
   }
   answer_live(exchange, true);
 }

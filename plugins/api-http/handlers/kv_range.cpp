@@ -62,7 +62,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
 
   void start_piece() {
     if (context_.host().now_ns() >= call_.deadline_ns) {
-      fail(error_from_status(KVS_E_TIMEOUT, "the time of the request is over"));
+      fail(error_from_status(KVS_E_TIMEOUT, "the request timed out"));
       return;
     }
     kvs_op op{};
@@ -141,7 +141,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     } else if (piece.error) {
       fail(*piece.error);
     } else if (piece.is_mark) {
-      fail(error_from_status(KVS_E_INTERNAL, "the delete was done without a result"));
+      fail(error_from_status(KVS_E_INTERNAL, "the delete completed without a result"));
     } else {
       all_replayed_ = all_replayed_ && piece.replayed;
       deleted_ += piece.deleted;
@@ -192,10 +192,9 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
       return;
     }
     const std::string at_least = why.committed_unknown ? "at least " : "";
-    ApiError error(
-        503, "incomplete",
-        at_least + std::to_string(deleted_) +
-            " keys are deleted, the others are not; repeat the request to go on: " + why.what());
+    ApiError error(503, "incomplete",
+                   at_least + std::to_string(deleted_) +
+                       " keys were deleted; retry the request to delete the rest: " + why.what());
     error.retryable = true;
     error.retry_after_s = 1;
     error.deleted = deleted_;
@@ -240,17 +239,18 @@ RangePlan parse_plan(const Context& context, const Params& params) {
   const bool is_all = plan.range.lower.empty() && !plan.range.upper;
   if (is_all && !all) {
     throw bad_request(
-        "parameter \"prefix\", \"start\" or \"end\" must name a part of the keys, or all=true "
-        "every "
+        "parameter \"prefix\", \"start\" or \"end\" must limit the range; use all=true "
+        "to delete every "
         "key");
   }
-  if (all && !is_all) throw bad_request("parameter \"all\" excludes prefix, start and end");
+  if (all && !is_all)
+    throw bad_request("parameter \"all\" cannot be combined with prefix, start and end");
   plan.atomic = params.boolean("atomic", false);
   if (const auto limit = params.unsigned_integer("limit")) {
     if (*limit == 0 || *limit > kPieceKeysMax) {
       throw bad_request("parameter \"limit\" must be 1.." + std::to_string(kPieceKeysMax));
     }
-    if (plan.atomic) throw bad_request("parameter \"limit\" excludes atomic");
+    if (plan.atomic) throw bad_request("parameter \"limit\" cannot be combined with atomic");
     plan.limit = *limit;
   }
   return plan;
@@ -261,7 +261,7 @@ void handle_delete_range(Context& context, const Request& request, const Exchang
   std::string key = request_id_of(request);
   for (const char* name : {"If-Match", "If-None-Match"}) {
     if (request.headers->find(name)) {
-      throw bad_request(std::string(name) + ": a range of keys takes no condition");
+      throw bad_request(std::string(name) + ": not supported for a range of keys");
     }
   }
   RangePlan plan = parse_plan(context, params);

@@ -141,7 +141,7 @@ kvs_read_options parse_read_options(const Params& params) {
   }
   if (const auto staleness = params.duration_ms("max_staleness")) {
     if (options.consistency != KVS_READ_STALE) {
-      throw bad_request("parameter \"max_staleness\" needs consistency=stale");
+      throw bad_request("parameter \"max_staleness\" requires consistency=stale");
     }
     // Zero would mean "any".
     options.max_staleness_ms = std::max<uint64_t>(1, *staleness);
@@ -174,7 +174,7 @@ void ValuePieces::next(const Reader& reader, std::string* out) {
   piece_.clear();
   reader.value_read(key_, offset_, bytes, &piece_);
   if (piece_.size() != bytes) {
-    throw error_from_status(KVS_E_CORRUPT, "a value is shorter than its item says");
+    throw error_from_status(KVS_E_CORRUPT, "a stored value is shorter than its recorded size");
   }
   offset_ += bytes;
   if (base64_) {

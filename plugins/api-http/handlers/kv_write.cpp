@@ -74,7 +74,7 @@ void check_body_key(const PutBodyParser& parser, const std::string& key) {
 void parse_lifetime(const Params& params, WritePlan* plan) {
   const auto ttl_ms = params.duration_ms("ttl", kTtlMaxMs);
   const auto lease = params.unsigned_integer("lease");
-  if (ttl_ms && lease) throw bad_request("give either \"ttl\" or \"lease\", not both");
+  if (ttl_ms && lease) throw bad_request("specify either \"ttl\" or \"lease\", not both");
   if (ttl_ms && *ttl_ms == 0) throw bad_request("parameter \"ttl\" must be positive");
   if (lease && (*lease == 0 || *lease > kLeaseIdMax)) {
     throw bad_request("parameter \"lease\" must be in 1.." + std::to_string(kLeaseIdMax));
@@ -188,7 +188,7 @@ Response put_response(const kvs_result& result, std::string_view key, bool want_
   if (result.succeeded == 0) return precondition_failed(result);
   const kvs_item* item = item_at(result, 1);
   if (item == nullptr) {
-    throw error_from_status(KVS_E_INTERNAL, "the put was done, but its key was not found after");
+    throw error_from_status(KVS_E_INTERNAL, "the key was not found after a successful put");
   }
   Response response;
   describe(result, &response);

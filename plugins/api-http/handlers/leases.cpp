@@ -46,7 +46,7 @@ void handle_grant(Context& context, const Request& request, const ExchangePtr& e
 // Keepalive is the only POST route under /leases/{id}.
 void handle_keep_alive(Context& context, const Request& request, const ExchangePtr& exchange) {
   if (!request.tail.ends_with(kKeepAlive)) {
-    throw ApiError(404, "unknown_route", "only /leases/{id}/keepalive takes POST");
+    throw ApiError(404, "unknown_route", "only /leases/{id}/keepalive accepts POST");
   }
   const Params params(request.query, {});
   const auto id = request.tail.substr(0, request.tail.size() - kKeepAlive.size());

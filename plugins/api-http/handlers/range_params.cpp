@@ -14,7 +14,7 @@ KeyRange parse_range(const Context& context, const Params& params) {
     }
   }
   if (prefix != nullptr && (start != nullptr || end != nullptr)) {
-    throw bad_request("parameter \"prefix\" excludes \"start\" and \"end\"");
+    throw bad_request("parameter \"prefix\" cannot be combined with \"start\" and \"end\"");
   }
   KeyRange range = KeyRange::of_prefix(prefix == nullptr ? std::string() : *prefix);
   if (start != nullptr) range.lower = *start;

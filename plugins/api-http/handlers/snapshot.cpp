@@ -27,7 +27,7 @@ class SnapshotSource final : public BodySource {
     try {
       return snapshot_.read(kSnapshotPieceBytes, out) ? KVS_OK : KVS_E_END;
     } catch (const ApiError& e) {
-      host_.log(KVS_LEVEL_WARN, std::string("a download of a snapshot ends: ").append(e.what()));
+      host_.log(KVS_LEVEL_WARN, std::string("snapshot download failed: ").append(e.what()));
       return KVS_E_CANCELLED;
     }
   }

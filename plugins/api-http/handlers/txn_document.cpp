@@ -34,7 +34,8 @@ std::optional<std::string> take_base64(FlatObject& object, std::string_view name
 std::optional<std::string> take_bytes(FlatObject& object, const std::string& name,
                                       const Config& config) {
   const std::string encoded = name + "_base64";
-  if (object.has(name) && object.has(encoded)) throw object.error(encoded, "excludes " + name);
+  if (object.has(name) && object.has(encoded))
+    throw object.error(encoded, "cannot be combined with " + name);
   const std::string field = object.has(encoded) ? encoded : name;
   auto bytes = object.has(encoded) ? take_base64(object, encoded) : object.take_string(name);
   if (bytes && bytes->size() > config.max_key_bytes) {
@@ -64,9 +65,10 @@ std::optional<RangeSpec> take_range(FlatObject& object, const Config& config) {
   auto end = take_bytes(object, "end", config);
   const auto all = object.take_boolean("all");
   if (all && !*all) throw object.error("all", "must be true, or absent");
-  if (prefix && (start || end)) throw object.error("prefix", "excludes start and end");
+  if (prefix && (start || end))
+    throw object.error("prefix", "cannot be combined with start and end");
   if (all && (start || end || !prefix.value_or("").empty())) {
-    throw object.error("all", "excludes prefix, start and end");
+    throw object.error("all", "cannot be combined with prefix, start and end");
   }
   if (!prefix && !start && !end && !all) return std::nullopt;
   RangeSpec range = bounded(std::move(start), std::move(end));
@@ -75,7 +77,7 @@ std::optional<RangeSpec> take_range(FlatObject& object, const Config& config) {
     range.key = std::move(*prefix);
   }
   if (range.kind == KVS_RANGE_ALL && !all) {
-    throw bad_request(object.path() + ": names every key; say \"all\": true if that is meant");
+    throw bad_request(object.path() + ": selects every key; set \"all\": true to confirm");
   }
   return range;
 }
@@ -85,7 +87,7 @@ RangeSpec take_keys(FlatObject& object, Keys keys, const Config& config) {
   if (keys != Keys::kRange) key = take_bytes(object, "key", config);
   std::optional<RangeSpec> range;
   if (keys != Keys::kOne) range = take_range(object, config);
-  if (key && range) throw object.error("key", "excludes prefix, start, end and all");
+  if (key && range) throw object.error("key", "cannot be combined with prefix, start, end and all");
   if (range) return *range;
   RangeSpec out;
   if (key) {
@@ -100,14 +102,15 @@ RangeSpec take_keys(FlatObject& object, Keys keys, const Config& config) {
 }
 
 std::optional<std::string> take_value(FlatObject& object) {
-  if (object.has("value") && object.has("text")) throw object.error("text", "excludes value");
+  if (object.has("value") && object.has("text"))
+    throw object.error("text", "cannot be combined with value");
   const char* field = object.has("text") ? "text" : "value";
   auto value = object.has("text") ? object.take_string("text") : take_base64(object, "value");
   if (value && value->size() > kInlineValueBytesMax) {
     throw ApiError(413, "too_large",
                    object.path() + "." + field + ": has " + std::to_string(value->size()) +
                        " bytes, the limit here is " + std::to_string(kInlineValueBytesMax) +
-                       "; PUT takes larger ones");
+                       "; use PUT for larger values");
   }
   return value;
 }
@@ -122,7 +125,7 @@ void take_limit(FlatObject& object, const Config& config, OpSpec* op) {
   if (*limit == 0 || *limit > config.max_list_items) {
     throw object.error("limit", "must be 1.." + std::to_string(config.max_list_items));
   }
-  if (op->has(KVS_OP_COUNT_ONLY)) throw object.error("limit", "does not go with count_only");
+  if (op->has(KVS_OP_COUNT_ONLY)) throw object.error("limit", "cannot be combined with count_only");
   op->limit = *limit;
 }
 
@@ -147,7 +150,7 @@ void take_put(FlatObject& object, OpSpec* op) {
     throw object.error("lease", "must be an integer in 1.." + std::to_string(kLeaseIdMax));
   }
   op->lease = lease.value_or(0);
-  if (op->lease != 0 && op->ttl_ms != 0) throw object.error("ttl", "excludes lease");
+  if (op->lease != 0 && op->ttl_ms != 0) throw object.error("ttl", "cannot be combined with lease");
 }
 
 OpName take_op_name(FlatObject& object, bool ranges) {
@@ -216,7 +219,7 @@ void take_exists(FlatObject& object, CompareSpec* compare) {
   const bool wanted = object.take_boolean("value").value_or(true);
   if (compare->op != KVS_CMP_EQ) throw object.error("op", "must be = with target exists");
   if (wanted && !compare->range.is_key()) {
-    throw object.error("value", "must be false with target exists of a range");
+    throw object.error("value", "must be false when target exists is used with a range");
   }
   compare->target = KVS_CMP_VERSION;
   compare->op = wanted ? KVS_CMP_GT : KVS_CMP_EQ;
@@ -261,7 +264,7 @@ void check_puts(const std::vector<OpSpec>& ops, const char* list) {
   for (size_t i = 1; i < puts.size(); ++i) {
     if (puts[i].first != puts[i - 1].first) continue;
     throw bad_request(std::string(list) + "[" + std::to_string(puts[i].second) +
-                      "].key: is put twice");
+                      "].key: duplicate put of the same key");
   }
 }
 
@@ -276,7 +279,7 @@ BatchOp take_batch_op(FlatObject& object, const Config& config) {
     out.if_absent = object.take_boolean("if_absent").value_or(false);
   }
   if (out.if_absent && out.if_mod_revision) {
-    throw object.error("if_absent", "excludes if_mod_revision");
+    throw object.error("if_absent", "cannot be combined with if_mod_revision");
   }
   object.reject_rest(std::string("op ").append(op_name(out.op.name)));
   return out;
@@ -338,12 +341,12 @@ TxnDocument parse_txn_document(std::string_view body, const Config& config) {
       {{"compares", max,
         [&](FlatObject object) {
           out.compares.push_back(take_compare(object, config));
-          object.reject_rest("a compare of this target");
+          object.reject_rest("a compare with this target");
         }},
        {"then", max, [&](FlatObject object) { out.then_ops.push_back(txn_op(object, config)); }},
        {"else", max, [&](FlatObject object) { out.else_ops.push_back(txn_op(object, config)); }}});
   if (out.then_ops.empty() && out.else_ops.empty()) {
-    throw bad_request("then: at least one operation is needed, in then or in else");
+    throw bad_request("then: at least one operation is required in then or else");
   }
   check_puts(out.then_ops, "then");
   check_puts(out.else_ops, "else");
@@ -355,7 +358,7 @@ std::vector<BatchOp> parse_batch_document(std::string_view body, const Config& c
   parse_flat_lists(body, {{"operations", config.max_batch_operations, [&](FlatObject object) {
                              out.push_back(take_batch_op(object, config));
                            }}});
-  if (out.empty()) throw bad_request("operations: at least one is needed");
+  if (out.empty()) throw bad_request("operations: at least one is required");
   return out;
 }
 

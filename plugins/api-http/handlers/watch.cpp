@@ -64,7 +64,7 @@ uint64_t parse_from(const Request& request, const Params& params) {
   const auto from = params.unsigned_integer("from_revision");
   if (from && (*from == 0 || *from >= UINT64_MAX - 1)) {
     throw bad_request(
-        "parameter \"from_revision\" must be 1 or more; without it the watch begins now");
+        "parameter \"from_revision\" must be 1 or more; omit it to watch only future changes");
   }
   return from.value_or(0);
 }
@@ -79,7 +79,7 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
       throw bad_request("parameter \"wait\" must be a duration from 1ms to 10m");
     }
     if (params.text("progress") != nullptr) {
-      throw bad_request("parameter \"wait\" excludes \"progress\"");
+      throw bad_request("parameter \"wait\" cannot be combined with \"progress\"");
     }
     plan.wait_ms = *wait;
     plan.format = WatchFormat::kDocument;

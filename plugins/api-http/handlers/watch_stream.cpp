@@ -15,11 +15,11 @@ ApiError end_error(kvs_status status, uint64_t revision) {
   }
   if (status == KVS_E_BUSY) {
     return error_from_status(status,
-                             "the changes were not taken fast enough: resume with "
+                             "the client read the changes too slowly: resume with "
                              "from_revision=" +
                                  next);
   }
-  return error_from_status(status, "the watch ends: resume with from_revision=" + next);
+  return error_from_status(status, "the watch ended: resume with from_revision=" + next);
 }
 
 }  // namespace
@@ -110,7 +110,7 @@ void WatchStream::add_to_document(const kvs_event* e, uint32_t n, uint64_t revis
     error_ = ApiError(413, "too_large",
                       "the changes of revision " + std::to_string(revision + 1) +
                           " exceed the limit of " + std::to_string(kDocumentMax) +
-                          " bytes of a long poll: watch them as a stream");
+                          " bytes for a long poll: use a streaming watch");
   }
   text_.resize(whole_bytes_);
 }

@@ -77,7 +77,7 @@ bool BodyDecoder::next_chunk(std::string_view* input) {
 bool BodyDecoder::end_of_chunk(std::string_view* input) {
   const auto line = take_line(input);
   if (!line) return false;
-  if (!line->empty()) throw malformed("a chunk of the body is longer than its size says");
+  if (!line->empty()) throw malformed("a chunk of the body is longer than its declared size");
   next_ = Next::kChunkSize;
   return true;
 }

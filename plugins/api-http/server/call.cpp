@@ -26,11 +26,11 @@ Call::Call(const RequestHead& request_head, std::string_view remote_address)
 void Call::check_body_length() const {
   const Route& route = *admission.route;
   if (route.body_bytes_max == 0) {
-    if (!body.at_end()) throw ApiError(400, "invalid", "this request takes no body");
+    if (!body.at_end()) throw ApiError(400, "invalid", "this request must not have a body");
     return;
   }
   if (!head.content_length() && !head.chunked()) {
-    ApiError error(411, "length_required", "the request needs a Content-Length or chunks");
+    ApiError error(411, "length_required", "Content-Length or chunked encoding is required");
     error.close = true;
     throw error;
   }

@@ -41,7 +41,7 @@ void CallExchange::abandon() noexcept {
     answer(std::move(empty));
     try {
       response_ =
-          failure(error_from_status(KVS_E_INTERNAL, "the request was dropped without an answer"));
+          failure(error_from_status(KVS_E_INTERNAL, "the request was dropped without a response"));
     } catch (...) {
       // Out of memory. Send the status without a body.
     }

@@ -130,7 +130,8 @@ void Connection::on_turn(uint32_t events) {
       }
     } while (!has_left() && !wait());
   } catch (const std::exception& e) {
-    home_->service->host().log(KVS_LEVEL_WARN, std::string("a connection ends: ").append(e.what()));
+    home_->service->host().log(
+        KVS_LEVEL_WARN, std::string("closing a connection after an error: ").append(e.what()));
     end();
   }
 }

@@ -109,7 +109,7 @@ void RequestHead::take_request_line(std::string_view line) {
   take_target(line.substr(first + 1, last - first - 1));
   const std::string_view version = line.substr(last + 1);
   if (version != "HTTP/1.1" && version != "HTTP/1.0") {
-    throw refused(505, "only HTTP/1.1 and HTTP/1.0 are spoken here");
+    throw refused(505, "only HTTP/1.1 and HTTP/1.0 are supported");
   }
   http_1_1_ = version == "HTTP/1.1";
 }
@@ -174,9 +174,9 @@ void RequestHead::take_length() {
   chunked_ = false;
   if (const auto encoding = find("Transfer-Encoding")) {
     if (find("Content-Length")) {
-      throw refused(400, "Content-Length and Transfer-Encoding exclude each other");
+      throw refused(400, "Content-Length and Transfer-Encoding cannot be combined");
     }
-    if (!http_1_1_) throw refused(400, "HTTP/1.0 has no Transfer-Encoding");
+    if (!http_1_1_) throw refused(400, "HTTP/1.0 does not support Transfer-Encoding");
     if (!equal_ignoring_case(*encoding, "chunked")) {
       ApiError error(501, "unsupported", "the only Transfer-Encoding supported is chunked");
       error.close = true;

@@ -202,7 +202,7 @@ std::optional<bool> FlatObject::take_boolean(std::string_view name) {
 
 void FlatObject::reject_rest(std::string_view what) const {
   if (fields_.empty()) return;
-  throw error(fields_.front().first, std::string("does not go with ").append(what));
+  throw error(fields_.front().first, std::string("not allowed in ").append(what));
 }
 
 ApiError FlatObject::error(std::string_view field, std::string_view what) const {

@@ -11,7 +11,7 @@ constexpr size_t kNameBytesMax = 64;
 constexpr std::string_view kHint =
     ": a JSON body is {\"value\": \"<base64>\"} or {\"text\": \"...\"}; to store the body as it "
     "is, send another Content-Type, such as application/octet-stream";
-constexpr std::string_view kTextHint = ": give plain text as \"text\"";
+constexpr std::string_view kTextHint = ": use the field \"text\" for plain text";
 
 bool is_space(char c) {
   return c == ' ' || c == '\t' || c == '\n' || c == '\r';
@@ -214,7 +214,7 @@ bool PutBodyParser::end_name() {
     return fail("unknown field \"" + to_utf8(name_) + "\"", kHint);
   }
   if (name_ == "key" ? has_key_ : has_value_) {
-    return fail(name_ + ": there is a " + (name_ == "key" ? "key" : "value") + " already");
+    return fail(name_ + ": the " + (name_ == "key" ? "key" : "value") + " was already specified");
   }
   state_ = State::kColon;
   return true;

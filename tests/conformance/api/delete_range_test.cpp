@@ -114,7 +114,7 @@ TEST_CASE("an end before the last key says how many are gone and that a repetiti
   CHECK(error["deleted"] == 10'000);
   CHECK(error["committed"] == "partial");
   CHECK(error["retryable"] == true);
-  CHECK(error["message"].get<std::string>().find("10000 keys are deleted") == 0);
+  CHECK(error["message"].get<std::string>().find("10000 keys were deleted") == 0);
   f.engine.script(by_store());
   f.engine.script(failure(KVS_E_INDETERMINATE, KVS_COMMITTED_UNKNOWN));
   error = parsed(f.fetch("DELETE", "/api/v1/kv?prefix=p%2F"))["error"];
@@ -151,8 +151,8 @@ TEST_CASE("nothing is deleted by mistake") {
       {"?prefix=", "all=true"},
       {"?start=", "all=true"},
       {"?prefix=&all=false", "all=true"},
-      {"?all=true&prefix=p", "excludes"},
-      {"?all=true&end=p", "excludes"},
+      {"?all=true&prefix=p", "cannot be combined with"},
+      {"?all=true&end=p", "cannot be combined with"},
       {"?prefix=p&start=a", "prefix"},
       {"?prefix=p&limit=0", "limit"},
       {"?prefix=p&limit=10001", "10000"},

@@ -197,7 +197,7 @@ TEST_CASE("errors name the problem and the place") {
   };
   CHECK(error_of(R"({"ttl": 5})").find("unknown field \"ttl\"") == 0);
   CHECK(error_of(R"({"value": "a*"})") ==
-        "value: not valid base64 (at byte 12 of the body): give plain text as \"text\"");
+        "value: not valid base64 (at byte 12 of the body): use the field \"text\" for plain text");
   for (const char* document : {R"({"colour": "red"})", "[1, 2]", "5", "{}", R"({"value": {}})"}) {
     CHECK(error_of(document).find("application/octet-stream") != std::string::npos);
   }
