@@ -11,7 +11,7 @@ Instance::Instance(const kvs_host* host, const kvs_api_options& options)
       engine_table_(options.engine),
       config_(parse_config(options.config_json)),
       listen_(parse_listen_address(std::string(sdk::view(options.listen_address)))) {
-  if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "no engine was given");
+  if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
 }
 
 void Instance::start() {
@@ -40,7 +40,7 @@ void Instance::stop() {
   if (engine_->shut()) {
     service_.reset();
   } else {
-    // A completion still to come would find its service gone.
+    // Leak the service, because a pending completion may still use it.
     host_.log(KVS_LEVEL_HOST_BUG, "stop() was called while completions are outstanding");
     static_cast<void>(service_.release());
   }

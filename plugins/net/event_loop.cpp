@@ -33,7 +33,7 @@ void Inbox::push(std::shared_ptr<Channel> channel) {
     channels_.push_back(std::move(channel));
     if (!sleeping_.exchange(false, std::memory_order_relaxed)) return;
   }
-  // Without the lock, which the loop needs as soon as it is awake.
+  // Signal outside the lock, because the loop takes it as soon as it wakes.
   interrupt();
 }
 
@@ -86,7 +86,8 @@ EventLoop::EventLoop(const sdk::Host& host, std::string name)
   event.events = EPOLLIN | EPOLLET;
   if (epoll_fd_ < 0 || inbox_->fd() < 0 ||
       ::epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, inbox_->fd(), &event) != 0) {
-    throw sdk::Error(KVS_E_IO, std::string("cannot make an epoll set: ") + std::strerror(errno));
+    throw sdk::Error(KVS_E_IO,
+                     std::string("cannot create an epoll instance: ") + std::strerror(errno));
   }
 }
 
@@ -144,7 +145,7 @@ int EventLoop::sleep_ms() {
 }
 
 void EventLoop::turn(const std::shared_ptr<Channel>& channel) {
-  // First: what happens from here on is for another turn.
+  // Clear the flag first, so that any later wake() schedules another turn.
   channel->woken_.store(false);
   if (channel->state_ == Channel::State::kNew) open(channel);
   if (!channel->has_left()) channel->on_turn(0);
@@ -191,7 +192,7 @@ void EventLoop::leave(Channel* channel) {
   channels_.erase(at);
 }
 
-// Channels may leave while others are told.
+// Iterates over a copy, because channels may leave during the iteration.
 template <typename Fn>
 void EventLoop::for_each(Fn&& fn) {
   std::vector<std::shared_ptr<Channel>> all;

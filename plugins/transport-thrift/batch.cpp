@@ -19,7 +19,7 @@ constexpr int16_t kBatchField = 1;
   throw TProtocolException(TProtocolException::INVALID_DATA, "deliver: " + what);
 }
 
-// Where the batch lies in the frame; the struct around it is consumed.
+// Consumes the argument struct and returns the bytes of the batch within the frame.
 std::span<const uint8_t> locate_batch(TProtocol& in, FrameTransport& transport) {
   std::span<const uint8_t> batch;
   std::string name;
@@ -76,19 +76,20 @@ void read_deliver(TProtocol& in, FrameTransport& transport, kvs_node_id from, ui
                   uint64_t message_bytes_max, std::vector<kvs_rx_message>* out) {
   out->clear();
   std::span<const uint8_t> batch = locate_batch(in, transport);
-  if (batch.empty()) malformed("an empty batch");
+  if (batch.empty()) malformed("the batch is empty");
   while (!batch.empty()) {
     uint32_t size = 0;
-    if (batch.size() < kMessagePrefixBytes) malformed("cut in a length");
+    if (batch.size() < kMessagePrefixBytes) malformed("truncated message length");
     std::memcpy(&size, batch.data(), kMessagePrefixBytes);
     batch = batch.subspan(kMessagePrefixBytes);
     if (size > batch.size()) malformed("a message is longer than its batch");
-    if (size > message_bytes_max) malformed("a message of " + std::to_string(size) + " bytes");
+    if (size > message_bytes_max)
+      malformed("message too large: " + std::to_string(size) + " bytes");
     if (out->size() == kBatchMessagesMax) malformed("too many messages");
     out->push_back({from, lane, 0, {batch.data(), size, &transport.frame(), &Frame::release}});
     batch = batch.subspan(size);
   }
-  // Only now: nothing throws between taking the references and handing them over.
+  // Take the references last, so that no exception can leak them.
   transport.frame().add_references(static_cast<uint32_t>(out->size()));
 }
 

@@ -11,13 +11,13 @@ namespace {
 
 using apache::thrift::transport::TTransportException;
 
-constexpr uint32_t kAnswerFrameMax = 64 << 10;  // hellos and messages of the other host are small
+constexpr uint32_t kAnswerFrameMax = 64 << 10;  // handshake and error responses are small
 constexpr size_t kReasonBytesMax = 1024;
 
 void tell_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
   try {
     channel.call(deadline_ns, [&](wire::PeerLinkClient& c) { c.refuse(why.code(), why.what()); });
-  } catch (const sdk::Error&) {  // it is told as a courtesy: the connection is closed anyway
+  } catch (const sdk::Error&) {  // best effort: the connection is closed anyway
   }
 }
 
@@ -42,7 +42,8 @@ void Channel::rethrow_as_error() {
     if (e.getType() == TTransportException::TIMED_OUT) throw sdk::Error(KVS_E_TIMEOUT, "timed out");
     throw sdk::Error(KVS_E_UNREACHABLE, std::string("connection lost: ") + e.what());
   } catch (const apache::thrift::TException& e) {
-    throw sdk::Error(KVS_E_UNREACHABLE, std::string("not a peer of this protocol: ") + e.what());
+    throw sdk::Error(KVS_E_UNREACHABLE,
+                     std::string("the remote end does not use the peer protocol: ") + e.what());
   }
 }
 
@@ -102,10 +103,10 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
   } catch (const sdk::Error& e) {
     if (channel->is_http()) {
       throw Refused(KVS_E_INVALID, remote +
-                                       " is an HTTP port, which is for clients: name the port "
+                                       " is an HTTP port, which is for clients: use the port "
                                        "of that node's bind_address instead");
     }
-    throw sdk::Error(e.code(), remote + ": no answer to the hello: " + e.what());
+    throw sdk::Error(e.code(), remote + ": no response to the handshake: " + e.what());
   }
   if (answer.status != KVS_OK) {
     context.counters.hellos_refused++;

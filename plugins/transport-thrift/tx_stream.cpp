@@ -6,7 +6,7 @@ namespace {
 constexpr uint64_t kAbortNoticeMs = 200;
 }
 
-// Runs one call, remembers its failure, and repeats a failure of before.
+// Runs one call and records its failure. If an earlier call failed, throws that error instead.
 template <typename Fn>
 void TxStream::guarded(Fn&& fn) {
   if (failed_ != KVS_OK) throw sdk::Error(failed_, failure_);
@@ -52,7 +52,7 @@ void TxStream::open(kvs_node_id to, Remote& remote, const kvs_slice& header, uin
 void TxStream::write(const kvs_slice& chunk, uint32_t timeout_ms) {
   guarded([&] {
     if (chunk.len > context_.settings.chunk_bytes_max()) {
-      throw sdk::Error(KVS_E_INVALID, "a chunk of " + std::to_string(chunk.len) +
+      throw sdk::Error(KVS_E_INVALID, "chunk too large: " + std::to_string(chunk.len) +
                                           " bytes, the limit is " +
                                           std::to_string(context_.settings.chunk_bytes_max()));
     }

@@ -1,4 +1,4 @@
-// Health: whether this node can serve, check by check, and whether it lives at all.
+// Health, readiness and liveness routes.
 #include <algorithm>
 #include <atomic>
 #include <utility>
@@ -17,18 +17,19 @@ namespace {
 
 using nlohmann::ordered_json;
 
-// How long ?sync waits unless `timeout` says otherwise, and how many may: probes are not limited
-// otherwise, and must not take every thread.
+// The default timeout and the concurrency limit for ?sync. Probes have no other limit, and must not
+// exhaust the server.
 constexpr uint64_t kSyncMs = 5'000;
 constexpr uint32_t kSyncWaitersMax = 16;
 
-// A place among them.
+// Holds one of the kSyncWaitersMax slots.
 class SyncSlot {
  public:
   explicit SyncSlot(std::atomic<uint32_t>* waiters) : waiters_(waiters) {
     if (waiters_->fetch_add(1) < kSyncWaitersMax) return;
     waiters_->fetch_sub(1);
-    throw error_from_status(KVS_E_BUSY, "too many health requests wait for this node to catch up");
+    throw error_from_status(KVS_E_BUSY,
+                            "too many health requests are waiting for this node to catch up");
   }
   SyncSlot(SyncSlot&& other) noexcept : waiters_(std::exchange(other.waiters_, nullptr)) {}
   SyncSlot& operator=(SyncSlot&&) = delete;
@@ -40,11 +41,11 @@ class SyncSlot {
   std::atomic<uint32_t>* waiters_;
 };
 
-// What a client wants to know of the checks.
+// The checks that a client requested.
 struct HealthPlan {
-  bool every_check = true;  // in the answer; otherwise those that fail
+  bool every_check = true;  // false: report only the failed checks
   std::vector<std::string> excluded;
-  std::string only;  // the one check of a sub-path; empty: all
+  std::string only;  // the check named in the path; empty: all
 };
 
 std::vector<std::string> split_names(const std::string& text) {
@@ -65,7 +66,7 @@ bool is_ok(const ordered_json& check) {
   return check.is_object() && check.value("ok", false);
 }
 
-// A failing check that does not keep the node from serving says so.
+// A check has "required": false if the node can serve without it.
 bool is_required(const ordered_json& check) {
   return !check.is_object() || check.value("required", true);
 }
@@ -79,23 +80,23 @@ std::string known_names(const ordered_json& checks) {
 void check_names(const HealthPlan& plan, const ordered_json& checks) {
   for (const std::string& name : plan.excluded) {
     if (checks.contains(name)) continue;
-    throw bad_request("parameter \"exclude\": there is no check \"" + to_utf8(name) +
-                      "\"; there are " + known_names(checks));
+    throw bad_request("parameter \"exclude\": unknown check \"" + to_utf8(name) +
+                      "\"; available checks: " + known_names(checks));
   }
   if (!plan.only.empty() && !checks.contains(plan.only)) {
     throw ApiError(
         404, "unknown_check",
-        "there is no check \"" + to_utf8(plan.only) + "\"; there are " + known_names(checks));
+        "unknown check \"" + to_utf8(plan.only) + "\"; available checks: " + known_names(checks));
   }
 }
 
-// Judges the checks that the client asks for.
+// Builds the response from the requested checks.
 Response judge(const HealthPlan& plan, ordered_json document, bool node_serves) {
   Response response;
   const ordered_json checks = document.value("checks", ordered_json::object());
   check_names(plan, checks);
   bool whole = true;
-  // With a choice of checks these alone decide.
+  // If the client selected checks, only those determine the status.
   bool serves = node_serves || !plan.only.empty() || !plan.excluded.empty();
   ordered_json shown = ordered_json::object();
   for (const auto& [name, check] : checks.items()) {
@@ -136,7 +137,8 @@ void ask_health(Context& context, const ExchangePtr& exchange, const kvs_call& c
                               });
 }
 
-// A linearizable read can be opened when this node has applied what the cluster had when asked.
+// Waits for this node to catch up. A linearizable read opens only after the node has applied
+// everything that was committed before the request.
 void sync_first(Context& context, const Request& request, const Params& params,
                 const ExchangePtr& exchange, HealthPlan plan) {
   kvs_read_options options{};
@@ -166,7 +168,7 @@ void handle_health(Context& context, const Request& request, const ExchangePtr& 
   serve(context, request, exchange, params, {});
 }
 
-// As health, but the checks that hold are shown only on demand.
+// Like /health, but reports passing checks only with ?verbose.
 void handle_ready(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"verbose", "exclude", "sync"});
   HealthPlan plan;
@@ -177,7 +179,7 @@ void handle_ready(Context& context, const Request& request, const ExchangePtr& e
 std::string check_name(const Request& request) {
   std::string name;
   if (!percent_decode(request.tail, &name) || name.empty()) {
-    throw ApiError(404, "unknown_check", "the path names no check");
+    throw ApiError(404, "unknown_check", "the path has no valid check name");
   }
   return name;
 }
@@ -189,11 +191,11 @@ void handle_ready_check(Context& context, const Request& request, const Exchange
   serve(context, request, exchange, params, std::move(plan));
 }
 
-// Says only that this process answers, so "process" is its one check.
+// Liveness means only that the process responds, so "process" is the only check.
 void answer_live(const ExchangePtr& exchange, bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"
-                            "\"message\":\"answers\"}}}\n"
+                            "\"message\":\"responding\"}}}\n"
                           : "{\"status\":\"ok\"}\n";
   exchange->respond(std::move(response));
 }
@@ -208,7 +210,7 @@ void handle_live_check(Context&, const Request& request, const ExchangePtr& exch
   const std::string name = check_name(request);
   if (name != "process") {
     throw ApiError(404, "unknown_check",
-                   "there is no check \"" + to_utf8(name) + "\"; there is process");
+                   "unknown check \"" + to_utf8(name) + "\"; available checks: process");
   }
   answer_live(exchange, true);
 }

@@ -26,7 +26,7 @@ const kvs_item* item_at(const kvs_result& result, uint32_t index) {
   return &result.ops[index].items[0];
 }
 
-// The answer when a condition did not hold: the else branch looked at the key.
+// Builds the response for a failed condition from the key that the else branch read.
 Response precondition_failed(const kvs_result& result) {
   const kvs_item* item = item_at(result, 0);
   ApiError error(412, "precondition_failed",
@@ -74,7 +74,7 @@ void check_body_key(const PutBodyParser& parser, const std::string& key) {
 void parse_lifetime(const Params& params, WritePlan* plan) {
   const auto ttl_ms = params.duration_ms("ttl", kTtlMaxMs);
   const auto lease = params.unsigned_integer("lease");
-  if (ttl_ms && lease) throw bad_request("give either \"ttl\" or \"lease\", not both");
+  if (ttl_ms && lease) throw bad_request("specify either \"ttl\" or \"lease\", not both");
   if (ttl_ms && *ttl_ms == 0) throw bad_request("parameter \"ttl\" must be positive");
   if (lease && (*lease == 0 || *lease > kLeaseIdMax)) {
     throw bad_request("parameter \"lease\" must be in 1.." + std::to_string(kLeaseIdMax));
@@ -133,7 +133,7 @@ std::vector<Condition> parse_conditions(const Request& request) {
     if (tags.any) {
       conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
     } else {
-      // Revision 0 would mean "absent", which is not what a tag can say.
+      // Also require that the key exists. Otherwise the tag "0" would match a missing key.
       conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
       conditions.push_back({KVS_CMP_MOD_REVISION, KVS_CMP_EQ, tags.revisions[0]});
     }
@@ -188,7 +188,7 @@ Response put_response(const kvs_result& result, std::string_view key, bool want_
   if (result.succeeded == 0) return precondition_failed(result);
   const kvs_item* item = item_at(result, 1);
   if (item == nullptr) {
-    throw error_from_status(KVS_E_INTERNAL, "the put was done, but its key was not found after");
+    throw error_from_status(KVS_E_INTERNAL, "the key was not found after a successful put");
   }
   Response response;
   describe(result, &response);

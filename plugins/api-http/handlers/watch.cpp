@@ -1,4 +1,4 @@
-// GET /api/v1/watch: changes as they happen, as Server-Sent Events, lines of JSON, or a long poll.
+// GET /api/v1/watch: delivers changes as Server-Sent Events, as NDJSON or by long polling.
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
 #include "handlers/watch_stream.hpp"
@@ -12,7 +12,7 @@ constexpr std::string_view kLines = "application/x-ndjson";
 constexpr std::string_view kEventStream = "text/event-stream";
 constexpr uint64_t kWaitMaxMs = 600'000;
 
-// What is watched: a single key, or a range.
+// The watched key or range.
 struct Target {
   std::string key;
   KeyRange range;
@@ -51,7 +51,7 @@ Target parse_target(const Context& context, const Params& params) {
   return target;
 }
 
-// 0: from now on.
+// Returns the first revision to deliver, or 0 to deliver only future changes.
 uint64_t parse_from(const Request& request, const Params& params) {
   const std::string_view last_id = request.header("Last-Event-ID");
   if (!last_id.empty()) {
@@ -64,7 +64,7 @@ uint64_t parse_from(const Request& request, const Params& params) {
   const auto from = params.unsigned_integer("from_revision");
   if (from && (*from == 0 || *from >= UINT64_MAX - 1)) {
     throw bad_request(
-        "parameter \"from_revision\" must be 1 or more; without it the watch begins now");
+        "parameter \"from_revision\" must be 1 or more; omit it to watch only future changes");
   }
   return from.value_or(0);
 }
@@ -79,14 +79,14 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
       throw bad_request("parameter \"wait\" must be a duration from 1ms to 10m");
     }
     if (params.text("progress") != nullptr) {
-      throw bad_request("parameter \"wait\" excludes \"progress\"");
+      throw bad_request("parameter \"wait\" cannot be combined with \"progress\"");
     }
     plan.wait_ms = *wait;
     plan.format = WatchFormat::kDocument;
     return plan;
   }
   if (request.accepts(kLines)) plan.format = WatchFormat::kLines;
-  // Lines have no other sign of life that every client passes over.
+  // NDJSON has no heartbeat that every client ignores, so it reports progress by default.
   plan.with_progress = params.boolean("progress", plan.format == WatchFormat::kLines);
   return plan;
 }
@@ -110,7 +110,7 @@ void handle_watch(Context& context, const Request& request, const ExchangePtr& e
   kvs_read_options now{};
   now.struct_size = sizeof now;
   now.consistency = KVS_READ_STALE;
-  // What this node has: a watch is served from it.
+  // A watch is served from this node's state, so read the local revision.
   context.engine->read_open(exchange, call, now,
                             [&context, exchange, head_only, plan, target = std::move(target),
                              credential = std::string(sdk::view(call.credential)),

@@ -46,7 +46,7 @@ void BodyDecoder::decode(std::string_view* input, size_t max, std::string* out) 
   }
 }
 
-// The next line, without its CRLF; nothing: it has not arrived completely.
+// Consumes the next line and returns it without CRLF. Returns nullopt if it is incomplete.
 std::optional<std::string_view> BodyDecoder::take_line(std::string_view* input) {
   const size_t lf = input->find('\n');
   if (std::min(lf, input->size()) > kChunkLineBytesMax) {
@@ -77,7 +77,7 @@ bool BodyDecoder::next_chunk(std::string_view* input) {
 bool BodyDecoder::end_of_chunk(std::string_view* input) {
   const auto line = take_line(input);
   if (!line) return false;
-  if (!line->empty()) throw malformed("a chunk of the body is longer than its size says");
+  if (!line->empty()) throw malformed("a chunk of the body is longer than its declared size");
   next_ = Next::kChunkSize;
   return true;
 }

@@ -11,7 +11,7 @@ constexpr size_t kNameBytesMax = 64;
 constexpr std::string_view kHint =
     ": a JSON body is {\"value\": \"<base64>\"} or {\"text\": \"...\"}; to store the body as it "
     "is, send another Content-Type, such as application/octet-stream";
-constexpr std::string_view kTextHint = ": give plain text as \"text\"";
+constexpr std::string_view kTextHint = ": use the field \"text\" for plain text";
 
 bool is_space(char c) {
   return c == ' ' || c == '\t' || c == '\n' || c == '\r';
@@ -54,7 +54,7 @@ bool PutBodyParser::feed(std::string_view text, std::string* value) {
   return true;
 }
 
-// The way of nearly all bytes of a value: up to the closing quote or an escape.
+// Fast path: consumes value bytes up to the closing quote or the next escape.
 size_t PutBodyParser::take_run(std::string_view text, std::string* value) {
   if (state_ == State::kValue) return decoder_.take(text, value);
   const auto ends = [this](char c) {
@@ -214,7 +214,7 @@ bool PutBodyParser::end_name() {
     return fail("unknown field \"" + to_utf8(name_) + "\"", kHint);
   }
   if (name_ == "key" ? has_key_ : has_value_) {
-    return fail(name_ + ": there is a " + (name_ == "key" ? "key" : "value") + " already");
+    return fail(name_ + ": the " + (name_ == "key" ? "key" : "value") + " was already specified");
   }
   state_ = State::kColon;
   return true;
