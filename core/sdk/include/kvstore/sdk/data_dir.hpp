@@ -1,9 +1,7 @@
-// The data directory of one storage instance: exclusive lock, engine marker, and the rules for
-// creating.
+// The data directory of a storage instance: exclusive lock, engine marker and creation rules.
 //
 //   <data_dir>/LOCK    flock'ed while the instance is open
-//   <data_dir>/ENGINE  which engine, interface and format the directory holds; written last at
-//   creation
+//   <data_dir>/ENGINE  engine, interface and format; written as the last step of creation
 #pragma once
 
 #include <cerrno>
@@ -23,18 +21,23 @@
 
 namespace kvstore::sdk {
 
-// What an instance's directory must say about itself.
+// The expected content of the ENGINE marker.
 struct EngineTag {
   const char* engine;     // "leveldb"
   const char* interface;  // KVS_LOG_ID or KVS_STATE_ID
   unsigned format;        // the plugin's own on-disk format; a newer one is refused
 };
 
-// How to use: construct (checks and locks), create or open the database below path(), then call
-// finish_create() when is_new().  The lock lasts as long as the object.  Errors of the constructor:
-// INVALID or UNSUPPORTED (options), NOT_FOUND (no instance and no CREATE), BUSY (open elsewhere),
-// INCOMPATIBLE (another engine's, interface's or a newer format's directory), CORRUPT (marker
-// unreadable), IO.
+// The constructor checks the directory and locks it for the lifetime of the object.  The caller
+// then creates or opens the database under path(), and calls finish_create() if is_new().
+//
+// The constructor throws:
+// - INVALID or UNSUPPORTED for bad options.
+// - NOT_FOUND if there is no instance and CREATE is not set.
+// - BUSY if the directory is open elsewhere.
+// - INCOMPATIBLE for a different engine or interface, or a newer format.
+// - CORRUPT if the marker is unreadable.
+// - IO.
 class DataDir {
  public:
   DataDir(const kvs_storage_options& options, const EngineTag& tag)
@@ -44,10 +47,10 @@ class DataDir {
     if (path_.empty()) throw Error(KVS_E_INVALID, "data_dir is empty");
     if ((options.flags & KVS_STORAGE_READ_ONLY) != 0) {
       throw Error(KVS_E_UNSUPPORTED, std::string(tag_.engine) +
-                                         " cannot open an instance without writing: recovery does");
+                                         " cannot open read-only because recovery writes to disk");
     }
     if ((options.flags & ~KVS_STORAGE_CREATE) != 0) {
-      throw Error(KVS_E_UNSUPPORTED, "storage options: a flag is not known to this plugin");
+      throw Error(KVS_E_UNSUPPORTED, "storage options: unknown flag");
     }
     check_marker();
     if (is_new_ && !create_) {
@@ -57,16 +60,15 @@ class DataDir {
     lock();
     check_marker();  // again: another process may have created it meanwhile
     if (is_new_) check_nothing_foreign();
-    // A killed process can leave new names, such as CURRENT, in the page cache alone.
+    // A killed process may have left new names, such as CURRENT, only in the page cache.
     sync_dir(path_);
   }
 
   const std::string& path() const { return path_; }
-  // No finished instance was here: the database below must be created (parts of an interrupted
-  // creation may exist).
+  // True if the database must be created.  Files from an interrupted creation may exist.
   bool is_new() const { return is_new_; }
 
-  // Marks the creation as finished; the database must be durable by now.
+  // Marks the creation as finished; the database must already be durable.
   void finish_create() {
     std::ostringstream text;
     text << "kvstore-storage 1\nengine " << tag_.engine << "\ninterface "
@@ -95,12 +97,12 @@ class DataDir {
     if (fields["engine"] != tag_.engine || fields["interface"] != tag_.interface) {
       throw Error(KVS_E_INCOMPATIBLE, "data directory holds a " +
                                           describe(fields["engine"], fields["interface"]) +
-                                          ", this plugin is for a " +
+                                          ", but this plugin expects a " +
                                           describe(tag_.engine, tag_.interface) + ": " + path_);
     }
     if (format > tag_.format) {
       throw Error(KVS_E_INCOMPATIBLE, path_ + " has format " + fields["format"] +
-                                          ", this plugin knows up to " +
+                                          ", but this plugin supports only up to " +
                                           std::to_string(tag_.format) + ": upgrade the plugin");
     }
   }
@@ -114,9 +116,8 @@ class DataDir {
     throw system_error("lock", path_, errno);
   }
 
-  // A directory without a marker may hold what an interrupted creation of the same engine left,
-  // which the plugin names with a "<noun>-" or plain database name; plain files of others are never
-  // adopted.
+  // A directory without a marker may contain only the remains of an interrupted creation by the
+  // same engine.  Unrelated files are never adopted.
   void check_nothing_foreign() const {
     for (const auto& entry : std::filesystem::directory_iterator(path_)) {
       const std::string name = entry.path().filename().string();
@@ -124,7 +125,8 @@ class DataDir {
         continue;
       if (entry.is_directory() && name.rfind(std::string(tag_.engine) + "-", 0) == 0) continue;
       throw Error(KVS_E_INCOMPATIBLE, "cannot create a " + describe(tag_.engine, tag_.interface) +
-                                          " in " + path_ + ": it holds a foreign file " + name);
+                                          " in " + path_ + ": it contains the unrelated file " +
+                                          name);
     }
   }
 

@@ -1,5 +1,5 @@
-// After a failed write or sync nothing may be retried on an instance: the latch remembers the first
-// such failure and answers every later call with it.
+// An instance must not be used after a failed write or sync.  The latch records the first such
+// failure and returns it from every later call.
 #pragma once
 
 #include <atomic>
@@ -15,29 +15,29 @@ inline bool is_environment_failure(kvs_status status) {
   return status <= KVS_E_NO_MEMORY;
 }
 
-// Whether something was scarce at the moment.  After a read that says nothing about the instance.
+// True for a temporary resource shortage.  In a read, this does not imply a damaged instance.
 inline bool is_scarcity(kvs_status status) {
   return status == KVS_E_NO_MEMORY || status == KVS_E_NO_SPACE;
 }
 
-// Only what the body throws can set the latch: a status that it returns is a normal outcome or came
-// from the host's sink.  [any-thread]
+// Only exceptions thrown by `fn` set the latch.  A returned status is either a normal outcome or
+// comes from the host's sink.  [any-thread]
 class FailureLatch {
  public:
-  // Runs a writer's body: refused once the latch is set, and an environment failure sets it.
+  // Runs a write unless the latch is set.  An environment failure sets the latch.
   template <typename Fn>
   kvs_status write(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/false);
   }
-  // Runs a reader's body: as write(), but a full disk does not stop readers, and a reader that
-  // lacked memory, descriptors or space does not set the latch.
+  // Runs a read.  Like write(), except that a latched NO_SPACE does not prevent it, and running out
+  // of memory, descriptors or space does not set the latch.
   template <typename Fn>
   kvs_status read(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/true);
   }
   bool is_set() const { return code_.load(std::memory_order_acquire) != KVS_OK; }
 
-  // Throws the latched failure, if any; for bodies that loop.
+  // Throws the latched failure, if any; for use inside loops.
   void check() const {
     if (is_set()) throw_latched();
   }

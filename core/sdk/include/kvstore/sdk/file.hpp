@@ -1,5 +1,4 @@
-// Durable small-file and directory operations, the ones every storage plugin needs and easily gets
-// wrong.
+// Durable operations on small files and directories, for storage plugins.
 #pragma once
 
 #include <cerrno>
@@ -22,8 +21,8 @@
 
 namespace kvstore::sdk {
 
-// The status of a failed system call: a full disk or quota is NO_SPACE, exhausted memory NO_MEMORY,
-// the rest IO.
+// Maps errno to a status: NO_SPACE for a full disk or quota, NO_MEMORY for exhausted memory or file
+// descriptors, and IO otherwise.
 inline kvs_status status_of_errno(int sys_errno) {
   switch (sys_errno) {
     case ENOSPC:
@@ -51,15 +50,15 @@ inline uint64_t free_bytes(const std::string& path) {
   return uint64_t{space.f_bavail} * space.f_frsize;
 }
 
-// For a write that is repeated while the disk is full.  `path` must outlive it.
+// Paces the retries of a write while the disk is full.  `path` must outlive this object.
 class SpaceWait {
  public:
   explicit SpaceWait(const std::string& path) : path_(path) {}
 
-  // After a write of `bytes` ended with ENOSPC: whether it may be repeated, because the disk is
-  // full (it has then waited a moment) or was full until now.  Otherwise another limit was met (a
-  // quota), which may never end.  Past the page cache a write fails as a whole when only a part of
-  // it fits.
+  // Call after a write of `bytes` failed with ENOSPC.  Returns true if it should be retried: the
+  // disk is full (this call then sleeps briefly) or was full at the previous call.  Otherwise the
+  // write hit another limit, such as a quota, which may be permanent.  `bytes` matters because a
+  // direct write fails entirely if only part of it fits.
   bool again(uint64_t bytes = 0) {
     constexpr uint64_t kFullBytes = 1u << 20;
     if (free_bytes(path_) >= kFullBytes + bytes) return std::exchange(waited_, false);
@@ -122,14 +121,14 @@ inline void sync_dir(const std::string& path) {
   if (::fsync(fd.get()) != 0) throw system_error("sync directory", path, errno);
 }
 
-// Makes a file's content survive power loss, whoever wrote it.
+// Makes a file's content survive power loss, whichever process wrote it.
 inline void sync_file(const std::string& path) {
   Fd fd = Fd::open(path, O_RDONLY);
   if (::fdatasync(fd.get()) != 0) throw system_error("sync", path, errno);
 }
 
-// Creates a directory with its missing parents.  Each name is durable on return, also that of a
-// directory which an interrupted call left behind.
+// Creates a directory and any missing parents.  All are durable on return, including those left by
+// an interrupted call.
 inline void create_dirs(const std::string& path) {
   namespace fs = std::filesystem;
   fs::path built;
@@ -140,11 +139,11 @@ inline void create_dirs(const std::string& path) {
     const bool created = ::mkdir(built.c_str(), 0755) == 0;
     const int saved = errno;
     std::error_code ignored;
-    // "/" and read-only parents answer with other errors than EEXIST although they exist.
+    // For "/" and under read-only parents, an existing directory may not yield EEXIST.
     if (!created && saved != EEXIST && !fs::is_directory(built, ignored)) {
       throw system_error("create directory", built.string(), saved);
     }
-    // Where a parent cannot be read or synced, nobody but an administrator made the directory.
+    // If the parent cannot be read or synced, an administrator must have created the directory.
     Fd fd(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     const bool synced = fd.get() >= 0 && ::fsync(fd.get()) == 0;
     if (!synced && (created || errno == EIO)) throw system_error("sync directory", parent, errno);
@@ -153,8 +152,7 @@ inline void create_dirs(const std::string& path) {
   if (!fs::is_directory(path, ignored)) throw system_error("create directory", path, ENOTDIR);
 }
 
-// Replaces dir/name by `content`: after a crash it holds the old or the new content, and the new
-// one once this returned.
+// Atomically replaces dir/name with `content`.  The new content is durable on return.
 inline void write_file_durably(const std::string& dir, const std::string& name,
                                std::string_view content) {
   const std::string target = dir + "/" + name;
@@ -175,8 +173,8 @@ inline void write_file_durably(const std::string& dir, const std::string& name,
   sync_dir(dir);
 }
 
-// The whole content, nothing when the file does not exist.  A file larger than bytes_max is
-// CORRUPT.
+// Returns the file's content, or nullopt if it does not exist.  Throws CORRUPT if the file is
+// larger than bytes_max.
 inline std::optional<std::string> read_small_file(const std::string& path,
                                                   size_t bytes_max = 4096) {
   int raw = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
@@ -192,7 +190,7 @@ inline std::optional<std::string> read_small_file(const std::string& path,
     if (n == 0) break;
     size += static_cast<size_t>(n);
   }
-  if (size > bytes_max) throw Error(KVS_E_CORRUPT, path + " is larger than it can be");
+  if (size > bytes_max) throw Error(KVS_E_CORRUPT, path + " is larger than expected");
   content.resize(size);
   return content;
 }

@@ -1,13 +1,12 @@
-// Generations of a database below a data directory, and the pointer that says which one is in
-// force.
+// Database generations in a data directory, and the pointer to the current one.
 //
-//   <data_dir>/CURRENT                  the name of the generation in force
+//   <data_dir>/CURRENT                  the name of the current generation
 //   <data_dir>/<engine>-000001/ ...     one database each
 //
-// A restore builds a new generation beside the current one and switches the pointer: a crash leaves
-// the old or the new state, never a mixture, and what the pointer does not name is garbage.
-// Databases are never renamed: SQLite would replay a write-ahead file that stayed behind, LevelDB
-// keeps absolute names.
+// A restore builds a new generation alongside the current one and then switches the pointer.  A
+// crash leaves the old or the new state, never a mixture.  All other generations are garbage.
+// Databases are never renamed: SQLite would replay a leftover write-ahead log, and LevelDB keeps
+// absolute paths.
 #pragma once
 
 #include <atomic>
@@ -21,8 +20,8 @@
 
 namespace kvstore::sdk {
 
-// The directory of one generation, removed with everything in it when the object goes, unless it is
-// kept. Declare it before what has files open in it.  keep() and discard() from any thread.
+// The directory of one generation.  The destructor removes it recursively unless it is kept.
+// Declare it before any object that has files open in it.  keep() and discard() are thread-safe.
 class GenerationDir {
  public:
   GenerationDir(uint64_t number, std::string path) : number_(number), path_(std::move(path)) {}
@@ -49,15 +48,15 @@ class GenerationDir {
   std::atomic<bool> discard_{false};
 };
 
-// Space beside a staged database that is held back for its commit.  So a full disk is met before:
-// the host can do without a restore, but not without a state whose commit has failed.
+// Reserves disk space for the commit of a staged database, so that a full disk is detected earlier.
+// The host can survive a failed restore, but not a failed commit.
 class CommitSpace {
  public:
-  // Throws NO_SPACE when there is too little.
+  // Throws NO_SPACE if the space cannot be reserved.
   explicit CommitSpace(const GenerationDir& dir) : path_(dir.path() + "/commit-space") {
     constexpr off_t kBytes = 1 << 20;
     const Fd fd(::open(path_.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644));
-    // Some file systems hold nothing back.
+    // Some file systems do not support preallocation.
     if (fd.get() < 0 || (::fallocate(fd.get(), 0, 0, kBytes) != 0 && errno == ENOSPC)) {
       throw system_error("create", path_, errno);
     }
@@ -69,7 +68,7 @@ class CommitSpace {
   const std::string path_;
 };
 
-// Concurrency: allocate() from any thread; the rest under the caller's exclusion.
+// Concurrency: create() is thread-safe; other methods require external synchronization.
 class Generations {
  public:
   Generations(std::string data_dir, const std::string& engine)
@@ -80,10 +79,10 @@ class Generations {
     }
   }
 
-  // The directory of an existing generation, to be kept.
+  // Returns the directory of an existing generation, which is kept by default.
   GenerationDir open(uint64_t number) const { return GenerationDir(number, path(number)); }
 
-  // A new directory under a number that none has, to be discarded unless keep() is called.
+  // Creates a directory with an unused number.  It is discarded unless keep() is called.
   GenerationDir create() {
     const uint64_t number = ++newest_;
     GenerationDir dir(number, path(number));
@@ -92,7 +91,7 @@ class Generations {
     return dir;
   }
 
-  // The generation in force, 0 when none was ever set.  A pointer to nothing is CORRUPT.
+  // Returns the current generation, or 0 if none was set.  Throws CORRUPT if it is missing.
   uint64_t current() const {
     std::optional<std::string> text = read_small_file(data_dir_ + "/CURRENT");
     if (!text.has_value()) return 0;
@@ -105,7 +104,7 @@ class Generations {
     return number;
   }
 
-  // Puts a generation in force, atomically and durably.  Its database must be durable.
+  // Makes a generation current, atomically and durably.  Its database must be durable.
   void set_current(uint64_t number) {
     write_file_durably(data_dir_, "CURRENT", name(number) + "\n");
   }
@@ -128,7 +127,7 @@ class Generations {
     return prefix_ + digits;
   }
 
-  // 0 when `name` is not a generation's.
+  // Returns 0 if `text` is not the name of a generation.
   uint64_t number_of(const std::string& text) const {
     if (text.size() <= prefix_.size() || text.size() > prefix_.size() + 18 ||
         text.compare(0, prefix_.size(), prefix_) != 0) {

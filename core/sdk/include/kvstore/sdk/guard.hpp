@@ -16,7 +16,7 @@
 
 namespace kvstore::sdk {
 
-// Throw this for a failure with a definite status.
+// Throw this for a failure with a specific status.
 class Error : public std::runtime_error {
  public:
   Error(kvs_status code, const std::string& message, int sys_errno = 0)
@@ -29,8 +29,8 @@ class Error : public std::runtime_error {
   int sys_errno_;
 };
 
-// Fills the caller's error, as far as its struct_size reaches, and returns `code`.  err may be
-// NULL. A message that does not fit is cut.
+// Fills *err and returns `code`.  Writes nothing if err is NULL or its struct_size is too small.
+// Truncates a message that does not fit.
 inline kvs_status fail(kvs_error* err, kvs_status code, std::string_view message,
                        int sys_errno = 0) noexcept {
   if (err != nullptr && err->struct_size >= sizeof(kvs_error)) {
@@ -76,8 +76,8 @@ inline kvs_error make_error() noexcept {
   return e;
 }
 
-// Copies the part of an option struct that the caller knows into a zeroed one of today's size. Zero
-// means "behave as before the member existed".
+// Copies the part of an option struct that the caller knows into a zeroed one of the current size.
+// Zero means "behave as before the member existed".
 template <typename T>
 T copy_options(const T* in) {
   T out{};

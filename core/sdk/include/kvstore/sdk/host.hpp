@@ -8,7 +8,7 @@
 
 namespace kvstore::sdk {
 
-// A thin, copyable face of kvs_host.  [any-thread]
+// A thin, copyable wrapper around kvs_host.  [any-thread]
 class Host {
  public:
   explicit Host(const kvs_host* host) : host_(host) {}

@@ -1,7 +1,7 @@
 // Host names to socket addresses, without waiting for a dead name server.
 //
-// getaddrinfo() can neither be interrupted nor given a deadline.  So it runs on a thread of its
-// own, and a caller waits for the result only as long as it wants to.
+// getaddrinfo() cannot be interrupted or given a deadline, so it runs on its own thread and callers
+// wait for it with a timeout.
 #pragma once
 
 #include <algorithm>
@@ -36,7 +36,7 @@ struct SocketAddress {
   }
 };
 
-// One look-up.  Its thread may outlive everybody who waits for it and touches nothing else.
+// A single lookup.  Its thread may outlive all waiters and accesses only this object.
 class NameLookup {
  public:
   static std::shared_ptr<NameLookup> start(const std::string& host, uint16_t port) {
@@ -46,7 +46,7 @@ class NameLookup {
     try {
       std::thread([lookup, host, port] { lookup->run(host, port, 0); }).detach();
     } catch (const std::system_error& e) {
-      lookup->error_ = std::string("no thread for the look-up: ") + e.what();
+      lookup->error_ = std::string("cannot start the lookup thread: ") + e.what();
       lookup->end();
     }
     return lookup;
@@ -59,9 +59,9 @@ class NameLookup {
   NameLookup(const NameLookup&) = delete;
   NameLookup& operator=(const NameLookup&) = delete;
 
-  // Returns when the look-up has ended, `limit` is over or `wake_fd` is readable.
+  // Returns when the lookup ends, `limit` elapses or `wake_fd` becomes readable.
   void wait(std::chrono::milliseconds limit, int wake_fd) const {
-    // poll() passes over a descriptor of -1.
+    // poll() ignores a descriptor of -1.
     pollfd polled[2] = {{done_fd_, POLLIN, 0}, {wake_fd, POLLIN, 0}};
     const int timeout_ms = static_cast<int>(std::clamp<int64_t>(limit.count(), 0, 86'400'000));
     while (!has_ended() && ::poll(polled, 2, timeout_ms) < 0 && errno == EINTR) {
@@ -69,7 +69,7 @@ class NameLookup {
   }
   bool has_ended() const noexcept { return ended_.load(std::memory_order_acquire); }
 
-  // Once it has ended: what was found, or why there is nothing.
+  // The result of the lookup.  Requires has_ended().
   const std::vector<SocketAddress>& addresses() const noexcept { return addresses_; }
   const std::string& error() const noexcept { return error_; }
 
@@ -110,23 +110,23 @@ class NameLookup {
   std::string error_;
 };
 
-// The addresses behind a host name.  Every find() looks the name up again.  The addresses of the
-// last successful look-up are used while the name server does not answer.
+// The addresses of a host name.  Every find() resolves the name again.  If the name server does not
+// respond, the last successful result is used.
 //
-// Concurrency: [any-thread].  One look-up is under way at a time.
+// Concurrency: [any-thread].  At most one lookup runs at a time.
 class HostAddresses {
  public:
-  // How long find() waits for the name server when it has addresses of an earlier look-up.
+  // How long find() waits for the name server when it has cached addresses.
   static constexpr std::chrono::milliseconds kRefreshPatience{200};
 
   HostAddresses(std::string host, uint16_t port) : host_(std::move(host)), port_(port) {}
 
   struct Found {
     std::vector<SocketAddress> addresses;  // the preferred one first
-    std::string error;                     // why there are none
+    std::string error;                     // set if `addresses` is empty
     bool is_pending = false;               // the name server has not answered yet
   };
-  // Waits at most `limit`; a `wake_fd` that becomes readable ends the wait, -1: none.
+  // Waits for at most `limit`, or until `wake_fd` (-1: none) becomes readable.
   Found find(std::chrono::milliseconds limit, int wake_fd = -1) {
     std::shared_ptr<NameLookup> lookup;
     {
@@ -145,7 +145,7 @@ class HostAddresses {
     return {{}, "cannot resolve '" + host_ + "': " + why, pending};
   }
 
-  // For the address that turned out to be the right one.
+  // Puts `address` first in future results.  Call it for an address that worked.
   void prefer(const SocketAddress& address) {
     std::lock_guard lock(mutex_);
     preferred_ = address;
@@ -153,7 +153,7 @@ class HostAddresses {
   }
 
  private:
-  // With the lock.  Ends lookup_ when it has a result.
+  // Collects the result of lookup_ if it has ended.  Requires mutex_.
   void take_result() {
     if (!lookup_->has_ended()) return;
     if (!lookup_->addresses().empty()) known_ = lookup_->addresses();
@@ -168,7 +168,7 @@ class HostAddresses {
   const std::string host_;
   const uint16_t port_;
   std::mutex mutex_;
-  std::shared_ptr<NameLookup> lookup_;  // under way
+  std::shared_ptr<NameLookup> lookup_;  // in progress
   std::vector<SocketAddress> known_;
   SocketAddress preferred_;
 };

@@ -1,12 +1,13 @@
-// kvstore.log/1 over a C++ class: argument checks, the exception guard and the failure latch around
-// it.
+// Adapts a C++ class to kvstore.log/1, adding argument checks, the exception guard and the failure
+// latch.
 //
 //   const kvs_log_api kLogTable = kvstore::sdk::LogTable<Log>::table();
 //
-// Log(const kvs_host*, const kvs_storage_options&) opens, the destructor closes; write, compact,
-// reset, state, read, term and stats take and return what the code below passes on; failures are
-// sdk::Error, or a status where the outcome is a normal one; latch() is the instance's
-// FailureLatch.
+// Requirements for Log:
+// - Log(const kvs_host*, const kvs_storage_options&) opens the log, and the destructor closes it.
+// - write, compact, reset, state, read, term and stats have the signatures used below.
+// - Failures are thrown as sdk::Error.  Normal outcomes are returned as a status.
+// - latch() returns the instance's FailureLatch.
 #pragma once
 
 #include <string>

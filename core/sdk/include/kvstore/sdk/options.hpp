@@ -32,7 +32,7 @@ class Options {
     if (!v->is_number_unsigned()) throw bad(key, "is not a non-negative integer");
     uint64_t n = v->get<uint64_t>();
     if (n < min || n > max) {
-      throw bad(key, "must be " + std::to_string(min) + ".." + std::to_string(max) + ", is " +
+      throw bad(key, "must be " + std::to_string(min) + ".." + std::to_string(max) + ", got " +
                          std::to_string(n));
     }
     return n;

@@ -10,7 +10,7 @@
 
 namespace kvstore::sdk {
 
-// One thread at a time.  Memory above kKeepBytes is given back by the next clear().
+// One thread at a time.  Memory above kKeepBytes is released by the next clear().
 class PairBuffer {
  public:
   void clear() {
@@ -32,7 +32,7 @@ class PairBuffer {
   uint32_t count() const { return static_cast<uint32_t>(ends_.size() / 2); }
   uint64_t bytes() const { return bytes_.size(); }
 
-  // Another pair of this size still fits into a call's limits; the first one always does.
+  // Returns true if another pair of this size fits the limits.  The first pair always fits.
   bool fits(uint64_t pair_bytes, uint32_t cap, uint64_t bytes_max) const {
     if (count() == 0) return cap > 0;
     return count() < cap && bytes() < bytes_max && pair_bytes <= bytes_max - bytes();
@@ -53,7 +53,7 @@ class PairBuffer {
  private:
   static constexpr size_t kKeepBytes = 1u << 20;
   std::string bytes_;
-  std::vector<size_t> ends_;  // of key, value, key, value, ...
+  std::vector<size_t> ends_;  // end offsets of key, value, key, value, ...
 };
 
 }  // namespace kvstore::sdk

@@ -4,7 +4,9 @@
 //   static const void* get_interface(const char* id) noexcept { ... exact match, or NULL }
 //   static const kvs_plugin_manifest kManifest = [] {
 //     auto m = kvstore::sdk::manifest("example.log", "1.0.0", "one line", kInterfaces,
-//     get_interface); m.config_schema = R"({"type": "object"})"; return m;
+//                                     get_interface);
+//     m.config_schema = R"({"type": "object"})";
+//     return m;
 //   }();
 //   KVS_PLUGIN_ENTRY(kManifest)
 #pragma once

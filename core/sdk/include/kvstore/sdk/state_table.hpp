@@ -1,13 +1,14 @@
-// kvstore.state/1 over C++ classes: argument checks, the exception guard and the failure latch
-// around them.
+// Adapts C++ classes to kvstore.state/1, adding argument checks, the exception guard and the
+// failure latch.
 //
-//   const kvs_state_api kStateTable = kvstore::sdk::StateTable<State, View, Iter,
-//   Restore>::table();
+//   const kvs_state_api kTable = kvstore::sdk::StateTable<State, View, Iter, Restore>::table();
 //
-// State(const kvs_host*, const kvs_storage_options&), View(State&), Iter(View&, options) and
-// Restore(State&) open, their destructors close; their functions take and return what the code
-// below passes on; failures are sdk::Error, or a status where the outcome is a normal one; latch()
-// is the instance's FailureLatch, shared by its children.
+// Requirements:
+// - State(const kvs_host*, const kvs_storage_options&), View(State&), Iter(View&, options) and
+//   Restore(State&) open the object, and the destructors close it.
+// - The methods have the signatures used below.
+// - Failures are thrown as sdk::Error.  Normal outcomes are returned as a status.
+// - latch() returns the instance's FailureLatch, which its children share.
 #pragma once
 
 #include <memory>
@@ -118,8 +119,7 @@ struct StateTable {
 
   static void iter_close(kvs_iter* it) noexcept { delete &self(it); }
 
-  // A restore works on files of its own: its failures do not latch, except that of the final
-  // switch.
+  // A restore uses separate files, so only a failure of the final switch sets the latch.
   static kvs_status restore_begin(kvs_state* s, kvs_restore** out, kvs_error* err) noexcept {
     return guard(err, [&] {
       self(s).latch()->check();

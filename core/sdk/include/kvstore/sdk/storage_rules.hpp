@@ -1,6 +1,5 @@
-// The checks of arguments that the storage contract demands of every plugin, made before anything
-// changes. Each violation is an Error(INVALID), an unknown kind or flag an
-// Error(UNSUPPORTED).
+// Argument checks that every storage plugin must make before it changes anything.  They throw
+// Error(UNSUPPORTED) for an unknown kind or flag, and Error(INVALID) otherwise.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +25,7 @@ inline void check_slice(const kvs_slice& s) {
   require(s.data != nullptr || s.len == 0, "a slice has a length but no data");
 }
 
-// Fills an out-parameter as far as the caller's struct_size reaches.
+// Fills an out-parameter up to the caller's struct_size.
 template <typename T>
 void copy_result(T* out, T value) {
   require(out != nullptr && out->struct_size >= sizeof(uint32_t), "struct_size is not set");
@@ -34,8 +33,8 @@ void copy_result(T* out, T value) {
   std::memcpy(static_cast<void*>(out), &value, std::min<size_t>(out->struct_size, sizeof value));
 }
 
-// Checks a log write against the log's ends and returns the last id after it.  term_of(index) gives
-// the term of a present entry or of the base; it is asked at most once.
+// Checks a log write against the log's ends and returns the last id after it.  term_of(index)
+// returns the term of an existing entry or of the base; it is called at most once.
 template <typename TermOf>
 kvs_log_id check_log_write(const kvs_log_write& w, const kvs_log_id& base, const kvs_log_id& last,
                            TermOf&& term_of) {
@@ -70,8 +69,8 @@ kvs_log_id check_log_write(const kvs_log_write& w, const kvs_log_id& base, const
   return tail;
 }
 
-// Checks the arguments of a compaction; false when the log was compacted as far before.  term_of:
-// as above.
+// Checks the arguments of a compaction.  Returns false if the log is already compacted that far.
+// term_of is as above.
 template <typename TermOf>
 bool check_compaction(const kvs_log_id& upto, const kvs_log_id& base, const kvs_log_id& last,
                       TermOf&& term_of) {
@@ -82,12 +81,12 @@ bool check_compaction(const kvs_log_id& upto, const kvs_log_id& base, const kvs_
   if (upto.index <= base.index) return false;
   if (term_of(upto.index) != upto.term) {
     throw Error(KVS_E_INVALID, "cannot compact: entry " + std::to_string(upto.index) +
-                                   " has another term than " + std::to_string(upto.term));
+                                   " does not have term " + std::to_string(upto.term));
   }
   return true;
 }
 
-// An applied mark may stand still (housekeeping) or advance in index without going back in term.
+// The applied mark may stay the same (housekeeping) or advance.  Its term must not decrease.
 inline void check_applied(const kvs_applied* applied, const kvs_log_id& stored) {
   require(applied != nullptr && KVS_COVERS(applied, at), "applied is missing");
   const kvs_log_id& at = applied->at;
@@ -102,7 +101,7 @@ inline void check_applied(const kvs_applied* applied, const kvs_log_id& stored) 
 }
 
 inline void check_space(uint32_t space) {
-  require(space < kSpaceCount, "space is not below 16");
+  require(space < kSpaceCount, "space must be less than 16");
 }
 
 // Checks everything about a batch that does not need the stored data.
