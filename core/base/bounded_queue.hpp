@@ -1,4 +1,4 @@
-// A multi-producer, single-consumer queue bounded in items and bytes, drained whole.
+// A multi-producer, single-consumer queue with item and byte limits, drained in batches.
 //
 // Lifecycle: producers push until close(); the consumer drains until drain() returns false.
 // Concurrency: push() and close() from any thread; drain() from one thread.  A push wakes the
@@ -18,8 +18,8 @@ class BoundedQueue {
  public:
   BoundedQueue(size_t items_max, size_t bytes_max) : items_max_(items_max), bytes_max_(bytes_max) {}
 
-  // False when the queue is closed or full; `item` is then untouched.  An item larger than
-  // bytes_max is taken when the queue is empty, so that nothing waits for ever.
+  // Returns false when the queue is closed or full; `item` is then untouched.  An item larger than
+  // bytes_max is accepted when the queue is empty, so that nothing waits forever.
   bool push(T&& item, size_t bytes) {
     std::lock_guard lock(mutex_);
     if (closed_ || items_.size() >= items_max_) return false;
@@ -27,8 +27,8 @@ class BoundedQueue {
     return put(std::move(item), bytes);
   }
 
-  // Takes the item whatever the bounds say (for items whose number is bounded elsewhere); false
-  // only when closed.
+  // Like push(), but ignores the limits.  Use it for items that are bounded elsewhere.  Returns
+  // false only if the queue is closed.
   bool push_unbounded(T&& item, size_t bytes = 0) {
     std::lock_guard lock(mutex_);
     if (closed_) return false;
@@ -43,7 +43,7 @@ class BoundedQueue {
     return swap_out(out);
   }
 
-  // Like drain() but gives up after `timeout`; then `out` is empty and the result is true.
+  // Like drain(), but returns true with an empty `out` after `timeout`.
   template <typename Duration>
   bool drain_for(std::vector<T>* out, Duration timeout) {
     out->clear();
@@ -53,7 +53,7 @@ class BoundedQueue {
     return swap_out(out);
   }
 
-  // Refuses further items; those inside can still be drained.
+  // Refuses further items; queued items can still be drained.
   void close() {
     std::lock_guard lock(mutex_);
     closed_ = true;

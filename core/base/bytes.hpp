@@ -20,13 +20,13 @@ inline Bytes as_bytes(const uint8_t* data, size_t len) {
 }
 
 // Immutable bytes with shared ownership: copying bumps a count, slicing shares the owner.  An entry
-// keeps the buffer alive that it was received or encoded in, from the socket to the log to the
-// peers. Thread-safe like shared_ptr: distinct copies may be used and dropped on any thread.
+// keeps its original receive or encode buffer alive, from the socket to the log to the peers.
+// Thread-safe like shared_ptr: distinct copies may be used and dropped on any thread.
 class SharedBytes {
  public:
   SharedBytes() = default;
 
-  // Takes over a string.
+  // Takes ownership of a string.
   explicit SharedBytes(std::string bytes) {
     auto owner = std::make_shared<const std::string>(std::move(bytes));
     view_ = *owner;

@@ -5,7 +5,7 @@
 
 namespace kvstore {
 
-static_assert(std::endian::native == std::endian::little, "the formats are written natively");
+static_assert(std::endian::native == std::endian::little, "requires a little-endian host");
 
 void Encoder::u32(uint32_t v) {
   out_->append(reinterpret_cast<const char*>(&v), sizeof v);
@@ -66,7 +66,7 @@ uint64_t Decoder::varint() {
     if (shift == 63 && bits > 1) break;  // does not fit 64 bits
     v |= bits << shift;
     if ((byte & 0x80u) != 0) continue;
-    if (byte == 0 && shift != 0) break;  // longer than needed: one number has one encoding
+    if (byte == 0 && shift != 0) break;  // overlong: each number has one encoding
     return v;
   }
   ok_ = false;

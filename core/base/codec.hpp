@@ -1,4 +1,4 @@
-// Little-endian fixed-width and LEB128 variable-width encoding, the base of every format of ours.
+// Little-endian fixed-width and LEB128 variable-width encoding, used by all of our formats.
 #pragma once
 
 #include <cstdint>
@@ -19,17 +19,17 @@ class Encoder {
   void varint(uint64_t v);
   // Length as varint, then the bytes.
   void bytes(Bytes b);
-  // The bytes alone.
+  // The bytes without a length prefix.
   void raw(Bytes b) { out_->append(b); }
 
  private:
   std::string* out_;
 };
 
-// Reads what Encoder wrote from untrusted input.  After any malformed or short read ok() is false
-// for good and every further read returns zero or empty: check ok() once at the end.  Returned
-// views borrow from the input.  A varint that is longer than needed is malformed: equal values have
-// equal bytes.
+// Reads what Encoder wrote from untrusted input.  After any malformed or short read ok() stays
+// false and every further read returns zero or empty: check ok() once at the end.  Returned views
+// borrow from the input.  A varint that is longer than needed is malformed: equal values have equal
+// bytes.
 class Decoder {
  public:
   explicit Decoder(Bytes in) : in_(in) {}
@@ -41,13 +41,13 @@ class Decoder {
   Bytes bytes();
   Bytes raw(size_t count);
 
-  // An element count for a sequence whose elements take at least `min_element_bytes` each: fails
-  // when the rest of the input cannot hold that many, so that a count never drives an allocation.
+  // Reads the length of a sequence whose elements take at least `min_element_bytes` each.  Fails if
+  // the remaining input is too short for it, so a forged count cannot cause a large allocation.
   uint64_t count(size_t min_element_bytes = 1);
 
   void fail() { ok_ = false; }
   bool ok() const { return ok_; }
-  // Everything was read and nothing failed.
+  // True if all input was read without error.
   bool done() const { return ok_ && in_.empty(); }
   size_t remaining() const { return in_.size(); }
 
@@ -58,7 +58,7 @@ class Decoder {
   bool ok_ = true;
 };
 
-// Big-endian keys sort as numbers do.
+// Big-endian keys sort in numeric order.
 void append_be64(std::string* out, uint64_t v);
 void append_be32(std::string* out, uint32_t v);
 uint64_t read_be64(const char* p);

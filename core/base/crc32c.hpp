@@ -7,7 +7,7 @@
 
 namespace kvstore {
 
-// Extends the checksum `crc` of what came before by `bytes`; start with 0.
+// Returns `crc` extended by `bytes`.  The initial value is 0.
 uint32_t crc32c(uint32_t crc, Bytes bytes);
 
 }  // namespace kvstore

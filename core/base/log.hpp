@@ -1,6 +1,5 @@
-// The log front of the core: a level check and a formatted line, handed to whatever sink the host
-// set. Modules are string literals ("raft", "node", "apply", ...); levels are set per module by the
-// host.
+// Logging for the core.  Enabled lines are formatted and passed to the host's sink.  Modules are
+// string literals ("raft", "node", "apply", ...).  The host sets a level per module.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +25,7 @@ struct LogSink {
   virtual void write(LogLevel level, const char* module, const std::string& line) = 0;
 };
 
-// Not thread-safe against concurrent logging: set once before threads start.  nullptr silences.
+// Not thread-safe: call it once, before any thread starts.  nullptr disables logging.
 void set_log_sink(LogSink* sink);
 bool log_enabled(LogLevel level, const char* module);
 void log_write(LogLevel level, const char* module, const std::string& line);

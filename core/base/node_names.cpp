@@ -17,7 +17,7 @@ struct Names {
 };
 
 Names& names() {
-  static Names* const all = new Names;  // lines are written until the process ends
+  static Names* const all = new Names;  // never freed: logging continues until exit
   return *all;
 }
 

@@ -1,5 +1,5 @@
-// Names of nodes for the log.  Every line refers to a node by its id, as 16 hexadecimal digits; the
-// name is added behind it.  [any-thread]
+// Node names for the log.  Log lines identify a node by 16 hexadecimal digits, and its name is
+// inserted after them.  [any-thread]
 #pragma once
 
 #include <cstdint>
@@ -7,12 +7,12 @@
 
 namespace kvstore {
 
-// Ids beyond these keep the line as it is.
+// Maximum number of names.  Further ids are logged without a name.
 inline constexpr size_t kNodeNamesMax = 256;
 
 void name_node(uint64_t id, const std::string& name);
 
-// The line with "(name)" behind each id whose name is known.
+// Returns the line with "(name)" after each id whose name is known.
 std::string with_node_names(const std::string& line);
 
 }  // namespace kvstore

@@ -1,5 +1,4 @@
-// Errors as values.  Code mirrors kvs_status of the C ABI number by number (checked in
-// core/plugin).
+// Errors as values.  Code mirrors kvs_status of the C ABI value for value (checked in core/plugin).
 #pragma once
 
 #include <cstdint>
@@ -14,7 +13,7 @@ namespace kvstore {
 
 enum class Code : int32_t {
   kOk = 0,
-  // The caller's fault: do not retry.
+  // Caller errors: do not retry.
   kInvalid = -1,
   kUnsupported = -2,
   kIncompatible = -3,
@@ -33,7 +32,7 @@ enum class Code : int32_t {
   // Lifecycle.
   kCancelled = -40,
   kClosed = -41,
-  // Environment: whatever reported it cannot be trusted any more.
+  // Environment errors: the component that reported one is no longer usable.
   kNoMemory = -50,
   kNoSpace = -51,
   kIo = -52,
@@ -41,7 +40,7 @@ enum class Code : int32_t {
   kInternal = -54,
 };
 
-// The stable lower-case name of a code ("not_leader"); "unknown" for a number that is none.
+// Returns the stable lower-case name of a code ("not_leader"), or "unknown".
 std::string_view code_name(Code code);
 
 class [[nodiscard]] Status {
