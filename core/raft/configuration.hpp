@@ -12,7 +12,7 @@ namespace kvstore::raft {
 struct Member {
   NodeId id;
   bool voter = false;         // false: learner
-  bool auto_promote = false;  // a learner that the leader makes a voter once it caught up (§4.2.1)
+  bool auto_promote = false;  // promote this learner once it has caught up (§4.2.1)
   bool operator==(const Member&) const = default;
 };
 
@@ -25,17 +25,16 @@ struct Configuration {
   const Member* find(NodeId id) const;
   bool is_voter(NodeId id) const;
   size_t voter_count() const;
-  // Votes that make a majority of the voters; at least 1.
+  // The size of a majority of the voters; at least 1.
   size_t quorum() const { return voter_count() / 2 + 1; }
   // Adds or replaces a member, keeping the order.
   void set(const Member& member);
   void remove(NodeId id);
-  // Sorted, without duplicates or node 0: what every configuration must be.
+  // True if the members are sorted, unique and nonzero, as every configuration requires.
   bool is_valid() const;
 
-  // At most one voter added, removed, promoted or demoted: the condition under which any two
-  // majorities of the old and the new configuration overlap (§4.1).  Learners and context may
-  // change freely.
+  // True if at most one voter is added, removed, promoted or demoted.  Then any two majorities of
+  // the old and the new configuration overlap (§4.1).  Learners and context may change freely.
   static bool is_single_change(const Configuration& from, const Configuration& to);
 
   std::string encode() const;

@@ -1,4 +1,4 @@
-// What can happen to a RaftNode.
+// The input events of a RaftNode.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace kvstore::raft {
 
-// Time passes: one tick of Options' unit.
+// Advances time by one tick, the unit of the timeouts in Options.
 struct Tick {};
 
 // A decoded, validated message addressed to this node.  Entries' checksums were verified.
@@ -36,9 +36,9 @@ struct ProposeConfiguration {
   Configuration configuration;
 };
 
-// Asks for an index such that a state machine applied up to it serves a linearizable read (§6.4).
-// On a follower the question goes to the leader.  Answered once in Output::reads; an answer lost on
-// the network never comes: the caller has a deadline.
+// Requests the index that the state machine must reach to serve a linearizable read (§6.4).  A
+// follower forwards the request to the leader.  The result appears once in Output::reads.  Lost
+// messages are not retransmitted, so the caller needs a deadline.
 struct ReadIndexRequest {
   uint64_t token = 0;
 };
@@ -48,13 +48,13 @@ struct LogPersisted {
   uint64_t sequence = 0;
 };
 
-// The state machine holds everything up to this index.
+// The state machine has applied everything up to this index.
 struct Applied {
   Index index;
 };
 
-// Answer to a LoadRequest: contiguous entries from its first index, possibly fewer than asked but
-// at least one; or COMPACTED; or another error when they cannot be read.
+// Response to a LoadRequest: contiguous entries from its first index, possibly fewer than requested
+// but at least one; or COMPACTED; or another error when they cannot be read.
 struct EntriesLoaded {
   NodeId peer;
   Index first;
@@ -79,14 +79,14 @@ struct SnapshotStaged {
   Term term;
   SnapshotMeta meta;
 };
-// The install that Output asked for is durable: state replaced, then the log reset to meta.last,
-// behind every LogWrite handed out before.  No entries are handed out to the log or to the state
-// machine while it runs; what was given out to be applied before may be skipped, the snapshot
-// covers it.
+// The requested install is durable: the state was replaced, and then the log was reset to meta.last
+// after all earlier LogWrites.  No entries are output for the log or the state machine during an
+// install.  Committed entries that were output earlier may be skipped, because the snapshot covers
+// them.
 struct SnapshotInstalled {
   SnapshotMeta meta;
 };
-// The install did not happen; the old state and log stand.
+// The install did not happen; the old state and log are unchanged.
 struct SnapshotInstallFailed {};
 
 // Outcome of an outgoing snapshot (Output::send_snapshots).  ok: the peer installed up to `last`.
@@ -105,19 +105,19 @@ struct PeerConnected {
   NodeId peer;
 };
 
-// Hands leadership to `target`, or to the most up-to-date voter when it is kNoNode (§3.10).  The
-// attempt ends after an election timeout.
+// Transfers leadership to `target`, or to the most up-to-date voter when it is kNoNode (§3.10).
+// The attempt ends after an election timeout.
 struct TransferLeadership {
   NodeId target;
 };
 
-// Whether this node's disk is nearly full.  It is told to the leader with every acknowledgement;
-// what the leader makes of it (PeerStatus::space_low) is the caller's business.
+// Whether this node's disk is nearly full.  Every acknowledgement reports it to the leader.  The
+// caller decides how to react to PeerStatus::space_low.
 struct DiskSpace {
   bool low = false;
 };
 
-// Starts an election at once if this node may (bootstrap, tests).
+// Starts an election immediately if this node is eligible (bootstrap, tests).
 struct Campaign {};
 
 using Event = std::variant<Tick, MessageReceived, Propose, ProposeConfiguration, ReadIndexRequest,

@@ -1,4 +1,4 @@
-// The messages between nodes.  One flat struct: which members carry meaning depends on the type.
+// The messages between nodes.  All use one flat struct.  Each type below lists the fields it uses.
 #pragma once
 
 #include <cstdint>
@@ -10,28 +10,28 @@ namespace kvstore::raft {
 
 enum class MessageType : uint8_t {
   kPreVote = 1,       // log: candidate's last entry; term: the term it WOULD campaign in (§9.6)
-  kPreVoteReply = 2,  // reject; term: the asked term if granted, the voter's own if rejected
+  kPreVoteReply = 2,  // reject; term: the requested term if granted, the voter's own if rejected
   kVote = 3,          // log: candidate's last entry; forced: part of a leadership transfer
   kVoteReply = 4,     // reject; token: the index after the voter's last entry, 0 if it is not known
   // log: entry before the first one; token: its checksum, 0 when it is not known; entries; commit;
   // read_round
   kAppend = 5,
-  // reject; match (durable) or, if rejected, hint; read_round; promise_ms; token: a number of the
-  // sender that heartbeats bring back to it, 0 for none.
+  // reject; match (durable) or, if rejected, hint; read_round; promise_ms; token: a number chosen
+  // by the sender that later heartbeats echo, or 0.
   kAppendReply = 6,
-  // commit, never above what the receiver is known to hold; read_round, 0 in a mere notice of the
-  // commit index, which is not answered.  token and match: what was committed before the receiver
-  // sent the answer with this token is at or below this index; token 0: nothing is said.  holding:
-  // that of some other member, another one each time.
+  // commit: never above the receiver's match index.
+  // read_round: 0 for a commit notice, which gets no reply.
+  // token, match: everything committed before the receiver sent the reply with this token is at or
+  // below `match`.  Unused if token is 0.
+  // holding: describes another member, in rotation.
   kHeartbeat = 7,
-  // read_round; match: durable and known to agree with the leader's log.  Also answers an append,
+  // read_round; match: durable and known to agree with the leader's log.  Also sent for an append
   // when its acknowledgement waits for the disk or a snapshot is being installed.
   // promise_ms, token as in kAppendReply.
   kHeartbeatReply = 8,
-  kReadIndex = 9,  // token
-  kReadIndexReply =
-      10,            // token; reject when the receiver is not (or not yet) able; commit: read index
-  kTimeoutNow = 11,  // campaign at once (§3.10)
+  kReadIndex = 9,        // token
+  kReadIndexReply = 10,  // token; reject: the request cannot be served; commit: read index
+  kTimeoutNow = 11,      // campaign at once (§3.10)
 };
 
 struct Message {
@@ -39,7 +39,7 @@ struct Message {
   bool reject = false;
   bool forced = false;
   bool space_low = false;  // kAppendReply, kHeartbeatReply: the sender's disk is nearly full
-  bool reverted = false;   // kHeartbeat: the receiver lost what it had acknowledged
+  bool reverted = false;   // kHeartbeat: the receiver lost acknowledged entries
   NodeId from;
   NodeId to;
   Term term;

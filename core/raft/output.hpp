@@ -1,4 +1,4 @@
-// What a RaftNode wants done, as plain data.
+// The actions that a RaftNode asks its caller to perform, as plain data.
 #pragma once
 
 #include <cstdint>
@@ -15,9 +15,9 @@ namespace kvstore::raft {
 enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 const char* role_name(Role role);
 
-// One ordered step of the log: hard state, then truncation, then entries; durable before it is
-// reported with LogPersisted{sequence}.  Sequences grow by one; writes may be merged and reported
-// together by the highest.  Messages that must wait for it stay inside the RaftNode until then.
+// A log write, applied in this order: hard state, truncation, entries.  Report it with
+// LogPersisted{sequence} once it is durable.  Sequence numbers are consecutive.  Writes may be
+// merged and reported by their highest number.  The RaftNode holds dependent messages until then.
 struct LogWrite {
   uint64_t sequence = 0;
   std::optional<HardState> hard_state;
@@ -28,7 +28,7 @@ struct LogWrite {
 };
 
 // Entries first..last (at most bytes_max, but at least one) are needed and not in memory: for a
-// peer, or to be applied when peer is kNoNode.  Answer with EntriesLoaded.
+// peer, or to be applied when peer is kNoNode.  Respond with EntriesLoaded.
 struct LoadRequest {
   NodeId peer;
   Index first;
@@ -38,32 +38,31 @@ struct LoadRequest {
 
 struct ProposeResult {
   uint64_t token = 0;
-  Code code = Code::kOk;  // OK: appended as `id`, outcome follows by commit; NOT_LEADER, BUSY,
-                          // INVALID: not appended
+  // OK: appended as `id`, but not yet committed.  NOT_LEADER, BUSY, INVALID: not appended.
+  Code code = Code::kOk;
   LogId id;
 };
 
 struct ReadResult {
   uint64_t token = 0;
-  // OK; NOT_LEADER: also leadership lost while waiting; BUSY: too many reads wait; TIMEOUT: the
-  // leader did not answer within some election timeouts.
+  // OK; NOT_LEADER, including leadership lost while waiting; BUSY: too many waiting reads; TIMEOUT:
+  // the leader did not respond within several election timeouts.
   Code code = Code::kOk;
   Index index;
 };
 
 enum class SnapshotDecision : uint8_t {
   kInstall,      // replace the state, then reset the log; report SnapshotInstalled
-  kAlreadyHave,  // the log matches at its last entry or the commit index is beyond: drop it, tell
-                 // the sender OK
-  kStale,        // from an older term, or another install runs: drop it, tell the sender to retry
+  kAlreadyHave,  // already in the log or committed: drop it, report OK to the sender
+  kStale,        // older term, or an install is in progress: drop it, ask the sender to retry
 };
 
 struct Output {
-  // May be sent now.  To one peer in this order.
+  // Ready to send.  Preserve the order for each peer.
   std::vector<Message> messages;
   std::vector<LogWrite> log_writes;
-  // Committed entries to apply, contiguous across outputs; each is given out exactly once per
-  // process life.
+  // Committed entries to apply, contiguous across outputs; each is output exactly once per process
+  // lifetime.
   std::vector<Entry> committed;
   std::vector<LoadRequest> loads;
   std::vector<ProposeResult> proposals;
@@ -72,8 +71,8 @@ struct Output {
   // SnapshotSent.
   std::vector<NodeId> send_snapshots;
   std::optional<SnapshotDecision> snapshot_decision;
-  // What this node committed contradicts its cluster, or cannot be read any more: why.  The caller
-  // stops the node and does not use its data again.
+  // Set to the reason if committed entries contradict the cluster or have become unreadable.  The
+  // caller must stop the node and never reuse its data.
   std::optional<std::string> damage;
   bool role_changed = false;           // role, term or known leader
   bool configuration_changed = false;  // the newest appended configuration

@@ -1,5 +1,5 @@
-// What the core knows of its own log: the terms of every entry, run by run, and the newest entries
-// themselves.
+// The in-memory part of the log: run-length encoded terms of all entries, and a cache of the newest
+// entries.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@
 namespace kvstore::raft {
 
 // Entries base+1..last exist; `base` is the last compacted one ({0,0} in a new log).  The newest
-// entries are held in memory up to cache_bytes.  Entries that are not durable yet stay whatever the
-// bound says: they cannot be read from the log, and other limits bound them.
+// entries are held in memory up to cache_bytes.  Entries that are not durable yet are never
+// evicted: they cannot be read from the log, and other limits bound them.
 class RaftLog {
  public:
   RaftLog() = default;
   RaftLog(LogId base, uint64_t cache_bytes);
 
-  // At start: tells of the next entry on disk, in order.  Config entries are remembered.
+  // Adds the next entry found on disk at startup.  Configuration entries are remembered.
   void restore(const Entry& entry);
 
   LogId base() const { return base_; }
@@ -31,12 +31,12 @@ class RaftLog {
   std::optional<Term> term_at(Index index) const;
   bool contains(const LogId& id) const { return term_at(id.index) == id.term; }
   // The last entry in base..upto whose term is at most `term`; the base when there is none, since
-  // what was compacted is committed and hence held by every later leader.
+  // compacted entries are committed and hence held by every later leader.
   LogId last_at_or_below(Index upto, Term term) const;
 
   // Appends after last(); contiguous with non-decreasing terms.
   void append(Entry entry);
-  // Drops index.. ; not at or below the base.
+  // Drops the entries starting at `index`, which must be above the base.
   void truncate_from(Index index);
   // Drops everything up to `index`, which exists.
   void compact(Index index);

@@ -66,7 +66,7 @@ void RaftNode::Impl::finish_step() {
   flush_write();
 }
 
-// Entries up to here were handed to the state machine, and every peer has them.
+// Returns the last index that was passed to the state machine and that every peer has.
 Index RaftNode::Impl::settled() const {
   Index settled = given_out_;
   for (const Progress& peer : peers_) settled = std::min(settled, peer.match);

@@ -1,10 +1,12 @@
 // The consensus core of one node: a deterministic state machine, step(event) -> output.
 //
-// Lifecycle: built once from what the disk holds (Restored), stepped until the process ends.
-// Concurrency: none; one caller at a time.  No clock, thread, I/O or randomness beyond
-// Options::seed. Contract with the caller: outputs are carried out in order; log writes are durable
-// before LogPersisted; messages may be lost, duplicated, delayed or reordered, nothing else is
-// assumed of the network.
+// Lifecycle: constructed once from the state on disk (Restored), then stepped until the process
+// ends.
+// Concurrency: one caller at a time.  Uses no clock, thread or I/O, and no randomness other than
+// Options::seed.
+//
+// The caller must execute outputs in order, and make log writes durable before it reports
+// LogPersisted.  The network may lose, duplicate, delay or reorder messages.
 #pragma once
 
 #include <cstdint>
@@ -28,35 +30,34 @@ struct Options {
   // A log write outstanding for this long makes a leader step down and a follower decline to
   // campaign; not with a quorum of one.
   uint32_t disk_stall_ticks = 80;
-  uint64_t append_bytes_max =
-      1 << 20;  // entries in one append message; one larger entry travels alone
-  uint32_t inflight_messages_max = 256;  // appends on the way to one peer
+  uint64_t append_bytes_max = 1 << 20;   // per append message; a larger entry is sent alone
+  uint32_t inflight_messages_max = 256;  // appends in flight to one peer
   uint64_t inflight_bytes_max = 16 << 20;
-  // Of a leader's proposals until they are committed and applied; beyond it they are BUSY.
+  // Limit on proposals that are not yet committed and applied.  Further ones fail with BUSY.
   uint64_t uncommitted_bytes_max = 256 << 20;
-  uint64_t apply_bytes_max = 32 << 20;  // given out to be applied and not yet Applied
+  uint64_t apply_bytes_max = 32 << 20;  // output as committed but not yet Applied
   uint64_t entry_cache_bytes = 64 << 20;
-  // What this node promises with every answer to its leader: for so many milliseconds from then on
-  // it votes for nobody else, unless the leader itself asks for that election; nor does it within
-  // election_ticks of its start, for it may have promised before.  Must be shorter than
-  // election_ticks.  0: no promise, and no lease for its leader.
+  // With every reply to its leader, this node promises not to vote for another node for this long,
+  // unless the leader requests the election.  It also does not vote within election_ticks of
+  // startup, because an earlier promise may still hold.  Must be shorter than election_ticks.  If
+  // 0, the node makes no promise and does not support its leader's lease.
   uint64_t vote_promise_ms = 0;
   // A learner is caught up when it acknowledged, within one election timeout, everything that was
   // in the leader's log when that round began (§4.2.1).
 };
 
-// What the disk held at start.
+// The state read from disk at startup.
 struct Restored {
   HardState hard_state;
   RaftLog log;                  // everything from its base, see RaftLog::restore
   Configuration configuration;  // as of `applied`
   LogId applied;                // the state machine's mark, within the log's base..last
-  // What others acknowledged, as RaftNode::holdings() said some time before; may be empty.
+  // An earlier result of RaftNode::holdings(); may be empty.
   std::vector<Holding> holdings = {};
 };
 
-// CORRUPT when the parts do not fit together (applied mark outside the log, a configuration entry
-// that does not decode), INVALID for unusable options.  Call it before building a RaftNode, which
+// CORRUPT when the parts are inconsistent (applied mark outside the log, a configuration entry that
+// does not decode), INVALID for unusable options.  Call it before building a RaftNode, which
 // asserts the same.
 Status check_restored(const Options& options, const Restored& restored);
 
@@ -65,20 +66,20 @@ struct PeerStatus {
   enum class State : uint8_t { kProbe, kReplicate, kSnapshot } state = State::kProbe;
   Index match;
   Index next;
-  bool recently_active = false;  // heard of within an election timeout
-  bool space_low = false;        // its disk was nearly full when it was last heard
-  // It no longer has what it acknowledged (an old copy of its disk was put back): it counts neither
-  // for commitment nor for reads nor in elections, and is fed nothing.
+  bool recently_active = false;  // responded within an election timeout
+  bool space_low = false;        // its last reply reported a nearly full disk
+  // The peer lost acknowledged entries, e.g. because an old copy of its disk was restored.  It
+  // receives no entries and does not count towards commitment, reads or elections.
   bool reverted = false;
 };
 
-// Until when a leader may take it for certain that nobody else leads: every message that carried
-// `round` or a later one left after that round began, a quorum answered one of them, and whoever
-// answered votes for nobody else for promise_ms after it received it.  So nothing is committed
-// elsewhere before the begin of `round` plus promise_ms, as measured by clocks that agree.
+// The period in which no other node can be the leader.  Messages that carry `round` or a later
+// round were sent after `round` began, and a quorum has replied to them.  Each of those voters
+// votes for no other node for promise_ms after receipt.  No other node can therefore commit before
+// the start of `round` plus promise_ms, provided that clocks run at the same rate.
 struct LeaderLease {
   uint64_t round = 0;       // 0: no lease
-  uint64_t promise_ms = 0;  // the shortest; UINT64_MAX: no other node's vote matters
+  uint64_t promise_ms = 0;  // the shortest promise; UINT64_MAX: no other node's vote matters
 };
 
 class RaftNode {
@@ -88,7 +89,7 @@ class RaftNode {
   RaftNode(RaftNode&&) noexcept;
   RaftNode& operator=(RaftNode&&) = delete;
 
-  // Takes one event and appends to `out`.
+  // Processes one event and appends the resulting actions to `out`.
   void step(Event event, Output* out);
   // Replaces Options::append_bytes_max.
   void limit_appends(uint64_t bytes_max);
@@ -99,36 +100,36 @@ class RaftNode {
   NodeId leader() const;  // kNoNode when unknown
   Index commit_index() const;
   Index applied_index() const;
-  Index durable_index() const;  // own log is on disk up to here
+  Index durable_index() const;  // the local log is on disk up to here
   const RaftLog& log() const;
-  // The newest appended one, committed or not: the one that counts (§4.1).
+  // The configuration in effect: the latest one appended, committed or not (§4.1).
   const Configuration& configuration() const;
   // The newest configuration at or below `index`, which must be applied and not compacted: what a
   // snapshot at `index` records.
   const Configuration& configuration_at(Index index) const;
   bool configuration_change_pending() const;
-  bool leader_ready() const;  // leads and has committed this term's no-op
-  // Leader: the newest round, and the newest that a quorum echoed; each began when it first showed
-  // here, before any message with it was handed out.  Both start at 0 in each term.
+  bool leader_ready() const;  // is the leader and has committed this term's no-op
+  // On a leader: the latest read round, and the latest confirmed by a quorum.  A round begins when
+  // read_round() first returns it, before any message that carries it is sent.  Both restart at 0
+  // in each term.
   uint64_t read_round() const;
   uint64_t confirmed_round() const;
-  // No lease while leadership is handed over or a change of members is not committed, nor for the
-  // rest of a term in which another node was told to campaign: that message may arrive at any time.
+  // There is no lease during a leadership transfer or an uncommitted membership change.  After
+  // kTimeoutNow is sent, there is none for the rest of the term, because it may arrive at any time.
   LeaderLease lease() const;
   bool transferring() const;
   bool disk_stalled() const;
-  // The leader of this term found that this node lost what it had acknowledged, and does not count
-  // it.
+  // True if this term's leader excludes this node because it lost acknowledged entries.
   bool reverted() const;
-  // Members that this node found to have lost what they had acknowledged.
+  // Members that this node found to have lost acknowledged entries.
   std::vector<NodeId> reverted_members() const;
-  // What the other members are known to hold, to be kept over a restart.
+  // The entries that other members are known to have.  Persist this across restarts.
   std::vector<Holding> holdings() const;
-  // This node's disk, or for a leader that of a peer that is heard, is nearly full.
+  // True if this node's disk or, on a leader, an active peer's disk is nearly full.
   bool any_space_low() const;
   // Leader: every other member.  Otherwise empty.
   std::vector<PeerStatus> peers() const;
-  // Leader: how many voters of `wanted`, this node included, answered this read round or a later
+  // Leader: how many voters of `wanted`, this node included, confirmed this read round or a later
   // one and hold the log up to `held`.
   size_t ready_voters(const Configuration& wanted, uint64_t round, Index held) const;
 

@@ -32,7 +32,7 @@ inline uint64_t operator-(Index a, Index b) {
   return a.value - b.value;
 }
 
-// A random 63-bit number made with a node's data directory; 0 is never a node.
+// A random 63-bit number generated when the data directory is created.  Never 0.
 struct NodeId {
   uint64_t value = 0;
   auto operator<=>(const NodeId&) const = default;
@@ -57,8 +57,8 @@ struct HardState {
   bool operator==(const HardState&) const = default;
 };
 
-// A committed entry that this member acknowledged.  Its log never ends before that one, unless an
-// old copy of its disk was put back.
+// A committed index that a member has acknowledged.  Its log never ends before this index, unless
+// an old copy of its disk was restored.
 struct Holding {
   NodeId id;
   Index index;
@@ -85,7 +85,7 @@ inline bool entry_intact(const Entry& e) {
   return entry_crc(e.id, e.kind, e.data.view()) == e.crc;
 }
 
-// Memory an entry is counted with by every bound in bytes.
+// The size of an entry as counted by all byte limits.
 inline size_t entry_bytes(const Entry& e) {
   return e.data.size() + 64;
 }

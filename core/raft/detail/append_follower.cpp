@@ -20,16 +20,16 @@ void RaftNode::Impl::handle_append(Message& message) {
   if (!take_entries(message)) return;
   matched_ = std::max(matched_, end);
   ack_wanted_ = std::max(ack_wanted_, end);
-  // Receiver 5: never beyond what this message vouches for.
+  // Figure 2, receiver rule 5: commit no further than this message's last entry.
   const Index vouched = KVS_MUTATED(kCommitBeyondMatch) ? log_.last().index : end;
   advance_commit(std::max(commit_, std::min(leader_commit, vouched)));
   if (writes_.durable() >= end || KVS_MUTATED(kAckBeforeDurable)) return send_ack();
-  // The acknowledgement waits for the disk; a read that asks for leadership need not.
+  // The acknowledgement must wait for the disk, but confirming leadership for a read need not.
   if (message.read_round > round_echoed_) echo_round(message.read_round);
 }
 
 bool RaftNode::Impl::matches_previous(const Message& message) {
-  // What was compacted is committed, so the leader has the same (B3).
+  // Compacted entries are committed, so they match the leader's.
   if (message.log.index < log_.base().index) return true;
   if (KVS_MUTATED(kSkipLogCheck) && message.log.index <= log_.last().index) return true;
   return log_.contains(message.log);
@@ -56,18 +56,18 @@ bool RaftNode::Impl::take_entries(Message& message) {
     const LogId& id = entries[fresh].id;
     if (id.index > log_.last().index) break;
     if (id.index < log_.base().index || log_.term_at(id.index) == id.term) continue;
-    conflict = id.index;  // only a real conflict removes anything (receiver 3)
+    conflict = id.index;  // truncate only on a real conflict (receiver rule 3)
     break;
   }
   if (conflict && *conflict <= commit_) {
     contradict(message.from, entries[fresh].id);
     return false;
   }
-  // Nor is an entry replaced that this term's leader sent before.  It is not committed, so this
-  // node's data are not in doubt, and the leader gets no acknowledgement.
+  // Never replace an entry that this term's leader sent earlier.  It is uncommitted, so the local
+  // data is not suspect; just withhold the acknowledgement.
   if (conflict && *conflict <= matched_) {
     KVS_LOG(kError, "raft",
-            "node {:016x}: {:016x} sent entry {} of term {} in place of another one that it sent "
+            "node {:016x}: {:016x} sent entry {} of term {} that conflicts with one it sent "
             "before",
             options_.id.value, message.from.value, conflict->value, entries[fresh].id.term.value);
     return false;
@@ -80,7 +80,7 @@ bool RaftNode::Impl::take_entries(Message& message) {
     if (entries[i].kind != EntryKind::kConfiguration) continue;
     auto decoded = Configuration::decode(entries[i].data.view());
     if (!decoded) {
-      KVS_LOG(kError, "raft", "node {:016x}: ignored an append of {:016x}: entry {}: {}",
+      KVS_LOG(kError, "raft", "node {:016x}: ignored an append from {:016x}: entry {}: {}",
               options_.id.value, message.from.value, entries[i].id.index.value,
               decoded.status().message());
       return false;
@@ -98,7 +98,7 @@ void RaftNode::Impl::reject_append(const Message& message) {
   Message reply = make(MessageType::kAppendReply, message.from);
   reply.reject = true;
   reply.rejected = message.log.index;
-  // Entries of newer terms than the leader's at this place cannot be the leader's either.
+  // Entries with a higher term than the leader's entry at this index cannot match either.
   reply.hint = log_.last_at_or_below(message.log.index, message.log.term);
   reply.read_round = message.read_round;
   round_echoed_ = std::max(round_echoed_, message.read_round);
@@ -130,7 +130,8 @@ void RaftNode::Impl::echo_round(uint64_t round) {
 
 void RaftNode::Impl::handle_heartbeat(const Message& message) {
   round_seen_ = std::max(round_seen_, message.read_round);
-  // What was acknowledged and forgotten in a restart is not taken for matched on the leader's word.
+  // Cap at matched_: after a restart, the leader may assume a match that this node has not
+  // verified.
   if (!installing_) advance_commit(std::max(commit_, std::min(message.commit, matched_)));
   if (message.read_round == 0) return;
   reverted_ = message.reverted;

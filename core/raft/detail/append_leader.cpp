@@ -1,4 +1,4 @@
-// The leader's side of AppendEntries: feeding each peer, and heartbeats.
+// The leader's side of AppendEntries: replication to each peer, and heartbeats.
 #include <algorithm>
 
 #include "raft/detail/impl.hpp"
@@ -9,8 +9,8 @@ using State = Progress::State;
 
 namespace {
 
-// A removed peer gets the log up to its removal.  What comes later may be more than it understands:
-// without it, the remaining members can use what only newer versions know.
+// A removed peer receives the log only up to its removal.  It may not understand later entries,
+// because the remaining members are then free to use newer features.
 Index last_for(const Progress& peer, const RaftLog& log) {
   return peer.removed_at ? *peer.removed_at : log.last().index;
 }
@@ -58,7 +58,7 @@ bool RaftNode::Impl::send_append(Progress& peer) {
     return false;
   }
   std::vector<Entry> entries;
-  // A peer that does not answer is probed without payload.
+  // An unresponsive peer is probed without entries.
   const bool bare = peer.state == State::kProbe && !is_active(peer);
   if (const Index last = last_for(peer, log_); !bare && peer.next <= last) {
     entries = log_.cached(peer.next, last, append_bytes_max_);
@@ -112,19 +112,19 @@ void RaftNode::Impl::handle(EntriesLoaded& event) {
 }
 
 void RaftNode::Impl::take_loaded(Progress& peer, EntriesLoaded& event) {
-  // The peer may have moved on, or been probed anew, since the question: then the answer is stale.
+  // The result is stale if the peer has advanced or been probed again since the request.
   if (!peer.load_pending || peer.load_first != event.first) return;
   peer.load_pending = false;
-  // An append names the entry before its first one, so the log must still know that one's term.
+  // An append includes the preceding entry's term, so the log must still have it.
   if (event.code == Code::kCompacted || event.first <= log_.base().index) {
     request_snapshot(peer);
     return;
   }
   if (event.code != Code::kOk || !is_intact_range(event.entries, event.first)) {
     if (event.code != Code::kOk)
-      KVS_LOG(kError, "raft", "node {:016x}: cannot read entries from {} on for {:016x}: {}",
+      KVS_LOG(kError, "raft", "node {:016x}: cannot read entries from index {} for {:016x}: {}",
               options_.id.value, event.first.value, peer.id.value, code_name(event.code));
-    // The next heartbeat asks again.
+    // Retry at the next heartbeat.
     if (peer.state == State::kReplicate) peer.become_probe();
     peer.pause(0);
     return;
@@ -146,7 +146,7 @@ void RaftNode::Impl::on_heard(Progress& peer, const Message& reply) {
 void RaftNode::Impl::handle_append_reply(const Message& message) {
   Progress* peer = role_ == Role::kLeader ? find_peer(message.from) : nullptr;
   if (peer == nullptr) return;
-  // First, as the answer of such a peer confirms no read.
+  // Check this first: a reverted peer's reply must not confirm reads.
   const bool reverted = message.reject && notice_reverted(*peer, message);
   on_heard(*peer, message);
   peer->on_answer();
@@ -164,7 +164,7 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
   peer->match = std::max(peer->match, message.match);
   peer->next = std::max(peer->next, peer->match + 1);
   if (news && peer->state == State::kProbe) peer->become_replicate();
-  // A snapshot that arrived shows here first.
+  // This reply is the first sign that a snapshot has been installed.
   if (news && peer->state == State::kSnapshot && peer->match >= log_.base().index)
     peer->become_replicate();
   update_catch_up(*peer);
@@ -173,12 +173,12 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
   if (peer->id == transfer_target_) continue_transfer();
 }
 
-// A rejection of an append that was sent after the peer's acknowledgement had arrived here, or one
-// that shows a log without what the peer acknowledged in an earlier term.
+// Returns true if the rejection shows that the peer lost acknowledged entries.  Either the append
+// was sent after their acknowledgement arrived, or they were acknowledged in an earlier term.
 bool RaftNode::Impl::notice_reverted(Progress& peer, const Message& rejection) {
   const bool in_this_term =
       rejection.rejected <= peer.match && rejection.read_round > peer.match_round;
-  // A late answer to an append of an earlier term names entry 0 and tells nothing about the log.
+  // A late reply to an earlier term's append has index 0 and says nothing about the log.
   const bool since = rejection.rejected.value > 0 &&
                      std::min(rejection.rejected - 1, rejection.hint.index) < peer.held;
   if (!in_this_term && !since) return false;
@@ -190,7 +190,7 @@ bool RaftNode::Impl::notice_reverted(Progress& peer, const Message& rejection) {
 }
 
 void RaftNode::Impl::handle_append_rejected(Progress& peer, const Message& message) {
-  // Only the rejection of what is being tried now says anything; others are late or repeated.
+  // Only a rejection of the current attempt matters.  Others are late or duplicated.
   if (message.rejected <= peer.match) return;
   if (peer.state == State::kSnapshot) return;
   if (peer.state == State::kProbe && message.rejected != peer.next - 1) return;
@@ -200,8 +200,7 @@ void RaftNode::Impl::handle_append_rejected(Progress& peer, const Message& messa
   const Index upto = std::min(message.hint.index, message.rejected - 1);
   const Index agreed = log_.last_at_or_below(upto, message.hint.term).index;
   peer.become_probe();
-  // Below the base there is nothing to go back to: when even the base does not match, only a
-  // snapshot helps, and next <= base asks for one.
+  // If even the base does not match, the peer needs a snapshot.  next <= base requests one.
   peer.next = std::max(peer.match, std::min(agreed, upto)) + 1;
   replicate(peer);
 }
@@ -228,8 +227,8 @@ void RaftNode::Impl::broadcast_heartbeats() {
 void RaftNode::Impl::handle_heartbeat_reply(const Message& message) {
   Progress* peer = role_ == Role::kLeader ? find_peer(message.from) : nullptr;
   if (peer == nullptr) return;
-  // The peer restarted in this term and lost what it knew of our log: tell it again.  Until it has
-  // shown that its log is whole, its answers confirm no read.
+  // A peer that restarted in this term has forgotten its match index, so probe it again.  Its
+  // replies confirm no reads until it has shown that its log is intact.
   const bool restarted =
       message.read_round == peer->heartbeat_round && message.match < peer->heartbeat_match;
   if (restarted) {
@@ -251,14 +250,14 @@ void RaftNode::Impl::handle(PeerUnreachable& event) {
 void RaftNode::Impl::handle(PeerConnected& event) {
   Progress* peer = role_ == Role::kLeader ? find_peer(event.peer) : nullptr;
   if (peer == nullptr || peer->state == State::kSnapshot) return;
-  // Whatever was on its way over the previous connection may be lost.
+  // Messages in flight on the previous connection may be lost.
   if (peer->state == State::kReplicate) peer->become_probe();
   peer->paused = false;
   replicate(*peer);
 }
 
-// A peer with nothing under way learns of the commit index at once, so that it applies soon.  Round
-// 0 asks for no answer.
+// Sends the commit index to peers with nothing in flight, so that they apply promptly.  Round 0
+// means that no reply is expected.
 void RaftNode::Impl::send_commit_notices() {
   for (Progress& peer : peers_) {
     const Index news = std::min(commit_, peer.match);

@@ -1,4 +1,4 @@
-// Committed entries go to the state machine in order, each once, within a bound.
+// Passes committed entries to the state machine in order, exactly once, with flow control.
 #include <algorithm>
 
 #include "raft/detail/impl.hpp"
@@ -20,14 +20,14 @@ void RaftNode::Impl::handle(Applied& event) {
 }
 
 void RaftNode::Impl::give_out_committed() {
-  // A snapshot is replacing the state: what follows it is applied afterwards.
+  // A snapshot is replacing the state.  Later entries are applied once it is installed.
   if (installing_) return;
   while (given_out_ < commit_ && !apply_load_ && applying_bytes_ < options_.apply_bytes_max) {
     const Index first = given_out_ + 1;
     const uint64_t room = options_.apply_bytes_max - applying_bytes_;
     std::vector<Entry> entries = log_.cached(first, commit_, room);
     if (entries.empty()) {
-      if (apply_load_failed_) return;  // the next tick asks again
+      if (apply_load_failed_) return;  // retry on the next tick
       apply_load_ = first;
       out_->loads.push_back({kNoNode, first, std::min(commit_, log_.first_cached() - 1), room});
       return;
@@ -50,8 +50,8 @@ void RaftNode::Impl::give_out(std::vector<Entry> entries) {
   }
 }
 
-// Whether these are the log's own entries from `first` on: an answer from before a truncation is
-// not.
+// Returns true if `entries` match the log starting at `first`.  Entries loaded before a truncation
+// may not.
 bool RaftNode::Impl::is_intact_range(const std::vector<Entry>& entries, Index first) const {
   if (entries.empty()) return false;
   for (const Entry& entry : entries) {
@@ -64,15 +64,15 @@ bool RaftNode::Impl::is_intact_range(const std::vector<Entry>& entries, Index fi
 void RaftNode::Impl::take_loaded_for_apply(EntriesLoaded& event) {
   if (apply_load_ != event.first) return;  // a snapshot was installed meanwhile
   apply_load_.reset();
-  if (installing_) return;  // asked again if the install fails
+  if (installing_) return;  // requested again if the install fails
   const bool gone = event.code == Code::kCompacted || event.code == Code::kEnd;
   if (gone || (event.code == Code::kOk && !is_intact_range(event.entries, event.first))) {
-    // Nobody truncates or compacts them, so the log has lost them.
-    out_->damage = fmt::format("the log lost committed entries from {} on", event.first.value);
+    // These entries are never truncated or compacted, so the log has lost them.
+    out_->damage = fmt::format("the log lost committed entries from index {}", event.first.value);
     return;
   }
   if (event.code != Code::kOk) {
-    KVS_LOG(kError, "raft", "node {:016x}: cannot read committed entries from {} on: {}",
+    KVS_LOG(kError, "raft", "node {:016x}: cannot read committed entries from index {}: {}",
             options_.id.value, event.first.value, code_name(event.code));
     apply_load_failed_ = true;
     return;

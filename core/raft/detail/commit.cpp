@@ -24,7 +24,7 @@ uint64_t RaftNode::Impl::quorum_value(uint64_t own, uint64_t (*of_peer)(const Pr
 void RaftNode::Impl::maybe_commit() {
   const Index own = KVS_MUTATED(kCountOwnUnsynced) ? log_.last().index : writes_.durable();
   const Index index{quorum_value(own.value, [](const Progress& peer) { return peer.match.value; })};
-  // §5.4.2, Figure 8: an entry of an earlier term is never committed by counting its copies.
+  // §5.4.2, Figure 8: an entry of an earlier term is never committed by counting replicas.
   if (index <= commit_) return;
   if (log_.term_at(index) != term_ && !KVS_MUTATED(kCommitOldTerm)) return;
   advance_commit(index);

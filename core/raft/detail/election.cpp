@@ -13,7 +13,7 @@ void RaftNode::Impl::handle(Campaign&) {
 
 void RaftNode::Impl::campaign() {
   if (role_ == Role::kLeader || !may_campaign()) return;
-  // A single voter needs nobody's opinion.
+  // A sole voter needs no pre-vote.
   if (is_sole_voter()) return start_election(false);
   become_pre_candidate();
   count_vote(options_.id, true);
@@ -22,8 +22,8 @@ void RaftNode::Impl::campaign() {
 
 void RaftNode::Impl::start_election(bool forced) {
   become_candidate();
-  // The own vote is counted when it is durable (handle LogPersisted), and the requests leave then:
-  // a request also claims the own log to be as long as it says.
+  // This node's vote is counted once it is durable (see LogPersisted).  The requests are held until
+  // then, because they also claim a log length.
   ask_for_votes(MessageType::kVote, term_, forced);
 }
 
@@ -55,19 +55,19 @@ void RaftNode::Impl::count_vote(NodeId from, bool granted) {
 
 bool RaftNode::Impl::sticks_to_leader(const Message& message) const {
   if (message.forced) return false;         // the leader itself asked for this election (§4.2.3)
-  if (role_ == Role::kLeader) return true;  // CheckQuorum: it has a quorum's contact
+  if (role_ == Role::kLeader) return true;  // CheckQuorum: it is in contact with a quorum
   return leader_ && election_elapsed_ < options_.election_ticks;
 }
 
-// A promise outlives what this node knows of its leader: a late answer of a node in a higher term
-// makes it forget the leader, but not what the leader relies on.
+// The promise is independent of leader_.  A late reply with a higher term clears leader_, but the
+// leader's lease still relies on the promise.
 bool RaftNode::Impl::is_promised(const Message& message) const {
   if (options_.vote_promise_ms == 0 || message.forced) return false;
   return role_ == Role::kFollower && ticks_ < promised_until_tick_;
 }
 
-// Anybody answers, also a learner or a node that does not know the configuration it is in: the
-// candidate may know better (§4.1).
+// Every node responds, even a learner or a node that does not know its configuration.  The
+// candidate may have a newer one (§4.1).
 void RaftNode::Impl::handle_vote_request(const Message& message) {
   const bool pre = message.type == MessageType::kPreVote;
   const bool free =
@@ -75,7 +75,7 @@ void RaftNode::Impl::handle_vote_request(const Message& message) {
   bool current = message.log >= log_.last();
   if (KVS_MUTATED(kCompareIndexOnly)) current = message.log.index >= log_.last().index;
   if (!pre) check_holding(message.from, message.log.index);
-  // An old copy of a leader's disk campaigns once more in the term that it led.
+  // A leader restored from an old disk image may campaign again in the term that it led.
   const bool whole = message.log.index >= known_holding(message.from);
   const bool granted = (free || KVS_MUTATED(kVoteTwice)) &&
                        (current || KVS_MUTATED(kIgnoreOlderLog)) && whole &&
@@ -88,13 +88,13 @@ void RaftNode::Impl::handle_vote_request(const Message& message) {
     set_vote(message.from);
     election_elapsed_ = 0;
   }
-  send(std::move(reply));  // a vote waits in there until it is durable
+  send(std::move(reply));  // held until the vote is durable
 }
 
 void RaftNode::Impl::handle_vote_reply(const Message& message) {
   const bool pre = message.type == MessageType::kPreVoteReply;
   if (role_ != (pre ? Role::kPreCandidate : Role::kCandidate)) return;
-  // A grant of a pre-vote names the term that was asked for; it may come from an earlier attempt.
+  // A granted pre-vote carries the requested term.  It may belong to an earlier attempt.
   if (pre && !message.reject && message.term != term_ + 1) return;
   if (!pre && message.token > 0) check_holding(message.from, {message.token - 1});
   count_vote(message.from, !message.reject);
@@ -102,8 +102,8 @@ void RaftNode::Impl::handle_vote_reply(const Message& message) {
 
 void RaftNode::Impl::handle_timeout_now(const Message& message) {
   if (role_ == Role::kLeader || !may_campaign()) return;
-  KVS_LOG(kInfo, "raft", "node {:016x}: {:016x} hands leadership over", options_.id.value,
-          message.from.value);
+  KVS_LOG(kInfo, "raft", "node {:016x}: {:016x} is transferring leadership to this node",
+          options_.id.value, message.from.value);
   start_election(true);
 }
 

@@ -1,5 +1,5 @@
 // The committed entries that each member acknowledged.  The leader tells every member about the
-// others, so that any later leader notices an old copy of a member's disk.
+// others, so that any later leader can detect a member whose disk was reverted to an old copy.
 #include <algorithm>
 
 #include "raft/detail/impl.hpp"
@@ -27,7 +27,7 @@ void RaftNode::Impl::learn_holding(const Message& heartbeat) {
   past_term_ = term_;
 }
 
-// The members take turns.
+// Heartbeats report on the members in round-robin order.
 Holding RaftNode::Impl::holding_for(const Progress& receiver) {
   const std::vector<Member>& members = configuration().members;
   const NodeId id = members[ticks_ / options_.heartbeat_ticks % members.size()].id;
@@ -79,7 +79,7 @@ void RaftNode::Impl::check_holding(NodeId id, Index last) {
 void RaftNode::Impl::report_reverted(NodeId id, Index held) const {
   KVS_LOG(kError, "raft",
           "node {:016x}: {:016x} lost entries up to {} that it had acknowledged: was an old copy "
-          "of its disk put back? It is not counted; remove it and add it again with an empty "
+          "of its disk restored? It is not counted; remove it and add it again with an empty "
           "directory",
           options_.id.value, id.value, held.value);
 }

@@ -1,10 +1,10 @@
 // The state of a RaftNode and the functions of each event family, one source file per family:
-//   start, receive, message_check   construction, dispatch of messages, validation of what they say
-//   role, election, transfer        terms and roles, votes, handing leadership over
-//   propose, append_leader, append_follower, commit, apply, persist      the way of an entry
+//   start, receive, message_check   construction, dispatch of messages, validation
+//   role, election, transfer        terms and roles, votes, leadership transfer
+//   propose, append_leader, append_follower, commit, apply, persist      the path of an entry
 //   read_index, membership, snapshot, tick
-// A step runs one handler and then finish_step(), which does once per step what any handler may
-// have made due.
+// A step runs one handler and then finish_step(), which performs the work that any handler can
+// trigger.
 #pragma once
 
 #include <cstdint>
@@ -23,15 +23,15 @@
 
 namespace kvstore::raft {
 
-// A term from the wire that is further ahead is refused: one lying peer must not use up all terms.
+// Maximum term increase accepted from a peer, so that a faulty peer cannot exhaust the terms.
 inline constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
-// Reads waiting on one node, as leader or for an answer of the leader; beyond it they are BUSY.
+// Maximum number of reads waiting on a leader or follower.  Further reads fail with BUSY.
 inline constexpr size_t kPendingReadsMax = 1 << 16;
-// A peer that does not acknowledge what is in flight for this many heartbeats is probed again.
+// A peer that does not acknowledge in-flight appends for this many heartbeats is probed again.
 inline constexpr uint32_t kWatchdogHeartbeats = 4;
-// A learner is promoted only if it was heard within this many heartbeats.
+// A learner is promoted only if it responded within this many heartbeats.
 inline constexpr uint32_t kPromotionHeartbeats = 2;
-// A follower gives up an unanswered read question after this many election timeouts.
+// A follower's read index request expires after this many election timeouts.
 inline constexpr uint32_t kReadQuestionTimeouts = 4;
 
 struct RaftNode::Impl {
@@ -50,16 +50,16 @@ struct RaftNode::Impl {
   // --- receive.cpp, message_check.cpp
   void handle(MessageReceived& event);
   void handle_lower_term(const Message& message);
-  // Takes over a higher term from the message where the rules say so; false: ignore the message.
+  // Adopts the message's higher term where required.  Returns false to ignore the message.
   bool handle_higher_term(const Message& message);
   void dispatch(Message& message);
-  // The sender leads this node's term: follow it.  Two leaders in one term abort (A7); false: one
-  // of them is a stranger, which is ignored.
+  // Follows `from` as the leader of the current term.  If the term already has another leader,
+  // aborts if `from` is a voter and returns false otherwise.
   bool follow(NodeId from);
-  // The leader has another entry than the one that is committed here, or another one of the same
+  // Reports that the leader's entry differs from a local entry that is committed or has the same
   // term.
   void contradict(NodeId leader, LogId theirs);
-  // The reason why a message cannot be right, nullptr when it can.
+  // Returns the reason why a message is invalid, or nullptr if it is valid.
   const char* flaw_of(const Message& message) const;
   // Sends now, or once the term that it carries is durable.
   void send(Message message);
@@ -74,7 +74,7 @@ struct RaftNode::Impl {
   void become_candidate();
   void become_leader();
   void leave_leadership();
-  // Ends the questions that went to the previous leader.
+  // Fails the read index requests sent to the previous leader.
   void set_leader(NodeId leader);
   void reset_election_timer();
   bool may_campaign() const;
@@ -130,10 +130,10 @@ struct RaftNode::Impl {
   // --- append_follower.cpp
   void handle_append(Message& message);
   bool matches_previous(const Message& message);
-  // An entry that this node has under the same term and index with other content: two leaders wrote
-  // in one term, as after disks went back in time.  Only entries in memory are compared.
+  // Finds a local entry with the same term and index but different content.  This means that two
+  // leaders wrote in one term, e.g. after disks were reverted.  Compares only cached entries.
   std::optional<LogId> find_different(const Message& message) const;
-  // Appends what is new; false when the entries contradict what stands here or are malformed.
+  // Appends the new entries.  Returns false if they are malformed or contradict the local log.
   bool take_entries(Message& message);
   void reject_append(const Message& message);
   void send_ack();
@@ -173,7 +173,7 @@ struct RaftNode::Impl {
   Holding holding_for(const Progress& receiver);
   Index held_by(const Progress& peer) const;
   std::vector<Holding> holdings() const;
-  // As this node heard of it in earlier terms or from its leaders.
+  // The member's acknowledged index, as learned in earlier terms or from leaders.
   Index known_holding(NodeId id) const;
   bool is_reverted(NodeId id) const;
   void check_holding(NodeId id, Index last);
@@ -195,7 +195,7 @@ struct RaftNode::Impl {
   void drop_removed_peers();
   void step_down_if_removed();
   const Configuration& configuration() const { return configurations_.back().second; }
-  // Leads, and this term's no-op is committed.
+  // True if this node is the leader and has committed this term's no-op.
   bool is_ready() const { return role_ == Role::kLeader && commit_ >= term_start_; }
   bool change_pending() const { return configurations_.back().first > commit_; }
 
@@ -238,19 +238,19 @@ struct RaftNode::Impl {
   Index commit_;
   Index applied_;
   Index given_out_;  // committed entries up to here were handed to the state machine
-  // Every configuration that may still be asked for, with the index of its entry, newest last.
+  // Every configuration that may still be needed, with the index of its entry, newest last.
   std::vector<std::pair<Index, Configuration>> configurations_;
 
   Role role_ = Role::kFollower;
   NodeId leader_;
-  NodeId term_leader_;             // who ever led this term, even if it was given up since
-  uint32_t election_elapsed_ = 0;  // ticks since a leader was heard or a vote granted
+  NodeId term_leader_;             // this term's leader, even if leader_ was cleared since
+  uint32_t election_elapsed_ = 0;  // ticks since the last leader contact or granted vote
   uint32_t election_timeout_ = 0;
-  uint64_t promised_until_tick_ = 0;  // no vote before, see Options::vote_promise_ms
+  uint64_t promised_until_tick_ = 0;  // no votes before this tick; see Options::vote_promise_ms
 
   // Persistence.
   WriteTracker writes_;
-  LogWrite pending_;                  // what this step writes
+  LogWrite pending_;                  // this step's write
   bool hard_state_changed_ = false;   // term or vote, in this step
   uint64_t hard_state_sequence_ = 0;  // the write that holds the current term and vote
   Index commit_written_;
@@ -263,9 +263,9 @@ struct RaftNode::Impl {
 
   // Follower.
   Index matched_;          // known to equal the leader's log; restarts at commit_ in each term
-  Index ack_wanted_;       // the end of the longest append taken in this term
-  Index acked_;            // told the leader of this term
-  bool reverted_ = false;  // this term's leader says so
+  Index ack_wanted_;       // the highest index appended or matched in this term
+  Index acked_;            // acknowledged to this term's leader
+  bool reverted_ = false;  // as reported by this term's leader
   uint64_t round_seen_ = 0;
   uint64_t round_echoed_ = 0;
   std::optional<SnapshotMeta> installing_;
@@ -285,31 +285,31 @@ struct RaftNode::Impl {
   uint32_t heartbeat_elapsed_ = 0;
   uint64_t read_round_ = 0;
   ReadQueue reads_;
-  // Own proposals that are not applied yet: last index and bytes of each batch.
+  // Proposals that are not applied yet: last index and bytes of each batch.
   std::deque<std::pair<Index, uint64_t>> unapplied_;
   uint64_t unapplied_bytes_ = 0;
   NodeId transfer_target_;
   uint32_t transfer_ticks_ = 0;
-  bool told_to_campaign_ = false;  // another node, in this term
-  uint64_t fresh_round_ = 0;       // in which peers' freshness was last noted, see Progress
+  bool told_to_campaign_ = false;  // kTimeoutNow was sent in this term
+  uint64_t fresh_round_ = 0;       // the round of the last freshness sample; see Progress
   Index fresh_commit_;
   std::vector<uint64_t> quorum_scratch_;
 
-  // Survive changes of role, because their answers do.
+  // Kept across role changes, because SnapshotSent still arrives.
   std::vector<NodeId> snapshots_outstanding_;
-  // What this node knows of the others from earlier terms and from their leaders.
+  // Information about another member, from earlier terms and from leaders.
   struct Past {
     NodeId id;
     Index held;  // see Holding
     bool reverted;
   };
   std::vector<Past> past_;
-  Term past_term_;  // the newest one that past_ is from
+  Term past_term_;  // the latest term that updated past_
 
   // Apply.
   std::optional<Index> apply_load_;
   bool apply_load_failed_ = false;
-  std::deque<std::pair<Index, uint64_t>> applying_;  // last index and bytes of each hand-out
+  std::deque<std::pair<Index, uint64_t>> applying_;  // last index and bytes of each batch
   uint64_t applying_bytes_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// What allows a leader to answer reads by itself for a while (§6.4.1), as rounds and promises; the
-// clock belongs to the caller.
+// Leader leases (§6.4.1), which let a leader serve reads locally.  They are expressed as rounds and
+// vote promises; the caller owns the clock.
 #include <algorithm>
 
 #include "base/mutation.hpp"
@@ -12,7 +12,7 @@ LeaderLease RaftNode::Impl::lease() {
   const bool handing_over = transfer_target_ || told_to_campaign_;
   if (handing_over && !KVS_MUTATED(kLeaseOverTransfer)) return {};
   if (is_sole_voter()) return {read_round_, UINT64_MAX};
-  // One that promises nothing has echoed nothing, as far as a lease goes.
+  // A peer that makes no promise does not count towards the lease.
   LeaderLease lease{quorum_value(read_round_,
                                  [](const Progress& peer) {
                                    return peer.promise_ms == 0 ? 0 : peer.round_acked;

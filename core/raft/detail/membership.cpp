@@ -8,7 +8,7 @@ namespace kvstore::raft {
 
 Code RaftNode::Impl::configuration_verdict(const Configuration& wanted) const {
   if (role_ != Role::kLeader) return Code::kNotLeader;
-  // E1: without an entry of the own term a leader may not know of a configuration that is
+  // Until it commits an entry in its own term, a leader may not know which configuration is
   // committed.
   const bool pending = change_pending() && !KVS_MUTATED(kTwoChangesAtOnce);
   if (transfer_target_ || pending || !is_ready()) return Code::kBusy;
@@ -32,7 +32,7 @@ void RaftNode::Impl::append_configuration(const Configuration& wanted) {
   broadcast_appends();
 }
 
-// §4.1: the newest configuration in the log counts as soon as it is appended.
+// §4.1: the newest configuration in the log takes effect as soon as it is appended.
 void RaftNode::Impl::adopt_configuration(Index at, Configuration configuration) {
   KVS_ASSERT(at > configurations_.back().first);
   configurations_.emplace_back(at, std::move(configuration));
@@ -63,7 +63,7 @@ void RaftNode::Impl::rebuild_peers() {
   }
 }
 
-// A round ends when the learner has what was in the log when it began; then the next one begins.
+// A catch-up round ends, and the next begins, when the learner reaches catch_up_target.
 void RaftNode::Impl::update_catch_up(Progress& peer) {
   if (peer.voter || peer.match < peer.catch_up_target) return;
   peer.caught_up = peer.catch_up_ticks <= options_.election_ticks;
@@ -81,9 +81,8 @@ size_t RaftNode::Impl::ready_voters(const Configuration& wanted, uint64_t round,
   return ready;
 }
 
-// A learner that is dead must not become a voter: with another dead one, the majority of the new
-// configuration could be gone.  So it has to be heard, and to hold the configuration that asks for
-// its promotion.
+// Promoting a dead learner could cost the new configuration its majority if another voter is down.
+// The learner must therefore be responsive and have the configuration that requests its promotion.
 bool RaftNode::Impl::may_promote(const Progress& learner) const {
   return learner.caught_up && !learner.reverted && learner.match >= configurations_.back().first &&
          learner.silent_ticks <= kPromotionHeartbeats * options_.heartbeat_ticks;
@@ -96,7 +95,7 @@ void RaftNode::Impl::promote_learners() {
     const Member* member = configuration().find(peer.id);
     if (member == nullptr || member->voter || !member->auto_promote) continue;
     if (!may_promote(peer)) continue;
-    KVS_LOG(kInfo, "raft", "node {:016x}: learner {:016x} caught up and becomes a voter",
+    KVS_LOG(kInfo, "raft", "node {:016x}: learner {:016x} caught up, promoting it to voter",
             options_.id.value, peer.id.value);
     Configuration wanted = configuration();
     wanted.set({.id = peer.id, .voter = true});
@@ -115,7 +114,7 @@ void RaftNode::Impl::drop_removed_peers() {
 // change is committed.
 void RaftNode::Impl::step_down_if_removed() {
   if (change_pending() || configuration().is_voter(options_.id)) return;
-  KVS_LOG(kInfo, "raft", "node {:016x}: is no voter any more and steps down", options_.id.value);
+  KVS_LOG(kInfo, "raft", "node {:016x}: no longer a voter, stepping down", options_.id.value);
   if (Progress* successor = best_successor()) send(make(MessageType::kTimeoutNow, successor->id));
   become_follower(term_, kNoNode);
 }

@@ -1,4 +1,4 @@
-// What a message from the network says is checked before it is believed.
+// Validation of incoming messages.
 #include <algorithm>
 
 #include "raft/detail/impl.hpp"
@@ -7,7 +7,7 @@ namespace kvstore::raft {
 
 namespace {
 
-// An index near 2^64 would wrap in arithmetic, and no log gets there.
+// An index near 2^64 would wrap in arithmetic, and no log grows that long.
 constexpr uint64_t kIndexMax = uint64_t{1} << 62;
 
 const char* flaw_of_entries(const Message& message) {
@@ -26,19 +26,19 @@ const char* flaw_of_entries(const Message& message) {
 
 const char* RaftNode::Impl::flaw_of(const Message& message) const {
   if (message.to != options_.id) return "it is addressed to another node";
-  if (!message.from || message.from == options_.id) return "its sender is impossible";
+  if (!message.from || message.from == options_.id) return "its sender is invalid";
   if (message.type < MessageType::kPreVote || message.type > MessageType::kTimeoutNow)
     return "its type is unknown";
-  // Before the first election there is only a pre-vote to refuse.
+  // The only valid message in term 0 is the rejection of a pre-vote.
   if (message.term.value == 0 && message.type != MessageType::kPreVoteReply)
-    return "nobody leads or campaigns in term 0";
+    return "its type is invalid in term 0";
   if (message.term > term_ && message.term.value - term_.value > kTermJumpMax)
     return "its term is too far ahead";
   const Index highest = std::max({message.log.index, message.commit, message.match,
                                   message.hint.index, message.rejected, message.holding.index});
-  if (highest.value > kIndexMax) return "an index is impossible";
+  if (highest.value > kIndexMax) return "an index is out of range";
   if ((message.log.index.value == 0) != (message.log.term.value == 0))
-    return "its log position is impossible";
+    return "its log position is invalid";
   if (message.type == MessageType::kAppend) return flaw_of_entries(message);
   if (!message.entries.empty()) return "only an append carries entries";
   return nullptr;

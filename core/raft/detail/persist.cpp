@@ -1,4 +1,4 @@
-// Log writes, and what has to wait until they are durable.
+// Log writes, and messages that wait until they are durable.
 #include <algorithm>
 
 #include "base/mutation.hpp"
@@ -8,7 +8,7 @@ namespace kvstore::raft {
 
 namespace {
 
-// Messages that wait for a term to become durable.  Beyond it they are dropped, as a network may.
+// Limit on messages waiting for a durable term.  Further ones are dropped, which Raft tolerates.
 constexpr size_t kDeferredMax = 1024;
 
 }  // namespace
@@ -31,7 +31,8 @@ void RaftNode::Impl::append_entry(Entry entry) {
 void RaftNode::Impl::truncate_log(Index from) {
   KVS_ASSERT(from > commit_ && from > given_out_);
   KVS_ASSERT(pending_.entries.empty() && !pending_.truncate_from);
-  KVS_LOG(kInfo, "raft", "node {:016x}: drops its entries {}..{}, which are not the leader's",
+  KVS_LOG(kInfo, "raft",
+          "node {:016x}: truncating entries {}..{}, which conflict with the leader's log",
           options_.id.value, from.value, log_.last().index.value);
   log_.truncate_from(from);
   writes_.truncate_from(from);
@@ -46,8 +47,8 @@ void RaftNode::Impl::truncate_log(Index from) {
 void RaftNode::Impl::flush_write() {
   pending_.must_sync = hard_state_changed_ || pending_.truncate_from || !pending_.entries.empty();
   if (!pending_.must_sync && !commit_hint_due_) return;
-  // Never beyond what is durable: an entry below the hint must not be one that a crash leaves
-  // behind in place of its successor.
+  // Cap the hint at the durable index.  Otherwise, after a crash, it could cover a stale entry
+  // whose replacement was lost.
   commit_written_ = std::max(commit_written_, std::min(commit_, writes_.durable()));
   if (hard_state_changed_ || commit_hint_due_)
     pending_.hard_state =
@@ -84,7 +85,7 @@ void RaftNode::Impl::send_after(uint64_t sequence, Message message) {
 
 void RaftNode::Impl::release_deferred() {
   while (!deferred_.empty() && deferred_.front().sequence <= writes_.persisted_sequence()) {
-    // What was said in an earlier term is of no use to anybody.
+    // Messages from an earlier term are obsolete.
     if (deferred_.front().message.term == term_)
       out_->messages.push_back(std::move(deferred_.front().message));
     deferred_.pop_front();

@@ -52,9 +52,9 @@ void Progress::pause(uint32_t ticks) {
   wait_ticks = 0;
 }
 
-// Patience grows at once and shrinks slowly, because small and large appends come in turn.
+// The timeout grows immediately but shrinks slowly, because small and large appends alternate.
 void Progress::on_answer() {
-  if (!paused && inflight.empty()) return;  // to an append that was taken for lost
+  if (!paused && inflight.empty()) return;  // reply to an append already considered lost
   patience_ticks = std::max(2 * wait_ticks, patience_ticks - patience_ticks / 8);
   wait_ticks = 0;
 }

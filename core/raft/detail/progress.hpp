@@ -1,5 +1,4 @@
-// What a leader knows of one other member (Figure 2, nextIndex and matchIndex), and how it feeds
-// it.
+// The leader's replication state for one peer (nextIndex and matchIndex in Figure 2).
 #pragma once
 
 #include <cstdint>
@@ -11,11 +10,11 @@
 
 namespace kvstore::raft {
 
-// Appends on their way to one peer, oldest first.
+// Appends in flight to one peer, oldest first.
 class Inflight {
  public:
   void add(Index last, uint64_t bytes);
-  // Forgets those that end at or before `match`; true when there was one.
+  // Removes the appends that end at or before `match`.  Returns true if there were any.
   bool free_to(Index match);
   void clear();
 
@@ -32,11 +31,13 @@ class Inflight {
   uint64_t bytes_ = 0;
 };
 
-// An append without an answer is sent again after a while.  Beyond this the time does not grow.
+// Limit for the exponential backoff of the retransmission timeout.
 inline constexpr uint32_t kPatienceTicksMax = 4096;
 
-// Probe: where the logs agree is unknown, so one append at a time.  Replicate: appends are sent
-// optimistically behind each other within the window.  Snapshot: nothing is sent until it arrived.
+// States:
+// - Probe: the match point is unknown, so one append is sent at a time.
+// - Replicate: appends are pipelined optimistically within the window.
+// - Snapshot: no appends are sent until the snapshot has arrived.
 struct Progress {
   using State = PeerStatus::State;
 
@@ -48,33 +49,32 @@ struct Progress {
   Index held;                // committed and acknowledged in earlier terms, see Holding
   Index next;                // the first entry that the next append carries; above match
 
-  bool paused = false;        // probe: wait for an answer, or for pause_ticks
-  uint32_t pause_ticks = 0;   // below a heartbeat interval: until the next heartbeat
-  uint32_t silent_ticks = 0;  // since anything was heard of the peer
+  bool paused = false;        // probe: wait for a reply, or for pause_ticks
+  uint32_t pause_ticks = 0;   // rounded up to one heartbeat interval
+  uint32_t silent_ticks = 0;  // since the peer's last reply
   bool space_low = false;
   bool reverted = false;
-  uint32_t wait_ticks = 0;  // since an append was sent or answered, while an answer is due
-  // How long an answer may take before its append is taken for lost.  It follows the time that
-  // answers do take: an append that is still on its way over a slow link, or waits for a slow disk,
-  // must not be followed by copies of itself, which would hold up everything behind them.
+  uint32_t wait_ticks = 0;  // since the last append or reply, while a reply is due
+  // Retransmission timeout.  It tracks the peer's actual response time, so that an append delayed
+  // by a slow link or disk is not duplicated.  Duplicates would delay all later appends.
   uint32_t patience_ticks = 0;
   Inflight inflight;
 
-  Index commit_sent;        // the commit index that the peer was told
-  uint64_t round_sent = 0;  // the newest read round sent, and echoed
+  Index commit_sent;        // the commit index last sent to the peer
+  uint64_t round_sent = 0;  // the latest read round sent
   uint64_t round_acked = 0;
-  // Of its newest answer.
+  // From the peer's latest reply.
   uint64_t promise_ms = 0;
   uint64_t token = 0;
-  // The token when round fresh_round_ began; and, once a quorum echoed that one, what heartbeats
-  // tell the peer.
+  // token_noted is the token at the start of fresh_round_.  Once a quorum confirms that round,
+  // heartbeats carry it as token_told, together with commit_told.
   uint64_t token_noted = 0;
   uint64_t token_told = 0;
   Index commit_told;
-  uint64_t heartbeat_round = 0;  // the last heartbeat's round, and what the peer held by then
+  uint64_t heartbeat_round = 0;  // the round and match index at the last heartbeat
   Index heartbeat_match;
 
-  bool load_pending = false;  // entries from load_first on were asked for
+  bool load_pending = false;  // a LoadRequest for load_first is outstanding
   Index load_first;
   uint32_t snapshot_backoff_ticks = 0;
 
@@ -83,7 +83,8 @@ struct Progress {
   Index catch_up_target;
   uint32_t catch_up_ticks = 0;
 
-  // Set once the peer is no longer a member: fed until it knows that entry to be committed.
+  // Index of the entry that removed the peer.  Replication continues until the peer learns that it
+  // is committed.
   std::optional<Index> removed_at;
   uint32_t leaving_ticks = 0;  // since the removal was committed
 
@@ -92,11 +93,11 @@ struct Progress {
   void become_probe();
   void become_replicate();
   void become_snapshot();
-  // Probe: sends nothing before an answer comes or so many ticks are over.
+  // Pauses probing until a reply arrives or `ticks` have elapsed.
   void pause(uint32_t ticks);
-  // An append was answered.
+  // Records a reply to an append.
   void on_answer();
-  // No append was answered within so many ticks.
+  // Records that no reply arrived within `ticks`.
   void on_no_answer(uint32_t ticks);
 };
 

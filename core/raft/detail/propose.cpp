@@ -1,4 +1,4 @@
-// Proposals of clients become entries.
+// Turns client proposals into log entries.
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -6,7 +6,7 @@ namespace kvstore::raft {
 Code RaftNode::Impl::proposal_verdict(uint64_t bytes) const {
   if (role_ != Role::kLeader) return Code::kNotLeader;
   if (transfer_target_) return Code::kBusy;
-  // One entry is always let in, whatever its size, or it would never fit.
+  // Always admit one entry, so that an oversized one can make progress.
   if (unapplied_bytes_ > 0 && unapplied_bytes_ + bytes > options_.uncommitted_bytes_max)
     return Code::kBusy;
   return Code::kOk;

@@ -1,4 +1,4 @@
-// Linearizable reads without a log entry: ReadIndex (§6.4), many reads to a round.
+// Linearizable reads without a log entry: ReadIndex (§6.4), batched in rounds.
 #include <algorithm>
 
 #include "base/mutation.hpp"
@@ -29,9 +29,9 @@ void RaftNode::Impl::enqueue_read(const PendingRead& read) {
   reads_.waiting.push_back(read);
 }
 
-// Reads that came while a round was on its way share the next one: an echo that was sent before a
-// read arrived proves nothing for it (C3).  Before this term's no-op is committed the commit index
-// may be old, and reads wait (C2).
+// Reads that arrive during a round share the next one, because a reply sent before a read arrived
+// cannot confirm it.  Reads also wait for this term's no-op to commit, because the commit index may
+// be stale until then.
 void RaftNode::Impl::start_read_round() {
   if (reads_.waiting.empty() || !(is_ready() || KVS_MUTATED(kReadBeforeNoop))) return;
   if (!KVS_MUTATED(kReadWithOldRound)) ++read_round_;
@@ -48,7 +48,7 @@ void RaftNode::Impl::run_reads() {
          (is_ready() || KVS_MUTATED(kReadBeforeNoop))) {
     start_read_round();
     broadcast_heartbeats();
-    confirm_reads();  // at once with a quorum of one
+    confirm_reads();  // a quorum of one confirms immediately
   }
 }
 
@@ -68,8 +68,8 @@ uint64_t RaftNode::Impl::confirmed_round() {
   return quorum_value(read_round_, [](const Progress& peer) { return peer.round_acked; });
 }
 
-// Lets a follower know how old its state is at most, by its own clock: the leader was still leader
-// when a confirmed round began, which was after it had received the follower's answer.
+// Lets a follower bound its staleness using only its own clock.  This node was still the leader
+// when a confirmed round began, and that was after it received the follower's token.
 void RaftNode::Impl::note_freshness() {
   if (!is_ready()) return;
   if (fresh_round_ != 0) {
@@ -96,7 +96,7 @@ void RaftNode::Impl::answer_read(const PendingRead& read, Code code, Index index
   send(std::move(reply));
 }
 
-// Other nodes' questions need no answer: they end when their nodes hear of the new leader.
+// Followers' requests need no reply: they fail when the follower learns of the new leader.
 void RaftNode::Impl::fail_reads() {
   auto fail = [this](const PendingRead& read) {
     if (!read.from) out_->reads.push_back({read.token, Code::kNotLeader, {}});
@@ -116,7 +116,7 @@ void RaftNode::Impl::handle_read_index(const Message& message) {
 void RaftNode::Impl::handle_read_index_reply(const Message& message) {
   auto asked = std::find_if(read_questions_.begin(), read_questions_.end(),
                             [&](const ReadQuestion& q) { return q.token == message.token; });
-  if (asked == read_questions_.end()) return;  // answered before
+  if (asked == read_questions_.end()) return;  // already completed
   read_questions_.erase(asked);
   const Code code = message.reject ? Code::kNotLeader : Code::kOk;
   out_->reads.push_back({message.token, code, message.reject ? Index{} : message.commit});

@@ -10,7 +10,7 @@
 namespace kvstore::raft {
 
 struct PendingRead {
-  NodeId from;  // kNoNode: asked on this node
+  NodeId from;  // kNoNode: a local read
   uint64_t token = 0;
   Index index;  // commit index when it arrived
 };

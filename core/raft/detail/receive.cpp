@@ -36,9 +36,9 @@ void RaftNode::Impl::handle(MessageReceived& event) {
   dispatch(message);
 }
 
-// An answer with the own, higher term lets a deposed leader step down and a late candidate catch
-// up. With PreVote and CheckQuorum this is also what frees a node whose term ran ahead: its vote
-// requests are ignored by the followers of a live leader, but the leader hears of its term.
+// Replying with the higher term makes a deposed leader step down and a late candidate catch up.
+// With PreVote and CheckQuorum, it also lets a node whose term ran ahead rejoin: followers of a
+// live leader ignore its vote requests, but the leader learns its term.
 void RaftNode::Impl::handle_lower_term(const Message& message) {
   Message reply = make(MessageType::kHeartbeatReply, message.from);
   switch (message.type) {
@@ -67,11 +67,11 @@ void RaftNode::Impl::handle_lower_term(const Message& message) {
 bool RaftNode::Impl::handle_higher_term(const Message& message) {
   if (is_vote_request(message) && sticks_to_leader(message)) {
     KVS_LOG(kDebug, "raft",
-            "node {:016x}: ignored the candidate {:016x} in term {}: leader {:016x} lives",
+            "node {:016x}: ignored the candidate {:016x} in term {}: leader {:016x} is active",
             options_.id.value, message.from.value, message.term.value, leader_.value);
     return false;
   }
-  // A pre-vote is about a term that nobody is in yet, and so is its grant (§9.6).
+  // A pre-vote and its grant carry a term that has not started yet (§9.6).
   if (message.type == MessageType::kPreVote) return true;
   if (message.type == MessageType::kPreVoteReply && !message.reject) return true;
   become_follower(message.term, kNoNode);
@@ -110,8 +110,8 @@ bool RaftNode::Impl::follow(NodeId from) {
     KVS_LOG(kError, "raft", "node {:016x}: two leaders in term {}: {:016x} and {:016x}",
             options_.id.value, term_.value, term_leader_.value, from.value);
     if (!configuration().is_voter(from)) return false;
-    // Election Safety is broken, by a bug or a forged identity: whatever is done next may destroy
-    // acknowledged data, so this node does nothing more.
+    // A bug or a forged identity has violated Election Safety.  Continuing could destroy
+    // acknowledged data.
     KVS_ASSERT(!"two leaders in one term");
   }
   if (role_ != Role::kFollower || leader_ != from) become_follower(term_, from);
@@ -120,15 +120,16 @@ bool RaftNode::Impl::follow(NodeId from) {
   return true;
 }
 
-// Leader Completeness (§3.6.3) or Election Safety is broken.  Which of the two has lost data is not
-// known here, but this node's state is not that of its cluster any more.
+// Leader Completeness (§3.6.3) or Election Safety is violated.  Either node may be the one that
+// lost data, but this node has diverged from its cluster.
 void RaftNode::Impl::contradict(NodeId leader, LogId theirs) {
   const Term own = *log_.term_at(theirs.index);
   std::string what =
       own == theirs.term
           ? fmt::format(
                 "entry {} of term {} differs from the one that the leader {:016x} has: "
-                "two leaders wrote in one term, as after a disk went back to an older copy",
+                "two leaders wrote in one term, possibly because a disk was reverted to an older "
+                "copy",
                 theirs.index.value, own.value, leader.value)
           : fmt::format(
                 "entry {} of term {} is committed here, but the leader {:016x} has one of term {}",
@@ -143,7 +144,7 @@ void RaftNode::Impl::send(Message message) {
     message.space_low = space_low_;
     message.promise_ms = options_.vote_promise_ms;
   }
-  // A term that this node may forget in a crash is told to nobody.
+  // Never reveal a term that this node could forget in a crash.
   if (message.term == term_) return send_after(hard_state_sequence_, std::move(message));
   out_->messages.push_back(std::move(message));
 }

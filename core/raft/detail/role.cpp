@@ -13,7 +13,7 @@ void RaftNode::Impl::set_term(Term term) {
   term_leader_ = kNoNode;
   hard_state_changed_ = !KVS_MUTATED(kForgetTerm);
   if (hard_state_changed_) hard_state_sequence_ = writes_.next_sequence();
-  // Leader Completeness: whoever leads this term holds everything that is committed.
+  // Leader Completeness: this term's leader has every committed entry.
   if (!KVS_MUTATED(kKeepMatchedOverTerms)) matched_ = commit_;
   acked_ = ack_wanted_ = {};
   round_seen_ = round_echoed_ = 0;
@@ -57,7 +57,7 @@ void RaftNode::Impl::become_pre_candidate() {
   votes_.clear();
   set_leader(kNoNode);
   reset_election_timer();
-  KVS_LOG(kInfo, "raft", "node {:016x}: asks whether it may campaign in term {}", options_.id.value,
+  KVS_LOG(kInfo, "raft", "node {:016x}: starting pre-vote for term {}", options_.id.value,
           term_.value + 1);
 }
 
@@ -82,7 +82,7 @@ void RaftNode::Impl::become_leader() {
   read_round_ = 0;
   told_to_campaign_ = false;
   fresh_round_ = 0;
-  // §8: an entry of the own term finds out what is committed, and lets reads and membership begin.
+  // §8: committing a no-op establishes the commit index and enables reads and membership changes.
   term_start_ = log_.last().index + 1;
   peers_.clear();
   rebuild_peers();
@@ -115,9 +115,9 @@ bool RaftNode::Impl::may_campaign() const {
   return is_electable() && !installing_ && !disk_stalled();
 }
 
-// A voter of the newest configuration; and, while that is not known to be committed, of the one
-// before (§4.2.2): it may hold the only copy of the entry that removes it, and without its
-// candidacy nobody could be elected.  It does not count its own vote.
+// Voters of the latest configuration are electable.  Until it is known to be committed, so are
+// voters of the previous one (§4.2.2).  Such a node may have the only copy of the entry that
+// removes it, in which case no other node can win.  It does not count its own vote.
 bool RaftNode::Impl::is_electable() const {
   if (configuration().is_voter(options_.id)) return true;
   return change_pending() && configurations_.size() > 1 &&

@@ -1,4 +1,4 @@
-// Snapshots (§5): who needs one, and what to do with one that came.
+// Sending and receiving snapshots (§5).
 #include <algorithm>
 
 #include "base/mutation.hpp"
@@ -9,8 +9,8 @@ namespace kvstore::raft {
 using State = Progress::State;
 
 void RaftNode::Impl::request_snapshot(Progress& peer) {
-  // Not to a peer that does not answer or was removed (it would get what came after its removal),
-  // nor again right after a failure: the next heartbeat or its answer comes back here.
+  // Skip a peer that is unresponsive, was removed (the snapshot would include later entries) or is
+  // backing off after a failure.  The next heartbeat or its reply retries.
   peer.pause(0);
   if (!is_active(peer) || peer.removed_at || peer.snapshot_backoff_ticks > 0) return;
   peer.become_snapshot();
@@ -26,7 +26,7 @@ void RaftNode::Impl::handle(SnapshotSent& event) {
   if (peer == nullptr || peer->state != State::kSnapshot) return;
   peer->become_probe();
   if (event.ok && event.last.index <= log_.last().index) {
-    // A probe behind the snapshot; only the peer's own word moves match.
+    // Probe after the snapshot.  Only the peer's acknowledgement advances match.
     peer->next = std::max(peer->next, event.last.index + 1);
   } else {
     peer->snapshot_backoff_ticks = options_.election_ticks;
@@ -45,7 +45,7 @@ SnapshotDecision RaftNode::Impl::decide_snapshot(const SnapshotStaged& event) {
     return SnapshotDecision::kStale;
   if (event.from == options_.id || !event.from || last.term > event.term ||
       !event.meta.configuration.is_valid() || event.meta.configuration.voter_count() == 0) {
-    KVS_LOG(kError, "raft", "node {:016x}: refused an impossible snapshot of {:016x} at {}",
+    KVS_LOG(kError, "raft", "node {:016x}: rejected an invalid snapshot from {:016x} at index {}",
             options_.id.value, event.from.value, last.index.value);
     return SnapshotDecision::kStale;
   }
@@ -59,7 +59,7 @@ SnapshotDecision RaftNode::Impl::decide_snapshot(const SnapshotStaged& event) {
   }
   const bool conflict_kept = KVS_MUTATED(kSnapshotKeepsConflict) && last.index <= log_.last().index;
   if ((log_.contains(last) && !KVS_MUTATED(kSnapshotDropsSuffix)) || conflict_kept) {
-    // The log agrees up to there and what is beyond may be acknowledged: keep it (D1).
+    // The log matches the snapshot.  Keep it, because later entries may have been acknowledged.
     advance_commit(last.index);
     ack_wanted_ = std::max(ack_wanted_, last.index);
     send_ack();

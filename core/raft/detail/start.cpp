@@ -1,4 +1,4 @@
-// Construction from what the disk holds.
+// Construction from the state on disk.
 #include <algorithm>
 
 #include "base/mutation.hpp"
@@ -8,7 +8,7 @@ namespace kvstore::raft {
 
 Status check_restored(const Options& options, const Restored& restored) {
   auto corrupt = [](std::string what) { return Status(Code::kCorrupt, std::move(what)); };
-  if (!options.id) return Status(Code::kInvalid, "node id 0 is no node");
+  if (!options.id) return Status(Code::kInvalid, "node id 0 is invalid");
   const RaftLog& log = restored.log;
   if (restored.applied.index < log.base().index || restored.applied.index > log.last().index ||
       !log.contains(restored.applied))
@@ -41,10 +41,10 @@ RaftNode::Impl::Impl(const Options& options, Restored restored)
   commit_ = std::max(applied_, std::min(restored.hard_state.commit, log_.last().index));
   commit_written_ = restored.hard_state.commit;
   matched_ = commit_;
-  if (term_ < log_.last().term) set_term(log_.last().term);  // the log was reset, the term not yet
-  // A killed process leaves writes in the page cache, where they are found but not durable.  The
-  // first write is synchronous and covers them.  Until then nothing of them is acknowledged or
-  // counted, and no message in this term leaves.
+  if (term_ < log_.last().term) set_term(log_.last().term);  // log reset before the term was saved
+  // A killed process leaves writes in the page cache, where they are readable but not durable.  The
+  // first write is synchronous and covers them.  Until it completes, they are neither acknowledged
+  // nor counted, and no message in this term is sent.
   if ((term_.value > 0 || log_.last().index.value > 0) && !KVS_MUTATED(kTrustFoundLog)) {
     hard_state_changed_ = true;
     hard_state_sequence_ = writes_.next_sequence();

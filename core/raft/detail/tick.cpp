@@ -20,12 +20,12 @@ void RaftNode::Impl::handle(Tick&) {
 
 void RaftNode::Impl::tick_follower() {
   ++election_elapsed_;
-  // A single voter need not wait for anybody, but for its own vote to become durable.
+  // A sole voter skips the election timeout.  It waits only for its own vote to become durable.
   const bool at_once = is_sole_voter() && role_ == Role::kFollower;
   if (may_campaign() && (at_once || election_elapsed_ >= election_timeout_)) {
     campaign();
   } else if (election_elapsed_ >= election_timeout_) {
-    set_leader(kNoNode);  // a learner cannot campaign, but it knows that it follows nobody
+    set_leader(kNoNode);  // a learner cannot campaign, but it still forgets the leader
   }
 }
 
@@ -33,20 +33,20 @@ void RaftNode::Impl::tick_leader() {
   for (Progress& peer : peers_) ++peer.silent_ticks;
   if (disk_stalled()) return step_down_for_stalled_disk();
   if (!has_quorum_contact()) {
-    KVS_LOG(kWarn, "raft", "node {:016x}: hears no quorum in term {}, steps down",
+    KVS_LOG(kWarn, "raft", "node {:016x}: lost contact with a quorum in term {}, stepping down",
             options_.id.value, term_.value);
     return become_follower(term_, kNoNode);
   }
   const bool heartbeat = ++heartbeat_elapsed_ >= options_.heartbeat_ticks;
   if (transfer_target_ && ++transfer_ticks_ >= options_.election_ticks) {
-    KVS_LOG(kWarn, "raft", "node {:016x}: {:016x} did not take leadership over", options_.id.value,
-            transfer_target_.value);
+    KVS_LOG(kWarn, "raft", "node {:016x}: leadership transfer to {:016x} timed out",
+            options_.id.value, transfer_target_.value);
     transfer_target_ = kNoNode;
   }
   for (Progress& peer : peers_) tick_peer(peer);
   if (!heartbeat) return;
   heartbeat_elapsed_ = 0;
-  // Also the second chance of reads whose round was lost: a later round confirms them too.
+  // The new round also confirms reads whose own round was lost.
   const uint64_t before = read_round_;
   start_read_round();
   if (read_round_ == before) ++read_round_;
@@ -65,7 +65,7 @@ void RaftNode::Impl::tick_peer(Progress& peer) {
     peer.on_no_answer(peer.pause_ticks);
     peer.paused = false;
   }
-  // B9: whatever went wrong on the way, a pipeline does not stay wedged.
+  // Watchdog: restart a stalled pipeline, whatever the cause.
   const uint32_t patience =
       std::max(peer.patience_ticks, kWatchdogHeartbeats * options_.heartbeat_ticks);
   if (peer.state == Progress::State::kReplicate && !peer.inflight.empty() &&

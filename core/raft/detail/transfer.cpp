@@ -1,4 +1,4 @@
-// Leadership transfer (§3.10), also away from a disk that does not answer.
+// Leadership transfer (§3.10), on request or when the leader's disk stalls.
 #include "raft/detail/impl.hpp"
 
 namespace kvstore::raft {
@@ -11,10 +11,10 @@ void RaftNode::Impl::handle(TransferLeadership& event) {
     if (successor == nullptr) return;
     target = successor->id;
   }
-  // Nobody, a learner, a removed node or this one cannot take over (F1).
+  // The target must be another voter that is not reverted.
   const Progress* peer = find_peer(target);
   if (peer == nullptr || !peer->voter || peer->reverted || target == transfer_target_) return;
-  KVS_LOG(kInfo, "raft", "node {:016x}: hands leadership to {:016x}", options_.id.value,
+  KVS_LOG(kInfo, "raft", "node {:016x}: transferring leadership to {:016x}", options_.id.value,
           target.value);
   transfer_target_ = target;
   transfer_ticks_ = 0;
@@ -27,20 +27,20 @@ void RaftNode::Impl::continue_transfer() {
     transfer_target_ = kNoNode;
     return;
   }
-  // Nothing is proposed meanwhile, so the log's end stays until the target has it.
+  // Proposals are rejected during a transfer, so the target can catch up with the log.
   if (target->match == log_.last().index)
     send_timeout_now(target->id);
   else
     replicate(*target);
 }
 
-// Voters grant that election in spite of their promises.
+// The resulting election overrides vote promises.
 void RaftNode::Impl::send_timeout_now(NodeId target) {
   told_to_campaign_ = true;
   send(make(MessageType::kTimeoutNow, target));
 }
 
-// The live voter that holds most of the log: the one whose election is the surest.
+// Returns the active voter with the highest match index, which is the most likely to win.
 Progress* RaftNode::Impl::best_successor() {
   Progress* best = nullptr;
   for (Progress& peer : peers_) {
@@ -50,10 +50,9 @@ Progress* RaftNode::Impl::best_successor() {
   return best;
 }
 
-// A leader that cannot write goes on sending heartbeats in many systems, and nothing is ever
-// committed (H8).  This one leaves.
+// A leader that cannot write but keeps sending heartbeats could block progress indefinitely.
 void RaftNode::Impl::step_down_for_stalled_disk() {
-  KVS_LOG(kWarn, "raft", "node {:016x}: a log write takes longer than {} ticks, steps down",
+  KVS_LOG(kWarn, "raft", "node {:016x}: a log write is taking longer than {} ticks, stepping down",
           options_.id.value, options_.disk_stall_ticks);
   if (Progress* successor = best_successor()) send_timeout_now(successor->id);
   become_follower(term_, kNoNode);
