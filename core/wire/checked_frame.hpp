@@ -1,4 +1,4 @@
-// The checksum that closes every small frame of ours: CRC-32C over all bytes before it.
+// The checksum at the end of every small frame: a CRC-32C of all preceding bytes.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@
 namespace kvstore::wire {
 
 void append_checksum(std::string* frame);
-// The frame without its checksum; CORRUPT, beginning with `what`, when it does not hold.
+// Returns the frame without its checksum, or CORRUPT with a message that begins with `what`.
 Result<Bytes> checked_content(Bytes frame, const char* what);
 
 }  // namespace kvstore::wire

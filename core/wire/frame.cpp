@@ -23,7 +23,7 @@ void append_checksum(std::string* frame) {
 
 Result<Bytes> checked_content(Bytes frame, const char* what) {
   if (frame.size() < sizeof(uint32_t))
-    return Status(Code::kCorrupt, fmt::format("{}: cut short", what));
+    return Status(Code::kCorrupt, fmt::format("{}: truncated", what));
   Bytes content = frame.substr(0, frame.size() - sizeof(uint32_t));
   Decoder sum(frame.substr(content.size()));
   if (sum.u32() != crc32c(0, content))

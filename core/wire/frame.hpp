@@ -1,4 +1,4 @@
-// What travels in one transport message: a kind, then the body of that kind.
+// The framing of a transport message: a kind followed by a body.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,7 @@ namespace kvstore::wire {
 namespace {
 
 constexpr Bytes kHelloMagic = "KVSH";
-// Fewest bytes that an element of each list takes.
+// Minimum encoded size of an element of each list.
 constexpr size_t kApiBytesMin = 2;
 constexpr size_t kPluginBytesMin = 1;
 constexpr size_t kAddressBytesMin = 10;
@@ -20,7 +20,7 @@ constexpr uint64_t kBootstrap = 1;
 constexpr uint64_t kMemberHashes = 4;
 
 Status corrupt_hello(const char* what) {
-  return Status(Code::kCorrupt, fmt::format("hello: {}", what));
+  return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
 }
 
 std::string encode_extension(const Hello& hello) {
@@ -84,10 +84,10 @@ std::string encode_with(const Hello& hello, size_t members, size_t plugins) {
 }
 
 Status check_versions(uint32_t theirs_min, uint32_t theirs_max) {
-  if (theirs_min > theirs_max) return corrupt_hello("version range is upside down");
+  if (theirs_min > theirs_max) return corrupt_hello("inverted version range");
   if (theirs_min <= kVersionMax && theirs_max >= kVersionMin) return Status();
   return Status(Code::kIncompatible,
-                fmt::format("hello: the peer has feature levels {}..{}, this node {}..{}",
+                fmt::format("handshake: the peer has feature levels {}..{}, this node has {}..{}",
                             theirs_min, theirs_max, kVersionMin, kVersionMax));
 }
 
@@ -122,22 +122,22 @@ Result<std::string> encode_hello(const Hello& hello) {
       plugins--;
     } else {
       return Status(Code::kInvalid,
-                    fmt::format("hello: names and addresses take {} bytes, above {}", out.size(),
-                                kHelloBytesMax));
+                    fmt::format("handshake: names and addresses take {} bytes; the limit is {}",
+                                out.size(), kHelloBytesMax));
     }
   }
 }
 
 Result<Hello> decode_hello(Bytes bytes) {
   if (bytes.size() > kHelloBytesMax) return corrupt_hello("too large");
-  auto content = checked_content(bytes, "hello");
+  auto content = checked_content(bytes, "handshake");
   if (!content) return content.status();
   Decoder d(*content);
   if (d.raw(kHelloMagic.size()) != kHelloMagic) return corrupt_hello("not a kvstore node");
   Hello hello;
   hello.version_min = d.u32();
   hello.version_max = d.u32();
-  if (!d.ok()) return corrupt_hello("cut short");
+  if (!d.ok()) return corrupt_hello("truncated");
   if (Status s = check_versions(hello.version_min, hello.version_max); !s) return s;
   Bytes cluster = d.raw(hello.cluster.size());
   std::copy(cluster.begin(), cluster.end(), hello.cluster.begin());
@@ -146,8 +146,8 @@ Result<Hello> decode_hello(Bytes bytes) {
   hello.raft_address = d.bytes();
   take_lists(d, &hello);
   take_extension(d.bytes(), &hello);
-  if (!d.ok()) return corrupt_hello("malformed or cut short");
-  if (!d.done()) return corrupt_hello("bytes behind its end");
+  if (!d.ok()) return corrupt_hello("malformed or truncated");
+  if (!d.done()) return corrupt_hello("trailing bytes");
   if (hello.node == 0) return corrupt_hello("node id 0");
   return hello;
 }

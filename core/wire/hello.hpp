@@ -1,4 +1,4 @@
-// The first thing that two nodes tell each other on a connection.
+// The handshake that two nodes exchange at the start of a connection.
 #pragma once
 
 #include <array>
@@ -13,7 +13,7 @@
 
 namespace kvstore::wire {
 
-using ClusterId = std::array<uint8_t, 16>;  // a UUID; all zero while a node belongs to none
+using ClusterId = std::array<uint8_t, 16>;  // a UUID; all zero until the node joins a cluster
 std::string cluster_id_text(const ClusterId& id);
 
 struct HelloMember {
@@ -34,12 +34,12 @@ struct Hello {
   uint32_t version_min = kVersionMin;
   uint32_t version_max = kVersionMax;
   std::vector<std::string> plugins;  // "role=id/version"
-  // The members that the sender knows; cut at the end when they do not fit kHelloBytesMax.
+  // The members known to the sender, truncated to fit kHelloBytesMax.
   std::vector<HelloMember> members;
-  // A hash of each member's address, of all of them.
+  // A hash of each member's address.  Never truncated.
   std::vector<uint64_t> member_hashes;
-  // The sender has neither log entries nor state, and a hash of its `initial_members` (0: none).
-  // Older versions do not say.
+  // Whether the sender has neither log entries nor state, and a hash of its `initial_members` (0:
+  // none).  Older versions omit both.
   bool empty = false;
   uint64_t initial_members = 0;
   bool operator==(const Hello&) const = default;
@@ -47,8 +47,8 @@ struct Hello {
 
 inline constexpr size_t kHelloBytesMax = 4096;
 
-// At most kHelloBytesMax bytes, dropping trailing members and plugins when needed.  INVALID when it
-// cannot fit.
+// Encodes at most kHelloBytesMax bytes, dropping trailing members and plugins when needed.  INVALID
+// when it cannot fit.
 Result<std::string> encode_hello(const Hello& hello);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
 // overlap those of this build.

@@ -1,4 +1,4 @@
-// How large a message between nodes may be.  All other limits on messages derive from these.
+// Size limits for messages between nodes.  All other limits on messages derive from these.
 #pragma once
 
 #include <cstdint>
@@ -6,13 +6,13 @@
 namespace kvstore::wire {
 
 // Every node accepts messages of this size, whatever it is configured to send, so that members with
-// different settings understand each other.  The largest append, command and result that any
-// configuration allows fit (tests/unit/host/config_files_test.cpp).  A change takes a new feature
-// level.
+// different settings can interoperate.  The largest append, command and result that any
+// configuration allows fit (tests/unit/host/config_files_test.cpp).  A change requires a new
+// feature level.
 inline constexpr uint64_t kMessageBytesMax = 72 << 20;
-// The same for every node of a cluster of the lowest feature level.
+// The corresponding limit at the lowest feature level.
 inline constexpr uint64_t kMessageBytesMaxLowestLevel = 2 << 20;
-// Upper bound of what a message holds beside its entries, command or result.
+// Maximum size of a message excluding its entries, command or result.
 inline constexpr uint64_t kMessageHeadBytesMax = 512;
 
 }  // namespace kvstore::wire

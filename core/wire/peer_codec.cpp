@@ -37,7 +37,7 @@ class FrameReader {
       return;
     }
     in_ = Decoder(*content);
-    if (in_.u8() != static_cast<uint8_t>(kind)) reject("another kind of frame");
+    if (in_.u8() != static_cast<uint8_t>(kind)) reject("unexpected frame kind");
   }
 
   Decoder& in() { return in_; }
@@ -62,8 +62,8 @@ class FrameReader {
 
   // Call once at the end.
   Status done() {
-    if (!in_.ok()) reject("malformed or cut short");
-    if (!in_.done()) reject("bytes behind its end");
+    if (!in_.ok()) reject("malformed or truncated");
+    if (!in_.done()) reject("trailing bytes");
     return failed_;
   }
 
@@ -130,7 +130,7 @@ Result<ForwardRequest> decode_forward_request(const SharedBytes& payload) {
 }
 
 Result<ForwardResponse> decode_forward_response(const SharedBytes& payload) {
-  FrameReader reader(payload, FrameKind::kForwardResponse, "answer to a forwarded request");
+  FrameReader reader(payload, FrameKind::kForwardResponse, "response to a forwarded request");
   ForwardResponse m;
   m.request = reader.in().varint();
   m.code = reader.code();
@@ -152,7 +152,7 @@ Result<ControlRequest> decode_control_request(const SharedBytes& payload) {
 }
 
 Result<ControlResponse> decode_control_response(const SharedBytes& payload) {
-  FrameReader reader(payload, FrameKind::kControlResponse, "answer to a control request");
+  FrameReader reader(payload, FrameKind::kControlResponse, "control response");
   ControlResponse m;
   m.request = reader.in().varint();
   m.code = reader.code();

@@ -10,10 +10,9 @@
 
 namespace kvstore::wire {
 
-// A command that the sender's client wants proposed.  The receiver proposes it if it leads, and
-// never forwards it again.
+// A client's command.  The receiver proposes it if it is the leader, and never forwards it again.
 struct ForwardRequest {
-  uint64_t request = 0;  // the sender's number for the answer
+  uint64_t request = 0;  // chosen by the sender, echoed in the response
   uint64_t timeout_ms = 0;
   SharedBytes command;  // kv::encode_command
   bool operator==(const ForwardRequest&) const = default;
@@ -21,8 +20,9 @@ struct ForwardRequest {
 
 struct ForwardResponse {
   uint64_t request = 0;
-  Code code =
-      Code::kOk;  // NOT_LEADER, BUSY: not proposed; INDETERMINATE: perhaps; OK: `result` says
+  // NOT_LEADER, BUSY: not proposed.  INDETERMINATE: possibly proposed.  OK: `result` has the
+  // outcome.
+  Code code = Code::kOk;
   std::string message;
   uint64_t term = 0;
   uint64_t index = 0;

@@ -26,7 +26,7 @@ constexpr size_t kHeaderBytesTypical = 80;
 // Term, kind, checksum and size of one entry take at least and at most this many bytes.
 constexpr size_t kEntryBytesMin = 7;
 constexpr size_t kEntryBytesMax = 26;
-// Entries that memory is taken for before they were read.
+// Maximum number of entries to reserve memory for before decoding them.
 constexpr uint64_t kReserveMax = 1024;
 
 Status corrupt_message(std::string what) {
@@ -56,7 +56,7 @@ void put_fields(Encoder& e, const Message& m) {
   put_id(e, m.log);
   e.varint(m.commit.value);
   e.varint(m.match.value);
-  // A heartbeat has no hint.  Older versions pass over what is in its place.
+  // A heartbeat has no hint.  Older versions ignore these fields.
   const bool heartbeat = m.type == MessageType::kHeartbeat;
   put_id(e, heartbeat ? LogId{{m.holding.id.value}, m.holding.index} : m.hint);
   e.varint(m.rejected.value);
@@ -66,10 +66,10 @@ void put_fields(Encoder& e, const Message& m) {
   e.varint(m.entries.size());
 }
 
-// What put_fields() wrote but for the number of entries.
+// Reads the fields written by put_fields(), except for the entry count.
 Status take_fields(Decoder& d, Message* m) {
   if (d.u8() != static_cast<uint8_t>(FrameKind::kRaft))
-    return corrupt_message("another kind of frame");
+    return corrupt_message("unexpected frame kind");
   uint8_t type = d.u8();
   if (d.ok() && (type < static_cast<uint8_t>(MessageType::kPreVote) ||
                  type > static_cast<uint8_t>(MessageType::kTimeoutNow)))
@@ -98,18 +98,18 @@ Status take_fields(Decoder& d, Message* m) {
   m->read_round = d.varint();
   m->token = d.varint();
   m->promise_ms = d.varint();
-  if (!d.ok()) return corrupt_message("header malformed or cut short");
+  if (!d.ok()) return corrupt_message("header malformed or truncated");
   if (!m->from || !m->to) return corrupt_message("node id 0");
   return Status();
 }
 
-// An entry's description, checked against the one before it; its data come later.
+// Reads an entry's header and checks it against the previous entry.  Its data comes later.
 Status take_entry(Decoder& d, const Message& m, const LogId& before, Entry* entry, uint64_t* size) {
   entry->id = LogId{Term{d.varint()}, before.index + 1};
   uint64_t kind = d.varint();
   entry->crc = d.u32();
   *size = d.varint();
-  if (!d.ok()) return corrupt_message("entries malformed or cut short");
+  if (!d.ok()) return corrupt_message("entries malformed or truncated");
   uint64_t index = entry->id.index.value;
   if (index == 0) return corrupt_message("indexes overflow");
   if (entry->id.term < before.term)
@@ -140,12 +140,12 @@ Status take_data(const SharedBytes& payload, size_t offset, const std::vector<ui
   for (size_t i = 0; i < sizes.size(); i++) {
     Entry& entry = m->entries[i];
     if (sizes[i] > payload.size() - offset)
-      return corrupt_message(fmt::format("entry {}: data cut short", entry.id.index.value));
+      return corrupt_message(fmt::format("entry {}: data truncated", entry.id.index.value));
     entry.data = payload.slice(offset, sizes[i]);
     offset += sizes[i];
     if (Status s = check_entry(entry); !s) return s;
   }
-  if (offset != payload.size()) return corrupt_message("bytes behind its end");
+  if (offset != payload.size()) return corrupt_message("trailing bytes");
   return Status();
 }
 
@@ -197,9 +197,9 @@ Result<Message> decode_message(const SharedBytes& payload) {
   }
   size_t header_bytes = payload.size() - d.remaining();
   uint32_t sum = d.u32();
-  if (!d.ok()) return corrupt_message("checksum cut short");
+  if (!d.ok()) return corrupt_message("checksum truncated");
   if (sum != crc32c(0, payload.view().substr(0, header_bytes)))
-    return corrupt_message("wrong checksum of the header");
+    return corrupt_message("wrong checksum in the header");
   Status s = take_data(payload, payload.size() - d.remaining(), sizes, &m);
   if (!s) return s;
   return m;

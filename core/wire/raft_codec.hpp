@@ -1,4 +1,4 @@
-// Raft messages as bytes.
+// Encoding and decoding of Raft messages.
 #pragma once
 
 #include <cstdint>
@@ -18,10 +18,12 @@ struct EncodedMessage {
 
 EncodedMessage encode_message(const raft::Message& message);
 
-// Untrusted bytes to a validated message: every count and length fits, the entries are contiguous,
-// start after `log` and have non-decreasing terms not above the message's, and every entry's
-// checksum holds.  Entry data are slices of `payload`, which stays alive with them.  CORRUPT names
-// what is wrong.
+// Decodes untrusted bytes.  Returns CORRUPT, with the reason, unless:
+// - Every count and length fits the input.
+// - The entries are contiguous and start after `log`.
+// - Their terms never decrease and do not exceed the message's term.
+// - Every entry's checksum is correct.
+// The entries' data are slices of `payload` and keep it alive.
 Result<raft::Message> decode_message(const SharedBytes& payload);
 
 }  // namespace kvstore::wire

@@ -14,10 +14,10 @@ namespace kvstore::wire {
 namespace {
 
 constexpr Bytes kFileMagic = "KVSFILE\n";
-// Magic, format u32, bytes of the body u32; for ever, so that a newer format is known for one.
+// Magic, format u32, body size u32.  This never changes, so newer formats can be recognised.
 constexpr size_t kFileStartBytes = 8 + 4 + 4;
 constexpr size_t kChecksumBytes = 4;
-// Least bytes of a member: id, two empty strings, flags.
+// Minimum size of a member: id, two empty strings, flags.
 constexpr size_t kMemberBytesMin = 8 + 1 + 1 + 1;
 constexpr uint8_t kVoter = 1;
 
@@ -51,7 +51,7 @@ Result<SnapshotFileHeader> decode_body(Bytes body) {
   if (header.cluster == std::array<uint8_t, 16>{} || header.node == 0 ||
       header.last.index.value == 0 || header.last.term.value == 0 || header.members.empty() ||
       header.compacted_revision > header.revision)
-    return corrupt_file("its header says what cannot be");
+    return corrupt_file("invalid values in the header");
   return header;
 }
 
@@ -97,7 +97,7 @@ Status SnapshotFileReader::feed(Bytes piece) {
   return failed_;
 }
 
-// Takes what belongs to the header; the stream begins once that is complete.
+// Consumes header bytes from `piece`, and starts the stream once the header is complete.
 Status SnapshotFileReader::take_header(Bytes* piece) {
   size_t wanted = kFileStartBytes;
   for (;;) {
@@ -105,8 +105,7 @@ Status SnapshotFileReader::take_header(Bytes* piece) {
     buffer_.append(piece->substr(0, missing));
     piece->remove_prefix(missing);
     const Bytes magic = Bytes(buffer_).substr(0, kFileMagic.size());
-    if (magic != kFileMagic.substr(0, magic.size()))
-      return corrupt_file("this is no kvstore snapshot");
+    if (magic != kFileMagic.substr(0, magic.size())) return corrupt_file("not a kvstore snapshot");
     if (buffer_.size() < kFileStartBytes) return Status();
     if (wanted > kFileStartBytes && buffer_.size() == wanted) break;
     Decoder d(Bytes(buffer_).substr(kFileMagic.size()));
@@ -114,18 +113,18 @@ Status SnapshotFileReader::take_header(Bytes* piece) {
     const uint32_t body_bytes = d.u32();
     if (format != kSnapshotFileFormat) {
       return Status(Code::kUnsupported,
-                    fmt::format("snapshot file: its format {} is not known to this program, which "
+                    fmt::format("snapshot file: format {} is unknown; this program "
                                 "reads format {}",
                                 format, kSnapshotFileFormat));
     }
     if (body_bytes > kSnapshotFileHeaderBytesMax) {
-      return corrupt_file(
-          fmt::format("a header of {} bytes, above {}", body_bytes, kSnapshotFileHeaderBytesMax));
+      return corrupt_file(fmt::format("header of {} bytes exceeds the limit of {}", body_bytes,
+                                      kSnapshotFileHeaderBytesMax));
     }
     if (wanted > kFileStartBytes) return Status();  // the piece is used up
     wanted = kFileStartBytes + body_bytes + kChecksumBytes;
   }
-  Result<Bytes> content = checked_content(buffer_, "snapshot file: its header");
+  Result<Bytes> content = checked_content(buffer_, "snapshot file: header");
   if (!content) return content.status();
   Result<SnapshotFileHeader> header = decode_body(content->substr(kFileStartBytes));
   if (!header) return header.status();
@@ -151,13 +150,13 @@ Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
 Status SnapshotFileReader::check_feature_level() const {
   if (feature_level_ <= kVersionMax) return Status();
   return {Code::kUnsupported,
-          fmt::format("its data have feature level {}, but this version of kvstore supports at "
+          fmt::format("its data has feature level {}, but this version of kvstore supports at "
                       "most {}: install a newer version",
                       feature_level_, kVersionMax)};
 }
 
 Status SnapshotFileReader::finish() {
-  if (failed_.is_ok() && !stream_) failed_ = corrupt_file("it ends within its header");
+  if (failed_.is_ok() && !stream_) failed_ = corrupt_file("truncated header");
   if (failed_.is_ok()) failed_ = stream_->finish();
   return failed_;
 }

@@ -19,13 +19,13 @@ enum : uint8_t { kChunkFrame = 1, kTrailerFrame = 2, kConfigurationFrame = 3 };
 inline constexpr size_t kFrameHeadBytes = 1 + 4 + 4;
 // Trailer: pairs u64, bytes of keys and values u64.
 inline constexpr size_t kTrailerBytes = 8 + 8;
-// Most bytes of a chunk's body: full, or one pair alone.
+// Maximum size of a chunk's body: a full chunk or a single large pair.
 inline constexpr size_t kChunkBodyBytesMax =
     kSnapshotChunkBytes > kSnapshotPairBytesMax ? kSnapshotChunkBytes : kSnapshotPairBytesMax;
-// Space, and the lengths of one key and value, take at most this much of a body.
+// Maximum encoded size of the space number plus one key length and one value length.
 inline constexpr size_t kPairOverheadMax = 16;
 
-// The checksum of a frame, over all frames up to it.
+// Returns a frame's checksum, which also covers all preceding frames.
 uint32_t chain_checksum(uint32_t chain, uint8_t type, Bytes body);
 
 }  // namespace kvstore::wire

@@ -1,4 +1,4 @@
-// The stream's opaque header of snapshot_stream.hpp.
+// Encoding and decoding of SnapshotHeader (snapshot_stream.hpp).
 #include <algorithm>
 
 #include <fmt/format.h>
@@ -40,7 +40,7 @@ Result<std::string> encode_snapshot_header(const SnapshotHeader& header) {
       Code::kUnsupported,
       fmt::format(
           "the configuration of the cluster is too large for snapshots of the "
-          "lowest feature level ({} bytes, above {}): install a newer version on all members",
+          "lowest feature level ({} bytes, limit {}): install a newer version on all members",
           out.size(), SnapshotHeader::kBytesMax));
 }
 
@@ -48,7 +48,7 @@ Result<SnapshotHeader> decode_snapshot_header(Bytes bytes) {
   auto content = checked_content(bytes, "snapshot header");
   if (!content) return content.status();
   Decoder d(*content);
-  if (d.raw(kHeaderMagic.size()) != kHeaderMagic) return corrupt_header("this is not one");
+  if (d.raw(kHeaderMagic.size()) != kHeaderMagic) return corrupt_header("wrong magic number");
   SnapshotHeader header;
   header.format = d.u8();
   if (header.format < kWithConfiguration || header.format > kFormatMax)
@@ -62,8 +62,8 @@ Result<SnapshotHeader> decode_snapshot_header(Bytes bytes) {
   header.meta.last.index.value = d.u64();
   const bool complete = header.format == kWithConfiguration;
   Bytes encoded = complete ? d.bytes() : Bytes();
-  if (!d.ok()) return corrupt_header("malformed or cut short");
-  if (!d.done()) return corrupt_header("bytes behind its end");
+  if (!d.ok()) return corrupt_header("malformed or truncated");
+  if (!d.done()) return corrupt_header("trailing bytes");
   if (header.from == 0) return corrupt_header("node id 0");
   if (header.meta.last.term.value > header.term)
     return corrupt_header("its last entry's term is above the sender's");

@@ -35,10 +35,10 @@ Status check_head(const FrameHead& head) {
   if (head.type < kChunkFrame || head.type > kConfigurationFrame)
     return corrupt_snapshot(fmt::format("frame type {} is unknown", head.type));
   if (head.type == kTrailerFrame && head.body_bytes != kTrailerBytes)
-    return corrupt_snapshot(fmt::format("a trailer of {} bytes", head.body_bytes));
+    return corrupt_snapshot(fmt::format("invalid trailer of {} bytes", head.body_bytes));
   if (head.body_bytes > kChunkBodyBytesMax)
-    return corrupt_snapshot(
-        fmt::format("a chunk of {} bytes, above {}", head.body_bytes, kChunkBodyBytesMax));
+    return corrupt_snapshot(fmt::format("chunk of {} bytes exceeds the limit of {}",
+                                        head.body_bytes, kChunkBodyBytesMax));
   return Status();
 }
 
@@ -49,10 +49,10 @@ Status SnapshotReader::feed(Bytes piece) {
   return failed_;
 }
 
-// Takes the next unit of the stream from the piece: in place when the piece holds it whole,
-// otherwise through the buffer, which so never holds more than one unit.
+// Consumes the next unit (stream start or frame).  It is processed in place if `piece` contains all
+// of it, and buffered otherwise.  The buffer never holds more than one unit.
 Status SnapshotReader::take(Bytes* piece) {
-  if (trailer_seen_) return corrupt_snapshot("bytes behind the trailer");
+  if (trailer_seen_) return corrupt_snapshot("bytes after the trailer");
   size_t wanted = kStreamStartBytes;
   if (started_) {
     wanted = kFrameHeadBytes;
@@ -77,8 +77,8 @@ Status SnapshotReader::take(Bytes* piece) {
   return s;
 }
 
-// The size of the frame that begins in the buffer or, when that is empty, in the piece; of its head
-// alone while that is incomplete.
+// Sets *bytes to the size of the frame that begins in the buffer or, if that is empty, in `piece`.
+// Leaves *bytes unchanged while the frame's head is incomplete.
 Status SnapshotReader::next_frame_bytes(Bytes piece, size_t* bytes) const {
   Bytes start = buffer_.empty() ? piece : Bytes(buffer_);
   if (start.size() < kFrameHeadBytes) return Status();
@@ -104,7 +104,7 @@ Status SnapshotReader::take_unit(Bytes unit) {
   if (head.type == kChunkFrame) return take_chunk(body);
   if (head.type == kTrailerFrame) return take_trailer(body);
   if (any_ || !configuration_.empty() || body.empty())
-    return corrupt_snapshot("a configuration that is empty or not at the beginning");
+    return corrupt_snapshot("the configuration is empty or not at the beginning");
   configuration_ = body;
   return Status();
 }
@@ -149,8 +149,9 @@ Status SnapshotReader::take_trailer(Bytes body) {
   uint64_t pairs = d.u64();
   uint64_t bytes = d.u64();
   if (!d.done() || pairs != pairs_ || bytes != bytes_)
-    return corrupt_snapshot(fmt::format("{} pairs of {} bytes came, the trailer tells of {} of {}",
-                                        pairs_, bytes_, pairs, bytes));
+    return corrupt_snapshot(
+        fmt::format("received {} pairs ({} bytes), but the trailer records {} pairs ({} bytes)",
+                    pairs_, bytes_, pairs, bytes));
   trailer_seen_ = true;
   return Status();
 }

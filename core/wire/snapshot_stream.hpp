@@ -16,21 +16,20 @@
 
 namespace kvstore::wire {
 
-// Travels as the stream's opaque header, which the transport limits to 4 KiB, closed by a checksum.
+// Sent as the stream's opaque header, which the transport limits to 4 KiB.  Ends with a checksum.
 //
-// The configuration of a large cluster takes more.  From feature level 4 on (format 2) it is
-// therefore the first frame of the stream, and the decoded header has none until
-// take_configuration.
+// The configuration of a large cluster exceeds that limit.  From feature level 4 (format 2), it is
+// therefore the first frame of the stream, and take_configuration() adds it to the decoded header.
 struct SnapshotHeader {
   static constexpr size_t kBytesMax = 4096;
 
   uint8_t format = 2;
-  uint64_t term = 0;  // the sender's, as leader
+  uint64_t term = 0;  // the sending leader's term
   uint64_t from = 0;
   std::array<uint8_t, 16> cluster{};
   raft::SnapshotMeta meta;
 
-  // What write_snapshot has to put into the stream; empty for format 1.
+  // The configuration to pass to write_snapshot(); empty for format 1.
   std::string stream_configuration() const;
 };
 // UNSUPPORTED when format 1 needs more than kBytesMax.
@@ -39,22 +38,22 @@ Result<std::string> encode_snapshot_header(const SnapshotHeader& header);
 // UNSUPPORTED for a newer format.
 Result<SnapshotHeader> decode_snapshot_header(Bytes bytes);
 
-// A chunk is at most this large, or one pair alone.
+// Maximum size of a chunk, unless it consists of a single pair.
 inline constexpr size_t kSnapshotChunkBytes = 256 << 10;
-// The largest pair: the longest key and the largest stored value with what is around them.
+// The largest pair: the longest key and the largest stored value plus overhead.
 inline constexpr size_t kSnapshotPairBytesMax = (1 << 20) + (192 << 10);
 
-// Makes the stream of all spaces of a view, a bounded piece at a time.  The bytes depend only on
-// the content, not on the engine that holds it. Lifecycle: next() until it says that there is
-// nothing more, or fails; the view outlives it.
+// Produces the snapshot stream for all spaces of a view, in bounded pieces.  The bytes depend only
+// on the content, not on the storage engine.
+// Lifecycle: call next() until it returns false or fails.  The view must outlive this object.
 class SnapshotFrames {
  public:
-  // `chain`: what the checksums start from; a reader needs the same.  `configuration`: encoded, at
-  // most kSnapshotChunkBytes; empty: the stream has none.
+  // `chain` is the initial checksum; the reader must use the same one.  `configuration` is the
+  // encoded configuration, at most kSnapshotChunkBytes, or empty to omit it.
   explicit SnapshotFrames(kv::View* view, uint32_t chain = 0, std::string configuration = {})
       : view_(view), body_(std::move(configuration)), chain_(chain) {}
-  // Appends the next piece of the stream; false, and nothing appended, behind its end.  Errors: the
-  // view's; CORRUPT for a pair above kSnapshotPairBytesMax.
+  // Appends the next piece of the stream.  At the end, appends nothing and returns false.
+  // Errors: those of the view; CORRUPT for a pair larger than kSnapshotPairBytesMax.
   Result<bool> next(std::string* out);
 
  private:
@@ -62,8 +61,8 @@ class SnapshotFrames {
   void send(uint8_t type, std::string* out);
 
   kv::View* view_;
-  std::unique_ptr<kv::Cursor> cursor_;  // of space_; null: not begun
-  bool standing_ = false;               // at a pair that is not taken yet
+  std::unique_ptr<kv::Cursor> cursor_;  // over space_; null until opened
+  bool standing_ = false;               // the cursor is at an unconsumed pair
   std::string body_;
   uint32_t space_ = 0;
   uint32_t chain_;
@@ -73,8 +72,8 @@ class SnapshotFrames {
   bool ended_ = false;
 };
 
-// The whole stream, piece by piece, to `sink`, which may block; its error stops the walk and is
-// returned.
+// Writes the whole stream to `sink` in pieces.  The sink may block.  If it fails, its error is
+// returned immediately.
 Status write_snapshot(kv::View& view, const std::function<Status(Bytes chunk)>& sink,
                       std::string configuration = {});
 
@@ -84,19 +83,19 @@ struct SnapshotPair {
   Bytes value;
 };
 
-// Takes the stream in pieces of any size, checks it and delivers pairs in order.
+// Reads the stream in pieces of any size, checks it and delivers pairs in order.
 // Lifecycle: feed() each piece, then finish().  After an error every call returns it again.
 class SnapshotReader {
  public:
   using Sink = std::function<Status(std::span<const SnapshotPair>)>;
-  // `chain`: what the writer's checksums started from.
+  // `chain` is the initial checksum that the writer used.
   explicit SnapshotReader(Sink sink, uint32_t chain = 0) : sink_(std::move(sink)), chain_(chain) {}
-  // CORRUPT for a wrong checksum, order (pairs must ascend), size or anything behind the trailer;
+  // CORRUPT for a wrong checksum, order (pairs must ascend), size or anything after the trailer;
   // UNSUPPORTED for a newer version of the stream.
   Status feed(Bytes piece);
   // CORRUPT unless the trailer was seen and its counts agree.
   Status finish();
-  // The configuration frame's content; empty: none came.
+  // The configuration frame's content; empty if there was none.
   const std::string& configuration() const { return configuration_; }
   // Pairs delivered, and the bytes of their keys and values.
   uint64_t pairs() const { return pairs_; }

@@ -64,8 +64,8 @@ Result<bool> SnapshotFrames::fill() {
     const size_t pair_bytes = key.size() + value.size() + kPairOverheadMax;
     if (pair_bytes > kSnapshotPairBytesMax)
       return Status(Code::kCorrupt,
-                    fmt::format("snapshot: a pair of space {} has {} bytes, above {}", space_,
-                                pair_bytes, kSnapshotPairBytesMax));
+                    fmt::format("snapshot: a pair in space {} has {} bytes; the limit is {}",
+                                space_, pair_bytes, kSnapshotPairBytesMax));
     if (!body_.empty() && body_.size() + pair_bytes > kSnapshotChunkBytes) return true;
     Encoder e(&body_);
     if (body_.empty()) e.varint(space_);

@@ -134,7 +134,7 @@ TEST_CASE("what is cut, damaged, something else or refused leaves no file") {
       {"cut before the last frame", binary(bytes.substr(0, bytes.size() - 25)), 3, "cut"},
       {"cut connection", binary(bytes, Reply::Action::kCutBody), 3, ""},
       {"a flipped bit", binary(flipped), 5, "wrong checksum"},
-      {"no snapshot", binary("{\"hello\": 1}"), 5, "no kvstore snapshot"},
+      {"no snapshot", binary("{\"hello\": 1}"), 5, "not a kvstore snapshot"},
       {"nothing", binary(""), 3, "cut"},
       {"refused", error_reply(400, "invalid", false, "no"), 5, ""},
   };

@@ -86,7 +86,7 @@ TEST_CASE("no damaged hello is let in") {
 TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   Status s = decode_hello(*encode_hello(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
-  CHECK(s.message() == "hello: the peer has feature levels 5..7, this node 3..4");
+  CHECK(s.message() == "handshake: the peer has feature levels 5..7, this node has 3..4");
   CHECK(decode_hello(*encode_hello(with_versions(0, 0))).status().code() == Code::kIncompatible);
   CHECK(decode_hello(*encode_hello(with_versions(1, 7))).is_ok());
   CHECK(decode_hello(*encode_hello(with_versions(2, 1))).status().code() == Code::kCorrupt);
@@ -113,17 +113,16 @@ TEST_CASE("what is wrong is named") {
     CHECK(s.code() == Code::kCorrupt);
     return s.message();
   };
-  CHECK(message(std::string(kHelloBytesMax + 1, 'x')) == "hello: too large");
+  CHECK(message(std::string(kHelloBytesMax + 1, 'x')) == "handshake: too large");
   CHECK(message(forged(sample(), [](std::string& b) { b[0] = 'X'; })) ==
-        "hello: not a kvstore node");
-  CHECK(message(forged(sample(), [](std::string& b) { b += 'x'; })) ==
-        "hello: bytes behind its end");
+        "handshake: not a kvstore node");
+  CHECK(message(forged(sample(), [](std::string& b) { b += 'x'; })) == "handshake: trailing bytes");
   CHECK(message(forged(sample(), [](std::string& b) { b.resize(40); })) ==
-        "hello: malformed or cut short");
-  CHECK(message(forged(sample(), [](std::string& b) { b.resize(10); })) == "hello: cut short");
+        "handshake: malformed or truncated");
+  CHECK(message(forged(sample(), [](std::string& b) { b.resize(10); })) == "handshake: truncated");
   Hello nobody = sample();
   nobody.node = 0;
-  CHECK(message(*encode_hello(nobody)) == "hello: node id 0");
+  CHECK(message(*encode_hello(nobody)) == "handshake: node id 0");
 }
 
 }  // namespace kvstore::wire::test

@@ -74,23 +74,21 @@ TEST_CASE("no damaged request or answer is let in") {
 }
 
 TEST_CASE("what is wrong is named") {
-  CHECK(decode_control_request(shared("abc")).status().message() == "control request: cut short");
+  CHECK(decode_control_request(shared("abc")).status().message() == "control request: truncated");
   CHECK(decode_control_request(shared("abcdef")).status().message() ==
         "control request: wrong checksum");
   CHECK(decode_control_request(shared(encode(control_response()))).status().message() ==
-        "control request: another kind of frame");
+        "control request: unexpected frame kind");
   auto extended = forged(encode(control_request()), [](std::string& f) { f += "x"; });
-  CHECK(decode_control_request(extended).status().message() ==
-        "control request: bytes behind its end");
+  CHECK(decode_control_request(extended).status().message() == "control request: trailing bytes");
   auto cut = forged(encode(control_request()), [](std::string& f) { f.pop_back(); });
   CHECK(decode_control_request(cut).status().message() ==
-        "control request: malformed or cut short");
+        "control request: malformed or truncated");
   auto code = forged(encode(control_response()), [](std::string& f) { f[2] = 1; });
-  CHECK(decode_control_response(code).status().message().starts_with(
-      "answer to a control request: code "));
+  CHECK(decode_control_response(code).status().message().starts_with("control response: code "));
   auto long_length = forged(encode(ForwardRequest()), [](std::string& f) { f.back() = 100; });
   CHECK(decode_forward_request(long_length).status().message() ==
-        "forwarded request: malformed or cut short");
+        "forwarded request: malformed or truncated");
 }
 
 }  // namespace kvstore::wire::test

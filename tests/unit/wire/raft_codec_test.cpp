@@ -207,7 +207,7 @@ TEST_CASE("entries outside an append and counts beyond the bytes are refused") {
 TEST_CASE("another kind of frame and unknown flags are refused") {
   std::string bytes = join(encode_message(sample_reply()));
   bytes[0] = 2;
-  CHECK(decode(bytes).status().message() == "raft message: another kind of frame");
+  CHECK(decode(bytes).status().message() == "raft message: unexpected frame kind");
   bytes[0] = 1;
   bytes[2] = 16;
   CHECK(decode(bytes).status().message() == "raft message: flags 0x10 are unknown");

@@ -148,9 +148,8 @@ TEST_CASE("the header of one file before the data of another is refused") {
 }
 
 TEST_CASE("what is no snapshot, and what is of a newer format, is told apart") {
-  CHECK(read("", 1).status.message() == "snapshot file: it ends within its header");
-  CHECK(read("PK\3\4 some archive", 4).status.message() ==
-        "snapshot file: this is no kvstore snapshot");
+  CHECK(read("", 1).status.message() == "snapshot file: truncated header");
+  CHECK(read("PK\3\4 some archive", 4).status.message() == "snapshot file: not a kvstore snapshot");
   std::string newer = joined(pieces_of(sample(), {}));
   newer[8] = 2;
   const Read got = read(newer, 100);
@@ -159,22 +158,23 @@ TEST_CASE("what is no snapshot, and what is of a newer format, is told apart") {
   std::string large = newer;
   large[8] = 1;
   large[15] = 1;  // a header of 16 MiB is not waited for
-  CHECK(read(large, 100).status.message().find("above 1048576") != std::string::npos);
+  CHECK(read(large, 100).status.message().find("exceeds the limit of 1048576") !=
+        std::string::npos);
 }
 
 TEST_CASE("a header that cannot be is refused") {
   SnapshotFileHeader h = sample();
   h.cluster.fill(0);
-  CHECK(refusal(h) == "snapshot file: its header says what cannot be");
+  CHECK(refusal(h) == "snapshot file: invalid values in the header");
   h = sample();
   h.last.index = {0};
-  CHECK(refusal(h) == "snapshot file: its header says what cannot be");
+  CHECK(refusal(h) == "snapshot file: invalid values in the header");
   h = sample();
   h.members.clear();
-  CHECK(refusal(h) == "snapshot file: its header says what cannot be");
+  CHECK(refusal(h) == "snapshot file: invalid values in the header");
   h = sample();
   h.compacted_revision = 42;
-  CHECK(refusal(h) == "snapshot file: its header says what cannot be");
+  CHECK(refusal(h) == "snapshot file: invalid values in the header");
 }
 
 TEST_CASE("a reader's sink can end it") {

@@ -212,14 +212,14 @@ TEST_CASE("content that the checksums cannot judge is judged") {
   CHECK(Forger().frame(kChunkFrame, std::string("\0\5a", 3)).refusal() ==
         "snapshot: malformed chunk");
   CHECK(Forger().frame(4, "").refusal() == "snapshot: frame type 4 is unknown");
-  CHECK(Forger().frame(kTrailerFrame, "x").refusal() == "snapshot: a trailer of 1 bytes");
+  CHECK(Forger().frame(kTrailerFrame, "x").refusal() == "snapshot: invalid trailer of 1 bytes");
   CHECK(Forger().frame(kChunkFrame, std::string(kChunkBodyBytesMax + 1, 'x')).refusal() ==
-        "snapshot: a chunk of 1245185 bytes, above 1245184");
+        "snapshot: chunk of 1245185 bytes exceeds the limit of 1245184");
   CHECK(Forger().chunk(0, {"a"}).trailer(2, 1).refusal() ==
-        "snapshot: 1 pairs of 1 bytes came, the trailer tells of 2 of 1");
+        "snapshot: received 1 pairs (1 bytes), but the trailer records 2 pairs (1 bytes)");
   CHECK(Forger().chunk(0, {"a"}).trailer(1, 2).refusal() ==
-        "snapshot: 1 pairs of 1 bytes came, the trailer tells of 1 of 2");
-  CHECK(Forger().trailer(0, 0).trailer(0, 0).refusal() == "snapshot: bytes behind the trailer");
+        "snapshot: received 1 pairs (1 bytes), but the trailer records 1 pairs (2 bytes)");
+  CHECK(Forger().trailer(0, 0).trailer(0, 0).refusal() == "snapshot: bytes after the trailer");
   CHECK(Forger().chunk(0, {"a"}).refusal() ==
         "snapshot: the stream ended after 1 pairs without a trailer");
 }
@@ -236,7 +236,7 @@ TEST_CASE("a frame's size is judged before its bytes are waited for") {
     Status status;
     for (size_t at = 0; at < stream.size(); at += step)
       status = reader.feed(stream.substr(at, step));
-    CHECK(status.message().find("a chunk of 4294967295 bytes") != std::string::npos);
+    CHECK(status.message().find("chunk of 4294967295 bytes") != std::string::npos);
   }
 }
 
