@@ -72,7 +72,7 @@ Result<uint32_t> Batch::adopt(Bytes key, Bytes stored) {
   }
   const uint32_t number = add_key(key, true);
   Slot& slot = slots_[number];
-  if (slot.present && !slot.pristine) return number;  // it has what was written
+  if (slot.present && !slot.pristine) return number;  // already has the written record
   slot.present = slot.pristine = true;
   slot.deferred = false;
   slot.stored.assign(stored);

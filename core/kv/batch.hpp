@@ -1,5 +1,4 @@
-// One apply() call under way: the user keys it touches, what it has yet to write, and how far it
-// is.
+// The state of one apply() call: the user keys it touches, its pending writes and its progress.
 #pragma once
 
 #include <cstdint>
@@ -18,22 +17,22 @@
 
 namespace kvstore::kv {
 
-// A single key that the batch reads or changes, as of the operation under way.  It keeps its
-// address until the next begin(), because `record` points into `stored`.
+// The current state of a key that the batch reads or changes.  Its address is stable until the next
+// begin(), because `record` points into `stored`.
 struct Slot {
   Bytes key;  // borrowed from the batch's commands
   bool present = false;
   bool want_value = false;  // some operation needs the stored bytes, not only the revisions
-  bool pristine = true;     // the record is what the store holds
+  bool pristine = true;     // the record is unchanged since it was read
   bool deferred = false;    // pristine, and the stored bytes were not kept: load() first
-  uint64_t changed_by = 0;  // the transaction, by a number of the executor's, that changed it last
-  uint32_t change = 0;      // of that transaction, for this key: ChangePosition::number
+  uint64_t changed_by = 0;  // serial number of the last transaction that changed it
+  uint32_t change = 0;      // that transaction's ChangePosition::number for this key
   Record record;            // borrows from `stored`, or from a command and keep()
   std::string stored;       // the encoded record, while pristine
 };
 
-// Order of a batch: begin(), add_key() for every single key, fetch(), then the operations, which
-// change slots and append to ops(); complete() after each entry; finish() at the end.
+// Call order: begin(), add_key() for every single key, fetch(), then the operations, which change
+// slots and append to ops(); complete() after each entry; finish() at the end.
 //
 // Changes live in the slots and in ops() until they are written, so a scan of the store would miss
 // them: flush() writes what completed entries changed, then view() shows it.
@@ -41,61 +40,61 @@ class Batch {
  public:
   Batch(Store* store, const BatchLimits& limits) : store_(store), limits_(limits) {}
 
-  // After open or reload: what the store holds.
+  // Initialises the batch from the stored state, after open or reload.
   void load(const AppliedMark& applied, const MachineRecord& machine, uint32_t feature_level);
 
-  // Forgets slots and view; before and after each batch, since slots borrow from its commands.
+  // Clears the slots and view.  Call before and after each batch, since slots borrow from commands.
   void begin();
-  // The number of the key's slot.
+  // Returns the number of the key's slot, adding one if necessary.
   uint32_t add_key(Bytes key, bool want_value);
   static constexpr uint32_t kNoSlot = UINT32_MAX;
-  // kNoSlot when the batch does not name the key.
+  // Returns kNoSlot if the key has no slot.
   uint32_t find_key(Bytes key) const;
   // Reads all slots from the store, in one call.
   Status fetch();
 
-  // The slot of a key that no command of the batch need name, filled with `stored`, what the store
-  // has under it after a flush.  The key outlives the slots.
+  // Returns a slot for a key that may not appear in any command.  `stored` is its record in the
+  // store after a flush.  The key must outlive the slots.
   Result<uint32_t> adopt(Bytes key, Bytes stored);
 
-  // Keeps the text until the next begin(), for views into it.
+  // Stores `text` and returns a view that is valid until the next begin().
   Bytes keep(std::string text) {
     return text.empty() ? Bytes() : Bytes(texts_.emplace_back(std::move(text)));
   }
 
   Slot& slot(uint32_t number) { return slots_[number]; }
   size_t slot_count() const { return slots_.size(); }
-  // The stored bytes of a deferred slot are there until drop_loaded(), which ends each transaction.
+  // Reads a deferred slot's bytes.  drop_loaded() releases them at the end of each transaction.
   Status load(uint32_t number);
   void drop_loaded();
   // Changes not written yet, in the order in which they take effect.
   std::vector<WriteOp>& ops() { return ops_; }
   MachineRecord& machine() { return machine_; }
 
-  // The feature level of the cluster at the entry under way.  What a command does may depend on it.
+  // The feature level of the cluster at the current entry.  A command's effect may depend on it.
   // An earlier entry of the same batch can raise it, so it has no meaning before the operations.
   uint32_t feature_level() const { return feature_level_; }
   void raise_feature_level(uint32_t level);
 
   Store& store() { return *store_; }
 
-  // Everything up to this entry is in ops() or written.
+  // Records that all changes up to this entry are in ops() or written.
   void complete(uint64_t term, uint64_t index);
-  // The entry completed next is this configuration.
+  // Sets the configuration carried by the next entry to be completed.
   void set_configuration(Bytes encoded) { done_.meta = encoded; }
   uint64_t completed_index() const { return done_.index; }
 
-  // Enough changes of completed entries wait for a flush().
+  // True if enough changes are pending that a flush() is due.
   bool is_full() const { return pending_bytes_ >= limits_.pending_bytes_max; }
 
-  // Writes ops() with the mark of the last completed entry, if there are any.  Only between
+  // Writes ops() with the mark of the last completed entry, if there are any.  Call it only between
   // entries, or in one that has changed nothing yet.
   Status flush();
   // The state after the last flush.  Valid until the next write.
   Result<View*> view();
   // Known ranges without user keys in that state.
   EmptyRanges& empty_ranges() { return empty_ranges_; }
-  // Writes what is left with the mark of the last completed entry.
+  // Writes the remaining changes with the mark of the last completed entry.
   Status finish() { return write(); }
 
  private:

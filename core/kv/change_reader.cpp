@@ -55,7 +55,7 @@ class ChangeWalk {
   }
 
  private:
-  // The pair at which the cursor stands: settles the change held before and holds this one.
+  // Processes the cursor's current change: delivers the held change and holds this one.
   Status take(const Cursor& cursor) {
     auto position = parse_change_key(cursor.key());
     if (!position) return position.status();
@@ -76,7 +76,7 @@ class ChangeWalk {
     return Status();
   }
 
-  // The change that is held; sets result_.more when it did not fit or the sink stops.
+  // Delivers the held change.  Sets result_.more if it does not fit or the sink stops.
   Status deliver(bool more_of_revision) {
     const Found change = std::move(*held_);
     held_.reset();
@@ -114,7 +114,7 @@ class ChangeWalk {
   const ChangeSink& sink_;
   ChangeLoader loader_;
   std::optional<Found> held_;
-  ChangePosition at_;  // of the pair looked at last
+  ChangePosition at_;  // of the last change scanned
   ChangesResult result_;
   uint64_t bytes_ = 0;
   uint64_t scanned_bytes_ = 0;
@@ -154,7 +154,7 @@ Status ChangeLoader::load(ChangePosition at, const Change& change, bool with_pre
   if (!found.empty()) ways_.emplace(change.key, std::move(found));
   if (s.code() == Code::kNotFound || !right)
     return Status(Code::kCorrupt,
-                  fmt::format("the version that revision {} made is missing", at.revision));
+                  fmt::format("the version created by revision {} is missing", at.revision));
   return s;
 }
 
@@ -165,7 +165,7 @@ Result<ChangesResult> read_changes(View& view, ChangePosition from, const Change
   if (!revisions) return revisions.status();
   if (from.revision <= revisions->compacted)
     return Status(Code::kCompacted,
-                  fmt::format("the changes of revision {} are compacted: the oldest are those of "
+                  fmt::format("the changes of revision {} are compacted: the oldest available is "
                               "revision {}",
                               from.revision, revisions->compacted + 1));
   ChangesResult nothing;

@@ -29,13 +29,13 @@ enum : uint8_t {
 };
 
 constexpr uint32_t kKnownFlags = kOpPrev | kOpKeysOnly | kOpCountOnly | kOpReverse;
-// Among an operation's encoded flags: a lease and a ttl follow its limit.
+// Encoded operation flag: a lease and a TTL follow the limit.
 constexpr uint64_t kWithLease = 1u << 16;
-// Fewest bytes that an element of a sequence takes, so that counts cannot drive allocations.
+// Minimum encoded sizes of elements, which keep forged counts from causing large allocations.
 constexpr size_t kCompareBytesMin = 6;
 constexpr size_t kOpBytesMin = 8;
 constexpr size_t kLeaseRefBytesMin = 2;
-// Elements that memory is taken for before they were read.
+// Maximum number of elements to reserve memory for before decoding them.
 constexpr uint64_t kReservedCommandsMax = 256;
 
 void put_range(Encoder& e, const Range& range) {
@@ -127,7 +127,7 @@ struct Writer {
   }
 };
 
-// Reads a command's payload.  What a newer version may have added is told apart from damage.
+// Reads a command's payload, distinguishing additions by newer versions from corruption.
 class CommandReader {
  public:
   explicit CommandReader(Decoder* in) : in_(*in) {}
@@ -249,7 +249,7 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
   DecodedCommand out;
   out.leader_time_ms = d.u64();
   uint8_t kind = d.u8();
-  if (!d.ok()) return Status(Code::kCorrupt, "command: cut short");
+  if (!d.ok()) return Status(Code::kCorrupt, "command: truncated");
   CommandReader reader(&d);
   switch (kind) {
     case kTxn:
@@ -305,8 +305,8 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
   }
   if (!reader.unknown().empty())
     return Status(Code::kUnsupported, fmt::format("command: {} is unknown", reader.unknown()));
-  if (!d.ok()) return Status(Code::kCorrupt, "command: malformed or cut short");
-  if (!d.done()) return Status(Code::kCorrupt, "command: bytes behind its end");
+  if (!d.ok()) return Status(Code::kCorrupt, "command: malformed or truncated");
+  if (!d.done()) return Status(Code::kCorrupt, "command: trailing bytes");
   return out;
 }
 

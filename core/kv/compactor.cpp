@@ -10,8 +10,7 @@
 namespace kvstore::kv {
 namespace {
 
-// Changes that one Compact removes, in bytes with the versions before them.  They are read, so
-// fewer large ones go.
+// Byte limit for one Compact, including previous versions.  Removing a change requires reading it.
 constexpr uint64_t kRemovedBytesMax = 16 << 20;
 
 }  // namespace
@@ -20,17 +19,17 @@ Status Compactor::run(const Compact& compact, CommandResult* result) {
   const uint64_t current = batch_.machine().revision;
   if (compact.revision > current) {
     result->code = Code::kInvalid;
-    result->message = fmt::format("revision {} is in the future: the newest one is {}",
-                                  compact.revision, current);
+    result->message =
+        fmt::format("revision {} is in the future: the newest is {}", compact.revision, current);
     return Status();
   }
   if (compact.changes_max == 0 || compact.changes_max > kCompactChangesMax) {
     result->code = Code::kInvalid;
-    result->message =
-        fmt::format("changes_max is {}, not 1..{}", compact.changes_max, kCompactChangesMax);
+    result->message = fmt::format("changes_max is {}, but must be in 1..{}", compact.changes_max,
+                                  kCompactChangesMax);
     return Status();
   }
-  // What earlier entries changed must be in the view, and in a write of its own mark.
+  // Write the changes of earlier entries with their own mark, so that the view includes them.
   if (Status s = batch_.flush(); !s) return s;
   MachineRecord& machine = batch_.machine();
   machine.compacted_revision = std::max(machine.compacted_revision, compact.revision);
@@ -81,7 +80,7 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   return Status();
 }
 
-// Removes what else is stored because of this change.
+// Removes the parts and the deletion record that belong to this change.
 Status Compactor::forget(ChangePosition position, const Change& change) {
   std::vector<WriteOp>& ops = batch_.ops();
   uint64_t value_bytes = 0;

@@ -1,4 +1,4 @@
-// Executes Compact: gives up the oldest history, a bounded piece at a time.
+// Executes Compact: removes the oldest history in bounded steps.
 #pragma once
 
 #include "kv/batch.hpp"
@@ -8,12 +8,12 @@
 
 namespace kvstore::kv {
 
-// Lifecycle: one for a state machine, run() for each Compact in log order.
+// Lifecycle: one per state machine; call run() for each Compact in log order.
 class Compactor {
  public:
   Compactor(Batch* batch, Uploads* uploads) : batch_(*batch), uploads_(*uploads) {}
 
-  // An error means that the store failed or holds what cannot be; all else is told by the result.
+  // Returns an error only if the store failed or is corrupt.  Other outcomes are in *result.
   Status run(const Compact& compact, CommandResult* result);
 
  private:

@@ -1,8 +1,8 @@
-// Ranges of user keys in which the store has none.
+// A cache of ranges known to contain no user keys.
 //
-// An engine may still hold deleted keys and pass over each of them: it finds the first key of a
-// queue behind all that were ever taken.  What one scan found empty is remembered here, so that the
-// next one begins behind it.
+// A storage engine may keep tombstones and skip them one by one.  Finding the head of a queue then
+// means skipping every key that was ever dequeued.  With this cache, a scan starts after the range
+// that the previous scan found empty.
 #pragma once
 
 #include <cstddef>
@@ -16,14 +16,14 @@ namespace kvstore::kv {
 
 class EmptyRanges {
  public:
-  static constexpr size_t kRangesMax = 1'000;  // then all are forgotten
+  static constexpr size_t kRangesMax = 1'000;  // the cache is cleared at this size
 
   void clear() { ranges_.clear(); }
-  // A scan of the store found no key in the interval, which is not empty itself.
+  // Records that a scan found no key in `interval`.  Requires !interval.empty().
   void add(const KeyInterval& interval);
-  // The store has this key now.  Of a range around it, the part before it is still known.
+  // Records that `key` now exists.  A range that contains it is cut back to the part before it.
   void on_put(Bytes key);
-  // Cuts off what a scan in this direction would find empty at first.  False when nothing is left.
+  // Trims the known empty start of a scan in this direction.  Returns false if nothing remains.
   bool skip(KeyInterval* interval, bool reverse) const;
 
   size_t count() const { return ranges_.size(); }

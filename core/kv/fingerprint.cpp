@@ -13,7 +13,7 @@ Fingerprint from(XXH128_hash_t hash) {
   return {hash.low64, hash.high64};
 }
 
-// The transaction without what another attempt would have otherwise.
+// Returns the transaction without its request id and with normalised upload ids.
 Txn without_attempt(const Txn& txn, size_t contents) {
   Txn out = txn;
   out.request.reset();

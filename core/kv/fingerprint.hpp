@@ -1,5 +1,4 @@
-// What a request asks for, in 128 bits: tells whether a request id is used for the same request
-// again.
+// A 128-bit hash of a request, used to detect an id that is reused for a different request.
 #pragma once
 
 #include <memory>
@@ -9,7 +8,7 @@
 
 namespace kvstore::kv {
 
-// Of a value that comes in pieces; how it is cut does not matter.
+// Incremental hash of a value.  The result does not depend on how the value is split.
 class ContentHash {
  public:
   ContentHash();
@@ -25,9 +24,9 @@ class ContentHash {
   std::unique_ptr<State> state_;
 };
 
-// Over everything that the transaction says but its request id.  The ids of uploads differ in every
-// attempt, so the uploads' contents stand for them: one for each operation that names one, in the
-// order of then_ops, else_ops.
+// Hashes the whole transaction except its request id.  Upload ids differ between attempts, so
+// `contents` replaces them.  It has one hash per operation with an upload: first those of then_ops,
+// then those of else_ops.
 Fingerprint fingerprint_of(const Txn& txn, std::span<const Fingerprint> contents);
 
 }  // namespace kvstore::kv

@@ -8,8 +8,8 @@
 namespace kvstore::kv {
 namespace {
 
-// In the key of a deletion a 0x00 of the user's key is followed by 0xff, and its end is 0x00 0x00:
-// so a key sorts before those that it begins, and no key's entry begins another key's.
+// A deletion key escapes 0x00 as 0x00 0xff and terminates the user key with 0x00 0x00.  This
+// preserves the key order and ensures that no encoded key is a prefix of another.
 constexpr char kZero = '\0';
 constexpr char kZeroInside = '\xff';
 constexpr size_t kEndBytes = 2;
@@ -64,9 +64,9 @@ Result<DeletionKey> parse_deletion_key(Bytes bytes) {
   }
   const bool ended = i < bytes.size() && bytes[i] == kZero;
   if (!ended || out.key.empty() || bytes.size() - i - 1 != kRevisionBytes)
-    return corrupt("key of a deletion: malformed");
+    return corrupt("deletion key: malformed");
   out.revision = read_be64(bytes.data() + i + 1);
-  if (out.revision == 0) return corrupt("key of a deletion: revision 0");
+  if (out.revision == 0) return corrupt("deletion key: revision 0");
   return out;
 }
 
@@ -92,10 +92,9 @@ std::string change_key(ChangePosition position) {
 }
 
 Result<ChangePosition> parse_change_key(Bytes bytes) {
-  if (bytes.size() != sizeof(uint64_t) + sizeof(uint32_t))
-    return corrupt("key of a change: wrong size");
+  if (bytes.size() != sizeof(uint64_t) + sizeof(uint32_t)) return corrupt("change key: wrong size");
   ChangePosition position{read_be64(bytes.data()), read_be32(bytes.data() + sizeof(uint64_t))};
-  if (position.revision == 0) return corrupt("key of a change: revision 0");
+  if (position.revision == 0) return corrupt("change key: revision 0");
   return position;
 }
 

@@ -1,10 +1,10 @@
 // The stored history: the changes by revision, each with the version that it replaced or deleted,
 // and the positions of the deletions of each key.
 //
-// A version that `mod_revision` made and a change at revision S replaced was in force at the
-// revisions mod_revision <= r < S.  The search for the version in force at r begins with the newest
-// one, or for a key that did not exist then or does not exist now with its first deletion above r.
-// It follows links (version_links.hpp) from there.
+// A version written at `mod_revision` and replaced at revision S is visible at the revisions
+// mod_revision <= r < S.  A search for revision r starts at the latest version and follows links
+// (version_links.hpp).  If the key does not exist or was created after r, the search starts at its
+// first deletion after r.
 #pragma once
 
 #include <cstdint>
@@ -22,15 +22,15 @@ std::string deletion_key(Bytes key, uint64_t revision);
 std::string deletions_begin(Bytes key);
 std::string deletions_end(Bytes key);
 
-// The part of an entry's key that names the user's key, to tell whether two entries share it. Empty
-// for what deletion_key() does not make.
+// Returns the encoded user key, for checking whether two deletion keys share it.  Empty if the
+// input is too short.
 Bytes deletion_prefix(Bytes deletion_key);
 
 struct DeletionKey {
   std::string key;
   uint64_t revision = 0;
 };
-// CORRUPT for anything that deletion_key() does not make.
+// CORRUPT for anything that deletion_key() cannot produce.
 Result<DeletionKey> parse_deletion_key(Bytes bytes);
 
 // The value: the number of the change that deleted the key, within its revision.
@@ -39,17 +39,18 @@ Result<uint32_t> decode_deletion(Bytes bytes);
 
 // ---- space 4
 
-// One for each key that a revision changed, in the order of the transaction's first change of it.
+// A revision has one change per key, in the order in which the keys were first modified.
 std::string change_key(ChangePosition position);
 Result<ChangePosition> parse_change_key(Bytes bytes);
 
-// Its views are borrowed from whatever the change was decoded from or will be encoded from.
+// The fields borrow from the buffer that was decoded, or from the data to be encoded.
 struct Change {
   Bytes key;
-  Bytes before;            // the encoded version before; empty: the key did not exist
+  Bytes before;            // the encoded previous version; empty: the key did not exist
   bool has_after = false;  // the key exists after the revision
-  bool deleted = false;  // the version before was deleted: space 3 tells.  The same transaction may
-                         // have created the key again.
+  // The previous version was deleted, as also recorded in space 3.  The same transaction may have
+  // recreated the key.
+  bool deleted = false;
 };
 std::string encode_change(const Change& change);
 Result<Change> decode_change(Bytes bytes);

@@ -11,8 +11,8 @@ namespace kvstore::kv {
 Status LeaseEnder::run(const LeaseEnd& end, CommandResult* result) {
   if (end.leases.empty() || end.leases.size() > kLeaseEndMax) {
     result->code = Code::kInvalid;
-    result->message =
-        fmt::format("{} leases are named, not 1..{}", end.leases.size(), kLeaseEndMax);
+    result->message = fmt::format("the number of leases is {}, but must be in 1..{}",
+                                  end.leases.size(), kLeaseEndMax);
     return Status();
   }
   const std::vector<uint64_t> ids = living(end);
@@ -22,7 +22,7 @@ Status LeaseEnder::run(const LeaseEnd& end, CommandResult* result) {
     result->message = none.message();
     return Status();
   }
-  // What earlier entries changed must be in the view, and in a write of its own mark.
+  // Write the changes of earlier entries with their own mark, so that the view includes them.
   if (Status s = batch_.flush(); !s) return s;
   Piece piece;
   size_t ended = 0;
@@ -47,7 +47,7 @@ Status LeaseEnder::run(const LeaseEnd& end, CommandResult* result) {
   return Status();
 }
 
-// The named leases that are there, each once.
+// Returns the ids of the listed leases that exist, without duplicates.
 std::vector<uint64_t> LeaseEnder::living(const LeaseEnd& end) const {
   std::vector<uint64_t> ids;
   for (const LeaseRef& ref : end.leases) {
@@ -60,7 +60,7 @@ std::vector<uint64_t> LeaseEnder::living(const LeaseEnd& end) const {
   return ids;
 }
 
-// Adds the keys of a lease until the piece is full; *all: there are no others.
+// Adds a lease's keys until the piece is full.  Clears *all if keys remain.
 Status LeaseEnder::take_keys(uint64_t id, Piece* piece, bool* all) {
   auto view = batch_.view();
   if (!view) return view.status();
@@ -88,7 +88,7 @@ Status LeaseEnder::take_keys(uint64_t id, Piece* piece, bool* all) {
 Status LeaseEnder::take_key(uint64_t id, const std::string& key, Piece* piece) {
   auto view = batch_.view();
   if (!view) return view.status();
-  Result<uint32_t> slot = Status(Code::kCorrupt, "the key of a lease does not exist");
+  Result<uint32_t> slot = Status(Code::kCorrupt, "a key attached to a lease does not exist");
   Status read = (*view)->get(kSpaceUser, key, [&](Bytes stored) {
     slot = batch_.adopt(key, stored);
     piece->bytes += key.size() + stored.size();
@@ -96,7 +96,8 @@ Status LeaseEnder::take_key(uint64_t id, const std::string& key, Piece* piece) {
   if (!read && read.code() != Code::kNotFound) return read;
   if (!slot) return slot.status();
   if (batch_.slot(*slot).record.lease != id)
-    return Status(Code::kCorrupt, fmt::format("a key of lease {} has another lease", id));
+    return Status(Code::kCorrupt,
+                  fmt::format("a key of lease {} belongs to a different lease", id));
   Op& op = piece->deletes.emplace_back();
   op.kind = Op::Kind::kDelete;
   op.range.key = key;

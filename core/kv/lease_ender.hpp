@@ -1,4 +1,4 @@
-// Executes LeaseEnd: leases and their keys go, a bounded piece at a time.
+// Executes LeaseEnd: deletes leases and their keys in bounded steps.
 #pragma once
 
 #include <deque>
@@ -11,19 +11,19 @@
 
 namespace kvstore::kv {
 
-// Lifecycle: one for a state machine, run() for each LeaseEnd in log order.
+// Lifecycle: one per state machine; call run() for each LeaseEnd in log order.
 class LeaseEnder {
  public:
   LeaseEnder(Batch* batch, Leases* leases, TxnExecutor* txns, const Limits& limits)
       : batch_(*batch), leases_(*leases), txns_(*txns), limits_(limits) {}
 
-  // Before each batch, after Batch::begin().
+  // Call before each batch, after Batch::begin().
   void begin_batch() { keys_.clear(); }
-  // An error means that the store failed or holds what cannot be; all else is told by the result.
+  // Returns an error only if the store failed or is corrupt.  Other outcomes are in *result.
   Status run(const LeaseEnd& end, CommandResult* result);
 
  private:
-  // What one command removes.
+  // The deletions of one command.
   struct Piece {
     std::vector<Op> deletes;
     std::vector<uint32_t> slots;
@@ -42,7 +42,7 @@ class LeaseEnder {
   Leases& leases_;
   TxnExecutor& txns_;
   const Limits limits_;
-  std::deque<std::string> keys_;  // of slots
+  std::deque<std::string> keys_;  // owns the keys of adopted slots
 };
 
 }  // namespace kvstore::kv

@@ -9,7 +9,7 @@ namespace {
 constexpr uint8_t kLeaseFormat = 1;
 constexpr uint8_t kEnding = 1;
 constexpr Bytes kIndexPrefix = "leasekey/";
-constexpr int kNumberBits = 16;  // a transaction changes fewer keys
+constexpr int kNumberBits = 16;  // enough for kTxnChangesMax
 
 }  // namespace
 
@@ -28,10 +28,9 @@ std::string lease_key(uint64_t id) {
 
 Result<uint64_t> parse_lease_key(Bytes key) {
   if (!key.starts_with(kLeasePrefix) || key.size() != kLeasePrefix.size() + sizeof(uint64_t))
-    return corrupt("key of a lease: wrong size");
+    return corrupt("lease key: wrong size");
   const uint64_t id = read_be64(key.data() + kLeasePrefix.size());
-  if (id == 0 || (id > kLeaseIdMax && !is_own_lease(id)))
-    return corrupt("key of a lease: impossible id");
+  if (id == 0 || (id > kLeaseIdMax && !is_own_lease(id))) return corrupt("lease key: invalid id");
   return id;
 }
 
@@ -55,7 +54,7 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
   record.generation = d.varint();
   if (!d.done() || (flags & ~kEnding) != 0) return corrupt("lease: malformed");
   if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kTtlMsMax || record.generation == 0)
-    return corrupt("lease: impossible values");
+    return corrupt("lease: invalid values");
   return record;
 }
 

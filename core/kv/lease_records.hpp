@@ -1,8 +1,8 @@
-// What the state machine keeps of leases in space 1.
+// Lease records in space 1.
 //
-// A key with a TTL of its own has a lease that is its alone: made by the put, gone with the next
-// change of the key.  So expiry, failover and snapshots know leases only.  The ids of these are
-// above all that can be granted, and clients never see them.
+// A key with a TTL has a private lease, which the put creates and the key's next change removes.
+// Expiry, failover and snapshots therefore deal only with leases.  Private lease ids are above all
+// grantable ids, and clients never see them.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,7 @@
 
 namespace kvstore::kv {
 
-// The own lease of the key that put number `number` with a TTL of this revision makes; never the
-// same for two puts.
+// Returns the unique private lease id for the `number`-th put with a TTL in `revision`.
 uint64_t own_lease_id(uint64_t revision, uint64_t number);
 inline bool is_own_lease(uint64_t id) {
   return id >> 63 != 0;
@@ -22,14 +21,14 @@ inline bool is_own_lease(uint64_t id) {
 // Key "lease/" + be64(id).
 struct LeaseRecord {
   uint64_t ttl_ms = 0;
-  uint64_t generation = 0;  // grows from lease to lease under the same id
-  bool ending = false;      // it takes no keys and will not live on
+  uint64_t generation = 0;  // increases each time the id is reused
+  bool ending = false;      // being revoked: accepts no keys, cannot be renewed
   bool operator==(const LeaseRecord&) const = default;
 };
 inline constexpr Bytes kLeasePrefix = "lease/";
 
 std::string lease_key(uint64_t id);
-// CORRUPT unless `key` is one.
+// CORRUPT if `key` is not a valid lease key.
 Result<uint64_t> parse_lease_key(Bytes key);
 std::string encode_lease(const LeaseRecord& record);
 Result<LeaseRecord> decode_lease(Bytes bytes);
@@ -38,7 +37,7 @@ Result<LeaseRecord> decode_lease(Bytes bytes);
 std::string lease_keys_begin(uint64_t id);
 std::string lease_keys_end(uint64_t id);
 std::string lease_index_key(uint64_t id, Bytes key);
-// The user's key in what lease_index_key(id, ...) made.
+// Extracts the user key from a result of lease_index_key().
 Bytes key_of_lease_index(Bytes index_key);
 
 }  // namespace kvstore::kv

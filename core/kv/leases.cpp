@@ -10,7 +10,7 @@
 namespace kvstore::kv {
 namespace {
 
-// Changes that nobody took, beside one for each lease: then they become a list of all leases.
+// When unconsumed changes outnumber the leases by this much, a full list replaces them.
 constexpr size_t kChangesSlack = 4096;
 constexpr uint64_t kKeysReadBytesMax = 1 << 20;
 constexpr Bytes kNoLease = "there is no lease ";
@@ -22,8 +22,8 @@ LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
 constexpr Bytes kTooMany = "too many leases: ";
 
 Status too_many(uint64_t leases_max) {
-  return Status(Code::kBusy, fmt::format("{}there are {} leases and keys with a ttl already",
-                                         kTooMany, leases_max));
+  return Status(Code::kBusy,
+                fmt::format("{}the limit is {} leases and keys with a TTL", kTooMany, leases_max));
 }
 
 WriteOp put(std::string key, std::string value) {
@@ -68,7 +68,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
   if (Status s = validate_ttl(grant.ttl_ms); !s) return s;
   if (find(grant.id) != nullptr)
-    return Status(Code::kConflict, fmt::format("lease {} exists already", grant.id));
+    return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id));
   if (leases_.size() >= leases_max_) return too_many(leases_max_);
   const LeaseRecord lease{grant.ttl_ms, generation, false};
   leases_[grant.id] = lease;
@@ -90,7 +90,7 @@ void Leases::mark_ending(uint64_t id, std::vector<WriteOp>* ops) {
     it->second.ending = true;
     ops->push_back(put(lease_key(id), encode_lease(it->second)));
   }
-  // Each time: the command has to be repeated once more.
+  // Report it every time, because the command must be repeated.
   note(to_change(id, it->second));
 }
 

@@ -1,4 +1,4 @@
-// Limits of the state machine, together so that tests can make them small.
+// Limits of the state machine, grouped so that tests can lower them.
 #pragma once
 
 #include <cstdint>
@@ -7,22 +7,21 @@
 
 namespace kvstore::kv {
 
-// Memory that one batch of entries takes.  No result depends on these.
+// Memory limits for one batch of entries.  They do not affect results.
 struct BatchLimits {
-  // Stored bytes that a batch keeps for its slots.  What is above is read again when it is needed,
-  // so that small commands over large values do not take memory without bound.
+  // Limit on stored bytes cached in slots.  The rest is read again on demand, so that small
+  // commands on large values use bounded memory.
   uint64_t kept_bytes_max = 16 << 20;
-  // Changes not yet written that a batch collects before it writes them, between two entries.
+  // Pending changes are flushed between entries when they reach this size.
   uint64_t pending_bytes_max = 16 << 20;
 };
 
-// Keys and values that the ranges of one transaction may read, however little of it is delivered; a
-// transaction above is INVALID.  What a deleted range moves into the history counts against
-// kTxnHistoryBytesMax alone.
+// Maximum bytes of keys and values that a transaction reads in ranges, whether returned or not.
+// Exceeding it is INVALID.  Data that a range delete moves into the history counts only against
+// kTxnHistoryBytesMax.
 inline constexpr uint64_t kTxnReadBytesMax = 16 << 20;
 
-// The results of commands depend on the others: all nodes must have the same, so only tests use
-// values that differ from these.
+// All limits except `batch` affect results and must be equal on all nodes.  Only tests change them.
 struct Limits {
   BatchLimits batch;
   RequestLimits requests;

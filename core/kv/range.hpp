@@ -7,7 +7,7 @@
 
 namespace kvstore::kv {
 
-// lower <= key < upper; an empty upper is no bound.
+// lower <= key < upper; an empty upper means unbounded.
 struct KeyInterval {
   std::string lower;
   std::string upper;

@@ -103,7 +103,7 @@ Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interva
   return std::move(page.result());
 }
 
-// Delivers the wanted bytes of a value in parts.
+// Delivers bytes [offset, end) of a value that is stored in parts.
 Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t end,
                   const GetSink& sink) {
   while (offset < end) {
@@ -118,8 +118,8 @@ Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t en
     Status s =
         view.get(kSpaceParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
     if (s.code() == Code::kNotFound || !whole)
-      return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or cut", part,
-                                                record.upload_id));
+      return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
+                                                part, record.upload_id));
     if (!s) return s;
     offset = part_begin + size;
   }

@@ -19,7 +19,7 @@ Status corrupt_record(const char* what) {
   return Status(Code::kCorrupt, std::string("stored record: ") + what);
 }
 
-// The key's first bytes, readable whatever they are.
+// Returns the start of the key with unprintable bytes escaped.
 std::string printable(Bytes key) {
   std::string out;
   for (char c : key.substr(0, kKeyBytesShown)) {
@@ -72,10 +72,10 @@ Result<Record> decode_record(Bytes bytes) {
   if (has_ttl) r.ttl_ms = d.varint();
   const uint64_t change = d.varint();
   r.change = static_cast<uint32_t>(change);
-  if (!d.ok()) return corrupt_record("cut short");
+  if (!d.ok()) return corrupt_record("truncated");
   if (r.create_revision == 0 || r.mod_revision < r.create_revision || r.version == 0 ||
       r.change != change)
-    return corrupt_record("impossible revisions");
+    return corrupt_record("invalid revisions");
   decode_links(&d, &r);
   if (!d.ok()) return corrupt_record("bad links to older versions");
   if ((kind & kParts) != 0) {

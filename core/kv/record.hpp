@@ -1,4 +1,4 @@
-// The value of a user key in space 0: its revisions, and its bytes or where they are.
+// The value of a user key in space 0: its revisions, and its data or a reference to its parts.
 #pragma once
 
 #include <cstdint>
@@ -8,22 +8,21 @@
 
 namespace kvstore::kv {
 
-// `value` and `links` are borrowed from whatever the record was decoded from or will be encoded
-// from.
+// `value` and `links` borrow from the buffer that was decoded, or from the data to be encoded.
 struct Record {
   uint64_t create_revision = 0;
   uint64_t mod_revision = 0;
   uint64_t version = 0;
-  uint64_t lease = 0;        // 0: none; with a ttl_ms: the key's own, see lease_records.hpp
+  uint64_t lease = 0;        // 0: none; a private lease if ttl_ms is set (lease_records.hpp)
   uint64_t value_bytes = 0;  // full size
   uint64_t upload_id = 0;    // not 0: the value is in the parts of this upload
   Bytes value;               // inline values only
-  uint64_t ttl_ms = 0;       // of the key's own; 0: none
-  uint32_t change = 0;       // the number of the change that made it, within mod_revision
+  uint64_t ttl_ms = 0;       // the key's TTL; 0: none
+  uint32_t change = 0;       // the number of the change that wrote it, within mod_revision
   Bytes links = {};          // to older versions, see version_links.hpp
 
   bool in_parts() const { return upload_id != 0; }
-  // As clients see it.
+  // The lease as clients see it: 0 for a private lease.
   uint64_t granted_lease() const { return ttl_ms == 0 ? lease : 0; }
 };
 
@@ -31,7 +30,7 @@ std::string encode_record(const Record& record);
 // CORRUPT for anything that encode_record() does not write.
 Result<Record> decode_record(Bytes bytes);
 
-// The same, naming the key that the bytes were stored under.
+// Like decode_record(), but errors name the key.
 Result<Record> decode_record_of(Bytes key, Bytes bytes);
 
 // How many parts a value of this size has, and how long the one numbered `part` is.

@@ -16,12 +16,12 @@
 namespace kvstore::kv {
 namespace {
 
-// Only for an index in memory: nodes need not agree on it.
+// Used only for an in-memory index, so nodes need not agree on it.
 uint64_t hash_of(Bytes name) {
   return XXH3_64bits(name.data(), name.size());
 }
 
-// Neither runs into the other.
+// The length prefix makes the concatenation unambiguous.
 std::string name_of(Bytes principal, Bytes id) {
   std::string name;
   Encoder e(&name);
@@ -30,7 +30,7 @@ std::string name_of(Bytes principal, Bytes id) {
   return name;
 }
 
-// What an operation on one key says of it is known without the result.
+// A single-key operation contains its key, so the stored result can omit it.
 bool names_key(const Op& op) {
   return op.range.kind == Range::Kind::kKey;
 }
@@ -52,7 +52,7 @@ uint64_t item_bytes(const std::vector<Op>& ops, const CommandResult& result, Det
   return bytes;
 }
 
-// The result as it is kept.
+// Returns the result in the form in which it is stored.
 CommandResult kept_result(const std::vector<Op>& ops, const CommandResult& result, Detail detail) {
   CommandResult kept;
   kept.revision = result.revision;
@@ -79,7 +79,7 @@ CommandResult kept_result(const std::vector<Op>& ops, const CommandResult& resul
 
 std::string encode_kept(const std::vector<Op>& ops, const CommandResult& result) {
   for (Detail detail : {Detail::kAll, Detail::kNoValues}) {
-    // Large ones are not copied only to see that they are.
+    // Avoid copying a result that is clearly too large.
     if (item_bytes(ops, result, detail) > kRequestResultBytesMax) continue;
     std::string encoded = encode_result(kept_result(ops, result, detail));
     if (encoded.size() <= kRequestResultBytesMax) return encoded;
@@ -125,7 +125,7 @@ Status Requests::load_dropped(View& view) {
 Status Requests::add(uint64_t number, const RequestRecord& record) {
   if (kept_.empty()) first_ = number;
   if (number != first_ + kept_.size())
-    return Status(Code::kCorrupt, "the numbers of requests have a gap");
+    return Status(Code::kCorrupt, "request record numbers have a gap");
   const Result<uint64_t> revision = revision_of_result(record.result);
   if (!revision) return revision.status();
   const uint64_t hash = hash_of(name_of(record.principal, record.id));
@@ -162,13 +162,13 @@ Status Requests::fetch() {
         if (present) {
           take(numbers[i], bytes, &failed);
         } else {
-          failed = Status(Code::kCorrupt, "the answer to a request is missing");
+          failed = Status(Code::kCorrupt, "a request record is missing");
         }
       });
   return read.is_ok() ? failed : read;
 }
 
-// An answer that was read; it may be to another request whose id has the same hash.
+// Processes a fetched record.  It may belong to another id with the same hash.
 void Requests::take(uint64_t number, Bytes stored, Status* failed) {
   const auto record = decode_request(stored);
   if (!record) {
@@ -193,8 +193,8 @@ Result<bool> Requests::answer(const Txn& txn, CommandResult* result) const {
     if (!may_be_dropped(*txn.request)) return false;
     result->code = Code::kCompacted;
     result->message = fmt::format(
-        "requests up to revision {} are forgotten; this one may be among them, because its sender "
-        "knew only revision {}",
+        "request ids up to revision {} have expired; this one may be among them, because its "
+        "sender knew only revision {}",
         dropped_revision_, txn.request->revision);
     return true;
   }
@@ -223,7 +223,7 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
     const uint64_t oldest_ms = kept_.front().time_ms;
     const bool too_old = now_ms - std::min(now_ms, oldest_ms) >= limits_.keep_ms;
     if (!too_old && count() + room <= limits_.records_max) break;
-    // Senders know revision 1 at least, also while the store is at 0.
+    // Senders report at least revision 1, even while the store is at 0.
     dropped = std::max({dropped, kept_.front().revision, uint64_t{1}});
     remove_oldest(ops);
   }

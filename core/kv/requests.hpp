@@ -1,5 +1,4 @@
-// The answers to requests that came with an id, kept so that a repetition is answered and not
-// executed.
+// Request deduplication: stores results by request id, so that a retry is not executed again.
 #pragma once
 
 #include <cstdint>
@@ -14,54 +13,53 @@
 
 namespace kvstore::kv {
 
-// Answers that one command may remove.  More than the one that it may add, so that a limit of age
-// is reached again after a pause.
+// Maximum number of results that one command removes.  A command adds at most one, so a backlog of
+// expired results shrinks.
 inline constexpr uint64_t kRequestsRemovedMax = 4;
 
-// From this feature level on the highest revision among the dropped answers is known.
+// The feature level from which the highest revision of any dropped result is recorded.
 inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 
-// Lifecycle: one for a state machine; for each batch begin_batch(), name() for every id, fetch();
-// then for each command answer(), or after its execution remove_old() and keep().
+// Lifecycle: one per state machine.  For each batch, call begin_batch(), name() for every id, and
+// fetch().  For each command, call answer(), or execute it and call remove_old() and keep().
 //
-// Once an answer was dropped, nothing tells its request from a new one but the revision that the
-// sender knew before its first attempt: it is not above that of the answer.  So the highest
-// revision among the dropped answers is kept, and a request that does not know a higher one is
-// refused.
+// After a result is dropped, only RequestId::revision distinguishes a retry from a new request: a
+// retry's revision is not above that of its result.  The highest revision of any dropped result is
+// therefore recorded, and requests at or below it are rejected.
 //
-// The answers are in the store, numbered in the order in which they came: they come and go at the
-// two ends of one range of keys.  In memory are the hash of each one's id, its time and its
-// revision, about 72 bytes each, and those answers that the batch names.  The newest answer always
-// stays, so that the store alone tells which number comes next.
+// Results are stored in arrival order, so they are added at one end of a key range and removed at
+// the other.  The newest is always kept, so the store determines the next number.  Memory holds
+// each result's id hash, time and revision (approximately 72 bytes), plus the results that the
+// current batch refers to.
 class Requests {
  public:
   Requests(Store* store, const RequestLimits& limits);
 
-  // Replaces what is known by what the view holds.
+  // Reloads the index from the view.
   Status load(View& view);
 
   void begin_batch();
   void name(const RequestId& request);
-  // Reads what may be kept under the named ids, in one call; none when there is nothing.
+  // Reads the stored results for the named ids, in at most one store call.
   Status fetch();
 
-  // Returns true if the result is decided without an execution: that of the earlier one, CONFLICT
-  // for another request under the id, or COMPACTED if the record may have been dropped.  The id
-  // was named before.
+  // Returns true and sets *result if the transaction must not be executed.  The result is the
+  // stored one, CONFLICT if the id was used for a different request, or COMPACTED if the record may
+  // have been dropped.  Requires an earlier name() for the id.
   Result<bool> answer(const Txn& txn, CommandResult* result) const;
 
-  // Removes answers that are too old or, with `room` further ones, too many; at most
-  // kRequestsRemovedMax.
+  // Removes up to kRequestsRemovedMax results that have expired or must make way for `room` new
+  // ones.
   void remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level,
                   std::vector<WriteOp>* ops);
 
-  // Keeps the answer to a transaction that was executed.  Values, and then items, of a result that
-  // takes more than kRequestResultBytesMax are left out, and a replay of it is marked as shortened.
+  // Stores the result of an executed transaction.  If it exceeds kRequestResultBytesMax, values and
+  // then items are omitted, and replays are marked as shortened.
   void keep(const Txn& txn, const CommandResult& result, uint64_t now_ms,
             std::vector<WriteOp>* ops);
 
   uint64_t count() const { return kept_.size(); }
-  // The highest revision among the dropped answers.
+  // The highest revision among the dropped results.
   uint64_t dropped_revision() const { return dropped_revision_; }
 
  private:
@@ -71,7 +69,7 @@ class Requests {
     uint64_t revision;
   };
   struct Named {
-    uint64_t number = 0;  // 0: no answer is kept
+    uint64_t number = 0;  // 0: no stored result
     std::string stored;
   };
 
@@ -84,12 +82,12 @@ class Requests {
   Store& store_;
   const RequestLimits limits_;
   uint64_t dropped_revision_ = 0;
-  uint64_t first_ = 1;     // number of the oldest answer
+  uint64_t first_ = 1;     // number of the oldest result
   std::deque<Kept> kept_;  // from first_ on
   // Numbers by the hash of the id.  Different ids may share one.
   std::unordered_multimap<uint64_t, uint64_t> numbers_;
   std::unordered_map<std::string, Named> named_;  // by name_of() principal and id
-  std::unordered_map<uint64_t, Named*> found_;    // those of them with an answer, by its number
+  std::unordered_map<uint64_t, Named*> found_;    // entries of named_ with a result, by number
 };
 
 }  // namespace kvstore::kv

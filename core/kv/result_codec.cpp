@@ -1,4 +1,4 @@
-// The results' half of command_codec.hpp.
+// Encoding and decoding of results (command_codec.hpp).
 #include <algorithm>
 
 #include <fmt/format.h>
@@ -13,9 +13,9 @@ constexpr uint8_t kResultFormat = 1;
 constexpr size_t kOpResultBytesMin = 5;
 constexpr size_t kItemBytesMin = 7;
 enum : uint8_t { kSucceeded = 1, kReplayed = 2, kShortened = 4, kFlags = 7 };
-// Elements that memory is taken for before they were read.
+// Maximum number of elements to reserve memory for before decoding them.
 constexpr uint64_t kReservedResultsMax = 256;
-// Marks an item's own TTL in the place of its lease.
+// Set if an item's lease field holds a TTL instead.
 constexpr uint64_t kOwnTtl = uint64_t{1} << 63;
 
 void put_item(Encoder& e, const Item& item) {
@@ -98,7 +98,7 @@ Result<uint64_t> revision_of_result(Bytes encoded) {
   d.u32();    // code
   d.bytes();  // message
   const uint64_t revision = d.varint();
-  if (!d.ok()) return Status(Code::kCorrupt, "command result: cut short");
+  if (!d.ok()) return Status(Code::kCorrupt, "command result: truncated");
   return revision;
 }
 
@@ -123,8 +123,8 @@ Result<CommandResult> decode_result(Bytes bytes) {
   uint64_t ops = d.count(kOpResultBytesMin);
   result.ops.reserve(std::min(ops, kReservedResultsMax));
   for (uint64_t i = 0; i < ops && d.ok(); i++) result.ops.push_back(take_op(d));
-  if (!d.ok()) return Status(Code::kCorrupt, "command result: malformed or cut short");
-  if (!d.done()) return Status(Code::kCorrupt, "command result: bytes behind its end");
+  if (!d.ok()) return Status(Code::kCorrupt, "command result: malformed or truncated");
+  if (!d.done()) return Status(Code::kCorrupt, "command result: trailing bytes");
   return result;
 }
 

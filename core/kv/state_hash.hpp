@@ -1,4 +1,4 @@
-// A fingerprint of the whole state that does not depend on the engine that keeps it.
+// A fingerprint of the whole state that does not depend on the storage engine.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@ struct StateHash {
   uint64_t hash = 0;   // XXH3-64 over every pair, length-prefixed, by space and key
 };
 
-// Reads the whole view.  CANCELLED when `stop` returns true; it is asked every few pairs.
+// Reads the whole view.  CANCELLED when `stop` returns true; it is polled every few pairs.
 Result<StateHash> hash_state(View& view, const std::function<bool()>& stop);
 
 }  // namespace kvstore::kv

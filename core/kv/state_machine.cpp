@@ -18,7 +18,7 @@
 namespace kvstore::kv {
 namespace {
 
-// The machine record of the view.  Without one there can be no user key.
+// Reads the machine record.  It may be missing only if there are no user keys.
 Result<MachineRecord> load_machine(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
@@ -39,13 +39,13 @@ void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* res
   if (revision > kBumpRevisionMax) {
     result->code = Code::kInvalid;
     result->message =
-        fmt::format("revision {} is too high: the highest is {}", revision, kBumpRevisionMax);
+        fmt::format("revision {} is too high: the maximum is {}", revision, kBumpRevisionMax);
     return;
   }
   if (revision < machine->revision && !KVS_MUTATED(kBumpLowersRevision)) {
     result->code = Code::kInvalid;
-    result->message = fmt::format("revision {} exists already: the newest one is {}", revision,
-                                  machine->revision);
+    result->message =
+        fmt::format("revision {} already exists: the newest is {}", revision, machine->revision);
     return;
   }
   machine->revision = revision;
@@ -79,7 +79,7 @@ struct StateMachine::Impl {
   Status apply_command(size_t i, uint64_t index, CommandResult* result);
   Status apply_all(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
-  // One entry that is a command, decoded.
+  // A decoded log entry.
   struct Planned {
     DecodedCommand decoded;
     size_t first_slot = 0;  // of a transaction, in `slots`
@@ -98,7 +98,7 @@ struct StateMachine::Impl {
   std::vector<Planned> planned;
   std::vector<uint32_t> slots;
   std::vector<uint64_t> lookups;
-  Status failed;  // what broke an earlier apply(): the memory may not agree with the store
+  Status failed;  // error of an earlier apply(); memory may disagree with the store
 };
 
 Status StateMachine::Impl::load() {
@@ -186,7 +186,7 @@ Status StateMachine::Impl::run_txn(const Txn& txn, size_t first_slot, CommandRes
     auto answered = requests.answer(txn, result);
     if (!answered) return answered.status();
     if (*answered) {
-      // A new request must be able to know a revision above those of all dropped ones.
+      // Ensure that new requests can obtain a revision above that of every dropped result.
       uint64_t& revision = batch.machine().revision;
       if (result->code == Code::kCompacted)
         revision = std::max(revision, requests.dropped_revision() + 1);
@@ -237,7 +237,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
     static_assert(std::variant_size_v<Command> == 10);  // Checkpoint: nothing to do
   }
   machine.newest_time_ms = now_ms;
-  // At the end: what comes before may have written a flush of its own.
+  // Do this last, because the command may have flushed the batch.
   const bool keep =
       txn != nullptr && txn->request && result->code == Code::kOk && !result->replayed;
   requests.remove_old(now_ms, keep ? 1 : 0, batch.feature_level(), &batch.ops());

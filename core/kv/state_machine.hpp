@@ -1,9 +1,9 @@
-// The replicated state machine: committed entries in, one atomic store write and the commands'
-// results out.
+// The replicated state machine.  Applies committed entries to the store atomically and returns
+// their results.
 //
-// Deterministic: the same entries give the same state and results on every node, whatever the
-// engine and however the entries are cut into batches. Concurrency: [apply-thread] only, but
-// revision() and applied(): [any-thread].
+// It is deterministic: the same entries produce the same state and results on every node,
+// regardless of storage engine and batching.
+// Concurrency: [apply-thread], except that revision() and applied_index() are [any-thread].
 #pragma once
 
 #include <atomic>
@@ -30,43 +30,43 @@ struct LogEntry {
 
 class StateMachine {
  public:
-  // Reads what it keeps in memory (revision, newest leader time, open uploads) from the store's
-  // newest state.  INCOMPATIBLE when the state has a feature level above `feature_level_max`, the
-  // highest that this build supports.
+  // Loads the in-memory state (revision, newest leader time, open uploads) from the store.
+  // INCOMPATIBLE when the state has a feature level above `feature_level_max`, the highest that
+  // this build supports.
   static Result<std::unique_ptr<StateMachine>> open(Store* store, uint32_t feature_level_max,
                                                     const Limits& limits = {});
 
-  // Applies entries that follow applied() without a gap.  Results has one element per entry, also
-  // for those that are no commands.  An error means the store failed or an entry is not understood
-  // (format or kind unknown, feature level not supported): the node must stop; nothing may be
-  // assumed of the store but its own guarantee.
+  // Applies entries that directly follow applied_index().  *results gets one element per entry,
+  // including entries that are not commands.
+  // An error means that the store failed, or that an entry has an unknown format or kind or an
+  // unsupported feature level.  The node must then stop, and only the store's own guarantees hold.
   Status apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
-  // After a snapshot install replaced the store's content: reads everything again.
+  // Reloads the in-memory state after a snapshot install has replaced the store's content.
   Status reload();
 
-  // The leases that came, changed or went since it was last called; all of them the first time and
-  // after reload().  [apply-thread]
+  // Returns the leases created, changed or removed since the last call.  Returns all leases on the
+  // first call and after reload().  [apply-thread]
   LeaseChanges take_lease_changes();
 
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
   uint64_t applied_index() const { return applied_index_.load(std::memory_order_acquire); }
   // Leader time of the newest command applied; never decreases.
   uint64_t newest_time_ms() const { return newest_time_ms_.load(std::memory_order_acquire); }
-  // Revisions from this one on can be read, and what changed above it.
+  // The oldest readable revision.  Changes after it are available.
   uint64_t compacted_revision() const {
     return compacted_revision_.load(std::memory_order_acquire);
   }
-  // No change of an older revision is stored: while it is not above compacted_revision(), a Compact
-  // is due.
+  // No change before this revision is stored.  A Compact is due while it is at or below
+  // compacted_revision().
   uint64_t oldest_change() const { return oldest_change_.load(std::memory_order_acquire); }
-  // What the history takes, about.
+  // Approximate size of the history.
   uint64_t history_bytes() const { return history_bytes_.load(std::memory_order_acquire); }
-  // Uploads not referenced by a value yet, and the oldest of their times (0: none): whether a sweep
-  // is due.
+  // Uploads not referenced by a value yet, and the oldest of their times (0: none).  They determine
+  // whether a sweep is due.
   uint64_t open_uploads() const { return open_uploads_.load(std::memory_order_acquire); }
   uint64_t oldest_upload_ms() const { return oldest_upload_ms_.load(std::memory_order_acquire); }
-  // Answers kept for repetitions of their requests.
+  // Number of results stored for request deduplication.
   uint64_t request_records() const { return request_records_.load(std::memory_order_acquire); }
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }

@@ -1,5 +1,5 @@
-// What the state machine needs of a store.  Implemented over a state plugin by the runtime and over
-// a map in tests.
+// The storage interface of the state machine.  Implemented over a state plugin by the runtime and
+// over a map in tests.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ struct WriteOp {
   std::string value;  // exclusive range end for kDeleteRange; empty: to the end of the space
 };
 
-// How far the state machine got, stored atomically with the data.
+// The state machine's applied position, stored atomically with the data.
 struct AppliedMark {
   uint64_t term = 0;
   uint64_t index = 0;
@@ -35,18 +35,18 @@ struct ScanOptions {
   bool reverse = false;
   bool keys_only = false;
 };
-// Return false to stop.  The views live during the call only.
+// Return false to stop.  The arguments are valid only during the call.
 using ScanSink = std::function<bool(Bytes key, Bytes value)>;
 using GetSink = std::function<void(Bytes value)>;
 using GetManySink = std::function<void(size_t i, bool found, Bytes value)>;
 
-// Walks the pairs of one space, one at a time; closed before its view.
+// An iterator over the pairs of one space.  Must not outlive its view.
 class Cursor {
  public:
   virtual ~Cursor() = default;
   // Moves to the next pair, or the first; false at the end.
   virtual Result<bool> next() = 0;
-  // The pair at which it stands, borrowed until the next call of next() or seek().
+  // The current pair, valid until the next call to next() or seek().
   virtual Bytes key() const = 0;
   virtual Bytes value() const = 0;
   // next() then moves to the first pair at or after `key` (in reverse: at or before it) within the
@@ -62,11 +62,11 @@ class View {
   // NOT_FOUND without calling the sink when the key is absent.
   virtual Status get(uint32_t space, Bytes key, const GetSink& sink) = 0;
   virtual Status scan(const ScanOptions& options, const ScanSink& sink) = 0;
-  // For walks that jump or run side by side; scan() is cheaper for a plain one.
+  // Use a cursor to seek or to interleave iterations.  Otherwise scan() is cheaper.
   virtual Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) = 0;
 };
 
-// The newest state and its one writer.  [apply-thread], but open_view: [any-thread].
+// The current state, with a single writer.  [apply-thread], except open_view(): [any-thread].
 class Store {
  public:
   virtual ~Store() = default;

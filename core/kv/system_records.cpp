@@ -17,7 +17,7 @@ constexpr uint8_t kFeatureFormat = 1;
 Status older_version() {
   return Status(Code::kIncompatible,
                 "the data was written by an older version of kvstore, and this one cannot read it: "
-                "use that version, or begin with an empty data directory");
+                "use that version, or start with an empty data directory");
 }
 
 }  // namespace
@@ -30,9 +30,9 @@ std::string upload_key(uint64_t upload_id) {
 
 Result<uint64_t> parse_upload_key(Bytes key) {
   if (!key.starts_with(kUploadPrefix) || key.size() != kUploadPrefix.size() + sizeof(uint64_t))
-    return corrupt("key of an upload record: wrong size");
+    return corrupt("upload record key: wrong size");
   uint64_t id = read_be64(key.data() + kUploadPrefix.size());
-  if (id == 0) return corrupt("key of an upload record: id 0");
+  if (id == 0) return corrupt("upload record key: id 0");
   return id;
 }
 
@@ -61,10 +61,10 @@ std::string request_key(uint64_t number) {
 
 Result<uint64_t> parse_request_key(Bytes key) {
   if (!key.starts_with(kRequestPrefix) || key.size() != kRequestPrefix.size() + sizeof(uint64_t))
-    return corrupt("key of a request record: wrong size");
+    return corrupt("request record key: wrong size");
   uint64_t number = read_be64(key.data() + kRequestPrefix.size());
   if (number == 0 || number == std::numeric_limits<uint64_t>::max())
-    return corrupt("key of a request record: impossible number");
+    return corrupt("request record key: invalid number");
   return number;
 }
 
@@ -94,7 +94,7 @@ Result<MachineRecord> decode_machine(Bytes bytes) {
   if (!d.done()) return corrupt("machine record: wrong size");
   if (record.compacted_revision > record.revision || record.oldest_change == 0 ||
       record.oldest_change > record.compacted_revision + 1)
-    return corrupt("machine record: impossible revisions");
+    return corrupt("machine record: invalid revisions");
   return record;
 }
 
@@ -161,7 +161,7 @@ Result<RequestRecord> decode_request(Bytes bytes) {
   record.principal = d.bytes();
   record.id = d.bytes();
   record.result = d.raw(d.remaining());
-  if (!d.ok() || record.result.empty()) return corrupt("request record: cut short");
+  if (!d.ok() || record.result.empty()) return corrupt("request record: truncated");
   if (record.id.empty()) return corrupt("request record: no id");
   return record;
 }
@@ -181,7 +181,8 @@ Result<uint32_t> decode_feature(Bytes bytes) {
   if (!d.done()) return corrupt("feature record: wrong size");
   // Each version stores the levels above its lowest one.
   if (level > 1 && level < kFeatureLevelMin) return older_version();
-  if (level <= kFeatureLevelMin) return corrupt("feature record: the lowest level is not stored");
+  if (level <= kFeatureLevelMin)
+    return corrupt("feature record: the lowest level must not be stored");
   return level;
 }
 

@@ -1,4 +1,4 @@
-// What the state machine keeps in space 1, and the keys of parts in space 2.
+// The state machine's records in space 1, and the keys of parts in space 2.
 #pragma once
 
 #include <cstdint>
@@ -11,8 +11,8 @@ namespace kvstore::kv {
 // Key "machine": written whenever one of its values changed.
 struct MachineRecord {
   uint64_t revision = 0;
-  uint64_t newest_time_ms = 0;  // of the leaders' times in the log
-  // States of this revision and of later ones can be read; changes up to it are given up.
+  uint64_t newest_time_ms = 0;  // the highest leader timestamp in the log
+  // The oldest readable revision.  Changes up to and including it are discarded.
   uint64_t compacted_revision = 0;
   uint64_t oldest_change = 1;  // no change of an older revision is stored
   uint64_t history_bytes = 0;  // the sum of change_cost() over the stored changes
@@ -29,24 +29,24 @@ struct UploadRecord {
 };
 inline constexpr Bytes kUploadPrefix = "upload/";
 
-// Key request_key(number): the answer to a request that was executed.  They are numbered from 1 on
-// in the order in which they came, without a gap.
+// Key request_key(number): the result of an executed request.  Records are numbered consecutively
+// from 1, in arrival order.
 struct RequestRecord {
   uint64_t time_ms = 0;
   Fingerprint fingerprint;
   Bytes principal, id;  // borrowed, as is the result
-  Bytes result;         // encode_result(), as far as it is kept
+  Bytes result;         // from encode_result(), possibly shortened
 };
 inline constexpr Bytes kRequestPrefix = "request/";
 
-// Key "requests": the highest revision among the answers that were dropped.
+// Key "requests": the highest revision among the dropped results.
 inline constexpr Bytes kDroppedRequestsKey = "requests";
 
 // Key "feature": the feature level of the cluster.  Data without it has the lowest one.
 inline constexpr Bytes kFeatureKey = "feature";
 
 std::string upload_key(uint64_t upload_id);
-// CORRUPT unless `key` is one.
+// CORRUPT if `key` is not a valid upload key.
 Result<uint64_t> parse_upload_key(Bytes key);
 
 std::string part_key(uint64_t upload_id, uint32_t part);
@@ -55,7 +55,7 @@ std::string parts_begin(uint64_t upload_id);
 std::string parts_end(uint64_t upload_id);
 
 std::string request_key(uint64_t number);
-// CORRUPT unless `key` is one.
+// CORRUPT if `key` is not a valid request key.
 Result<uint64_t> parse_request_key(Bytes key);
 
 std::string encode_machine(const MachineRecord& record);

@@ -1,4 +1,4 @@
-// The compares of a transaction, and walking ranges as the transaction sees them.
+// Transaction comparisons, and range iteration that includes the transaction's own changes.
 #include <algorithm>
 #include <utility>
 
@@ -10,7 +10,7 @@
 namespace kvstore::kv {
 namespace {
 
-// The feature level from which on transactions are limited by what they read.
+// The feature level from which the bytes that a transaction reads are limited.
 constexpr uint32_t kWorkLevel = kFeatureLevelMin + 1;
 
 bool holds_for(Compare::Op op, int order) {
@@ -110,8 +110,9 @@ bool TxnExecutor::compare_parts(Bytes value, const Record& record, int* order) {
     });
     if (!s) return fail(s);
     if (!intact)
-      return fail(Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or cut",
-                                                     part, record.upload_id)));
+      return fail(
+          Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
+                                             part, record.upload_id)));
   }
   if (*order == 0 && !value.empty()) *order = -1;
   return true;
@@ -137,26 +138,27 @@ bool TxnExecutor::is_deleted(Bytes key) const {
 }
 
 // Counts each key that the store has in the range, deleted by the transaction or not, and each one
-// that the transaction made.  Which keys have slots must not matter: that differs between nodes.
+// that the transaction created.  Which keys have slots must not matter: that differs between nodes.
 bool TxnExecutor::count_visit(uint64_t bytes) {
   if (++visits_ <= limits_.txn_visits_max) return count_read(bytes);
-  return reject(Code::kInvalid,
-                fmt::format("a transaction looks at {} keys in its ranges at most: narrow them, or "
-                            "read or count them outside of it",
-                            limits_.txn_visits_max));
+  return reject(
+      Code::kInvalid,
+      fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
+                  "read or count them outside the transaction",
+                  limits_.txn_visits_max));
 }
 
 bool TxnExecutor::count_read(uint64_t bytes) {
   read_bytes_ += bytes;
   if (read_bytes_ <= limits_.txn_read_bytes_max + history_bytes_) return true;
   return reject(Code::kInvalid,
-                fmt::format("a transaction reads {} bytes of keys and values in its ranges at "
-                            "most: narrow them, or read or count them outside of it",
+                fmt::format("a transaction may read at most {} bytes of keys and values in its "
+                            "ranges: narrow them, or read or count them outside the transaction",
                             limits_.txn_read_bytes_max));
 }
 
-// From feature level 4 on, a key that ends the walk is not counted, because a limit does not
-// deliver it.
+// From feature level 4, the key that ends the iteration is not counted, because a key beyond the
+// limit is not returned.
 bool TxnExecutor::take(Bytes key, const Record& record, uint64_t bytes, Visit visit) {
   if (batch_.feature_level() < kWorkLevel) return count_visit(0) && visit(key, record);
   return visit(key, record) && count_visit(bytes);
@@ -171,7 +173,7 @@ bool TxnExecutor::walk(const KeyInterval& interval, bool reverse, bool keys_only
     const Slot& slot = **next++;
     wanted = !slot.present || take(slot.key, slot.record, bytes, visit);
   };
-  // Bytes are counted from kWorkLevel on, which takes the values.
+  // From kWorkLevel, bytes are counted, which requires reading the values.
   const bool counts_bytes = batch_.feature_level() >= kWorkLevel;
   const bool scanned =
       scan(interval, reverse, keys_only && !counts_bytes, [&](Bytes key, Bytes value) {
@@ -198,7 +200,7 @@ bool TxnExecutor::walk(const KeyInterval& interval, bool reverse, bool keys_only
   return going();
 }
 
-// Scans the state after the last flush, beginning behind what is known to be empty.
+// Scans the state after the last flush, skipping an initial range that is known to be empty.
 bool TxnExecutor::scan(KeyInterval interval, bool reverse, bool keys_only, const ScanSink& sink) {
   EmptyRanges& known = batch_.empty_ranges();
   if (!known.skip(&interval, reverse)) return true;

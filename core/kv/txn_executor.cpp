@@ -12,7 +12,7 @@
 namespace kvstore::kv {
 namespace {
 
-// What an item costs besides its key and value.
+// Overhead per item, in addition to its key and value.
 constexpr uint64_t kItemBytes = 64;
 
 bool is_single(const Range& range) {
@@ -56,7 +56,7 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
     result->ops.clear();
   }
   batch_.drop_loaded();
-  // Whatever uploads it named and did not use are of no use to anybody any more.
+  // Uploads that the transaction referred to but did not use are no longer needed.
   drop_uploads(txn);
   result->revision = batch_.machine().revision;
   return Status();
@@ -183,7 +183,7 @@ bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
 bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   KeyInterval interval(op.range);
   std::string first;
-  std::string rest;  // where a limit ended it
+  std::string rest;  // the first key beyond the limit
   bool done = walk(interval, false, false, [&](Bytes key, const Record& record) {
     if (out->count == 0) first.assign(key);
     if (op.limit != 0 && out->count == op.limit) {
@@ -204,7 +204,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
     if (!change(i)) return false;
     slot.present = false;
   }
-  // From the first key on: an engine may pass over what was deleted before it.
+  // Start at the first existing key, so that the engine need not skip earlier tombstones.
   batch_.ops().push_back(
       {WriteOp::Kind::kDeleteRange, kSpaceUser, std::move(first), interval.upper});
   deleted_.push_back(std::move(interval));
@@ -237,16 +237,16 @@ bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpRe
   Bytes value = (flags & kOpKeysOnly) != 0 ? Bytes() : record.value;
   result_bytes_ += key.size() + value.size() + kItemBytes;
   if (result_bytes_ > limits_.result_bytes_max)
-    return reject(Code::kInvalid, fmt::format("the results would take more than {} bytes",
-                                              limits_.result_bytes_max));
+    return reject(Code::kInvalid,
+                  fmt::format("the results would exceed {} bytes", limits_.result_bytes_max));
   out->items.push_back({std::string(key), std::string(value), record.create_revision,
                         record.mod_revision, record.version, record.granted_lease(),
                         record.value_bytes, record.ttl_ms});
   return true;
 }
 
-// Before a slot is changed: notes how it was, and the first time in the transaction also that its
-// version is superseded.
+// Call before modifying a slot.  Saves undo information and, on the transaction's first change to
+// the slot, records the superseded version.
 bool TxnExecutor::change(uint32_t number) {
   Slot& slot = batch_.slot(number);
   const bool first = slot.changed_by != serial_;
@@ -269,11 +269,11 @@ bool TxnExecutor::change(uint32_t number) {
   return true;
 }
 
-// A range that is deleted has this key, as of now.
+// Records the deletion of a key by a range delete.
 bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   release(record);
   leases_.detach(key, record, &batch_.ops());
-  if (record.mod_revision == revision_) return true;  // change() noted what was before
+  if (record.mod_revision == revision_) return true;  // change() recorded the old version
   if (superseded_.size() == limits_.txn_changes_max) return reject_changes();
   const auto number = static_cast<uint32_t>(superseded_.size());
   Superseded& s = superseded_.emplace_back();
@@ -290,19 +290,19 @@ bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   history_bytes_ += key.size() + s.record.size();
   if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
   return reject(Code::kInvalid,
-                fmt::format("the keys and values of the deleted range take more than {} bytes: "
-                            "delete it piece by piece (limit)",
+                fmt::format("the keys and values of the deleted range exceed {} bytes: "
+                            "use a limit to delete it in steps",
                             limits_.txn_history_bytes_max));
 }
 
 bool TxnExecutor::reject_changes() {
   return reject(Code::kInvalid,
-                fmt::format("the transaction would change more than {} keys: delete a range piece "
-                            "by piece (limit)",
+                fmt::format("the transaction would change more than {} keys: use a limit to "
+                            "delete a range in steps",
                             limits_.txn_changes_max));
 }
 
-// No version will ever refer to parts that came with this transaction and go with it.
+// Removes the parts of a value that this transaction both put and deleted.  No version needs them.
 void TxnExecutor::release(const Record& record) {
   if (!record.in_parts() || record.mod_revision != revision_) return;
   remove_parts(record.upload_id, &batch_.ops());
@@ -325,7 +325,7 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   std::string& before = s->from_slot ? slot->stored : s->record;
   change.before = before;
   change.has_after = slot != nullptr && slot->present;
-  if (!s->present && !change.has_after) return;  // it came and went
+  if (!s->present && !change.has_after) return;  // created and deleted in this transaction
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(

@@ -15,7 +15,7 @@
 
 namespace kvstore::kv {
 
-// Lifecycle: one for a state machine, run() once for each transaction in log order.
+// Lifecycle: one per state machine; call run() once for each transaction in log order.
 //
 // A transaction either takes effect as a whole or is rolled back, which restores the slots and
 // drops its writes; store failures are returned and leave the batch unusable.
@@ -28,11 +28,10 @@ class TxnExecutor {
   // order of compares, then_ops, else_ops; kNoSlot for ranges.
   static void plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slots);
 
-  // slots: what plan() appended for this transaction.  An error means that the store failed; all
-  // else is told by the result.
+  // `slots` is the output of plan() for this transaction.  Returns an error only if the store
+  // failed.  Other outcomes are in *result.
   Status run(const Txn& txn, const uint32_t* slots, CommandResult* result);
-  // Instead of run(), when the transaction is not to be executed: removes the uploads that it
-  // names.
+  // Removes the transaction's uploads.  Call it instead of run() if the transaction is skipped.
   void drop_uploads(const Txn& txn);
 
  private:
@@ -44,14 +43,14 @@ class TxnExecutor {
     bool deferred;
     Record record;
   };
-  // A key that the transaction changed, with the version from before the transaction.  Its place in
-  // the list is the number of the change.
+  // A key that the transaction changed, with the version from before the transaction.  Its position
+  // in the list is the number of the change.
   struct Superseded {
-    uint32_t slot = kNoSlot;   // kNoSlot: a key that only a deleted range names
+    uint32_t slot = kNoSlot;   // kNoSlot: touched only by a range delete
     bool present = false;      // there was a version
     bool from_slot = false;    // its bytes are the slot's `stored`
     uint64_t value_bytes = 0;  // of that version, with its parts
-    std::string key;           // without a slot
+    std::string key;           // set only if there is no slot
     std::string record;        // encoded, unless from_slot
   };
   using Visit = FunctionRef<bool(Bytes key, const Record& record)>;
@@ -76,7 +75,7 @@ class TxnExecutor {
   bool delete_range(const Op& op, OpResult* out);
   bool get(const Op& op, uint32_t slot, OpResult* out);
 
-  // Every pair of the interval as of now, this transaction's changes included.
+  // Visits every pair in the interval, including this transaction's changes.
   bool walk(const KeyInterval& interval, bool reverse, bool keys_only, Visit visit);
   bool scan(KeyInterval interval, bool reverse, bool keys_only, const ScanSink& sink);
   bool count_visit(uint64_t bytes);

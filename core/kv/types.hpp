@@ -12,53 +12,52 @@
 
 namespace kvstore::kv {
 
-// Numbers of the spaces that the stores keep apart.
+// The spaces (separate tables) of the store.
 inline constexpr uint32_t kSpaceUser = 0;    // key -> Record
 inline constexpr uint32_t kSpaceSystem = 1;  // the machine's own data
 inline constexpr uint32_t kSpaceParts =
     2;  // be64(upload id) + be32(part) -> bytes of a large value
-inline constexpr uint32_t kSpaceDeletions = 3;  // keys that were deleted -> where the change is
-inline constexpr uint32_t kSpaceChanges =
-    4;  // the keys that a revision changed, with what they had
+inline constexpr uint32_t kSpaceDeletions = 3;  // deleted key -> position of the change
+inline constexpr uint32_t kSpaceChanges = 4;    // position -> changed key and its previous version
 inline constexpr uint32_t kSpaceCount = 5;
 
-// Where a change is stored: its revision, and its number among the changes of this revision, which
-// may leave out numbers.
+// The position of a change: its revision and its number within that revision.  Numbers may have
+// gaps.
 struct ChangePosition {
   uint64_t revision = 0;
   uint32_t number = 0;
   auto operator<=>(const ChangePosition&) const = default;
 };
 
-// The feature level of a new cluster.  Lower ones had other stored records, and are not supported.
+// The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 
 // The largest value stored in one piece and the size of a large value's parts (the last may be
 // smaller).
 inline constexpr uint64_t kPartBytes = 1 << 20;
 
-// The longest key the state machine takes; the configured limit lies below it.
+// The longest key the state machine accepts; the configured limit is lower.
 inline constexpr uint64_t kKeyBytesMax = 64 << 10;
-// Uploads that may be open at a time; the first part of one more is answered with BUSY.
+// Maximum number of open uploads.  Starting another fails with BUSY.
 inline constexpr uint64_t kOpenUploadsMax = 4096;
 
-// Keys that one transaction may change, and bytes of keys and values that its deletes of ranges may
-// move into the history; a transaction above is INVALID.  Op::limit deletes a range piece by piece.
+// Maximum keys that a transaction changes, and maximum bytes that its range deletes move into the
+// history.  Exceeding either is INVALID.  Use Op::limit to delete a range in steps.
 inline constexpr uint64_t kTxnChangesMax = 10'000;
 inline constexpr uint64_t kTxnHistoryBytesMax = 64 << 20;
-// Keys that the ranges of one transaction may look at, compares and counts included and however
-// many of them are delivered; a transaction above is INVALID.  Larger ranges are for reads.
+// Maximum keys that a transaction visits in ranges, whether returned or not, including comparisons
+// and counts.  Exceeding it is INVALID.  Read larger ranges outside a transaction.
 inline constexpr uint64_t kTxnVisitsMax = 100'000;
-// Changes that one Compact may remove.
+// Maximum number of changes that one Compact removes.
 inline constexpr uint64_t kCompactChangesMax = 10'000;
 
-// Leases and keys with a TTL of their own, together; one more is answered with BUSY.
+// Maximum total of leases and keys with a TTL.  Adding another fails with BUSY.
 inline constexpr uint64_t kLeasesMax = 250'000;
-// Ids of leases are 1..kLeaseIdMax, numbers that every reader of JSON holds exactly.
+// Lease ids are in 1..kLeaseIdMax, so that every JSON parser represents them exactly.
 inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 53) - 1;
 inline constexpr uint64_t kTtlMsMin = 100;
 inline constexpr uint64_t kTtlMsMax = uint64_t{365} * 24 * 60 * 60 * 1000;
-// One LeaseEnd: leases that it may name, and what it removes at most of their keys.
+// Limits for one LeaseEnd: leases listed, keys removed and bytes removed.
 inline constexpr uint64_t kLeaseEndMax = 256;
 inline constexpr uint64_t kLeaseEndKeysMax = 1'000;
 inline constexpr uint64_t kLeaseEndBytesMax = 8 << 20;
@@ -79,7 +78,7 @@ struct Item {
   uint64_t version = 0;
   uint64_t lease = 0;        // 0: none
   uint64_t value_bytes = 0;  // full size
-  uint64_t ttl_ms = 0;       // of its own, without a lease; 0: none
+  uint64_t ttl_ms = 0;       // the key's TTL, if it has no lease; 0: none
   bool operator==(const Item&) const = default;
 };
 
@@ -104,7 +103,7 @@ struct Compare {
 
 inline constexpr uint32_t kOpPrev = 1u << 0;       // deliver the previous items
 inline constexpr uint32_t kOpKeysOnly = 1u << 1;   // items without values
-inline constexpr uint32_t kOpCountOnly = 1u << 2;  // the count alone
+inline constexpr uint32_t kOpCountOnly = 1u << 2;  // only the count
 inline constexpr uint32_t kOpReverse = 1u << 3;
 
 struct Op {
@@ -115,18 +114,18 @@ struct Op {
   std::string value;
   uint64_t upload_id = 0;  // not 0: the value is this complete upload of upload_bytes bytes
   uint64_t upload_bytes = 0;
-  // kGet: items at most; 0: no limit but kResultBytesMax and kTxnVisitsMax.  kDelete of a range:
-  // keys at most, from its start; 0: no limit but kTxnChangesMax.
+  // The maximum number of items for kGet, or of keys to delete from the start of the range for
+  // kDelete.  If 0, only kResultBytesMax and kTxnVisitsMax (kGet) or kTxnChangesMax (kDelete)
+  // apply.
   uint64_t limit = 0;
-  // kPut, at most one of them: the key goes with this lease, or after this time.  A put without
-  // them takes the key from its lease and ends its TTL.
+  // kPut: the key expires with this lease or after this time.  Set at most one.  A put with neither
+  // detaches the key from its lease and clears its TTL.
   uint64_t lease = 0;
   uint64_t ttl_ms = 0;  // kTtlMsMin..kTtlMsMax
   bool operator==(const Op&) const = default;
 };
 
-// Items that one transaction may deliver, in bytes; a transaction that would deliver more fails
-// without effect.
+// Maximum bytes of items that a transaction returns.  Beyond that it fails without effect.
 inline constexpr uint64_t kResultBytesMax = 4 << 20;
 
 // 128 bits of XXH3 (fingerprint.hpp).
@@ -138,29 +137,28 @@ struct Fingerprint {
 
 inline constexpr uint64_t kRequestIdBytesMax = 128;
 inline constexpr uint64_t kPrincipalBytesMax = 256;
-// What is kept of a result for repetitions of its request, encoded; see requests.hpp.
+// Maximum encoded size of a result stored for deduplication; see requests.hpp.
 inline constexpr uint64_t kRequestResultBytesMax = 4 << 10;
 
-// How a repetition of a transaction is recognised: the same id of the same principal takes effect
-// once.
+// Identifies a transaction across retries.  Each (principal, id) pair takes effect once.
 struct RequestId {
   std::string principal;    // at most kPrincipalBytesMax; empty: anonymous
   std::string id;           // 1..kRequestIdBytesMax
-  Fingerprint fingerprint;  // of what is asked, so that another request under the id is noticed
-  // The newest revision that the sender knew before its first attempt; 0: not known.  Tells a new
-  // request from one whose record was dropped.
+  Fingerprint fingerprint;  // detects reuse of the id for a different request
+  // The newest revision that the sender knew before its first attempt; 0: not known.  Distinguishes
+  // a new request from one whose record was dropped.
   uint64_t revision = 0;
   bool operator==(const RequestId&) const = default;
 };
 
-// Which answers to earlier requests are kept.  Part of what the state machine does: all nodes must
-// have the same, so only tests use others.
+// Retention of stored results.  It affects the replicated state and must be equal on all nodes, so
+// only tests change it.
 struct RequestLimits {
-  uint64_t records_max = 100'000;               // 2 or more; beyond it the oldest goes
-  uint64_t keep_ms = uint64_t{24} * 3'600'000;  // by the time of the log's entries
+  uint64_t records_max = 100'000;               // at least 2; the oldest is dropped first
+  uint64_t keep_ms = uint64_t{24} * 3'600'000;  // measured in log time
 };
 
-// Atomic: when every compare holds then_ops, otherwise else_ops; one revision for all changes.
+// Atomically runs then_ops if every comparison holds, and else_ops otherwise, at one revision.
 struct Txn {
   std::vector<Compare> compares;
   std::vector<Op> then_ops;
@@ -169,8 +167,8 @@ struct Txn {
   bool operator==(const Txn&) const = default;
 };
 
-// One part of a large value, numbered from 0, each kPartBytes long but the last.  Repeating a part
-// that is already there is harmless; a gap is refused.
+// One part of a large value, numbered from 0, each kPartBytes long except the last.  A duplicate
+// part is harmless; a gap is refused.
 struct UploadPart {
   uint64_t upload_id = 0;
   uint32_t part = 0;
@@ -184,29 +182,29 @@ struct UploadAbort {
   bool operator==(const UploadAbort&) const = default;
 };
 
-// Removes every unused upload whose last part is older than this, by the time of the log's entries.
+// Removes every unused upload whose last part is older than this, in log time.
 struct SweepUploads {
   uint64_t idle_before_ms = 0;
   bool operator==(const SweepUploads&) const = default;
 };
 
-// Changes nothing: a place in the log at which every node hashes its state (state_hash.hpp).
+// Changes nothing: marks a log position at which every node hashes its state (state_hash.hpp).
 struct Checkpoint {
   bool operator==(const Checkpoint&) const = default;
 };
 
-// Gives up the history below `revision`: what was superseded or changed up to it.  Removes at most
-// changes_max changes (1..kCompactChangesMax), so that one entry takes a bounded time; the result's
-// only operation has kind kDelete, the number removed, and in `more` whether some are left: then it
-// has to be repeated.  INVALID above the store's revision; an older revision than before only
-// removes what is left.
+// Discards the history before `revision`.  To bound the time per entry, removes at most changes_max
+// changes (1..kCompactChangesMax).
+// The result has one kDelete operation.  Its `count` is the number removed, and `more` means that
+// the command must be repeated.  A future revision is INVALID.  A revision that is already
+// compacted only continues the removal.
 struct Compact {
   uint64_t revision = 0;
   uint64_t changes_max = 0;
   bool operator==(const Compact&) const = default;
 };
 
-// Makes a lease that keys can be attached to.  CONFLICT when the id is taken, BUSY beyond
+// Creates a lease that keys can be attached to.  CONFLICT when the id is taken, BUSY beyond
 // kLeasesMax, INVALID for an id or ttl out of range.
 struct LeaseGrant {
   uint64_t id = 0;
@@ -214,29 +212,29 @@ struct LeaseGrant {
   bool operator==(const LeaseGrant&) const = default;
 };
 
-// A lease as it stands in a LeaseEnd.  Its generation tells it from a later lease of the same id; 0
-// means whichever has the id now.
+// A lease listed in a LeaseEnd.  The generation distinguishes it from a later lease with the same
+// id.  Generation 0 matches any.
 struct LeaseRef {
   uint64_t id = 0;
   uint64_t generation = 0;
   bool operator==(const LeaseRef&) const = default;
 };
 
-// Ends 1..kLeaseEndMax leases, by revocation or because their time is over, and deletes their keys,
-// all in one revision.  At most kLeaseEndKeysMax keys with about kLeaseEndBytesMax go at once: then
-// `more` of the only operation's result says that the command has to be repeated; a lease that has
-// keys left takes no new ones.  Leases that do not exist are passed over; NOT_FOUND when none does.
+// Ends 1..kLeaseEndMax revoked or expired leases and deletes their keys in one revision.
+// Deletes at most kLeaseEndKeysMax keys and approximately kLeaseEndBytesMax bytes.  If keys remain,
+// the result's only operation has `more` set, and the command must be repeated.  A lease with
+// remaining keys accepts no new ones.  Missing leases are skipped; NOT_FOUND if all are missing.
 struct LeaseEnd {
   std::vector<LeaseRef> leases;
   bool operator==(const LeaseEnd&) const = default;
 };
 
-// A lease, or a key's own TTL, that came, changed or went.
+// A lease or per-key TTL that was created, changed or removed.
 struct LeaseChange {
   uint64_t id = 0;
   uint64_t generation = 0;
-  uint64_t ttl_ms = 0;  // 0: it is gone
-  bool ending = false;  // a LeaseEnd left keys: it has to be repeated
+  uint64_t ttl_ms = 0;  // 0: removed
+  bool ending = false;  // keys remain, so LeaseEnd must be repeated
   bool operator==(const LeaseChange&) const = default;
 };
 
@@ -248,15 +246,15 @@ struct RaiseLevel {
 };
 
 // Raises the store's revision to this one, and compacts everything before it.  A watch or read that
-// refers to an older revision then fails as COMPACTED.  For a state that replaces another one with
-// a higher revision: no revision means two different states.  INVALID below the store's revision
-// and above kBumpRevisionMax.
+// refers to an older revision then fails as COMPACTED.  Use it when a state replaces one with a
+// higher revision, so that no revision refers to two different states.  INVALID below the store's
+// revision and above kBumpRevisionMax.
 struct BumpRevision {
   uint64_t revision = 0;
   bool operator==(const BumpRevision&) const = default;
 };
 inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
-// As many revisions again remain for later writes: see own_lease_id().
+// Leaves an equal number of revisions for later writes; see own_lease_id().
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
 
 using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
@@ -264,21 +262,21 @@ using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpo
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;
-  uint32_t flags = 0;       // the op's
+  uint32_t flags = 0;       // copied from the operation
   std::vector<Item> items;  // read, or previous with kOpPrev
   uint64_t count = 0;       // keys matched, deleted or put
-  bool more = false;        // limit cut the items
+  bool more = false;        // truncated by the limit
   bool operator==(const OpResult&) const = default;
 };
 
-// Outcome of one command at its place in the log.  A code other than kOk means: no effect.
+// The outcome of a command.  Any code other than kOk means that it had no effect.
 struct CommandResult {
   Code code = Code::kOk;
   std::string message;
-  uint64_t revision = 0;   // the store's after this command
+  uint64_t revision = 0;   // the store's revision after this command
   bool succeeded = false;  // txn: the then-branch ran
-  bool replayed = false;   // the result, also its revision, is that of an earlier execution
-  bool shortened = false;  // replayed, without values or items, which were too large to be kept
+  bool replayed = false;   // the result and its revision are from an earlier execution
+  bool shortened = false;  // replayed without values or items, which were too large to store
   std::vector<OpResult> ops;
   bool operator==(const CommandResult&) const = default;
 };

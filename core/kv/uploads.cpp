@@ -11,25 +11,25 @@
 namespace kvstore::kv {
 namespace {
 
-// Nobody sends parts with a gap: the ones before were swept, or a change of leader delayed them.
+// Senders leave no gaps, so earlier parts were swept or delayed by a leader change.
 Status interrupted(std::string what) {
   return Status(Code::kCancelled, "the upload was interrupted, send the value again: " + what);
 }
 
-// Whether `part` may follow what `upload` holds.
+// Checks that `part` may follow the parts already in `upload`.
 Status check_part(const UploadPart& part, const UploadRecord& upload) {
   if (part.upload_id == 0) return invalid("upload id 0");
   if (part.bytes.empty() || part.bytes.size() > kPartBytes)
-    return invalid(
-        fmt::format("part {} has {} bytes, not 1..{}", part.part, part.bytes.size(), kPartBytes));
+    return invalid(fmt::format("part {} has {} bytes, but must have 1..{}", part.part,
+                               part.bytes.size(), kPartBytes));
   if (part.part == std::numeric_limits<uint32_t>::max())
-    return invalid(fmt::format("part {} is above the largest number", part.part));
+    return invalid(fmt::format("part number {} is too large", part.part));
   if (part.part > upload.parts)
-    return interrupted(fmt::format("part {} of upload {:016x} came before part {}", part.part,
+    return interrupted(fmt::format("part {} of upload {:016x} arrived before part {}", part.part,
                                    part.upload_id, upload.parts));
   if (part.part == upload.parts && upload.bytes % kPartBytes != 0)
     return invalid(
-        fmt::format("part {} of upload {:016x} follows its last one", part.part, part.upload_id));
+        fmt::format("part {} of upload {:016x} follows the final part", part.part, part.upload_id));
   return Status();
 }
 
@@ -81,7 +81,8 @@ Status Uploads::add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>
       return Status(Code::kConflict,
                     fmt::format("the parts of upload {:016x} belong to a value", part->upload_id));
     if (open_.size() >= open_max_)
-      return Status(Code::kBusy, fmt::format("{} uploads are open", open_.size()));
+      return Status(Code::kBusy,
+                    fmt::format("too many uploads: {} are already open", open_.size()));
   }
   upload.parts++;
   upload.bytes += part->bytes.size();

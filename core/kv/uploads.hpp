@@ -12,13 +12,13 @@
 
 namespace kvstore::kv {
 
-// Mirrors the "upload/" records of the store.  Every function that changes the table appends what
-// the store has to write to `ops`.
+// Mirrors the "upload/" records of the store.  Every function that changes the table appends its
+// store writes to `ops`.
 class Uploads {
  public:
   explicit Uploads(uint64_t open_max = kOpenUploadsMax) : open_max_(open_max) {}
 
-  // Replaces the table by what the view holds.
+  // Reloads the table from the view.
   Status load(View& view);
 
   const UploadRecord* find(uint64_t id) const;
@@ -26,25 +26,25 @@ class Uploads {
   // The oldest last_time_ms; 0 without uploads.
   uint64_t oldest_ms() const;
 
-  // An id whose parts belong to a value must not become an upload again: a late repeat of its first
-  // part would let a sweep take the value.  So at the start of a batch those ids are looked up in
-  // space 2 that a first part may open; what the batch itself does to an id is remembered here.
+  // An id whose parts belong to a value must not be reopened by a late duplicate of its first part,
+  // or a sweep would delete the value.  Ids that a batch may open are therefore looked up in space
+  // 2 at its start.  set_in_use() records the results, and later changes within the batch.
   void begin_batch() { in_use_.clear(); }
   bool needs_lookup(const UploadPart& part) const {
     return part.part == 0 && find(part.upload_id) == nullptr;
   }
   void set_in_use(uint64_t id, bool in_use) { in_use_[id] = in_use; }
 
-  // Takes the part's bytes.  INVALID (a wrong size), CANCELLED (a gap), CONFLICT (the id's parts
-  // belong to a value) or BUSY (too many open uploads) change nothing.
+  // Adds a part, moving its bytes.  Fails without effect with INVALID (wrong size), CANCELLED
+  // (gap), CONFLICT (the id belongs to a value) or BUSY (too many open uploads).
   Status add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>* ops);
-  // CANCELLED unless the upload holds exactly so many bytes.
+  // CANCELLED unless the upload holds exactly this many bytes.
   Status check_complete(uint64_t id, uint64_t bytes) const;
   // Removes an upload and its parts; nothing happens when there is none.
   void remove(uint64_t id, std::vector<WriteOp>* ops);
-  // The upload's parts are a value's now.
+  // Closes an upload whose parts now belong to a value.
   void consume(uint64_t id, std::vector<WriteOp>* ops);
-  // Removes every upload whose newest part is older than that.
+  // Removes every upload whose newest part is older than idle_before_ms.
   void sweep(uint64_t idle_before_ms, std::vector<WriteOp>* ops);
 
  private:

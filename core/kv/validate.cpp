@@ -24,7 +24,8 @@ uint32_t known_flags(Op::Kind kind) {
 Status check_put(const Op& op) {
   if (op.range.kind != Range::Kind::kKey) return invalid("a put takes a single key");
   if (op.value.size() > kPartBytes)
-    return invalid(fmt::format("a value above {} bytes must be uploaded in parts", kPartBytes));
+    return invalid(
+        fmt::format("a value larger than {} bytes must be uploaded in parts", kPartBytes));
   if (op.upload_id != 0 && !op.value.empty())
     return invalid("a put takes either a value or an upload");
   if (op.upload_id == 0 && op.upload_bytes != 0) return invalid("upload_bytes without an upload");
@@ -43,7 +44,7 @@ Status check_not_put(const Op& op) {
 Status check_op(const Op& op) {
   if (Status s = validate_range(op.range); !s) return s;
   if ((op.flags & ~known_flags(op.kind)) != 0)
-    return invalid(fmt::format("flags {:#x} do not fit this operation", op.flags));
+    return invalid(fmt::format("flags {:#x} are not valid for this operation", op.flags));
   return op.kind == Op::Kind::kPut ? check_put(op) : check_not_put(op);
 }
 
@@ -62,8 +63,8 @@ Status check_branch(const std::vector<Op>& ops, const char* name) {
 
 Status check_request(const RequestId& request) {
   if (request.id.empty() || request.id.size() > kRequestIdBytesMax)
-    return invalid(fmt::format("the request id has {} bytes, not 1..{}", request.id.size(),
-                               kRequestIdBytesMax));
+    return invalid(fmt::format("the request id has {} bytes, but must have 1..{}",
+                               request.id.size(), kRequestIdBytesMax));
   if (request.principal.size() > kPrincipalBytesMax)
     return invalid(fmt::format("the principal has more than {} bytes", kPrincipalBytesMax));
   return Status();
@@ -78,7 +79,7 @@ Status check_uploads(const Txn& txn) {
   }
   std::sort(ids.begin(), ids.end());
   if (std::adjacent_find(ids.begin(), ids.end()) != ids.end())
-    return invalid("an upload is named twice");
+    return invalid("an upload is used twice");
   return Status();
 }
 
@@ -95,8 +96,8 @@ Status validate_range(const Range& range) {
 
 Status validate_ttl(uint64_t ttl_ms) {
   if (ttl_ms >= kTtlMsMin && ttl_ms <= kTtlMsMax) return Status();
-  return invalid(fmt::format("a ttl of {} ms is not in {} ms..{} days", ttl_ms, kTtlMsMin,
-                             kTtlMsMax / 86'400'000));
+  return invalid(fmt::format("invalid ttl of {} ms: use a value between {} ms and {} days", ttl_ms,
+                             kTtlMsMin, kTtlMsMax / 86'400'000));
 }
 
 uint32_t required_level(const Command& command) {

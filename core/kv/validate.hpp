@@ -1,4 +1,4 @@
-// What a transaction must look like, whatever the store holds.
+// Validation of transactions, independent of the stored state.
 #pragma once
 
 #include "base/status.hpp"
@@ -6,21 +6,22 @@
 
 namespace kvstore::kv {
 
-// INVALID, naming the compare or operation and what is wrong with it; the state machine answers a
-// command with the same status, so checking before a proposal only saves the way through the log.
+// Returns INVALID, naming the comparison or operation and the problem, unless:
+// - Single keys have 1..kKeyBytesMax bytes, and range bounds at most kKeyBytesMax.
+// - A kUntil range has an end.
+// - A put has a single key, and either an inline value of at most kPartBytes or an upload.
+// - A put does not have both a lease and a TTL.
+// - A key is put at most once per branch, and an upload is used at most once per transaction.
+// - The flags are valid for the kind of operation.
+// - The request id and principal are within the limits of RequestId.
 //
-// Single keys have 1..kKeyBytesMax bytes, the bounds of ranges at most that, and kUntil an end.
-// A put names a single key and has either an inline value of at most kPartBytes or an upload, and
-// at most one of a lease and a ttl.
-// Within one branch a key is put at most once; within the transaction an upload is named at most
-// once.  Flags are those that the kind of operation knows.  A request id and its principal have
-// the bounds of RequestId.
+// The state machine makes the same check, so calling this first only saves a trip through the log.
 Status validate_txn(const Txn& txn);
 
-// The feature level of the cluster from which on the command may be proposed.
+// Returns the minimum cluster feature level at which the command may be proposed.
 uint32_t required_level(const Command& command);
 
-// INVALID, naming the limits, unless it is kTtlMsMin..kTtlMsMax.
+// INVALID, naming the limits, unless ttl_ms is in kTtlMsMin..kTtlMsMax.
 Status validate_ttl(uint64_t ttl_ms);
 
 // INVALID unless the range obeys the rules above.

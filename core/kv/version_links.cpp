@@ -6,8 +6,8 @@
 namespace kvstore::kv {
 namespace {
 
-// A link is stored as its distance from the link before, the first from the creation.  The links of
-// the next version are then a prefix of these, or all of them and one to this version.
+// A link is stored as its distance from the previous link, the first from the creation.  The links
+// of the next version are then a prefix of these, or all of them and one to this version.
 void append_link(uint64_t previous, ChangePosition link, std::string* out) {
   Encoder e(out);
   e.varint((link.revision - previous) << 1 | (link.number != 0 ? 1 : 0));

@@ -8,10 +8,10 @@
 namespace kvstore::kv {
 namespace {
 
-// Steps over the deletions of one key before a walk jumps to the next key.
+// Number of deletions of one key to step over before seeking to the next key.
 constexpr int kStepsBeforeJump = 4;
 
-// The keys that were deleted, each once.
+// Iterates over the distinct deleted keys.
 class DeletedKeys {
  public:
   Status open(View& view, const KeyInterval& interval, bool reverse) {
@@ -113,7 +113,7 @@ Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, Way* way
   return follow(key, {deletion->revision, *change}, at, visit, way);
 }
 
-// Looks at the version that the change `from` replaced, and goes on from there to older ones.
+// Searches backwards, starting at the version that the change `from` replaced.
 Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit visit, Way* way) {
   for (;;) {
     if (way != nullptr && (way->empty() || way->back() != from)) way->push_back(from);

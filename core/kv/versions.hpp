@@ -1,4 +1,4 @@
-// Which version of a key was in force at a revision, for single keys and for ranges.
+// Reads of single keys and ranges at a past revision.
 #pragma once
 
 #include <memory>
@@ -13,26 +13,26 @@
 
 namespace kvstore::kv {
 
-// Finds the versions that were in force at revisions for which the view still has the history.  One
-// thread; ends before its view.
+// Finds the version of a key at any revision that is not compacted.  Not thread-safe.  Must not
+// outlive its view.
 class VersionFinder {
  public:
   using Visit = FunctionRef<void(const Record&)>;
 
   explicit VersionFinder(View* view) : view_(*view) {}
 
-  // The changes of a key that a search followed, from newer to older ones.
+  // The changes that a search followed, newest first.
   using Way = std::vector<ChangePosition>;
 
   // Calls the visitor once, or returns NOT_FOUND when the key did not exist.
   //
-  // With `way`, the search begins with what the one before it left there for the same key, and
-  // leaves its own.  Searches for all versions, from older to newer ones, then read about two
-  // changes each.
+  // If `way` is given, the search resumes from the previous search's path for the same key and
+  // updates it.  Finding all versions from oldest to newest then reads approximately two changes
+  // each.
   Status find(Bytes key, uint64_t at, Visit visit, Way* way = nullptr);
-  // The same, for a key that was deleted and, if it exists, created above `at`.
+  // Like find(), for a key that was deleted and, if it exists now, was created after `at`.
   Status find_deleted(Bytes key, uint64_t at, Visit visit, Way* way = nullptr);
-  // The same, for a key whose version `newest` is younger than `at`, but was created before.
+  // Like find(), for a key created at or before `at` whose version `newest` is after it.
   Status find_older(Bytes key, const Record& newest, uint64_t at, Visit visit);
 
   // Bytes of the keys and values that were read so far.
@@ -46,15 +46,15 @@ class VersionFinder {
   uint64_t read_bytes_ = 0;
 };
 
-// A key on the way of walk_versions().
+// A key visited by walk_versions().
 struct WalkedKey {
   Bytes key;
   const Record* version = nullptr;  // null: the key did not exist
-  uint64_t read_bytes = 0;          // keys and values that were read to find out
+  uint64_t read_bytes = 0;          // bytes read to find the version
 };
 
-// The version in force at `at` of every key of the interval that exists now or was deleted, in key
-// order (or reverse), in bounded memory.  The visitor returns false to stop.
+// Visits every existing or deleted key in the interval with its version at `at`, in key order or
+// reversed.  Uses bounded memory.  The visitor returns false to stop.
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
                      FunctionRef<bool(const WalkedKey&)> visit);
 

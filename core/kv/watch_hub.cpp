@@ -10,8 +10,8 @@ namespace kvstore::kv {
 
 struct Watcher {
   enum class State : uint8_t {
-    kBehind,  // reads the history by itself from `next` on
-    kLive,    // is given what is new from `next` on
+    kBehind,  // reads the history separately, starting at `next`
+    kLive,    // receives new changes, starting at `next`
     kEnded,
   };
   WatchOptions options;
@@ -19,20 +19,20 @@ struct Watcher {
   State state = State::kBehind;
   ChangePosition next;
   uint64_t credit = 0;
-  uint64_t lag_bytes = 0;  // missed for want of credit, and not delivered yet
+  uint64_t lag_bytes = 0;  // undelivered changes that arrived without credit
   uint64_t reported = 0;   // the listener knows that everything up to here was delivered
-  size_t place = 0;        // in the hub's list
+  size_t place = 0;        // index in watchers_
   bool follows = false;    // has been live
-  bool queued = false;     // is in the queue of those that have something to read
+  bool queued = false;     // is in behind_
 
-  std::vector<ChangeView> batch;  // collected in the step under way
+  std::vector<ChangeView> batch;  // collected in the current step
   size_t revision_start = 0;      // where its newest revision begins
   bool touched = false;
 };
 
 namespace {
 
-// What a change takes beside its keys and values.
+// Overhead per change, in addition to its keys and values.
 constexpr uint64_t kChangeOverhead = 64;
 constexpr size_t kBatchKept = 64;
 
@@ -43,8 +43,8 @@ uint64_t bytes_of(const ChangeView& change) {
 }
 
 Status compacted_status(uint64_t revision, uint64_t compacted) {
-  return {Code::kCompacted, fmt::format("the changes of revision {} are compacted: the oldest are "
-                                        "those of revision {}",
+  return {Code::kCompacted, fmt::format("the changes of revision {} are compacted: the oldest "
+                                        "available is revision {}",
                                         revision, compacted + 1)};
 }
 
@@ -82,7 +82,7 @@ Watcher* WatchHub::open(const WatchOptions& options, WatchListener* listener) {
   watcher->place = watchers_.size();
   watchers_.push_back(std::move(owned));
   index_.add(options.range, watcher);
-  // Also without credit: whether it is behind at all shows with the first look.
+  // Queue it even without credit: the first read determines whether it is behind.
   watcher->queued = true;
   behind_.push_back(watcher);
   return watcher;
@@ -152,9 +152,9 @@ Result<bool> WatchHub::step(uint64_t revision) {
   return !behind_.empty() || (followers_ > 0 && live_ <= revision);
 }
 
-// ---- what is new
+// ---- live watchers
 
-// A pass ends between two revisions, so that a watcher has all of one or nothing of it.
+// A pass ends at a revision boundary, so a watcher gets all of a revision or none of it.
 Status WatchHub::run_live() {
   auto view = store_->open_view();
   if (!view) return view.status();
@@ -194,7 +194,7 @@ Status WatchHub::run_live() {
   }
   if (status) live_ = std::max(live_, next);
   if (!status) {
-    // Nothing was delivered yet, so that the pass can be repeated.
+    // Nothing has been delivered yet, so the pass can be retried.
     for (Watcher* watcher : touched_) {
       const bool behind = watcher->state == Watcher::State::kBehind && !watcher->batch.empty();
       if (behind) watcher->next = {watcher->batch.front().revision, 0};
@@ -209,7 +209,7 @@ Status WatchHub::collect(ChangePosition at, const Change& change, ChangeLoader* 
   matched_.clear();
   bool with_prev = false;
   index_.match(change.key, [&](Watcher* watcher) {
-    // Not wanted yet, or read in the history already.
+    // The watcher starts later or has already read this change from the history.
     if (watcher->next.revision > at.revision) return;
     const bool live = watcher->state == Watcher::State::kLive;
     if (!live && (!watcher->follows || watcher->credit > 0)) return;
@@ -232,7 +232,7 @@ Status WatchHub::collect(ChangePosition at, const Change& change, ChangeLoader* 
   });
 }
 
-// The revision is too large to be collected for all at once.
+// Makes each watcher read this revision separately, because it is too large to share.
 void WatchHub::split_revision(uint64_t revision) {
   if (split_ == revision) return;
   split_ = revision;
@@ -268,7 +268,7 @@ void WatchHub::give(Watcher* watcher, const ChangeView& change, uint64_t bytes) 
   touched_.push_back(watcher);
 }
 
-// It gets this revision, which it has nothing of yet, from the history.
+// Makes the watcher read the history from `revision`, none of which it has received yet.
 void WatchHub::fall_behind(Watcher* watcher, uint64_t revision) {
   watcher->state = Watcher::State::kBehind;
   watcher->next = {revision + (KVS_MUTATED(kWatchResumesLate) ? 1 : 0), 0};
@@ -290,8 +290,8 @@ void WatchHub::deliver_collected() {
   }
   for (Watcher* watcher : lagging_) {
     end(watcher,
-        Status(Code::kBusy,
-               fmt::format("more than {} bytes of changes were not taken", limits_.lag_bytes_max)),
+        Status(Code::kBusy, fmt::format("the watcher fell behind by more than {} bytes of changes",
+                                        limits_.lag_bytes_max)),
         delivered_up_to(*watcher));
   }
   touched_.clear();
@@ -300,7 +300,7 @@ void WatchHub::deliver_collected() {
   collected_ = collected_bytes_ = split_ = 0;
 }
 
-// Whoever still needed what is gone ends; the others go on above it.
+// Ends the live watchers that need compacted changes.  The others continue after `compacted`.
 void WatchHub::cut_compacted(uint64_t compacted) {
   for (const auto& watcher : watchers_) {
     const uint64_t next = delivered_up_to(*watcher) + 1;
@@ -310,7 +310,7 @@ void WatchHub::cut_compacted(uint64_t compacted) {
   live_ = compacted + 1;
 }
 
-// ---- what was
+// ---- watchers that are behind
 
 Status WatchHub::run_behind(Watcher* watcher) {
   behind_.pop_front();
@@ -351,7 +351,7 @@ Status WatchHub::run_behind(Watcher* watcher) {
 }
 
 void WatchHub::take_behind(Watcher* watcher, const ChangesResult& read, uint64_t bytes) {
-  // Without credit it was only looked whether there is something: then it waits at the same place.
+  // Without credit, the read only checked for changes.  If there are any, keep the position.
   const bool refused = read.count != 0 && changes_.empty();
   if (!refused) watcher->next = read.next;
   if (!changes_.empty()) {

@@ -1,18 +1,17 @@
-// Changes as they happen, to everybody who asked for them: each watcher gets every change of its
-// range from its revision on, once and in order.
+// Delivers changes to watchers.  Each watcher receives every change in its range from its start
+// revision, exactly once and in order.
 //
-// How.  What is new is read from the store once, key by key; the index says who wants a key, and
-// its versions are read once for all of them.  A watcher that begins in the past, or that could not
-// be given something new, reads the history by itself, a bounded piece per step, until it stands
-// where the others stand.  Nothing is queued for a watcher, so memory does not grow with what it
-// has not taken yet.
+// New changes are read from the store once.  An index finds the watchers of each key, and they
+// share the loaded versions.  A watcher that starts in the past or could not accept a change reads
+// the history separately, a bounded amount per step, until it catches up.  Nothing is queued per
+// watcher, so a backlog uses no memory.
 //
-// Bounds.  A step looks at kScannedMax stored changes of each kind, or kScannedBytesMax of them,
-// and goes on to the end of a revision.  A watcher without credit whose missed changes take more
-// than WatchLimits::lag_bytes_max ends with BUSY.
+// The live scan and the catch-up scan of a step each read up to kScannedMax changes or
+// kScannedBytesMax bytes, and may continue to the end of a revision.  A watcher without credit ends
+// with BUSY once its missed changes exceed WatchLimits::lag_bytes_max.
 //
-// Pure: one thread, no clock.  Listeners are called inside step(), report_progress() and end_all(),
-// and must not call the hub.
+// Not thread-safe; uses no clock.  Listeners are called from step(), report_progress() and
+// end_all(), and must not call the hub.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +28,7 @@
 namespace kvstore::kv {
 
 struct WatchOptions {
-  Range range;  // that validate_range() accepts
+  Range range;  // must pass validate_range()
   uint64_t from_revision = 1;
   bool with_prev = false;
   bool with_progress = false;
@@ -39,11 +38,11 @@ struct WatchOptions {
 class WatchListener {
  public:
   virtual ~WatchListener() = default;
-  // One batch; costs a credit.  Everything of the range up to `revision` is delivered with it:
-  // below the revision of the last change when more of that one follows.  Views live during the
-  // call.
+  // Delivers a batch, which uses one credit.  With it, all changes up to `revision` have been
+  // delivered.  If the last change's revision continues in the next batch, `revision` is lower than
+  // that one.  The data is valid only during the call.
   virtual void on_changes(std::span<const ChangeView> changes, uint64_t revision) = 0;
-  // Everything of the range up to `revision` was delivered.  Only with_progress.
+  // All changes up to `revision` have been delivered.  Called only if with_progress is set.
   virtual void on_progress(uint64_t revision) = 0;
   // The last call.  COMPACTED: the history below `revision` is gone, changes above it can be
   // watched.  BUSY, or the code of end_all(): everything up to `revision` was delivered.
@@ -51,8 +50,8 @@ class WatchListener {
 };
 
 struct WatchLimits {
-  // Of a batch; a single change may be larger, and when several watchers are served at once a batch
-  // has up to twice as much.
+  // Limits per batch.  A single change may exceed them.  When several watchers are served together,
+  // a batch may be up to twice as large.
   uint64_t batch_changes = 256;
   uint64_t batch_bytes = 64 << 10;
   uint64_t lag_bytes_max = 4 << 20;
@@ -62,28 +61,29 @@ class WatchHub {
  public:
   static constexpr uint64_t kScannedMax = 4096;
   static constexpr uint64_t kScannedBytesMax = 16 << 20;
-  // Entries in all batches of a step together: a revision that needs more goes to each of its
-  // watchers by itself.
+  // Limit on the total entries in all batches of a step.  Each watcher reads a larger revision
+  // separately.
   static constexpr uint64_t kSharedMax = 65'536;
 
-  // The store outlives the hub.
+  // The store must outlive the hub.
   explicit WatchHub(Store* store, const WatchLimits& limits = {});
   ~WatchHub();
 
-  // The listener outlives the watcher, which lives until close().
+  // The listener must outlive the watcher, which lives until close().
   Watcher* open(const WatchOptions& options, WatchListener* listener);
   void credit(Watcher* watcher, uint64_t batches);
   void close(Watcher* watcher);
   size_t size() const { return watchers_.size(); }
 
-  // Does a bounded piece of work.  `revision`: the newest one that a new view is sure to show. True
-  // when there is more to do at once.  An error is the store's; the step can be repeated.
+  // Does a bounded amount of work.  `revision` is the latest revision that a new view is guaranteed
+  // to include.  Returns true if more work is ready.  Errors come from the store, and the step can
+  // be retried.
   Result<bool> step(uint64_t revision);
   void report_progress();
   void end_all(const Status& why);
 
  private:
-  // What a batch's views point to.
+  // Owns the data that a batch's views point to.
   struct Texts {
     std::deque<std::string> strings;
     std::deque<ItemView> items;
@@ -109,17 +109,17 @@ class WatchHub {
   const WatchLimits limits_;
   WatchIndex index_;
   std::vector<std::unique_ptr<Watcher>> watchers_;
-  std::deque<Watcher*> behind_;  // those with credit that have something to read
+  std::deque<Watcher*> behind_;  // watchers with credit and history to read
   uint64_t followers_ = 0;       // watchers that have been live
-  uint64_t live_ = 0;            // the next revision for those that are
+  uint64_t live_ = 0;            // the next revision for live watchers
 
-  // Of the step under way.
+  // State of the current step.
   Texts texts_;
   std::vector<ChangeView> changes_;
   std::vector<Watcher*> matched_, touched_, lagging_;
   uint64_t collected_ = 0, collected_bytes_ = 0;
   uint64_t revision_shared_ = 0, revision_changes_ = 0, revision_bytes_ = 0;
-  uint64_t split_ = 0;  // the revision that every watcher reads by itself
+  uint64_t split_ = 0;  // the revision that every watcher reads separately
 };
 
 }  // namespace kvstore::kv

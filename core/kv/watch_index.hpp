@@ -1,4 +1,4 @@
-// Which watchers want a key: single keys by hash, ranges by a tree over their lower bounds.
+// Finds the watchers of a key: a hash table for single keys and an interval tree for ranges.
 #pragma once
 
 #include <cstdint>
@@ -15,20 +15,20 @@ namespace kvstore::kv {
 
 struct Watcher;
 
-// A look-up costs a hash and, with n different ranges, about log n steps and one for each range
-// that has the key, however many watchers there are.  Watchers of the same range share its place.
-// After ranges came or went the next look-up rebuilds the tree, in n steps.
+// With n distinct ranges, a lookup costs one hash, approximately log n steps, and one step per
+// matching range.  Watchers of the same range share a node.  After ranges are added or removed, the
+// next lookup rebuilds the tree in O(n).
 //
-// One thread.
+// Not thread-safe.
 class WatchIndex {
  public:
-  // Does not own the watcher, which is removed with the range that it was added with.
+  // The index does not own the watcher.  Pass the same range to add() and remove().
   void add(const Range& range, Watcher* watcher);
   void remove(const Range& range, Watcher* watcher);
   bool empty() const { return keys_.empty() && ranges_.empty(); }
 
-  // Calls visit(watcher) for each watcher whose range has the key.  The visitor must not add or
-  // remove.
+  // Calls visit(watcher) for each watcher whose range contains the key.  The visitor must not add
+  // or remove watchers.
   void match(Bytes key, FunctionRef<void(Watcher*)> visit);
 
  private:
@@ -37,11 +37,11 @@ class WatchIndex {
     using is_transparent = void;
     size_t operator()(Bytes key) const { return std::hash<Bytes>()(key); }
   };
-  // A range with what is needed to pass over whole parts of the tree.
+  // A range, augmented with a bound for skipping subtrees.
   struct Node {
     Bytes lower;
-    Bytes upper;    // empty: no end
-    Bytes highest;  // of the subtree's upper bounds; empty: one has no end
+    Bytes upper;    // empty: unbounded
+    Bytes highest;  // the subtree's highest upper bound; empty: unbounded
     const Watchers* watchers;
   };
 

@@ -186,12 +186,12 @@ TEST_CASE("neither results nor the state depend on how the log is cut into group
   const uint64_t first = number_from("KVS_GROUPING_FIRST", 1);
   const uint64_t seeds = number_from("KVS_GROUPING_SEEDS", kDefaultSeeds);
   const auto end = Clock::now() + std::chrono::seconds(number_from("KVS_GROUPING_SECONDS", 0));
-  Refusals refusals = {{"keys in its ranges at most", 0},
+  Refusals refusals = {{"keys in its ranges: narrow", 0},
                        {"bytes of keys and values in its ranges", 0},
                        {"would change more than", 0},
-                       {"the results would take", 0},
-                       {"of the deleted range take", 0},
-                       {"uploads are open", 0},
+                       {"the results would exceed", 0},
+                       {"of the deleted range exceed", 0},
+                       {"too many uploads", 0},
                        {"too many leases", 0}};
   uint64_t seed = first;
   while (seed < first + seeds || Clock::now() < end) check_seed(seed++, &refusals);

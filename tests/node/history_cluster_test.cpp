@@ -167,7 +167,7 @@ TEST_CASE("admin.bump-revision works from any node, and waits for older members"
   for (size_t i = 0; i < 3; ++i) CHECK(value_at(cluster, i, "k5", 99) == "compacted");
   call = cluster.control(follower, "admin.bump-revision", R"({"revision": 99})");
   CHECK(cluster.wait(call) == Code::kInvalid);
-  CHECK(call->outcome->message == "revision 99 exists already: the newest one is 100");
+  CHECK(call->outcome->message == "revision 99 already exists: the newest is 100");
   call = cluster.control(follower, "admin.bump-revision", "{}");
   CHECK(cluster.wait(call) == Code::kInvalid);
   CHECK(json_of(call)["code"] == "invalid_argument");

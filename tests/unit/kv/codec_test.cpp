@@ -194,9 +194,9 @@ TEST_CASE("impossible records are CORRUPT") {
   CHECK(refusal(encode_record({3, 9, 4, 7, 1, 0, "v", 500})) ==
         "stored record: lease and TTL do not agree");
   CHECK(refusal(with(1, 4)) == "stored record: unknown kind");
-  CHECK(refusal(with(2, 0)) == "stored record: impossible revisions");
-  CHECK(refusal(with(4, 0)) == "stored record: impossible revisions");
-  CHECK(refusal(good.substr(0, 4)) == "stored record: cut short");
+  CHECK(refusal(with(2, 0)) == "stored record: invalid revisions");
+  CHECK(refusal(with(4, 0)) == "stored record: invalid revisions");
+  CHECK(refusal(good.substr(0, 4)) == "stored record: truncated");
   CHECK(refusal(good + std::string(kPartBytes, 'x')) == "stored record: inline value too large");
   CHECK(refusal(encode_record({3, 9, 4, 1, 0, 7, ""})) == "stored record: bad reference to parts");
 }
@@ -223,11 +223,11 @@ TEST_CASE("a newer version's command is UNSUPPORTED, not CORRUPT") {
 
 TEST_CASE("malformed commands and results are CORRUPT") {
   CHECK(decode_command("").status().message() == "command: empty");
-  CHECK(decode_command("\x01").status().message() == "command: cut short");
+  CHECK(decode_command("\x01").status().message() == "command: truncated");
   std::string good = encode_command(UploadAbort{9});
-  CHECK(decode_command(good + "x").status().message() == "command: bytes behind its end");
+  CHECK(decode_command(good + "x").status().message() == "command: trailing bytes");
   good.pop_back();
-  CHECK(decode_command(good).status().message() == "command: malformed or cut short");
+  CHECK(decode_command(good).status().message() == "command: malformed or truncated");
   CHECK(decode_result("").status().message() == "command result: empty");
   std::string result = encode_result({});
   result[1] = 1;

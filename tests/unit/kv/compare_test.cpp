@@ -138,7 +138,7 @@ TEST_CASE("a missing part of a compared value stops the machine") {
   std::vector<CommandResult> results;
   Status s = m.try_apply({txn({compare_value(Cmp::kEq, key_range("big"), "x")}, {})}, &results);
   CHECK(s.code() == Code::kCorrupt);
-  CHECK(s.message() == "part 0 of upload 0000000000000009 is missing or cut");
+  CHECK(s.message() == "part 0 of upload 0000000000000009 is missing or truncated");
 }
 
 }  // namespace kvstore::kv::test

@@ -393,8 +393,9 @@ TEST_CASE("a transaction above the bound of changed keys is refused whole") {
   m.apply(fill);
   CommandResult r = m.apply({put("new", ""), del(all())});
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message ==
-        "the transaction would change more than 10000 keys: delete a range piece by piece (limit)");
+  CHECK(
+      r.message ==
+      "the transaction would change more than 10000 keys: use a limit to delete a range in steps");
   CHECK(m.space_size(kSpaceUser) == kTxnChangesMax + 1);
   Op limited = del(all());
   limited.limit = kTxnChangesMax;
@@ -487,7 +488,7 @@ TEST_CASE("a compaction removes what was superseded up to its revision") {
   CHECK(value_at(m, "a", 4) == "4");
   CHECK(changes(m, 4) == "4+a=4(2) ");
   CHECK(changes(m, 3) ==
-        "the changes of revision 3 are compacted: the oldest are those of revision 4");
+        "the changes of revision 3 are compacted: the oldest available is revision 4");
   auto view = m.store.open_view();
   CHECK(resolve_revision(*read_revisions(**view), 2).status().message() ==
         "revision 2 is compacted: the oldest is 3");
@@ -533,7 +534,7 @@ TEST_CASE("a compaction outside its bounds changes nothing") {
   m.apply({put("a", "1")});
   CommandResult r = m.apply(Compact{2, 1});
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message == "revision 2 is in the future: the newest one is 1");
+  CHECK(r.message == "revision 2 is in the future: the newest is 1");
   CHECK(m.apply(Compact{1, 0}).code == Code::kInvalid);
   CHECK(m.apply(Compact{1, kCompactChangesMax + 1}).code == Code::kInvalid);
   CHECK(m.machine->compacted_revision() == 0);
@@ -560,7 +561,7 @@ TEST_CASE("a revision bump leaves nothing before it") {
   CHECK(value_at(m, "a", 999) == "compacted");
   CHECK(value_at(m, "a", 1000) == "2");
   CHECK(changes(m, 3) ==
-        "the changes of revision 3 are compacted: the oldest are those of revision 1001");
+        "the changes of revision 3 are compacted: the oldest available is revision 1001");
   CHECK(m.apply({put("a", "3")}).revision == 1001);
   CHECK(changes(m, 1001) == "1001+a=3(2) ");
   CHECK(m.apply(BumpRevision{1000}).code == Code::kInvalid);

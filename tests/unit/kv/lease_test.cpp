@@ -98,11 +98,11 @@ TEST_CASE("grants out of range and of ids that are taken are refused") {
   CHECK(m.apply(LeaseGrant{1, kTtlMsMax + 1}).code == Code::kInvalid);
   CommandResult r = m.apply(LeaseGrant{1, kTtlMsMin - 1});
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message == "a ttl of 99 ms is not in 100 ms..365 days");
+  CHECK(r.message == "invalid ttl of 99 ms: use a value between 100 ms and 365 days");
   grant(m, 1);
   r = m.apply(LeaseGrant{1, kTtlMs});
   CHECK(r.code == Code::kConflict);
-  CHECK(r.message == "lease 1 exists already");
+  CHECK(r.message == "lease 1 already exists");
   CHECK(lease_pairs(m) == 1);
 }
 

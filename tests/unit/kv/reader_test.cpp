@@ -256,7 +256,7 @@ TEST_CASE("a missing or cut part is CORRUPT") {
   };
   using Space = MemoryData::Space;
   CHECK(status_with([](Space& s) { s.erase(part_key(3, 1)); }).message() ==
-        "part 1 of upload 0000000000000003 is missing or cut");
+        "part 1 of upload 0000000000000003 is missing or truncated");
   CHECK(status_with([](Space& s) { s[part_key(3, 0)].pop_back(); }).code() == Code::kCorrupt);
   CHECK(status_with([](Space& s) { s[part_key(3, 1)] += "x"; }).code() == Code::kCorrupt);
   CHECK(status_with([](Space&) {}).is_ok());

@@ -203,7 +203,7 @@ TEST_CASE("results above the bound fail the transaction without any effect") {
                              del(until("a", "d"), kOpPrev), put("b", "1"), get("b"), put("g", big),
                              get("g"), get("g")});
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message == "the results would take more than 4194304 bytes");
+  CHECK(r.message == "the results would exceed 4194304 bytes");
   CHECK(r.ops.empty());
   CHECK_FALSE(r.succeeded);
   CHECK(r.revision == 1);
@@ -337,8 +337,9 @@ TEST_CASE("malformed transactions are refused by name") {
   CHECK(message(txn({put(std::string(kKeyBytesMax + 1, 'k'), "")})) ==
         "then[0]: a key is longer than 65536 bytes");
   CHECK(message(txn({put("a", std::string(kPartBytes + 1, 'v'))})) ==
-        "then[0]: a value above 1048576 bytes must be uploaded in parts");
-  CHECK(message(txn({put("a", "", kOpReverse)})) == "then[0]: flags 0x8 do not fit this operation");
+        "then[0]: a value larger than 1048576 bytes must be uploaded in parts");
+  CHECK(message(txn({put("a", "", kOpReverse)})) ==
+        "then[0]: flags 0x8 are not valid for this operation");
   Op range_put = put("a", "1");
   range_put.range = prefix("a");
   CHECK(message(txn({range_put})) == "then[0]: a put takes a single key");
@@ -350,7 +351,7 @@ TEST_CASE("malformed transactions are refused by name") {
   CHECK(message(txn({stray})) == "then[0]: only a put takes an upload");
   CHECK(message(txn({put_upload("a", 0, 5)})) == "then[0]: upload_bytes without an upload");
   CHECK(message(txn({}, {put_upload("a", 7, 1)}, {put_upload("a", 7, 1)})) ==
-        "an upload is named twice");
+        "an upload is used twice");
   Compare empty_key = compare(Compare::Target::kVersion, Compare::Op::kEq, key_range(""), 0);
   CHECK(message(txn({empty_key}, {})) == "compares[0]: the key is empty");
   CHECK(m.machine->revision() == 0);

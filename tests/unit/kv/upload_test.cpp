@@ -53,12 +53,13 @@ TEST_CASE("a repeated part is harmless, a gap and a wrong size are refused") {
   CHECK(m.apply(upload_part(5, 0, kPartBytes)).code == Code::kOk);
   CommandResult r = m.apply(upload_part(5, 3, 7));
   CHECK(r.code == Code::kCancelled);
-  CHECK(r.message ==
-        "the upload was interrupted, send the value again: part 3 of upload 0000000000000005 came "
-        "before part 2");
+  CHECK(
+      r.message ==
+      "the upload was interrupted, send the value again: part 3 of upload 0000000000000005 arrived "
+      "before part 2");
   r = m.apply(upload_part(5, 2, 7));
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message == "part 2 of upload 0000000000000005 follows its last one");
+  CHECK(r.message == "part 2 of upload 0000000000000005 follows the final part");
   CHECK(m.apply(upload_part(6, 0, kPartBytes + 1)).code == Code::kInvalid);
   CHECK(m.apply(UploadPart{6, 0, ""}).code == Code::kInvalid);
   CHECK(m.apply(UploadPart{0, 0, "x"}).code == Code::kInvalid);

@@ -261,7 +261,7 @@ TEST_CASE_FIXTURE(Fixture, "compacted history ends whoever still needs it") {
   run();
   CHECK(gone.take() == "end compacted 2");
   CHECK(gone.ended.message() ==
-        "the changes of revision 2 are compacted: the oldest are those of revision 3");
+        "the changes of revision 2 are compacted: the oldest available is revision 3");
   hub->credit(stuck, 1);
   run();
   CHECK(waiting.take() == "end compacted 2");
