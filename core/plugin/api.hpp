@@ -1,4 +1,4 @@
-// The C++ face of kvstore.api/1: one front end that clients talk to.
+// C++ wrapper for kvstore.api/1: a front end that serves clients.
 #pragma once
 
 #include <string>
@@ -13,18 +13,18 @@ namespace kvstore::plugin {
 struct ApiOptions {
   std::string name;               // instance name, unique among the front ends
   std::string listen_address;     // "127.0.0.1:8081"; port 0: any free one
-  std::string advertise_address;  // what other nodes tell clients; empty: the bound address
+  std::string advertise_address;  // the address given to clients; empty: the bound address
   std::string config_json;        // the plugin's "options" object
 };
 
 // Owns one API instance of a plugin.
 //
-// Lifecycle: open() binds nothing; start() serves; the engine is drained before stop(), which joins
-// the plugin's threads; close() (or the destructor) stops first if need be. Concurrency: all on the
-// main thread, bound_address on any.
+// Lifecycle: open() does not bind; start() begins serving. Drain the engine before stop(), which
+// joins the plugin's threads. close() and the destructor call stop() if necessary.
+// Concurrency: main thread only, except bound_address().
 class Api {
  public:
-  // `engine` must stay callable until stop() returned.
+  // `engine` must stay valid until stop() returns.
   static Result<Api> open(const kvs_api_api* table, const kvs_host* host, const ApiOptions& options,
                           const kvs_engine* engine, const ProxyOptions& proxy);
   Api() = default;
@@ -36,7 +36,7 @@ class Api {
   Status start();
   void stop();
   void close();
-  // The real address after start(), e.g. when the port was 0.
+  // Returns the actual address after start(). Useful if the configured port was 0.
   Result<std::string> bound_address() const;
 
  private:

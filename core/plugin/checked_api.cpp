@@ -10,13 +10,13 @@ namespace kvstore::plugin {
 namespace checked_api {
 namespace {
 
-// The plugin's type is opaque to the host, so the proxy's object travels in its place.
+// Handles are opaque to the host, so the proxy substitutes its own object.
 CheckedApi* self(kvs_api* a) {
   KVS_ASSERT(a != nullptr);
   return reinterpret_cast<CheckedApi*>(a);
 }
 
-// Checks that hold for every call.
+// Checks common to all calls.
 kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err) {
   if (!probe.checked()) return status;
   if (!known_status(status)) {
@@ -44,9 +44,9 @@ kvs_status start(kvs_api* handle, kvs_error* err) noexcept {
   return status;
 }
 
-// What stop() must leave behind: nothing.
+// Checks that stop() released everything.
 void check_stopped(const CheckedApi& api) {
-  // The host drains the engine before: every completion has run.
+  // The host drains the engine first, so every completion has run.
   KVS_ASSERT(api.pending == 0);
   const std::pair<const char*, size_t> left[] = {{"readers", api.readers.size()},
                                                  {"uploads", api.uploads.size()},
@@ -83,7 +83,7 @@ kvs_status bound_address(kvs_api* handle, kvs_slice_sink sink, void* ctx) noexce
   return outcome(api.probe, kBoundAddress, api.table->bound_address(api.inner, sink, ctx), nullptr);
 }
 
-// Instances come from open_api() only: the table's own open cannot know which plugin is meant.
+// Use open_api() instead: this function cannot know which plugin to open.
 kvs_status refuse_open(const kvs_host*, const kvs_api_options*, kvs_api**, kvs_error*) noexcept {
   return KVS_E_UNSUPPORTED;
 }

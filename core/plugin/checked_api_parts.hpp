@@ -16,7 +16,7 @@ namespace kvstore::plugin::checked_api {
 enum Call : size_t { kOpen, kStart, kStop, kBoundAddress, kCallCount };
 inline constexpr const char* kCallNames[kCallCount] = {"open", "start", "stop", "bound_address"};
 
-// The living objects of one kind that the plugin was given.  [any-thread]
+// The open handles of one type that were given to the plugin. [any-thread]
 template <typename T>
 class Living {
  public:
@@ -29,7 +29,7 @@ class Living {
     std::lock_guard lock(mutex_);
     return objects_.count(static_cast<T*>(const_cast<void*>(object))) != 0;
   }
-  // False when it is not among them (any more).
+  // Returns false if the handle is not registered.
   bool remove(const void* object) {
     std::lock_guard lock(mutex_);
     return objects_.erase(static_cast<T*>(const_cast<void*>(object))) != 0;
@@ -82,7 +82,7 @@ struct CheckedApi {
   CheckedApi(const kvs_api_api* t, const kvs_host* host, const ProxyOptions& options)
       : table(t), probe(host, options, "api", kCallNames) {}
 
-  // Reports a broken promise of an engine call.
+  // Reports an engine call that violates the contract.
   kvs_status misuse(kvs_error* err, const char* call, const std::string& what) const {
     return probe.plugin_bug(err, call, what);
   }
@@ -91,7 +91,7 @@ struct CheckedApi {
   kvs_api* inner = nullptr;
   const Probe probe;
   const kvs_engine* host_engine = nullptr;
-  kvs_engine engine{};               // ours, given to the plugin
+  kvs_engine engine{};               // the proxy's table, given to the plugin
   std::atomic<bool> running{false};  // between start() and the return of stop()
   std::atomic<int> pending{0};       // completions that the plugin waits for
   Living<Reader> readers;
@@ -100,14 +100,13 @@ struct CheckedApi {
   Living<Blob> blobs;
 };
 
-// The pending calls of every front end: a completion that is not among them came twice, or never
-// should.
+// The pending calls of all front ends. A completion for any other call is duplicate or spurious.
 Living<Pending>& pending_calls();
 
-// The call that the calling thread is submitting: it must not complete inside.
+// The call that this thread is submitting. It must not complete before the submission returns.
 inline thread_local const Pending* t_submitting = nullptr;
 
-// Our engine for the plugin (checked_engine.cpp).
+// Returns the checking engine table for the plugin (checked_engine.cpp).
 kvs_engine make_engine(CheckedApi* api);
 
 }  // namespace kvstore::plugin::checked_api

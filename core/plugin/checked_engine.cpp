@@ -1,4 +1,4 @@
-// The API proxy's side that the plugin calls: the engine.
+// The part of the API proxy that checks the plugin's calls to the engine.
 #include <memory>
 #include <string>
 #include <vector>
@@ -32,7 +32,7 @@ std::string range_form(const kvs_range& r) {
 
 // ---- completions
 
-// Takes a completed call out of the pending ones.  Exactly once and never inside the submission.
+// Unregisters a completed call. Asserts that it completes once, and not during its submission.
 std::unique_ptr<Pending> take_completed(void* user, const kvs_result* r) {
   KVS_ASSERT(user != t_submitting && r != nullptr);
   KVS_ASSERT(pending_calls().remove(user));
@@ -53,7 +53,7 @@ void complete(void* user, const kvs_result* r) noexcept {
   call->done(call->user, r);
 }
 
-// Runs fn(pending) and gives the pending call up when it was not accepted.
+// Registers a pending call and runs fn(pending). Unregisters the call if it is not accepted.
 template <typename Fn>
 kvs_status submit(CheckedApi& api, Pending made, Fn fn) {
   Pending* call = pending_calls().add(new Pending(made));
@@ -92,7 +92,7 @@ std::string txn_form(const CheckedApi& api, const kvs_txn* t) {
   return wrong.empty() ? ops_form(api, t->else_ops, t->else_count) : wrong;
 }
 
-// The operations with the host's uploads in place of ours.
+// Returns a copy of the operations with the upload handles unwrapped.
 std::vector<kvs_op> host_ops(const kvs_op* ops, uint32_t count) {
   std::vector<kvs_op> copy(ops, ops + count);
   for (kvs_op& op : copy) {
@@ -137,7 +137,7 @@ kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* o, kv
   std::string wrong = call_form(api, c);
   if (wrong.empty() && (o == nullptr || o->struct_size < sizeof *o)) wrong = "without options";
   if (wrong.empty() && (done == nullptr || now == nullptr))
-    wrong = "without a place for the reader";
+    wrong = "without a callback or an output pointer";
   if (!wrong.empty()) return api.misuse(err, "engine.read_open", wrong);
   kvs_reader* ready = nullptr;
   *now = nullptr;
@@ -151,8 +151,7 @@ kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* o, kv
   return status;
 }
 
-// The reader behind a handle; no report is possible for one that is not alive, for its API is
-// unknown.
+// Unwraps a reader handle. A closed handle cannot be reported, because its API instance is unknown.
 Reader& reader_of(kvs_reader* r) {
   return *reinterpret_cast<Reader*>(r);
 }
@@ -212,7 +211,7 @@ kvs_status upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes, kvs_u
                        kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
   std::string wrong = call_form(api, c);
-  if (wrong.empty() && out == nullptr) wrong = "without a place for the upload";
+  if (wrong.empty() && out == nullptr) wrong = "without an output pointer";
   if (!wrong.empty()) return api.misuse(err, "engine.upload_open", wrong);
   kvs_upload* inner = nullptr;
   kvs_status status = host_of(api).upload_open(host_of(api).ctx, c, total_bytes, &inner, err);
@@ -242,7 +241,7 @@ void upload_close(kvs_upload* u) noexcept {
 
 // ---- watches
 
-// The watch whose callback the calling thread is in.
+// The watch whose callback is running on this thread.
 thread_local Watch* t_in_watch = nullptr;
 
 void deliver(void* user, kvs_status status, const kvs_event* e, uint32_t n,
@@ -274,14 +273,15 @@ kvs_status watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o, 
   std::string wrong = call_form(api, c);
   if (wrong.empty() && (o == nullptr || o->struct_size < sizeof *o)) wrong = "without options";
   if (wrong.empty()) wrong = range_form(o->range);
-  if (wrong.empty() && (fn == nullptr || out == nullptr)) wrong = "without a callback or a place";
+  if (wrong.empty() && (fn == nullptr || out == nullptr))
+    wrong = "without a callback or an output pointer";
   if (!wrong.empty()) return api.misuse(err, "engine.watch_open", wrong);
   auto* watch = new Watch;
   watch->api = &api;
   watch->fn = fn;
   watch->user = user;
   watch->credit = o->credit;
-  // The callback may run, and the plugin know the handle, before the host's function returns.
+  // Set the handle first: the callback may run before the host's function returns.
   *out = reinterpret_cast<kvs_watch*>(api.watches.add(watch));
   kvs_status status =
       host_of(api).watch_open(host_of(api).ctx, c, o, deliver, watch, &watch->inner, err);
@@ -305,13 +305,13 @@ void watch_close(kvs_watch* w) noexcept {
   auto* watch = reinterpret_cast<Watch*>(w);
   if (!watch->api->watches.remove(watch)) return;
   const bool inside = t_in_watch == watch;
-  // Only there: another thread may be inside the callback meanwhile.
+  // Write the flag only from inside the callback. Otherwise another thread may be reading it.
   if (inside) watch->closed_inside = true;
   host_of(*watch->api).watch_close(watch->inner);
   if (!inside) delete watch;
 }
 
-// ---- the rest
+// ---- other calls
 
 kvs_status control(void* ctx, const kvs_call* c, const char* verb, const kvs_slice* json,
                    kvs_done done, void* user, kvs_error* err) noexcept {

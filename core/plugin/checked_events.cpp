@@ -1,4 +1,5 @@
-// The transport proxy's side that the plugin calls: events, incoming streams, releases.
+// The part of the transport proxy that checks calls from the plugin: events, incoming streams and
+// message releases.
 #include <memory>
 #include <span>
 #include <string>
@@ -10,7 +11,7 @@
 namespace kvstore::plugin::checked_transport {
 namespace {
 
-// The tickets of every living transport, by number.
+// The tickets of every open transport, by transport number.
 struct Directory {
   std::mutex mutex;
   uint64_t next = 1;
@@ -24,14 +25,14 @@ Directory& directory() {
 
 constexpr int kNumberShift = 40;
 
-// Calls fn with the tickets that a ticket belongs to, which cannot go away meanwhile.
+// Calls fn with the Tickets object that issued `ticket`. The object stays alive during the call.
 template <typename Fn>
 void with_tickets(void* ticket, const char* call, Fn fn) {
   Directory& all = directory();
   std::lock_guard lock(all.mutex);
   auto it = all.living.find(reinterpret_cast<uint64_t>(ticket) >> kNumberShift);
   if (it == all.living.end()) {
-    KVS_LOG(kError, "plugin", "PLUGIN_BUG: transport.{} of something that a closed transport owned",
+    KVS_LOG(kError, "plugin", "PLUGIN_BUG: transport.{} called for an object of a closed transport",
             call);
     return;
   }
@@ -142,11 +143,11 @@ CheckedTransport& transport_of(void* ctx) {
   return *static_cast<CheckedTransport*>(ctx);
 }
 
-// False, with a report, when no event may come now.
+// Reports a plugin bug and returns false if events are not allowed now.
 bool event_is_legal(const CheckedTransport& t, const char* event) {
   std::string wrong;
-  if (!t.running) wrong = "came before start() or after stop()";
-  if (t_sending == &t) wrong = "came inside send()";
+  if (!t.running) wrong = "called before start() or after stop()";
+  if (t_sending == &t) wrong = "called inside send()";
   if (wrong.empty()) return true;
   (void)t.probe.plugin_bug(nullptr, event, wrong);
   return false;
@@ -154,8 +155,9 @@ bool event_is_legal(const CheckedTransport& t, const char* event) {
 
 std::string message_form(const CheckedTransport& t, const kvs_rx_message& m) {
   if (m.from == 0) return "delivered a message from node 0";
-  if (m.lane >= KVS_LANE_COUNT) return "delivered a message of an unknown lane";
-  if (m.payload.data == nullptr && m.payload.len != 0) return "delivered a message without bytes";
+  if (m.lane >= KVS_LANE_COUNT) return "delivered a message on an unknown lane";
+  if (m.payload.data == nullptr && m.payload.len != 0)
+    return "delivered a message with a NULL payload";
   if (m.payload.len > t.message_bytes_max) return "delivered a message above the limit";
   return "";
 }
@@ -208,10 +210,10 @@ kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer, kvs_error*
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_hello")) return KVS_E_CLOSED;
   if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1) {
-    return t.probe.plugin_bug(err, "on_hello", "asked with malformed arguments");
+    return t.probe.plugin_bug(err, "on_hello", "called with malformed arguments");
   }
   if (h->remote.len > kHelloBytesMax) {
-    return t.probe.plugin_bug(err, "on_hello", "passed on a hello above 4 KiB");
+    return t.probe.plugin_bug(err, "on_hello", "delivered a handshake above 4 KiB");
   }
   if (h->incoming == 0 && (h->dialed == 0 || *peer != h->dialed)) {
     return t.probe.plugin_bug(err, "on_hello", "does not say which peer was dialled");

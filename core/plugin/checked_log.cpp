@@ -15,9 +15,9 @@ enum Call : size_t { kOpen, kWrite, kCompact, kReset, kState, kRead, kTerm, kSta
 constexpr const char* kCallNames[kCallCount] = {"open",  "write", "compact", "reset",
                                                 "state", "read",  "term",    "stats"};
 
-// What the log must look like now, kept by the writers.  `changes` is odd while a writer is inside
-// the plugin, so that a reader knows whether its call overlapped one: only then is an older or
-// newer picture legal.
+// The expected state of the log, maintained by the writers. `changes` is odd while a writer is
+// inside the plugin. A reader uses it to detect an overlapping write, the only case in which it may
+// see an older or newer state.
 struct Mirror {
   kvs_hard_state hard{};
   kvs_log_id base{};
@@ -34,7 +34,7 @@ struct CheckedLog {
   kvs_log* inner = nullptr;
   const Probe probe;
   Exclusive writer;
-  std::mutex mutex;  // guards mirror; a leaf: never held across a call of the plugin
+  std::mutex mutex;  // guards mirror; a leaf lock, never held across a plugin call
   Mirror mirror;
 
   Mirror picture() {
@@ -52,7 +52,7 @@ bool same(const kvs_log_id& a, const kvs_log_id& b) {
   return a.term == b.term && a.index == b.index;
 }
 
-// Checks that hold for every call.
+// Checks common to all calls.
 kvs_status outcome(const CheckedLog& log, Call call, kvs_status status, kvs_error* err) {
   if (!log.probe.checked()) return status;
   const char* name = kCallNames[call];
@@ -72,7 +72,7 @@ std::string id_text(const kvs_log_id& id) {
 
 // ---- writers
 
-// Marks the time a writer spends inside the plugin and judges what it returned.
+// Brackets a writer's call into the plugin and checks its result.
 class WriterCall {
  public:
   WriterCall(CheckedLog& log, Call call) : log_(log), call_(call), exclusive_(log.writer) {
@@ -84,7 +84,7 @@ class WriterCall {
     ++log_.mirror.changes;
   }
 
-  // `update` brings the mirror to what an OK means.
+  // On success, `update` applies the write to the mirror.
   template <typename Update>
   kvs_status finish(kvs_status status, kvs_error* err, Update update) {
     status = outcome(log_, call_, status, err);
@@ -108,7 +108,7 @@ class WriterCall {
   Exclusive::Scope exclusive_;
 };
 
-// The host's side of log.write: everything that the contract lets it ask for.
+// Asserts the preconditions of log.write, which the host must meet.
 void assert_valid_write(const Mirror& now, const kvs_log_write& w) {
   if (!now.known) return;
   constexpr uint32_t kKnown = KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE | KVS_LOG_TRUNCATE;
@@ -124,8 +124,7 @@ void assert_valid_write(const Mirror& now, const kvs_log_write& w) {
   uint64_t term = now.last.term;
   if ((w.flags & KVS_LOG_TRUNCATE) != 0) {
     KVS_ASSERT(w.truncate_from > now.base.index && w.truncate_from <= next);
-    if (w.truncate_from < next)
-      term = now.base.term;  // that of the new last entry is at least this
+    if (w.truncate_from < next) term = now.base.term;  // lower bound for the new last entry
     next = w.truncate_from;
   }
   for (uint64_t i = 0; i < w.entry_count; ++i) {
@@ -232,16 +231,17 @@ kvs_status state(kvs_log* handle, kvs_log_state* out, kvs_error* err) noexcept {
   if (!same(out->base, before.base) || !same(out->last, before.last)) {
     return log.probe.plugin_bug(err, "state",
                                 "reports " + id_text(out->base) + ".." + id_text(out->last) +
-                                    ", written was " + id_text(before.base) + ".." +
+                                    ", expected " + id_text(before.base) + ".." +
                                     id_text(before.last));
   }
   if (out->hard.term != before.hard.term || out->hard.voted_for != before.hard.voted_for) {
-    return log.probe.plugin_bug(err, "state", "reports another hard state than was written");
+    return log.probe.plugin_bug(err, "state",
+                                "reports a hard state that differs from the one written");
   }
   return status;
 }
 
-// Stands between the plugin's read and the host's sink.
+// Checks the entries that the plugin's read passes to the host's sink.
 struct ReadCheck {
   kvs_entry_sink sink;
   void* ctx;
@@ -260,9 +260,9 @@ std::string entry_form(const ReadCheck& check, const kvs_entry* e) {
   if (e == nullptr || !valid_slice(&e->data)) return "delivered an entry without data";
   if (e->id.index != check.first + check.count) {
     return "delivered index " + std::to_string(e->id.index) + " where " +
-           std::to_string(check.first + check.count) + " is due";
+           std::to_string(check.first + check.count) + " was expected";
   }
-  if (e->id.term < check.term || e->id.term == 0) return "delivered a term that goes back";
+  if (e->id.term < check.term || e->id.term == 0) return "delivered a decreasing or zero term";
   if (check.count == check.max_count) return "delivered more than max_count entries";
   if (check.count > 0 && check.bytes + e->data.len > check.max_bytes) {
     return "delivered more than max_bytes";
@@ -324,13 +324,13 @@ kvs_status read(kvs_log* handle, uint64_t first, uint64_t max_count, uint64_t ma
 
 std::string term_outcome(const Mirror& exact, uint64_t index, kvs_status status, uint64_t term) {
   bool inside = index >= exact.base.index && index <= exact.last.index;
-  if (status == KVS_OK && !inside) return "knows the term of an entry that is not in the log";
+  if (status == KVS_OK && !inside) return "returned a term for an entry that is not in the log";
   if (status == KVS_E_COMPACTED && index >= exact.base.index)
-    return "reports COMPACTED from the base on";
+    return "reports COMPACTED at or above the base";
   if (status == KVS_E_END && index <= exact.last.index) return "reports END before the last entry";
   if (status != KVS_OK) return "";
-  if (index == exact.base.index && term != exact.base.term) return "another term at the base";
-  if (index == exact.last.index && term != exact.last.term) return "another term at the last entry";
+  if (index == exact.base.index && term != exact.base.term) return "wrong term at the base";
+  if (index == exact.last.index && term != exact.last.term) return "wrong term at the last entry";
   return "";
 }
 
@@ -370,7 +370,7 @@ const void* get_extension(kvs_log* handle, const char* id) noexcept {
   return log.table->get_extension(log.inner, id);
 }
 
-// Instances come from open_log() only: the table's own open cannot know which plugin is meant.
+// Use open_log() instead: this function cannot know which plugin to open.
 kvs_status refuse_open(const kvs_host*, const kvs_storage_options*, kvs_log**,
                        kvs_error*) noexcept {
   return KVS_E_UNSUPPORTED;

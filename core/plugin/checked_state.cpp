@@ -11,7 +11,7 @@
 namespace kvstore::plugin {
 namespace checked_state {
 
-// Checks that hold for every call.
+// Checks common to all calls.
 kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err) {
   if (!probe.checked()) return status;
   if (!known_status(status)) {
@@ -53,7 +53,7 @@ void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
   }
 }
 
-// Runs one writer and keeps the applied marks: `at` is what an OK means.
+// Runs one write and tracks the applied marks. `at` is the mark after success.
 template <typename Fn>
 kvs_status run_writer(CheckedState& state, Call call, const kvs_log_id& at, kvs_error* err, Fn fn) {
   bool was_known;
@@ -117,7 +117,7 @@ kvs_status sync(kvs_state* handle, kvs_log_id* durable, kvs_error* err) noexcept
   return status;
 }
 
-// Stands between the plugin's get_many and the host's sink.
+// Checks the results that the plugin's get_many passes to the host's sink.
 struct FoundCheck {
   kvs_found_sink sink;
   void* ctx;
@@ -132,8 +132,8 @@ kvs_status check_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* v
   if (check.stopped != KVS_OK) {
     check.wrong = "called the sink again after it had stopped the call";
   } else if (i != check.due || i >= check.count) {
-    check.wrong =
-        "answered key " + std::to_string(i) + " where " + std::to_string(check.due) + " is due";
+    check.wrong = "answered key " + std::to_string(i) + " where " + std::to_string(check.due) +
+                  " was expected";
   } else if (found != 0 && !valid_slice(value)) {
     check.wrong = "found a key without a value";
   }
@@ -251,7 +251,7 @@ kvs_status stats(kvs_state* handle, kvs_slice_sink sink, void* ctx) noexcept {
   return outcome(state.probe, kStats, state.table->stats(state.inner, sink, ctx), nullptr);
 }
 
-// Instances come from open_state() only: the table's own open cannot know which plugin is meant.
+// Use open_state() instead: this function cannot know which plugin to open.
 kvs_status refuse_open(const kvs_host*, const kvs_storage_options*, kvs_state**,
                        kvs_error*) noexcept {
   return KVS_E_UNSUPPORTED;
@@ -316,7 +316,7 @@ kvs_status open_state(const kvs_state_api* table, const kvs_host* host,
     Probe::Timer timer(state->probe, kOpen);
     status = table->open(host, &options, &state->inner, err);
   }
-  // A refused config or directory is no broken promise.
+  // Rejecting a config or directory does not violate the contract.
   if (status != KVS_E_INVALID) status = outcome(state->probe, kOpen, status, err);
   if (status == KVS_OK) status = check_opened(*state, err);
   if (status != KVS_OK) return status;

@@ -46,10 +46,10 @@ struct CheckedState {
   Exclusive writer;
   Exclusive syncer;
   std::atomic<int> children{0};  // views and restores
-  std::mutex mutex;              // guards what follows; a leaf: never held across a plugin call
-  kvs_log_id applied{};          // the mark of the newest write that returned OK
-  kvs_log_id pending{};          // the mark of the write inside the plugin, or `applied`
-  bool known = true;             // false after an environment error of a writer
+  std::mutex mutex;      // guards the fields below; a leaf lock, never held across a plugin call
+  kvs_log_id applied{};  // the mark of the newest write that returned OK
+  kvs_log_id pending{};  // the mark of the write in progress, or `applied`
+  bool known = true;     // false after an environment error of a writer
 
   kvs_log_id applied_now() {
     std::lock_guard lock(mutex);
@@ -76,7 +76,7 @@ struct CheckedIter {
   std::string lower, upper;
   std::string previous;  // the last key delivered
   bool has_previous = false;
-  std::string sought;  // where the next key must not lie before
+  std::string sought;  // the seek target; the next key must not precede it
   bool has_sought = false;
   bool ended = false;
 };
@@ -87,7 +87,7 @@ struct CheckedRestore {
   Exclusive user;
 };
 
-// The plugin's types are opaque to the host, so a proxy's object travels in their place.
+// Handles are opaque to the host, so the proxy substitutes its own objects.
 inline CheckedState* self(kvs_state* s) {
   KVS_ASSERT(s != nullptr);
   return reinterpret_cast<CheckedState*>(s);
@@ -105,13 +105,13 @@ inline CheckedRestore* self(kvs_restore* r) {
   return reinterpret_cast<CheckedRestore*>(r);
 }
 
-// Checks that hold for every call of a checked instance; the status to go on with.
+// Checks common to all calls of a checked instance. Returns the status to pass on.
 kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err);
 
 // "(term, index)", for reports.
 std::string id_text(const kvs_log_id& id);
 
-// A kvs_slice_sink that drops what it gets.
+// A kvs_slice_sink that discards its input.
 kvs_status ignore_slice(void* ctx, const kvs_slice* s) noexcept;
 
 // Views and iterators (checked_view.cpp).

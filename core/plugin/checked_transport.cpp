@@ -18,7 +18,7 @@ struct CheckedTxStream {
   Exclusive user;
 };
 
-// The plugin's types are opaque to the host, so a proxy's object travels in their place.
+// Handles are opaque to the host, so the proxy substitutes its own objects.
 CheckedTransport* self(kvs_transport* t) {
   KVS_ASSERT(t != nullptr);
   return reinterpret_cast<CheckedTransport*>(t);
@@ -28,7 +28,7 @@ CheckedTxStream* self(kvs_tx_stream* st) {
   return reinterpret_cast<CheckedTxStream*>(st);
 }
 
-// Checks that hold for every call.
+// Checks common to all calls.
 kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err) {
   if (!probe.checked()) return status;
   if (!known_status(status)) {
@@ -58,7 +58,7 @@ kvs_status start(kvs_transport* handle, kvs_error* err) noexcept {
   return status;
 }
 
-// What stop() must leave behind: nothing.
+// Checks that stop() released everything.
 void check_stopped(CheckedTransport& t) {
   if (size_t left = t.tickets.messages_out(); left > 0) {
     (void)t.probe.plugin_bug(nullptr, "stop",
@@ -240,8 +240,7 @@ void stream_abort(kvs_tx_stream* handle) noexcept {
   --stream->transport->streams;
 }
 
-// Instances come from open_transport() only: the table's own open cannot know which plugin is
-// meant.
+// Use open_transport() instead: this function cannot know which plugin to open.
 kvs_status refuse_open(const kvs_host*, const kvs_transport_options*, kvs_transport**,
                        kvs_error*) noexcept {
   return KVS_E_UNSUPPORTED;

@@ -38,7 +38,7 @@ inline constexpr const char* kCallNames[kCallCount] = {
 
 struct CheckedTransport;
 
-// A message on its way: what the host wants released.
+// An outgoing message and the host's function to release it.
 struct TxTicket {
   void* owner = nullptr;
   void (*release)(void* owner) KVS_NOEXCEPT = nullptr;
@@ -46,15 +46,15 @@ struct TxTicket {
   bool released = false;  // while sending
 };
 
-// A stream on its way in.
+// An incoming stream.
 struct RxTicket {
   CheckedTransport* transport = nullptr;
   kvs_rx_stream host{};
 };
 
-// What the plugin gets instead of the host's pointers: numbers that are never used again, so that a
-// second release is recognised whatever the memory holds by then.  One per transport; the number of
-// the transport is in the upper bits.
+// Issues the numbers that the plugin gets instead of host pointers. They are never reused, so a
+// double release is detected even if the memory has been reused. There is one Tickets object per
+// transport; the upper bits of a ticket hold the transport's number.
 class Tickets {
  public:
   explicit Tickets(CheckedTransport* transport);
@@ -63,16 +63,18 @@ class Tickets {
   Tickets& operator=(const Tickets&) = delete;
 
   void* issue_message(void* owner, void (*release)(void*) KVS_NOEXCEPT);
-  // After send(): accepted ones stay out until released; false when a refused one was released.
+  // Call after send(). An accepted message stays outstanding until it is released. Returns false if
+  // the plugin released a message that it rejected.
   bool settle_message(void* ticket, bool accepted);
   size_t messages_out();
 
   void* issue_stream(const kvs_rx_stream& host);
   size_t streams_in();
 
-  // What the plugin calls.
+  // The release function given to the plugin.
   static void release_message(void* ticket) KVS_NOEXCEPT;
-  // The stream of a ticket; `last` ends it.  nullptr (and a report) when it has ended already.
+  // Returns the ticket's stream, and ends it if `last` is set. If it has already ended, reports a
+  // plugin bug and returns nullptr.
   static std::shared_ptr<RxTicket> stream(void* ticket, const char* call, bool last);
 
  private:
@@ -81,7 +83,7 @@ class Tickets {
 
   CheckedTransport* const transport_;
   const uint64_t number_;
-  std::mutex mutex_;  // guards what follows
+  std::mutex mutex_;  // guards the fields below
   uint64_t next_ = 1;
   std::unordered_map<void*, TxTicket> messages_;
   std::unordered_map<void*, std::shared_ptr<RxTicket>> streams_;
@@ -95,19 +97,19 @@ struct CheckedTransport {
   kvs_transport* inner = nullptr;
   const Probe probe;
   const kvs_transport_events* host_events = nullptr;
-  kvs_transport_events events{};  // ours, given to the plugin
+  kvs_transport_events events{};  // the proxy's table, given to the plugin
   uint64_t message_bytes_max = 0;
   std::atomic<bool> running{false};  // events are legal
   std::atomic<int> streams{0};       // outgoing
   Tickets tickets;
   std::mutex mutex;                          // guards sessions
-  std::map<kvs_node_id, uint64_t> sessions;  // the newest of each peer
+  std::map<kvs_node_id, uint64_t> sessions;  // the newest session of each peer
 };
 
-// The transport whose send() the calling thread is in: it must not call back.
+// The transport whose send() is running on this thread. It must not call back into the host.
 inline thread_local const CheckedTransport* t_sending = nullptr;
 
-// Our events for the plugin (checked_events.cpp).
+// Returns the checking event table for the plugin (checked_events.cpp).
 kvs_transport_events make_events(CheckedTransport* transport);
 
 }  // namespace kvstore::plugin::checked_transport

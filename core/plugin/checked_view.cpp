@@ -27,7 +27,7 @@ kvs_status check_view(CheckedView& view, const kvs_log_id& before, kvs_error* er
   if (view.at.index < before.index || view.at.index > newest.index) {
     return state.probe.plugin_bug(
         err, "view_open",
-        "shows " + id_text(view.at) + ", written is " + id_text(before) + ".." + id_text(newest));
+        "shows " + id_text(view.at) + ", expected " + id_text(before) + ".." + id_text(newest));
   }
   return KVS_OK;
 }
@@ -125,7 +125,8 @@ kvs_status view_get(kvs_view* handle, uint32_t space, const kvs_slice* key, kvs_
   }
   status = outcome(probe, kViewGet, status, err);
   if ((status == KVS_OK) != (check.calls == 1)) {
-    return probe.plugin_bug(err, "view_get", "its status and the call of the sink disagree");
+    return probe.plugin_bug(err, "view_get",
+                            "its status does not match whether it called the sink");
   }
   return status;
 }
@@ -172,13 +173,13 @@ std::string pair_form(CheckedIter& iter, const kvs_pair& pair) {
     return "delivered keys out of order";
   }
   if (iter.has_sought && (reverse ? key > iter.sought : key < iter.sought)) {
-    return "delivered a key that lies before the one sought";
+    return "delivered a key before the seek target";
   }
   if (key < Bytes(iter.lower) || (!iter.upper.empty() && key >= Bytes(iter.upper))) {
     return "delivered a key outside the bounds";
   }
   if ((iter.flags & KVS_ITER_KEYS_ONLY) != 0 && pair.value.len != 0) {
-    return "delivered a value though only keys were asked for";
+    return "delivered a value although only keys were requested";
   }
   iter.previous.assign(key);
   iter.has_previous = true;

@@ -1,4 +1,4 @@
-// The C++ face of kvstore.log/1: the replicated log and the hard state of one node.
+// C++ wrapper for kvstore.log/1: the replicated log and the hard state of one node.
 #pragma once
 
 #include <cstdint>
@@ -15,12 +15,16 @@ namespace kvstore::plugin {
 
 // Owns one open log of a plugin.
 //
-// Lifecycle: open() .. close() (or the destructor); movable; a moved-from or closed store takes no
-// calls. Concurrency: open, close on the main thread; write, compact, reset on the log thread only,
-// one at a time; state, read, term, stats, get_extension on any thread, concurrent with the writer.
-// All may block on the disk: never call them on the raft thread. Errors: those of log.h.  After an
-// environment error (kIo, kNoSpace, kCorrupt, kNoMemory, kInternal) the instance is poisoned: close
-// it.
+// Lifecycle: open(), then close() or the destructor. Movable. Do not use a moved-from or closed
+// store.
+//
+// Concurrency: every call may block on the disk, so never call from the raft thread.
+// * open, close: main thread.
+// * write, compact, reset: log thread, one at a time.
+// * state, read, term, stats, get_extension: any thread, concurrently with the writer.
+//
+// Errors: see log.h. After an environment error (kIo, kNoSpace, kCorrupt, kNoMemory, kInternal),
+// the instance is poisoned and must be closed.
 class LogStore {
  public:
   static Result<LogStore> open(const kvs_log_api* table, const kvs_host* host,
@@ -49,11 +53,11 @@ class LogStore {
   // last.  A sink that fails ends the read with its status.
   using EntrySink = FunctionRef<Status(const kvs_entry&)>;
   Status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, EntrySink sink) const;
-  // The term of an entry; works for the base too.
+  // Returns the term of an entry or of the base.
   Result<uint64_t> term(uint64_t index) const;
-  // A JSON object with figures of the engine.
+  // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
-  // NULL when the plugin does not offer it.
+  // Returns NULL if the plugin does not offer the extension.
   const void* get_extension(const char* id) const;
 
  private:

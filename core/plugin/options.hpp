@@ -1,4 +1,4 @@
-// What the faces of storage plugins are opened with.
+// Options for opening plugin instances.
 #pragma once
 
 #include <string>
@@ -9,17 +9,17 @@ namespace kvstore::plugin {
 struct StorageOptions {
   std::string data_dir;       // exclusive to this instance
   std::string config_json{};  // the plugin's "options" object, "" or "{}" for none
-  bool create = false;        // make a new instance; without it an absent one is kNotFound
+  bool create = false;        // create the instance; if false, a missing one is kNotFound
   bool read_only = false;
 };
 
-// What stands between a face and its plugin.  When nothing is asked for and the host has no
-// metrics, the plugin's table is called directly.
+// Configures the proxy between a wrapper and its plugin. Without checks and metrics, the plugin's
+// table is called directly.
 struct ProxyOptions {
-  // Pre- and postconditions of every call: a broken promise of the plugin is logged as PLUGIN_BUG
-  // and becomes kInternal, one of the host aborts the process.
+  // Checks the pre- and postconditions of every call. A violation by the plugin is logged as
+  // PLUGIN_BUG and becomes kInternal. A violation by the host aborts the process.
   bool checked = false;
-  // Call latencies, when the host offers "kvstore.host.metrics/1".
+  // Measures call latencies if the host offers "kvstore.host.metrics/1".
   bool metrics = true;
   // The label `plugin` of metrics and the name in reports, e.g. "storage-leveldb".
   std::string plugin;

@@ -31,7 +31,7 @@ Probe::Probe(const kvs_host* host, const ProxyOptions& options, const char* inte
   }
   kvs_status made =
       metrics_->series(metrics_->ctx, KVS_METRIC_COUNTER, "kvstore_plugin_bugs_total",
-                       "Promises of the ABI that a plugin broke.", common.c_str(), &bugs_);
+                       "Violations of the ABI contract by a plugin.", common.c_str(), &bugs_);
   KVS_ASSERT(made == KVS_OK);
 }
 

@@ -1,4 +1,4 @@
-// What every proxy shares: measuring calls, reporting broken promises, judging outcomes.
+// Code shared by all proxies: timing calls, checking results and reporting contract violations.
 #pragma once
 
 #include <atomic>
@@ -25,7 +25,7 @@ class Probe {
   Probe(const kvs_host* host, const ProxyOptions& options, const char* interface,
         std::span<const char* const> calls);
 
-  // Whether there is anything for a proxy to do.
+  // Returns whether a proxy is needed.
   static bool wanted(const kvs_host* host, const ProxyOptions& options);
 
   bool checked() const { return checked_; }
@@ -64,12 +64,12 @@ class Probe {
 // The metrics table of a host, or NULL.
 const kvs_metrics* host_metrics(const kvs_host* host);
 
-// Whether a status is one of the ABI's numbers.
+// Returns whether the ABI defines this status.
 bool known_status(kvs_status status);
 // Environment errors poison the instance that returned them: later writes must keep failing.
 bool poisons(kvs_status status);
 
-// An error buffer's form after a call; empty when it is fine, else what is wrong with it.
+// Validates an error buffer after a call. Returns the problem, or "" if there is none.
 std::string error_form(const kvs_error* err);
 
 inline bool valid_slice(const kvs_slice* s) {

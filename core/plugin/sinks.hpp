@@ -1,4 +1,4 @@
-// Sinks of the C ABI that end in C++ callables (internal to the faces).
+// Adapters from C ABI sinks to C++ callables (internal to the wrappers).
 #pragma once
 
 #include <string>
@@ -32,7 +32,7 @@ struct SinkCall {
     stopped = std::move(status);
     return code;
   }
-  // The producer's outcome, or the callable's own with its message.
+  // Returns the callable's error if it failed, and otherwise the producer's status.
   Status result(kvs_status status, const CallError& error, const char* doing) {
     return stopped.is_ok() ? error.status(status, doing) : std::move(stopped);
   }

@@ -1,4 +1,4 @@
-// Between the borrowed bytes of the ABI and those of the core.  Only adopt() moves ownership.
+// Conversions between the byte views of the ABI and of the core. Only adopt() transfers ownership.
 #pragma once
 
 #include <memory>
@@ -16,7 +16,8 @@ inline Bytes to_bytes(const kvs_slice& s) {
   return as_bytes(s.data, s.len);
 }
 
-// Takes over a received buffer: release() runs once, when the last copy of the result is dropped.
+// Takes ownership of a received buffer. release() runs once, when the last copy of the result is
+// destroyed.
 inline SharedBytes adopt(const kvs_buf& b) {
   Bytes view = as_bytes(b.data, b.len);
   if (b.release == nullptr) return SharedBytes(nullptr, view);

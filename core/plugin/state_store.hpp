@@ -1,4 +1,4 @@
-// The C++ face of kvstore.state/1: the applied key-value state of one node.
+// C++ wrapper for kvstore.state/1: the applied key-value state of one node.
 #pragma once
 
 #include <cstdint>
@@ -15,15 +15,15 @@
 
 namespace kvstore::plugin {
 
-struct StateHandle;  // one open state with the number of its children
+struct StateHandle;  // an open state and its count of open child handles
 
-// How far the state machine got, as read back from a view.
+// The last applied log position and its metadata, as read from a view.
 struct AppliedMark {
   kvs_log_id at{};
   std::string meta;
 };
 
-// Walks the pairs of one space in key order.  One thread; closed before its view.
+// Iterates over the pairs of one space in key order. Not thread-safe. Close it before its view.
 class Iterator {
  public:
   Iterator(Iterator&& other) noexcept;
@@ -35,8 +35,7 @@ class Iterator {
   // exceeds `bytes_max`, and 0 at the end.  The pairs are borrowed until the next call on this
   // iterator.
   Result<size_t> next(std::span<kvs_pair> out, uint64_t bytes_max);
-  // The next pair is then the first at or after `key` (at or before it when reverse), within the
-  // bounds.
+  // Moves to the first pair at or after `key` (at or before it in reverse), within the bounds.
   Status seek(Bytes key);
 
  private:
@@ -54,8 +53,8 @@ struct IterateOptions {
   bool keys_only = false;
 };
 
-// A consistent read-only picture of the state.  Opened and closed on any thread, used by one at a
-// time; closed before its store and after its iterators.
+// A consistent read-only snapshot of the state. Any thread may open, use or close it, but only one
+// at a time. Close it after its iterators and before its store.
 class View {
  public:
   View(View&& other) noexcept;
@@ -67,7 +66,7 @@ class View {
   // Calls `sink` once with the whole value, borrowed for that call; kNotFound when the key is
   // absent.
   Status get(uint32_t space, Bytes key, FunctionRef<Status(Bytes)> sink) const;
-  // The same with a copy.
+  // Returns a copy of the value.
   Result<std::string> get(uint32_t space, Bytes key) const;
   // The bounds are borrowed for the call.
   Result<Iterator> iterate(const IterateOptions& options) const;
@@ -79,17 +78,17 @@ class View {
   kvs_view* view_;
 };
 
-// A snapshot on its way in, invisible until commit().  Dropping it aborts.
+// An incoming snapshot, invisible until commit(). The destructor aborts it.
 class Restore {
  public:
   Restore(Restore&& other) noexcept;
   Restore& operator=(Restore&& other) noexcept;
   ~Restore() { abort(); }
 
-  // On the stream's own thread; the pairs are borrowed.
+  // Call on the stream's thread. The pairs are borrowed.
   Status put(uint32_t space, std::span<const kvs_pair> pairs);
-  // [apply-thread] Atomically and durably replaces all spaces and the applied mark.  Whatever it
-  // returns, the restore is over.
+  // [apply-thread] Atomically and durably replaces all spaces and the applied mark. Ends the
+  // restore, even on failure.
   Status commit(kvs_log_id at, Bytes meta);
   // Idempotent; nothing happens after commit().
   void abort();
@@ -103,10 +102,15 @@ class Restore {
 
 // Owns one open state of a plugin.
 //
-// Lifecycle: open() .. close() (or the destructor), after every view, iterator and restore
-// (asserted). Concurrency: write, get_many on the apply thread; sync on a background thread,
-// concurrent with write; view, restore, capabilities, stats on any thread.  All may block on the
-// disk. Errors: those of state.h; after an environment error the instance is poisoned: close it.
+// Lifecycle: open(), then close() or the destructor. All views, iterators and restores must be
+// closed first (asserted).
+//
+// Concurrency: every call may block on the disk.
+// * write, get_many: apply thread.
+// * sync: a background thread, concurrently with write.
+// * view, restore, capabilities, stats: any thread.
+//
+// Errors: see state.h. After an environment error, the instance is poisoned and must be closed.
 class StateStore {
  public:
   static Result<StateStore> open(const kvs_state_api* table, const kvs_host* host,
@@ -133,9 +137,9 @@ class StateStore {
 
   Result<View> view() const;
   Result<Restore> restore();
-  // A JSON object with figures of the engine.
+  // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
-  // NULL when the plugin does not offer it.
+  // Returns NULL if the plugin does not offer the extension.
   const void* get_extension(const char* id) const;
 
  private:

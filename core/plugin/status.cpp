@@ -15,7 +15,7 @@ Status CallError::status(kvs_status status, std::string_view doing) const {
   if (status == KVS_OK) return Status();
   Code code = to_code(status);
   std::string message(doing);
-  // A plugin may have filled the buffer to the brim.
+  // A plugin may have filled the buffer without a terminating NUL.
   size_t length = strnlen(raw_.message, sizeof raw_.message);
   if (length > 0) message.append(": ").append(raw_.message, length);
   if (raw_.sys_errno != 0) message.append(" (errno ").append(std::to_string(raw_.sys_errno)) += ')';

@@ -1,4 +1,4 @@
-// Between kvs_status/kvs_error of the ABI and Code/Status of the core.
+// Conversions between the ABI's kvs_status and kvs_error and the core's Code and Status.
 #pragma once
 
 #include <string_view>
@@ -27,7 +27,7 @@ constexpr kvs_status to_abi(Code code) {
   return static_cast<kvs_status>(code);
 }
 
-// A number that is no status of the ABI becomes kInternal: the plugin that returned it is broken.
+// A status that the ABI does not define becomes kInternal: the plugin that returned it is broken.
 Code to_code(kvs_status status);
 
 // The caller-owned error of one call, ready to be passed as its last parameter.
@@ -36,16 +36,16 @@ class CallError {
   CallError() { raw_.struct_size = sizeof raw_; }
 
   kvs_error* raw() { return &raw_; }
-  // The outcome `status` with this error's message; `doing` ("log.write") is put in front of it, so
-  // that a failure names the call.  OK stays without a message.
+  // Combines `status` with this error's message, prefixed with the call name `doing` (for example
+  // "log.write"). An OK status has no message.
   Status status(kvs_status status, std::string_view doing) const;
 
  private:
   kvs_error raw_{};
 };
 
-// For host functions that a plugin calls: writes `status` into the plugin's error (may be NULL; a
-// message that does not fit is cut between UTF-8 characters) and returns its number.
+// Writes `status` to a plugin's error buffer and returns its code. For host functions that plugins
+// call. `err` may be NULL. A long message is truncated at a UTF-8 character boundary.
 kvs_status fill_error(kvs_error* err, const Status& status) noexcept;
 
 }  // namespace kvstore::plugin

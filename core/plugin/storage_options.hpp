@@ -1,4 +1,4 @@
-// The C form of StorageOptions (internal to the faces).
+// The C form of StorageOptions (internal to the wrappers).
 #pragma once
 
 #include <kvstore/abi/storage.h>

@@ -18,7 +18,7 @@ struct TransportHandle {
   TransportEvents* events = nullptr;
   kvs_transport_events raw_events{};
   bool started = false;
-  // Open outgoing streams: all must be over before close().
+  // Open outgoing streams: all must end before close().
   std::atomic<int> streams{0};
 };
 

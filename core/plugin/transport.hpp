@@ -1,4 +1,4 @@
-// The C++ face of kvstore.transport/1: messages and bulk streams between nodes.
+// C++ wrapper for kvstore.transport/1: messages and bulk streams between nodes.
 #pragma once
 
 #include <atomic>
@@ -30,9 +30,9 @@ struct TxMessage {
   SharedBytes body;
 };
 
-// Receives one incoming bulk stream on the transport's thread.  write() may block: that is the
-// back-pressure.  Exactly one of finish() and abort() ends it, then it is destroyed; a status of
-// finish() goes to the sender.
+// Receives one incoming bulk stream on the transport's thread. write() may block to apply
+// back-pressure. Exactly one of finish() and abort() is called before the object is destroyed. The
+// result of finish() goes to the sender.
 class RxStream {
  public:
   virtual ~RxStream() = default;
@@ -41,8 +41,8 @@ class RxStream {
   virtual void abort(Code why) = 0;
 };
 
-// What the transport reports.  Called on the plugin's threads, concurrently, between start() and
-// stop(); must return fast and never call back into the transport.
+// Transport callbacks. They run concurrently on the plugin's threads, between start() and stop().
+// They must return quickly and must not call back into the transport.
 class TransportEvents {
  public:
   virtual ~TransportEvents() = default;
@@ -50,16 +50,16 @@ class TransportEvents {
   virtual void on_messages(std::span<RxMessage> messages) = 0;
   // The event's slices are borrowed.
   virtual void on_peer(const kvs_peer_event& event) = 0;
-  // Judges a connection.  Incoming: returns the id under which its messages are reported; dialled:
-  // must return hello.dialed.  A failure closes the connection and its message is told to the other
-  // side.
+  // Validates a handshake. For an incoming connection, returns the id under which its messages are
+  // reported. For a dialled connection, must return hello.dialed. An error closes the connection,
+  // and its message is sent to the other side.
   virtual Result<kvs_node_id> on_hello(const kvs_hello& hello) = 0;
-  // Accepts (a receiver) or refuses an incoming stream.
+  // Returns a receiver for an incoming stream, or an error to reject it.
   virtual Result<std::unique_ptr<RxStream>> on_stream(const kvs_stream_info& info) = 0;
 };
 
 struct TransportOptions {
-  std::string hello;  // ours, opaque to the plugin, <= 4 KiB
+  std::string hello;  // our handshake; opaque to the plugin, <= 4 KiB
   std::string listen_address;
   std::string config_json;
   uint64_t lane_queue_bytes_max = 0;
@@ -68,8 +68,8 @@ struct TransportOptions {
 
 struct TransportHandle;
 
-// An outgoing bulk stream, used by one thread.  Dropping it aborts.  It must end before the
-// transport closes.
+// An outgoing bulk stream, used by one thread. The destructor aborts it. It must end before the
+// transport is closed.
 class TxStream {
  public:
   TxStream(TxStream&& other) noexcept;
@@ -78,8 +78,7 @@ class TxStream {
 
   // Blocks up to `timeout_ms` while the receiver is slow.
   Status write(Bytes chunk, uint32_t timeout_ms);
-  // OK only after the other host accepted the whole stream.  Whatever it returns, the stream is
-  // over.
+  // Returns OK only if the other host accepted the whole stream. Ends the stream, even on failure.
   Status finish(uint32_t timeout_ms);
   // Idempotent; nothing happens after finish().
   void abort();
@@ -93,10 +92,10 @@ class TxStream {
 
 // Owns one transport instance of a plugin.
 //
-// Lifecycle: open() binds nothing; start() listens; stop() joins the plugin's threads and may be
-// called while events are in flight; close() (or the destructor) stops first if need be.
-// Concurrency: open, start, stop, close on the main thread; everything else on any thread.  send()
-// never blocks and never calls back.
+// Lifecycle: open() does not bind; start() listens. stop() joins the plugin's threads and may be
+// called while events are in flight. close() and the destructor call stop() if necessary.
+// Concurrency: open, start, stop and close on the main thread; everything else on any thread.
+// send() never blocks and never calls back.
 class Transport {
  public:
   // `events` must outlive the transport.
@@ -113,30 +112,31 @@ class Transport {
   void stop();
   void close();
 
-  // Used for later connections.
+  // Sets the handshake for future connections.
   Status set_hello(Bytes hello);
-  // The real address after start(), e.g. when the port was 0.
+  // Returns the actual address after start(). Useful if the configured port was 0.
   Result<std::string> bound_address() const;
-  // A JSON object with figures per peer and lane.
+  // Returns statistics per peer and lane as a JSON object.
   Result<std::string> stats() const;
-  // NULL when the plugin does not offer it.
+  // Returns NULL if the plugin does not offer the extension.
   const void* get_extension(const char* id) const;
 
   // Adds or updates a peer; idempotent; a new address reconnects.
   Status peer_set(kvs_node_id id, Bytes address);
-  // Drops its queues; idempotent.
+  // Removes a peer and drops its queues. Idempotent.
   Status peer_remove(kvs_node_id id);
 
-  // Hands over a prefix of `messages`; *accepted says how many.  OK when all were taken, else why
-  // not: kBusy (a WRITABLE event follows), kUnreachable, kInvalid (too large), kClosed.
+  // Queues a prefix of `messages` and stores its length in *accepted. Returns OK if all were
+  // accepted. Otherwise returns kBusy (a WRITABLE event follows), kUnreachable, kInvalid (too
+  // large) or kClosed.
   Status send(kvs_node_id to, uint32_t lane, std::span<const TxMessage> messages,
               uint32_t* accepted);
-  // The same for messages whose owners the caller counts itself (kvs_tx_message in transport.h).
+  // Like send(), but the caller manages the ownership of messages (kvs_tx_message in transport.h).
   Status send_raw(kvs_node_id to, uint32_t lane, std::span<const kvs_tx_message> messages,
                   uint32_t* accepted);
 
-  // `total_bytes` 0: unknown.  `header` is opaque (at most 4 KiB) and handed to the other host's
-  // on_stream.
+  // Opens a stream. `total_bytes` is 0 if unknown. `header` is opaque, at most 4 KiB, and passed to
+  // on_stream() of the other host.
   Result<TxStream> stream_open(kvs_node_id to, Bytes header, uint64_t total_bytes,
                                uint32_t timeout_ms);
 

@@ -140,9 +140,9 @@ TEST_CASE_FIXTURE(Fixture, "broken promises become kInternal and are reported") 
 
   SUBCASE("reads") {
     log.on_read = [](auto* e) { e->erase(e->begin()); };
-    CHECK(caught(read_all(store, 1, &out), "delivered index 2 where 1 is due"));
+    CHECK(caught(read_all(store, 1, &out), "delivered index 2 where 1 was expected"));
     log.on_read = [](auto* e) { (*e)[2].id.term = 1; };
-    CHECK(caught(read_all(store, 1, &out), "a term that goes back"));
+    CHECK(caught(read_all(store, 1, &out), "a decreasing or zero term"));
     log.on_read = [](auto* e) { e->clear(); };
     CHECK(caught(read_all(store, 1, &out), "without delivering an entry"));
     log.on_read = nullptr;
@@ -169,14 +169,14 @@ TEST_CASE_FIXTURE(Fixture, "broken promises become kInternal and are reported") 
     log.on_state = [](kvs_log_state* s) { s->base = {9, 9}; };
     CHECK(caught(store.state().status(), "lies before base"));
     log.on_state = [](kvs_log_state* s) { s->hard.voted_for = 9; };
-    CHECK(caught(store.state().status(), "another hard state"));
+    CHECK(caught(store.state().status(), "a hard state that differs"));
     log.on_state = [](kvs_log_state* s) { s->struct_size = 1; };
     CHECK(caught(store.state().status(), "struct_size"));
   }
   SUBCASE("terms") {
     log.term_offset = 1;
-    CHECK(caught(store.term(0).status(), "another term at the base"));
-    CHECK(caught(store.term(3).status(), "another term at the last entry"));
+    CHECK(caught(store.term(0).status(), "wrong term at the base"));
+    CHECK(caught(store.term(3).status(), "wrong term at the last entry"));
   }
   SUBCASE("writes") {
     log.on_write = [](kvs_error*) { return KVS_E_INVALID; };

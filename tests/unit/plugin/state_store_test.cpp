@@ -177,7 +177,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of the store become kInternal and ar
     View view = store.view().value();
     CHECK(caught(view.applied().status(), "mark of an open view changed"));
     state.value_calls = 0;
-    CHECK(caught(view.get(0, "a").status(), "disagree"));
+    CHECK(caught(view.get(0, "a").status(), "status does not match"));
     state.value_calls = 2;
     CHECK(caught(view.get(0, "a").status(), "more than one piece"));
     state.null_handles = true;
@@ -187,7 +187,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of the store become kInternal and ar
     std::vector<kvs_slice> keys{plugin::to_slice("a"), plugin::to_slice("b")};
     auto sink = [](uint32_t, bool, Bytes) { return Status(); };
     state.skip_found = 0;
-    CHECK(caught(store.get_many(0, keys, sink), "answered key 1 where 0 is due"));
+    CHECK(caught(store.get_many(0, keys, sink), "answered key 1 where 0 was expected"));
     state.skip_found = 1;
     CHECK(caught(store.get_many(0, keys, sink), "answered 1 of 2"));
   }
@@ -217,7 +217,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of an iterator become kInternal and 
   SUBCASE("seek") {
     REQUIRE(it.seek("b"));
     state.on_next = [](auto* p) { (*p)[0].key = plugin::to_slice("a"); };
-    CHECK(caught(next(it), "before the one sought"));
+    CHECK(caught(next(it), "before the seek target"));
   }
   SUBCASE("keys only") {
     Iterator keys = view.iterate({.keys_only = true}).value();

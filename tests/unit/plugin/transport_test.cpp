@@ -264,7 +264,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of send and stop are reported") {
   SUBCASE("calls back inside send") {
     fake.call_back_in_send = true;
     CHECK(send());
-    CHECK(reported("on_peer: came inside send()"));
+    CHECK(reported("on_peer: called inside send()"));
     CHECK(events.peers.empty());
   }
   SUBCASE("keeps messages and streams after stop") {
