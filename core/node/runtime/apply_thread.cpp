@@ -10,7 +10,7 @@
 namespace kvstore::node::runtime {
 namespace {
 
-// One state write covers at most so much, so that completions of a long backlog are not held back.
+// Limits for one state write, so that a long backlog does not delay completions.
 constexpr size_t kGroupEntriesMax = 1024;
 constexpr size_t kGroupBytesMax = 4 << 20;
 
@@ -121,7 +121,7 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
     return s;
   }
   KVS_ASSERT(results_.size() == entries_.size());
-  // First the report: whoever hears of a write finds it applied when it reads.
+  // Report before completing, so that a client that learns of a write can also read it.
   callbacks_.applied(report());
   callbacks_.advanced(machine_->revision());
   size_t start = 0;
@@ -134,7 +134,7 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   return Status::ok();
 }
 
-// In one state write, but that one ends at a checkpoint, where a view is taken.
+// Applies the entries in one state write, except that it splits at each checkpoint to open a view.
 Status ApplyThread::apply_entries() {
   results_.clear();
   std::span<const kv::LogEntry> rest = entries_;
@@ -154,7 +154,7 @@ Status ApplyThread::apply_entries() {
     } else if (condemns_state(view.status().code())) {
       return view.status();
     } else {
-      KVS_LOG(kWarn, "state", "a checkpoint is not hashed: {}", view.status().to_string());
+      KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", view.status().to_string());
     }
   }
   return Status::ok();

@@ -1,5 +1,5 @@
-// The state's one writer: applies committed entries in batches, completes proposals, installs
-// snapshots; and the background thread that makes the state durable.
+// The only writer of the state. It applies committed entries in batches, completes proposals and
+// installs snapshots. A second thread syncs the state in the background.
 #pragma once
 
 #include <functional>
@@ -21,15 +21,15 @@ class ApplyThread : public StatePort {
  public:
   struct Callbacks {
     std::function<void(const AppliedReport&)> applied;
-    // The state shows this revision: after each batch and each install.
+    // Reports the visible revision after each batch and each snapshot install.
     std::function<void(uint64_t revision)> advanced;
     std::function<void(raft::LogId durable)> synced;
-    // The state right after a Checkpoint.
+    // Receives a view of the state immediately after a Checkpoint.
     std::function<void(std::unique_ptr<kv::View>)> checkpoint;
     FatalFn fatal;
   };
 
-  // All outlive the thread.
+  // `store`, `adapter` and `machine` must outlive the thread.
   ApplyThread(plugin::StateStore* store, StateAdapter* adapter, kv::StateMachine* machine,
               Callbacks callbacks)
       : store_(store), adapter_(adapter), machine_(machine), callbacks_(std::move(callbacks)) {}
@@ -42,7 +42,7 @@ class ApplyThread : public StatePort {
   void sync() override;
   void read_lease_keys(uint64_t lease, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
-  // In order with apply(): replaces the state.  `done` runs on the apply thread after success.
+  // Replaces the state. Ordered with apply(). On success, `done` runs on the apply thread.
   void install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
                std::function<void(const AppliedReport&)> done);
 

@@ -20,8 +20,8 @@ void Ballast::release() {
 
 void Ballast::on_free_space(uint64_t free_bytes) {
   if (held_ && free_bytes < bytes_ / 4) {
-    KVS_LOG(kError, "disk", "{} MiB are free: released the {} MiB of {}", free_bytes >> 20,
-            bytes_ >> 20, path_);
+    KVS_LOG(kError, "disk", "only {} MiB are free: released {} MiB by deleting {}",
+            free_bytes >> 20, bytes_ >> 20, path_);
     release();
   } else if (!held_ && bytes_ > 0 && free_bytes >= reserve_bytes_ + reserve_bytes_ / 8 + bytes_) {
     take();
@@ -35,9 +35,9 @@ void Ballast::take() {
   if (fd >= 0) ::close(fd);
   if (held_) return;
   ::unlink(path_.c_str());
-  KVS_LOG(kWarn, "disk", "cannot hold back {} MiB in {}: {}", bytes_ >> 20, path_,
+  KVS_LOG(kWarn, "disk", "cannot reserve {} MiB in {}: {}", bytes_ >> 20, path_,
           std::strerror(error));
-  bytes_ = 0;  // a file system that cannot do it is not asked again
+  bytes_ = 0;  // do not try again on this file system
 }
 
 }  // namespace kvstore::node::runtime

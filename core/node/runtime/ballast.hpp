@@ -1,6 +1,6 @@
-// Disk space that is held back in a file of the data directory, for the two moments when there may
-// be no other: a start, which has to write before it can free anything, and a disk that got full
-// while the node was removing what filled it.
+// A file in the data directory that reserves disk space for two situations:
+// * Startup, which must write before it can free anything.
+// * A disk that fills up while the node is deleting data.
 #pragma once
 
 #include <cstdint>
@@ -8,17 +8,17 @@
 
 namespace kvstore::node::runtime {
 
-// One thread at a time.
+// Not thread-safe.
 class Ballast {
  public:
   static constexpr const char* kFileName = "ballast";
 
-  // Half as large as the reserve (limits.disk_reserve_bytes); 0: no ballast.
+  // The ballast is half of `reserve_bytes` (limits.disk_reserve_bytes); 0 disables it.
   Ballast(const std::string& data_dir, uint64_t reserve_bytes);
 
-  // Gives the space back; for a start, before anything else is written.
+  // Frees the space. Call at startup, before anything else is written.
   void release();
-  // Takes the space while that leaves the reserve free, and releases it when the disk is full.
+  // Allocates the ballast if that leaves the reserve free, and releases it when the disk is full.
   void on_free_space(uint64_t free_bytes);
   bool held() const { return held_; }
   uint64_t bytes() const { return bytes_; }

@@ -7,8 +7,8 @@
 
 namespace kvstore::node::runtime {
 
-// Nanoseconds of CLOCK_BOOTTIME, which goes on while the machine sleeps.  The host gives plugins
-// the same clock.
+// Nanoseconds of CLOCK_BOOTTIME, which keeps running while the machine is suspended. The host gives
+// plugins the same clock.
 uint64_t boot_time_ns();
 
 class SystemClock : public Clock {

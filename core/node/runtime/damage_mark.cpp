@@ -17,7 +17,8 @@ constexpr const char* kDamageMarkName = "DAMAGED";
 
 void mark_damaged(const std::string& data_dir, const Status& why) {
   Status written = write_durable_file(data_dir, kDamageMarkName, why.message() + "\n");
-  if (!written) KVS_LOG(kError, "server", "the damage was not recorded: {}", written.message());
+  if (!written)
+    KVS_LOG(kError, "server", "cannot mark the data directory as damaged: {}", written.message());
 }
 
 Status check_not_damaged(const std::string& data_dir) {

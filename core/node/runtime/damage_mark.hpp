@@ -1,5 +1,5 @@
-// A data directory that was found damaged while the node ran is not trusted again: its node would
-// vote and serve on the strength of what it may have lost (reliability.md, promise 5).
+// Marks a data directory that was found damaged at run time, so that it is never used again.
+// Otherwise the node would vote and serve as if it still had data that may be lost.
 #pragma once
 
 #include <string>
@@ -8,13 +8,13 @@
 
 namespace kvstore::node::runtime {
 
-// Leaves the file DAMAGED with the reason in the directory.  Best effort: the disk may be gone.
+// Writes the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
 
 // CORRUPT with the reason and the remedy when the directory is marked.
 Status check_not_damaged(const std::string& data_dir);
 
-// What an operator does about a damaged directory.
+// Returns instructions for the operator of a damaged directory.
 std::string rebuild_advice(const std::string& data_dir);
 
 }  // namespace kvstore::node::runtime

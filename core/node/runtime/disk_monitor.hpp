@@ -1,4 +1,4 @@
-// Watches the free space under the data directory, and what its parts take.
+// Monitors the free space and the disk usage of the data directory.
 #pragma once
 
 #include <condition_variable>
@@ -16,17 +16,17 @@ namespace kvstore::node::runtime {
 // Free bytes for unprivileged users on the file system of `path` (statvfs(3), f_bavail).
 Result<uint64_t> free_bytes_of(const std::string& path);
 
-// The sizes of the files below `path`; those that come and go meanwhile may count or not.
+// Total size of the files below `path`. Files created or deleted concurrently may be missed.
 uint64_t used_bytes_of(const std::string& path);
 
 struct DiskUse {
-  uint64_t free_bytes = 0;           // the smallest figure of all paths
-  std::vector<uint64_t> used_bytes;  // of each path
+  uint64_t free_bytes = 0;           // minimum over all paths
+  std::vector<uint64_t> used_bytes;  // per path
 };
 
-// Reports at start and then at every interval, on a thread of its own: statvfs blocks while a disk
-// hangs.  A path that cannot be asked for its free space is left out, and nothing is reported when
-// no path can.  What is used is looked at every kRoundsPerWalk reports.
+// Reports at startup and then every kIntervalMs. Uses its own thread, because statvfs blocks while
+// a disk hangs. Paths for which statvfs fails are skipped; if all fail, nothing is reported. Disk
+// usage is refreshed every kRoundsPerWalk reports.
 class DiskMonitor {
  public:
   static constexpr uint64_t kIntervalMs = 100;

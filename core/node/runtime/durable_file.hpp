@@ -1,4 +1,4 @@
-// Small files that are there whole or not at all after a crash, and directories that stay.
+// Crash-safe creation, replacement and removal of small files, and durable directories.
 #pragma once
 
 #include <string>
@@ -7,8 +7,8 @@
 
 namespace kvstore::node::runtime {
 
-// A descriptor that is closed at the end of its scope.  Errors of close() are ignored: what must be
-// durable was synced before.
+// Owns a file descriptor. Errors from close() are ignored, because data that must be durable has
+// already been synced.
 struct File {
   explicit File(int f) : fd(f) {}
   ~File();
@@ -17,11 +17,11 @@ struct File {
   int fd;
 };
 
-// "cannot read /path: " and the reason in errno.
+// Returns an error such as "cannot read /path: <reason>", based on errno.
 Status io_error(const std::string& doing, const std::string& path);
 
-// Creates the directory with its missing parents.  On return its name is durable, and so is every
-// name in it, also what a killed process left in the page cache.
+// Creates the directory and any missing parents. On return, the directory and all its entries are
+// durable, including entries that a killed process left in the page cache.
 Status make_durable_directory(const std::string& path);
 
 // Replaces the file atomically and durably: temporary file, fsync, rename, fsync of the directory.
@@ -29,7 +29,7 @@ Status make_durable_directory(const std::string& path);
 Status write_durable_file(const std::string& directory, const std::string& name,
                           const std::string& text);
 
-// Removes the file if it is there, durably.
+// Durably removes the file if it exists.
 Status remove_durable_file(const std::string& directory, const std::string& name);
 
 }  // namespace kvstore::node::runtime

@@ -19,7 +19,7 @@ kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const 
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
   if (!engine.reads().take(0)) {
-    return plugin::fill_error(err, Status(Code::kBusy, "too many requests wait"));
+    return plugin::fill_error(err, Status(Code::kBusy, "too many requests are waiting"));
   }
   auto control = std::make_unique<Control>();
   control->verb = verb;
@@ -103,7 +103,7 @@ void Engine::publish(std::shared_ptr<const NodeView> view) {
   view_ = std::move(view);
 }
 
-// The commit index goes first: who finds the lease finds what a read under it must hold.
+// Store the commit index first: a thread that sees the lease must also see the index to read at.
 void Engine::publish(const LocalReads& reads) {
   commit_index_.store(reads.commit.value);
   lease_until_ms_.store(reads.lease_until_ms);
@@ -114,8 +114,8 @@ bool Engine::may_read_here(const kvs_read_options& o) const {
   const kv::StateMachine& machine = *parts_.machine;
   if (o.consistency == KVS_READ_LINEARIZABLE || machine.revision() < o.min_revision) return false;
   if (o.consistency == KVS_READ_STALE && o.max_staleness_ms == 0) return true;
-  // The clock is read after the lease: at that moment, which is after the call began, the lease
-  // held, and whatever was committed by then is at or below the commit index read next.
+  // Read the lease, then the clock, then the commit index. This proves that the lease held at a
+  // moment after the call began, and that the index covers everything committed by then.
   const uint64_t until_ms = lease_until_ms_.load();
   const uint64_t fresh_ms = fresh_ms_.load();
   const uint64_t now_ms = parts_.clock->now_ms();
@@ -135,7 +135,7 @@ uint64_t Engine::deadline_ms(const kvs_call* call) const {
   return call->deadline_ns / 1'000'000;
 }
 
-// Ids of uploads are random starts counted up: two nodes or two lives of one do not meet.
+// Upload ids count up from a random start, so that they do not collide across nodes or restarts.
 uint64_t Engine::next_upload_id() {
   uint64_t id = upload_seed_.fetch_add(1, std::memory_order_relaxed);
   return id == 0 ? next_upload_id() : id;

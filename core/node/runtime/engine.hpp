@@ -1,10 +1,16 @@
-// The engine as API plugins see it: one kvs_engine table per front end, over one node.
+// The interface of a node to API plugins: one kvs_engine table per front end.
 //
-// Lifecycle: built before the front ends; drained (the Node ends everything) before they stop;
-// destroyed after them. Concurrency: [any-thread] throughout.  Completions run on the raft or the
-// apply thread; a consumer posts and returns. Outline: engine.cpp the tables, control and metrics;
-// engine_txn.cpp writes and uploads; engine_read.cpp readers; engine_blob.cpp snapshots to take
-// away; engine_watch.cpp watches.
+// Lifecycle: constructed before the front ends and destroyed after them. The Node completes all
+// requests before the front ends stop.
+// Concurrency: [any-thread]. Completions run on the raft or apply thread, so they should only post
+// work and return.
+//
+// Source files:
+//   engine.cpp        the tables, control requests and metrics
+//   engine_blob.cpp   snapshot downloads
+//   engine_read.cpp   readers
+//   engine_txn.cpp    writes and uploads
+//   engine_watch.cpp  watches
 #pragma once
 
 #include <atomic>
@@ -38,7 +44,7 @@ class Engine {
     FatalFn fatal;                              // a read found that the state cannot be trusted
   };
 
-  // One front end's face of the engine.  Outlives the front end.
+  // The engine table for one front end. Must outlive the front end.
   class Frontend {
    public:
     Frontend(Engine* engine, std::string name);
@@ -50,7 +56,7 @@ class Engine {
 
    private:
     Engine* engine_;
-    std::string name_;  // instance name: results carry the leader's address of the same one
+    std::string name_;  // instance name; selects the leader's API address in results
     kvs_engine table_{};
   };
 
@@ -62,7 +68,7 @@ class Engine {
 
   // [raft-thread]
   void publish(const LocalReads& reads);
-  // Whether the applied state may answer such a read as it is, at the moment.
+  // Returns whether the applied state can serve this read right now.
   bool may_read_here(const kvs_read_options& options) const;
 
   const Parts& parts() const { return parts_; }
@@ -86,19 +92,19 @@ class Engine {
   };
   OpenUploads& open_uploads() { return open_uploads_; }
 
-  // From now on every blob ends with CANCELLED at its next read: the node stops or cannot go on.
+  // Makes every later blob read fail with CANCELLED. Called when the node stops or fails.
   void stop_blobs() { blobs_stopped_.store(true); }
   bool blobs_stopped() const { return blobs_stopped_.load(); }
-  // The view of a download holds space: while the disk is nearly full it may not stand still for
-  // long.
+  // A download's view pins disk space, so its idle timeout is shorter while the disk is nearly
+  // full.
   void set_disk_short(bool is_short) { disk_short_.store(is_short); }
   bool disk_short() const { return disk_short_.load(); }
 
-  // Puts that were refused because their lease does not exist, or because there are too many.
+  // Puts rejected because their lease does not exist, or because there are too many leases.
   std::atomic<uint64_t>& puts_without_lease() { return puts_without_lease_; }
   std::atomic<uint64_t>& puts_above_leases() { return puts_above_leases_; }
 
-  // Absolute milliseconds of the node's clock for a call.
+  // Returns the absolute deadline of a call on the node's clock.
   uint64_t deadline_ms(const kvs_call* call) const;
   uint64_t next_upload_id();
 
@@ -124,8 +130,8 @@ class Engine {
   std::shared_ptr<const NodeView> view_;
 };
 
-// Fills what every result has in common: leader, message, position.  The strings are borrowed from
-// the arguments.
+// Fills in the fields common to all results: leader, message and log position. The strings are
+// borrowed from the arguments.
 kvs_result make_result(Code code, const std::string& message, raft::LogId at, const NodeView* view,
                        const std::string& frontend);
 
@@ -139,11 +145,10 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
                                kvs_error* err) noexcept;
 void engine_upload_close(kvs_upload* u) noexcept;
 // engine_read.cpp
-// Releases the view that a reader has held longest and is not using; the reader opens another one
-// of the same revision when it goes on.  When all are being used it waits a moment.  False: no
-// reader holds one.
+// Releases the oldest idle view. Its reader opens a new view at the same revision when it resumes.
+// Waits briefly if all views are in use. Returns false if no reader holds a view.
 bool release_oldest_view(Engine::ViewHolders* holders);
-// Releases every view that no reader is using: a store cannot reuse the space that a view holds.
+// Releases every idle view, because a store cannot reuse space that a view pins.
 void release_idle_views(Engine::ViewHolders* holders);
 kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options* o,
                             kvs_read_done done, void* user, kvs_reader** now,

@@ -1,4 +1,4 @@
-// Snapshots that front ends hand on: kvs_engine.blob_*.
+// Snapshot downloads: kvs_engine.blob_*.
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -9,22 +9,22 @@
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 
-// A view on its way out as a file.  It is opened by the first read, on the reading thread, as
-// opening may wait for the disk; everything applied when blob_open() was called is in it.
+// Streams a view as a snapshot file. The first read opens the view on the caller's thread, because
+// opening may block on the disk. The view includes everything applied before blob_open().
 struct kvs_blob {
   kvstore::node::runtime::Engine* engine = nullptr;
   std::unique_ptr<kvstore::kv::View> view;
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
-  std::string piece;                                    // of the file, made but not delivered
-  size_t delivered = 0;                                 // of the piece
+  std::string piece;                                    // the part of the file being delivered
+  size_t delivered = 0;                                 // offset in `piece`
   uint64_t used_ms = 0;                                 // when it was last opened or read
-  kvstore::Status ended;                                // what every further read says
+  kvstore::Status ended;                                // if not OK, every later read returns it
 };
 
 namespace kvstore::node::runtime {
 namespace {
 
-// Nothing of the state is held from here on.
+// Ends the download and releases its view.
 void end(kvs_blob* b, Status why) {
   b->ended = std::move(why);
   b->frames.reset();
@@ -62,13 +62,12 @@ Status check(const kvs_blob& b, uint64_t now_ms) {
             "the download is too slow while the disk is nearly full (limits.disk_reserve_bytes)"};
   }
   if (idle_ms > b.engine->limits().blob_idle_ms_max) {
-    return {Code::kCancelled,
-            "the download did not go on for too long (snapshot.download_idle_ms)"};
+    return {Code::kCancelled, "the download was idle for too long (snapshot.download_idle_ms)"};
   }
   return Status::ok();
 }
 
-// Makes the next bytes of the file, about `bytes`; END behind the last.
+// Encodes approximately `bytes` more of the file. Returns END after the last byte.
 Status fill(kvs_blob* b, uint64_t bytes) {
   b->piece.clear();
   b->delivered = 0;
@@ -89,8 +88,8 @@ kvs_status engine_blob_open(void* ctx, const kvs_call*, const char* what, kvs_bl
                             kvs_error* err) noexcept {
   Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
   if (Bytes(what) != "snapshot") {
-    return plugin::fill_error(err,
-                              Status(Code::kUnsupported, "there is no such thing to download"));
+    return plugin::fill_error(
+        err, Status(Code::kUnsupported, "unknown download: only 'snapshot' is supported"));
   }
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
@@ -110,7 +109,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call*, const char* what, kvs_bl
 kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink, void* sctx,
                             kvs_error* err) noexcept {
   if (bytes_max == 0) {
-    return plugin::fill_error(err, Status(Code::kInvalid, "a read of no bytes"));
+    return plugin::fill_error(err, Status(Code::kInvalid, "bytes_max must be greater than 0"));
   }
   Clock& clock = *b->engine->parts().clock;
   Status status = check(*b, clock.now_ms());

@@ -22,10 +22,10 @@ Status check_key(const std::string& key, const EngineLimits& limits, const char*
 
 Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& limits) {
   if (c.target < KVS_CMP_VALUE || c.target > KVS_CMP_LEASE) {
-    return Status(Code::kUnsupported, fmt::format("compare target {} is unknown", c.target));
+    return Status(Code::kUnsupported, fmt::format("unknown compare target {}", c.target));
   }
   if (c.op < KVS_CMP_EQ || c.op > KVS_CMP_GT) {
-    return Status(Code::kUnsupported, fmt::format("compare operator {} is unknown", c.op));
+    return Status(Code::kUnsupported, fmt::format("unknown compare operator {}", c.op));
   }
   Result<kv::Range> range = range_from_abi(c.range, limits);
   if (!range) return range.status();
@@ -40,7 +40,7 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
 
 Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
   if (op.kind < KVS_OP_PUT || op.kind > KVS_OP_GET) {
-    return Status(Code::kUnsupported, fmt::format("operation kind {} is unknown", op.kind));
+    return Status(Code::kUnsupported, fmt::format("unknown operation kind {}", op.kind));
   }
   Result<kv::Range> range = range_from_abi(op.range, limits);
   if (!range) return range.status();
@@ -56,7 +56,7 @@ Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
       return Status(Code::kInvalid, "a put needs a single key");
     }
     if (op.value.len > kv::kPartBytes) {
-      return Status(Code::kInvalid, "a value above 1 MiB must be uploaded");
+      return Status(Code::kInvalid, "a value larger than 1 MiB must be sent as an upload");
     }
     out.value = copy(op.value);
   }
@@ -82,7 +82,7 @@ Status ops_from_abi(const kvs_op* ops, uint32_t count, const EngineLimits& limit
 
 Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits) {
   if (range.kind > KVS_RANGE_ALL) {
-    return Status(Code::kUnsupported, fmt::format("range kind {} is unknown", range.kind));
+    return Status(Code::kUnsupported, fmt::format("unknown range kind {}", range.kind));
   }
   kv::Range out;
   out.kind = static_cast<kv::Range::Kind>(range.kind);
@@ -122,13 +122,13 @@ Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits) {
   }
   if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s) return s;
   if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s) return s;
-  // A single value of kPartBytes always passes: the bound is for what is written around and beside
-  // it.
+  // The slack lets a single value of kPartBytes pass together with its key and other overhead.
   constexpr uint64_t kSlack = 64 << 10;
   if (txn_bytes(out) > limits.txn_bytes_max + kSlack) {
-    return Status(Code::kInvalid,
-                  fmt::format("the transaction holds more than {} bytes; large values are uploaded",
-                              limits.txn_bytes_max));
+    return Status(
+        Code::kInvalid,
+        fmt::format("the transaction is larger than {} bytes: send large values as uploads",
+                    limits.txn_bytes_max));
   }
   return out;
 }

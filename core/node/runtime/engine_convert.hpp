@@ -1,4 +1,4 @@
-// Between the API's C structs and the state machine's values.
+// Conversions between the C structs of the API and the types of the state machine.
 #pragma once
 
 #include <string>
@@ -13,12 +13,12 @@
 
 namespace kvstore::node::runtime {
 
-// INVALID or UNSUPPORTED, naming the member, for what the limits or the data model do not allow.
-// Uploads are filled in by the caller: an op with an upload arrives with an empty value.
+// Returns INVALID or UNSUPPORTED, naming the field, if the limits or the data model are violated.
+// An op with an upload gets an empty value; the caller attaches the upload.
 Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits);
 Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits);
 
-// Bytes that a transaction counts with against budgets and txn_bytes_max.
+// Returns the size of a transaction as charged against budgets and txn_bytes_max.
 uint64_t txn_bytes(const kv::Txn& txn);
 
 // The arrays of a kvs_result, borrowed from a CommandResult that must outlive it.

@@ -1,4 +1,4 @@
-// What the engine lets in, and how much of it is inside.
+// Admission limits and current usage.
 #pragma once
 
 #include <atomic>
@@ -11,28 +11,28 @@ struct EngineLimits {
   uint64_t key_bytes_max = 4'096;
   uint64_t value_bytes_max = 64 << 20;
   uint64_t txn_ops_max = 128;
-  uint64_t txn_bytes_max =
-      1 << 20;  // inline keys and values of one transaction, beyond a single put's own
+  uint64_t txn_bytes_max = 1 << 20;  // inline keys and values per transaction; one put always fits
   uint64_t proposals_max = 8'192;
   uint64_t proposal_bytes_max = 256 << 20;
   uint64_t reads_max = 16'384;   // reads waiting for confirmation
-  uint64_t readers_max = 4'096;  // readers open at a time
+  uint64_t readers_max = 4'096;  // open readers
   uint64_t reader_age_ms_max = 600'000;
   uint64_t uploads_max = 64;
-  uint64_t slow_upload_ms = 10'000;    // without a chunk: then it gives way to a new one
-  uint64_t blobs_max = 4;              // snapshots being taken away at a time
-  uint64_t blob_idle_ms_max = 60'000;  // without a read
+  uint64_t slow_upload_ms = 10'000;    // idle time after which a new upload may evict it
+  uint64_t blobs_max = 4;              // concurrent snapshot downloads
+  uint64_t blob_idle_ms_max = 60'000;  // time between two reads
   uint64_t blob_idle_ms_on_short_disk = 1'000;
   uint64_t watches_max = 10'000;
-  uint64_t watch_lag_bytes_max = 4 << 20;  // missed by a watch that does not take them
+  uint64_t watch_lag_bytes_max = 4 << 20;  // backlog of a watch that does not keep up
 };
 
-// Counts what is inside against two bounds.  [any-thread]
+// Tracks usage against an item limit and a byte limit. [any-thread]
 class Budget {
  public:
   Budget(uint64_t items_max, uint64_t bytes_max) : items_max_(items_max), bytes_max_(bytes_max) {}
 
-  // False when it does not fit; one item of any size fits when nothing is inside.
+  // Reserves one item. Returns false if it does not fit. An empty budget accepts an item of any
+  // size.
   bool take(uint64_t bytes) {
     uint64_t items = items_.fetch_add(1, std::memory_order_acq_rel);
     uint64_t held = bytes_.fetch_add(bytes, std::memory_order_acq_rel);

@@ -12,19 +12,19 @@
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 
-// A read that may go on: the applied state serves it.  The view is opened by the first use, on the
-// reader's own thread, so that neither the raft nor the apply thread ever waits for a store; a view
-// opened later is newer, which is as linearizable.
+// A read that the applied state may serve. The view is opened on first use, on the reader's thread,
+// so that the raft and apply threads never wait for the store. A view opened later is newer, so the
+// read is still linearizable.
 struct kvs_reader {
   kvstore::node::runtime::Engine* engine = nullptr;
-  uint64_t wanted = 0;  // the revision asked for; 0: the newest
+  uint64_t wanted = 0;  // the requested revision; 0: the newest
 
-  std::mutex mutex;  // held while the view is used: another thread may release it in between
+  std::mutex mutex;  // held while using the view; another thread may release an idle view
   std::unique_ptr<kvstore::kv::View> view;
-  std::list<kvs_reader*>::iterator holder;  // while there is a view
-  uint64_t at = 0;                          // the revision as kv's readers take it
-  uint64_t revision = 0;                    // that is read
-  uint64_t end_ms = 0;                      // of the reader; 0: it has not been used yet
+  std::list<kvs_reader*>::iterator holder;  // valid while there is a view
+  uint64_t at = 0;                          // the revision argument for kv's read functions
+  uint64_t revision = 0;                    // the revision being read
+  uint64_t end_ms = 0;                      // when the reader expires; 0: not used yet
 };
 
 namespace kvstore::node::runtime {
@@ -42,7 +42,7 @@ bool release_oldest_view(Engine::ViewHolders* holders) {
       return true;
     }
   }
-  // Every view is being used: such a use is short.
+  // All views are in use, but each use is short.
   std::this_thread::sleep_for(std::chrono::milliseconds(1));
   return true;
 }
@@ -68,7 +68,7 @@ void close_view(kvs_reader* r) {
   view = std::move(r->view);
 }
 
-// With the reader's mutex.
+// Requires the reader's mutex.
 Status open_view(kvs_reader* r) {
   const uint64_t now_ms = r->engine->parts().clock->now_ms();
   const bool is_first = r->end_ms == 0;
@@ -81,9 +81,9 @@ Status open_view(kvs_reader* r) {
   if (!view) return view.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
-  // Nothing was ever written at revision 0, which cannot be asked for.
+  // Revision 0 is the empty state, which cannot be requested from the history.
   if (!is_first && r->revision == 0 && revisions->current != 0) {
-    return {Code::kBusy, "the state changed before the read went on"};
+    return {Code::kBusy, "the state changed before the read could resume"};
   }
   Result<uint64_t> at = kv::resolve_revision(*revisions, is_first ? r->wanted : r->revision);
   if (!at) return at.status();
@@ -99,20 +99,20 @@ Status open_view(kvs_reader* r) {
   return Status::ok();
 }
 
-// The answer of a read that failed.  A state that cannot be read or is damaged stops the node: its
-// next read might be wrong without showing it.
+// Reports a failed read. An unreadable or damaged state stops the node, because the next read might
+// silently return wrong data.
 kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
   if (condemns_state(status.code())) r->engine->parts().fatal(status);
   return plugin::fill_error(err, status);
 }
 
-// Runs a sink of the C kind behind one that can only say go on or stop, keeping what it said.
+// Keeps the status of a C sink that is called from a callback that can only return a bool.
 struct SinkState {
   kvs_status status = KVS_OK;
 };
 
-// Whether the applied state has this revision.  A compaction may still overtake the read, which the
-// reader's own view then finds.
+// Checks that the applied state has this revision. It may still be compacted before the read; the
+// reader detects that when it opens its view.
 Status check_revision(const Engine& engine, uint64_t wanted) {
   const kv::StateMachine& machine = *engine.parts().machine;
   return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
@@ -163,7 +163,7 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
   Engine& engine = frontend->engine();
   *now = nullptr;
   if (o->consistency > KVS_READ_STALE) {
-    return plugin::fill_error(err, Status(Code::kUnsupported, "this consistency is unknown"));
+    return plugin::fill_error(err, Status(Code::kUnsupported, "unknown consistency level"));
   }
   if (engine.may_read_here(*o)) {
     if (Status s = check_revision(engine, o->revision); !s) return plugin::fill_error(err, s);
@@ -221,7 +221,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
                        kvs_error* err) noexcept {
   if ((flags & ~(KVS_OP_KEYS_ONLY | KVS_OP_REVERSE)) != 0) {
     return plugin::fill_error(
-        err, Status(Code::kUnsupported, "a scan knows the flags KEYS_ONLY and REVERSE"));
+        err, Status(Code::kUnsupported, "a scan supports only the flags KEYS_ONLY and REVERSE"));
   }
   Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
   if (!bounds) return plugin::fill_error(err, bounds.status());

@@ -14,26 +14,25 @@
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 
-// A large value on its way in.  Used by one caller at a time but for parts' completions; freed by
-// the last of them.
+// An upload of a large value. Used by one caller at a time. Freed by engine_upload_close(); the
+// completions of its parts do not refer to it.
 struct kvs_upload {
   kvstore::node::runtime::Engine::Frontend* frontend = nullptr;
   uint64_t id = 0;
-  uint64_t total_bytes = 0;  // 0: not announced; a chunk shorter than a part is the last
-  bool ended = false;        // the last chunk came
+  uint64_t total_bytes = 0;  // 0: unknown; a chunk shorter than a part is the last
+  bool ended = false;        // the last chunk has arrived
   uint64_t deadline_ns = 0;
   uint32_t call_flags = 0;
   uint64_t received_bytes = 0;
   uint32_t next_part = 0;
   std::string buffer;
-  kvstore::kv::ContentHash content;  // of what was received
-  bool used =
-      false;  // a transaction named it: what becomes of the parts is the state machine's business
+  kvstore::kv::ContentHash content;  // hash of the bytes received
+  bool used = false;  // a transaction refers to it, so the state machine owns the parts
 
-  // With the mutex of Engine::open_uploads().
+  // Guarded by the mutex of Engine::open_uploads().
   std::string client;     // its address without the port
-  bool gave_way = false;  // another one has its place
-  uint64_t used_ms = 0;   // when the last chunk came
+  bool gave_way = false;  // evicted by another upload
+  uint64_t used_ms = 0;   // when the last chunk arrived
 };
 
 namespace kvstore::node::runtime {
@@ -50,7 +49,7 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_don
   r.revision = outcome.result.revision != 0 ? outcome.result.revision
                                             : frontend->engine().parts().machine->revision();
   r.committed = static_cast<uint32_t>(outcome.committed);
-  // Not now, but an earlier attempt may have been executed.
+  // This attempt was not executed, but an earlier one may have been.
   if (outcome.code == Code::kCompacted) r.committed = KVS_COMMITTED_UNKNOWN;
   r.succeeded = outcome.result.succeeded ? 1 : 0;
   if (outcome.result.replayed)
@@ -83,7 +82,7 @@ ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command
   return proposal;
 }
 
-// Takes room for the proposal or, leaving `done` uncalled, says BUSY.
+// Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
 Status reserve(Engine& engine, Proposal* proposal) {
   if (engine.proposals().take(proposal->command.size())) return Status::ok();
   proposal->done.drop();
@@ -107,7 +106,7 @@ Status attach_uploads(const kvs_op* ops, uint32_t count, std::vector<kv::Op>* ou
   return Status::ok();
 }
 
-// The transaction that the call asks for, ready to be proposed.
+// Builds and validates the transaction to propose.
 Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits& limits) {
   Result<kv::Txn> txn = txn_from_abi(t, limits);
   if (!txn) return txn;
@@ -134,8 +133,8 @@ void mark_used(const kvs_op* ops, uint32_t count) {
 }
 
 Status check_chunk(const kvs_upload& upload, size_t bytes, const EngineLimits& limits) {
-  if (bytes > kv::kPartBytes) return {Code::kInvalid, "a chunk has at most 1 MiB"};
-  if (upload.ended) return {Code::kInvalid, "the upload ended with its last chunk"};
+  if (bytes > kv::kPartBytes) return {Code::kInvalid, "a chunk must be at most 1 MiB"};
+  if (upload.ended) return {Code::kInvalid, "the upload has already received its last chunk"};
   uint64_t bytes_max = upload.total_bytes == 0 ? limits.value_bytes_max : upload.total_bytes;
   if (bytes > bytes_max - upload.received_bytes) {
     return {Code::kInvalid, "the value is larger than " + std::to_string(bytes_max) + " bytes"};
@@ -143,7 +142,7 @@ Status check_chunk(const kvs_upload& upload, size_t bytes, const EngineLimits& l
   return Status::ok();
 }
 
-// Notes that a chunk has come.  False when the upload has lost its place.
+// Records that a chunk has arrived. Returns false if the upload was evicted.
 bool touch(kvs_upload* upload) {
   Engine& engine = upload->frontend->engine();
   std::lock_guard lock(engine.open_uploads().mutex);
@@ -164,9 +163,9 @@ std::string host_of(const kvs_slice& address) {
   return std::string(text.substr(0, text.rfind(':')));
 }
 
-// Takes the place of another upload, so that neither slow clients nor one with many uploads block
-// others: of one that has waited too long for its client, or whose client has more of them than
-// `client` will have.  Of several, the one that has waited longest.
+// Evicts an upload and takes its slot, so that slow or greedy clients cannot block others. An
+// upload qualifies if it has been idle for too long, or if its client has more uploads than
+// `client` will have. The one that has been idle longest is evicted.
 bool replace_upload(Engine* engine, const std::string& client) {
   Engine::OpenUploads& open = engine->open_uploads();
   std::lock_guard lock(open.mutex);
@@ -186,7 +185,7 @@ bool replace_upload(Engine* engine, const std::string& client) {
   return true;
 }
 
-// Completes `done` once after `parts` proposals ended, with the first failure if there was one.
+// Waits for `parts` proposals, so that `done` is called once, with the first error if any.
 struct ChunkWait {
   std::mutex mutex;
   size_t parts = 0;
@@ -210,7 +209,7 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
                       deliver(frontend, outcome, done, user);
                     });
   if (Status s = reserve(engine, proposal.get()); !s) return plugin::fill_error(err, s);
-  // Before it is submitted: its completion may already be on its way when submit() returns.
+  // Do this first: the completion may run before submit() returns.
   mark_used(t->then_ops, t->then_count);
   mark_used(t->else_ops, t->else_count);
   engine.parts().raft_thread->submit(std::move(proposal), (c->flags & KVS_CALL_MORE) != 0);
@@ -224,7 +223,7 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes
   if (total_bytes > engine.limits().value_bytes_max) {
     return plugin::fill_error(
         err,
-        Status(Code::kInvalid, "a value has at most " +
+        Status(Code::kInvalid, "a value must be at most " +
                                    std::to_string(engine.limits().value_bytes_max) + " bytes"));
   }
   std::string client = host_of(c->remote_address);
@@ -254,9 +253,8 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   if (Status s = check_chunk(*u, chunk->len, engine.limits()); !s)
     return plugin::fill_error(err, s);
   if (!touch(u)) {
-    return plugin::fill_error(err, Status(Code::kBusy,
-                                          "the upload had to give way to another one "
-                                          "(limits.uploads_max)"));
+    return plugin::fill_error(
+        err, Status(Code::kBusy, "the upload was evicted by another upload (limits.uploads_max)"));
   }
   u->buffer.append(plugin::to_bytes(*chunk));
   u->content.add(plugin::to_bytes(*chunk));
@@ -271,8 +269,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
     u->buffer.erase(0, n);
   }
   kvs_call call{};
-  call.deadline_ns =
-      0;  // each part has the default time; the whole upload takes as long as its size asks
+  call.deadline_ns = 0;  // each part gets the default timeout; the total time depends on the size
   uint64_t deadline_ms = engine.deadline_ms(&call);
   auto wait = std::make_shared<ChunkWait>();
   wait->parts = std::max<size_t>(parts.size(), 1);
@@ -284,7 +281,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
     }
     deliver(frontend, wait->outcome, done, user);
   };
-  if (parts.empty()) {  // kept until the part is full
+  if (parts.empty()) {  // buffered until the part is full
     engine.parts().raft_thread->post([part_done] { part_done(ProposalOutcome{}); });
     return KVS_OK;
   }
@@ -296,7 +293,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
       engine.parts().raft_thread->submit(std::move(proposal));
       continue;
     }
-    // The chunk is half taken: its end is the completion, not this call's result.
+    // The chunk is partly consumed, so report the error through the completion.
     ProposalOutcome busy;
     busy.code = room.code();
     busy.message = room.message();
@@ -311,7 +308,7 @@ void engine_upload_close(kvs_upload* u) noexcept {
   leave(u);
   if (!upload->gave_way) engine.uploads().give_back(0);
   if (upload->used || upload->next_part == 0) return;
-  // Nobody will use the parts.  When this is lost too, the sweep finds them.
+  // Delete the unused parts. If this command is lost, the periodic sweep deletes them.
   kvs_call call{};
   ProposalPtr abort =
       make_proposal(upload->frontend, kv::Command(kv::UploadAbort{upload->id}),

@@ -10,7 +10,7 @@ namespace {
 
 Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const EngineLimits& limits) {
   if ((o.flags & ~(KVS_WATCH_PREV | KVS_WATCH_PROGRESS)) != 0) {
-    return Status(Code::kUnsupported, "a watch knows the flags PREV and PROGRESS");
+    return Status(Code::kUnsupported, "a watch supports only the flags PREV and PROGRESS");
   }
   Result<kv::Range> range = range_from_abi(o.range, limits);
   if (!range) return range.status();

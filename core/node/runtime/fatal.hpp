@@ -1,4 +1,4 @@
-// What a thread calls when the node cannot go on.
+// Reporting of fatal errors.
 #pragma once
 
 #include <functional>
@@ -10,8 +10,8 @@ namespace kvstore::node::runtime {
 // [any-thread] The first call stops the node; the process is expected to end soon after.
 using FatalFn = std::function<void(const Status&)>;
 
-// Whether a failed read says that the state cannot be trusted or read any more, rather than that
-// something was scarce at the moment.
+// Returns true if a read error means that the state is damaged or unreadable, as opposed to a
+// temporary lack of resources.
 inline bool condemns_state(Code code) {
   return code == Code::kCorrupt || code == Code::kIo;
 }

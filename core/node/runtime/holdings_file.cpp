@@ -33,7 +33,7 @@ std::vector<raft::Holding> read_holdings(const std::string& data_dir) {
     if (valid) holding.index.value = it->get<uint64_t>();
   }
   if (valid) return holdings;
-  KVS_LOG(kWarn, "server", "{} cannot be read and is ignored: it is written anew", path);
+  KVS_LOG(kWarn, "server", "{} cannot be read and is ignored; it will be rewritten", path);
   return {};
 }
 

@@ -1,6 +1,6 @@
-// What the other members acknowledged, in `acknowledged.json`: for each id the newest committed
-// entry.  With it a node that restarts still notices that an old copy of a member's disk was put
-// back.  An older version of the file does no harm.
+// The file `acknowledged.json`: the newest committed entry that each other member has acknowledged.
+// It lets a restarted node detect that a member was restored from an old copy of its disk. An
+// outdated file is harmless.
 #pragma once
 
 #include <string>
@@ -11,7 +11,8 @@
 
 namespace kvstore::node::runtime {
 
-// Empty without the file; one that cannot be read is logged and counts as missing.
+// Returns an empty list if the file is missing. An unreadable file is logged and treated as
+// missing.
 std::vector<raft::Holding> read_holdings(const std::string& data_dir);
 Status write_holdings(const std::string& data_dir, const std::vector<raft::Holding>& holdings);
 

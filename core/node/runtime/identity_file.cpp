@@ -54,8 +54,7 @@ Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir) {
   std::string path = data_dir + "/" + kIdentityName;
   std::error_code error;
   if (!fs::exists(path, error)) {
-    if (error)
-      return Status(Code::kIo, fmt::format("cannot look at {}: {}", path, error.message()));
+    if (error) return Status(Code::kIo, fmt::format("cannot access {}: {}", path, error.message()));
     return std::optional<IdentityFile>();
   }
   std::ifstream in(path);
@@ -110,7 +109,8 @@ Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
   if (fd < 0) return io_error("cannot write to the data directory:", path);
   if (::flock(fd, LOCK_EX | LOCK_NB) != 0) {
     ::close(fd);
-    return Status(Code::kBusy, fmt::format("another process uses the data directory {}", data_dir));
+    return Status(Code::kBusy,
+                  fmt::format("another process is using the data directory {}", data_dir));
   }
   return DataDirLock(fd);
 }

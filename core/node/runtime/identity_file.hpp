@@ -1,5 +1,5 @@
-// node.json: who this data directory is.  Written last at first start, and replaced when the node
-// joins a cluster.
+// The file node.json: the identity of a data directory. It is written as the last step of the first
+// start, and replaced when the node joins a cluster.
 #pragma once
 
 #include <optional>
@@ -17,13 +17,13 @@ struct IdentityFile {
   wire::ClusterId cluster{};
   raft::NodeId id;
   std::string name;
-  std::string log_plugin;  // plugin ids: a directory of one engine is not opened with another
+  std::string log_plugin;  // plugin ids; prevent opening the directory with another engine
   std::string state_plugin;
-  // The fingerprint of the snapshot file that the cluster began from in this directory.
+  // Fingerprint of the snapshot file from which this directory was restored.
   std::optional<uint32_t> restored_file;
 };
 
-// nullopt when there is none; CORRUPT, naming the file, when it cannot be understood.
+// Returns nullopt if the file does not exist. CORRUPT, naming the file, if it cannot be parsed.
 Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir);
 
 // Atomic and durable: temporary file, fsync, rename, fsync of the directory.
@@ -33,10 +33,10 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
 raft::NodeId make_node_id();
 wire::ClusterId make_cluster_id();
 
-// Creates the directory if need be and takes its lock file for the life of the object.
+// Creates the directory if necessary, and holds its lock file for the lifetime of the object.
 class DataDirLock {
  public:
-  // IO: cannot be created or written; BUSY: another process has it.
+  // IO if the directory cannot be created or written; BUSY if another process holds the lock.
   static Result<DataDirLock> acquire(const std::string& data_dir);
   DataDirLock(DataDirLock&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
   DataDirLock& operator=(DataDirLock&& other) noexcept {

@@ -9,8 +9,8 @@
 namespace kvstore::node::runtime {
 namespace {
 
-// Entries that one call writes, unless a single write has more.  A disk that is slow and has much
-// to write shows its progress in between; otherwise it is taken for one that stands still.
+// Size limit for one plugin call; a single write may exceed it. The limit lets a slow disk with a
+// large backlog report progress, so that it is not mistaken for a stalled disk.
 constexpr uint64_t kGroupBytesMax = 4 << 20;
 
 uint64_t bytes_of(const raft::LogWrite& write) {
@@ -32,7 +32,7 @@ kvs_entry to_abi(const raft::Entry& e) {
 Result<raft::Entry> entry_from_abi(const kvs_entry& e) {
   if (e.kind > static_cast<uint32_t>(raft::EntryKind::kConfiguration)) {
     return Status(Code::kCorrupt,
-                  fmt::format("log entry {} has the unknown kind {}", e.id.index, e.kind));
+                  fmt::format("log entry {} has unknown kind {}", e.id.index, e.kind));
   }
   raft::Entry entry;
   entry.id = {{e.id.term}, {e.id.index}};
@@ -40,8 +40,9 @@ Result<raft::Entry> entry_from_abi(const kvs_entry& e) {
   entry.crc = e.crc32c;
   entry.data = SharedBytes::copy_of(plugin::to_bytes(e.data));
   if (!raft::entry_intact(entry)) {
-    return Status(Code::kCorrupt,
-                  fmt::format("log entry {} fails its checksum: the log is damaged", e.id.index));
+    return Status(
+        Code::kCorrupt,
+        fmt::format("log entry {} has a checksum mismatch: the log is damaged", e.id.index));
   }
   return entry;
 }
@@ -103,8 +104,7 @@ void LogThread::run(std::vector<Task>* tasks) {
   }
 }
 
-// Writes the group and reports it, as one or, where a truncation stands in the middle, several
-// calls.
+// Writes the group and reports it as persisted. A truncation in the middle starts a new call.
 Status LogThread::flush_group(std::vector<raft::LogWrite*>* group) {
   if (group->empty()) return Status::ok();
   std::vector<raft::LogWrite*> part;
@@ -154,7 +154,7 @@ void LogThread::read_entries(const raft::LoadRequest& request) {
                                  return Status::ok();
                                });
   loaded.code = status.code();
-  // Consensus asks again for what could not be read at the moment.
+  // Raft retries a read that failed temporarily.
   const bool scarce = status.code() == Code::kNoMemory || status.code() == Code::kBusy;
   const bool expected =
       status.is_ok() || scarce || status.code() == Code::kCompacted || status.code() == Code::kEnd;

@@ -1,4 +1,4 @@
-// The log's one writer, with group commit, and the thread that reads old entries.
+// The only writer of the log, with group commit, and the thread that reads old entries.
 #pragma once
 
 #include <functional>
@@ -12,8 +12,8 @@
 
 namespace kvstore::node::runtime {
 
-// Writes that are queued while one runs are combined, in pieces of some MiB: one call and one fsync
-// each (performance.md, rule 1).
+// Writes that queue up during another write are combined into groups of a few MiB. Each group costs
+// one plugin call and one fsync.
 class LogThread : public LogPort {
  public:
   struct Callbacks {
@@ -22,7 +22,7 @@ class LogThread : public LogPort {
     FatalFn fatal;
   };
 
-  // `store` outlives the thread.
+  // `store` must outlive the thread.
   LogThread(plugin::LogStore* store, Callbacks callbacks)
       : store_(store), callbacks_(std::move(callbacks)) {}
   ~LogThread() override { stop(); }
@@ -33,7 +33,7 @@ class LogThread : public LogPort {
   void write(raft::LogWrite write) override;
   void load(const raft::LoadRequest& request) override;
   void compact(raft::LogId upto) override;
-  // In order with writes: empties the log; `done` runs on the log thread.
+  // Empties the log. Ordered with writes. `done` runs on the log thread.
   void reset(raft::LogId base, std::function<void()> done);
 
  private:
@@ -59,7 +59,7 @@ class LogThread : public LogPort {
   bool failed_ = false;             // [log-thread]
 };
 
-// An entry as read from the log; CORRUPT when its checksum does not hold.
+// Converts an entry read from the log. CORRUPT on a checksum mismatch.
 Result<raft::Entry> entry_from_abi(const kvs_entry& e);
 
 }  // namespace kvstore::node::runtime

@@ -1,4 +1,4 @@
-// The node's own figures as metrics.
+// Exports the node's metrics.
 #pragma once
 
 #include <array>
@@ -15,12 +15,12 @@ namespace kvstore::node::runtime {
 // Concurrency: update() on the raft thread only.
 class NodeMetrics {
  public:
-  // `metrics` may be null: then nothing happens.
+  // If `metrics` is null, nothing is recorded.
   NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers);
 
-  // Sets every series, but at most once in kIntervalMs.
+  // Updates every series, at most once per kIntervalMs.
   void update(const Node& node, Engine& engine, uint64_t now_ms);
-  // What the log and the state take on the disk.
+  // Sets the disk usage of the log and the state.
   void set_storage(uint64_t log_bytes, uint64_t state_bytes);
 
  private:

@@ -45,7 +45,7 @@ PeerMetrics::Series* PeerMetrics::of(raft::NodeId peer) {
                                "Bytes handed to the transport for the peer.", with_lane);
     s->refused_messages[lane] =
         make(KVS_METRIC_COUNTER, "kvstore_peer_refused_messages_total",
-             "Messages that the transport did not take: not connected, or queue full.", with_lane);
+             "Messages that the transport rejected: not connected, or queue full.", with_lane);
   }
   s->received_messages = make(KVS_METRIC_COUNTER, "kvstore_peer_received_messages_total",
                               "Messages received from the peer.", labels);
@@ -57,8 +57,9 @@ PeerMetrics::Series* PeerMetrics::of(raft::NodeId peer) {
                         "Leader: newest log index that the peer has on its disk.", labels);
   s->lag_entries = make(KVS_METRIC_GAUGE, "kvstore_peer_lag_entries",
                         "Leader: log entries that the peer does not have yet.", labels);
-  s->active = make(KVS_METRIC_GAUGE, "kvstore_peer_active",
-                   "Leader: 1 while the peer answers and counts.", labels);
+  s->active =
+      make(KVS_METRIC_GAUGE, "kvstore_peer_active",
+           "Leader: 1 if the peer is responding and has not lost acknowledged entries.", labels);
   return peers_.emplace(peer, std::move(s)).first->second.get();
 }
 
@@ -92,7 +93,7 @@ void PeerMetrics::set_name(raft::NodeId peer, const std::string& name) {
     if (c == '"' || c == '\\') text.push_back('\\');
     text.append(c == '\n' ? "\\n" : std::string(1, c));
   }
-  s->info = make(KVS_METRIC_GAUGE, "kvstore_peer_info", "1; which node a peer's id belongs to.",
+  s->info = make(KVS_METRIC_GAUGE, "kvstore_peer_info", "Maps a peer id to its node_id; always 1.",
                  fmt::format(R"(peer="{:016x}",node_id="{}")", peer.value, text));
   set(s->info, 1);
 }

@@ -1,4 +1,4 @@
-// Traffic with every peer as metrics, whatever transport carries it.
+// Per-peer traffic metrics, independent of the transport.
 #pragma once
 
 #include <array>
@@ -15,21 +15,22 @@
 
 namespace kvstore::node::runtime {
 
-// Series carry {peer="<id>"}; kvstore_peer_info{peer,node_id} names it.  The first kPeersMax peers
-// of a process are counted, which are more than a cluster has in its life.  [any-thread]
+// Series have the label {peer="<id>"}; kvstore_peer_info{peer,node_id} maps ids to names. Only the
+// first kPeersMax peers of a process are tracked, which is more than a cluster is expected to see.
+// [any-thread]
 class PeerMetrics {
  public:
-  // `metrics` may be null: then nothing happens.
+  // If `metrics` is null, nothing is recorded.
   explicit PeerMetrics(const kvs_metrics* metrics) : metrics_(metrics) {}
 
-  // Of what was handed to the transport: what it took, and what it refused.
+  // Counts the messages that the transport accepted and rejected.
   void on_sent(raft::NodeId peer, Lane lane, uint64_t messages, uint64_t bytes, uint64_t refused);
   void on_received(raft::NodeId peer, uint64_t bytes);
   void set_connected(raft::NodeId peer, bool connected);
   void set_name(raft::NodeId peer, const std::string& name);
-  // The gauges of all others that had a name disappear: they were removed from the cluster.
+  // Removes the gauges of named peers that are no longer members.
   void keep_only(const std::vector<MemberInfo>& members);
-  // What a leader knows of the peer; zeros on any other node.
+  // Sets the peer's replication progress. All zero unless this node is the leader.
   void set_progress(raft::NodeId peer, uint64_t match_index, uint64_t lag_entries, bool active);
 
  private:
@@ -49,7 +50,7 @@ class PeerMetrics {
   void set(uint64_t handle, uint64_t value);
 
   const kvs_metrics* metrics_;
-  std::mutex mutex_;  // guards the map; what it points to stays
+  std::mutex mutex_;  // guards the map; a Series is never removed
   std::map<raft::NodeId, std::unique_ptr<Series>> peers_;
 };
 

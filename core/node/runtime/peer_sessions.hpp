@@ -1,5 +1,5 @@
-// Which events of a transport still count: those of dialled peers and their newest session
-// (kvstore/abi/transport.h, kvs_peer_event.session), and where these peers are.
+// Tracks the sessions and addresses of dialled peers. A transport event is valid only for the
+// newest session of a dialled peer (kvs_peer_event.session in kvstore/abi/transport.h).
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ class PeerSessions {  // [any-thread]
     newest_.erase(peer);
     reached_.erase(peer);
   }
-  // The address that a dialled peer advertises, while a connection to it stands.
+  // Records a dialled peer's advertised address. address_of() returns it while connected.
   void set_address(uint64_t peer, const std::string& address) {
     std::lock_guard lock(mutex_);
     reached_[peer].address = address;
@@ -41,8 +41,8 @@ class PeerSessions {  // [any-thread]
     std::lock_guard lock(mutex_);
     reached_[peer].refusal = std::move(reason);
   }
-  // True when a reported refusal is the one of refuse().  The transport reports each reason once,
-  // and may shorten it.
+  // Returns true if `reported` is the reason passed to refuse(). The transport reports each reason
+  // once, and may truncate it.
   bool is_own_refusal(uint64_t peer, std::string_view reported) const {
     std::lock_guard lock(mutex_);
     auto it = reached_.find(peer);
@@ -61,7 +61,7 @@ class PeerSessions {  // [any-thread]
   struct Reached {
     std::string address;
     bool connected = false;
-    std::string refusal;  // by this node, the newest one
+    std::string refusal;  // the latest rejection by this node
   };
   mutable std::mutex mutex_;
   std::map<uint64_t, uint64_t> newest_;

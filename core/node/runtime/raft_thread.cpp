@@ -24,7 +24,7 @@ struct RaftThread::Impl {
     std::vector<ControlPtr> controls;
   };
 
-  // Adds to the inbox under the lock; false when the thread stopped.
+  // Adds to the inbox under the lock. Returns false if the thread has stopped.
   template <typename Fn>
   bool put(Fn fn, bool more = false) {
     bool wake = false;
@@ -72,7 +72,7 @@ struct RaftThread::Impl {
       if (error) return;
       node->tick();
       finish_round();
-      // Missed ticks (a stall, a paused process) are not made up: time jumps, it does not rush.
+      // Ticks missed during a stall or pause are skipped rather than run in a burst.
       auto next = timer.expiry() + std::chrono::milliseconds(tick_ms);
       auto now = std::chrono::steady_clock::now();
       timer.expires_at(next < now ? now + std::chrono::milliseconds(tick_ms) : next);
@@ -96,7 +96,7 @@ struct RaftThread::Impl {
   std::function<void()> after_flush;
   std::mutex mutex;
   Inbox inbox;
-  bool armed = false;  // the loop will take the inbox
+  bool armed = false;  // the loop is scheduled to run the inbox
   bool held = false;   // there are calls that wait for end_calls()
   bool stopped = false;
 };

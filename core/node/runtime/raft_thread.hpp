@@ -1,9 +1,9 @@
 // The thread that owns the Node: an Asio loop with a tick timer and an inbox.
 //
-// Lifecycle: start() once a Node is attached; stop() joins.  What is posted before start() waits;
-// what is posted after stop() is dropped, requests among it are ended as cancelled. Concurrency:
-// every posting function is for any thread.  A post wakes the loop only when the inbox was empty;
-// the loop takes the whole inbox, runs it, and flushes the Node once.
+// Lifecycle: start() attaches the Node; stop() joins the thread. Work posted before start() waits.
+// Work posted after stop() is dropped, and requests fail with CLOSED.
+// Concurrency: any thread may post. A post wakes the loop only if the inbox was empty. The loop
+// runs the whole inbox and then flushes the Node once.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +32,8 @@ class RaftThread : public Executor {
 
   void post(std::function<void()> work) override;
   void post_messages(std::vector<IncomingMessage> messages);
-  // more: the thread is woken by end_calls(), if not by something else before.
+  // If `more` is set, waking the thread is deferred to end_calls(). Other events may wake it
+  // earlier.
   void submit(ProposalPtr proposal, bool more = false);
   void read(ReadPtr read, bool more = false);
   void control(ControlPtr control, bool more = false);

@@ -13,11 +13,11 @@ namespace {
 
 constexpr uint64_t kReadBytes = 8 << 20;
 
-// A log without the state's last entry lost its tail (the state outlived it in a power cut) or is
-// that of a snapshot install cut short.  All of the state is committed, so the log may start there.
+// The log can lack the last applied entry if a power failure cut off its tail, or if a snapshot
+// install was interrupted. Everything in the state is committed, so the log may start there.
 Status reset_to_applied(plugin::LogStore* log, kvs_log_state* state, raft::LogId applied) {
   KVS_LOG(kWarn, "recovery",
-          "the log ends at index={} before the state at index={}: starting there",
+          "the log ends at index={} before the state at index={}: resetting the log to the state",
           state->last.index, applied.index.value);
   kvs_log_id base{applied.term.value, applied.index.value};
   if (Status s = log->reset(base); !s) return s;
@@ -31,7 +31,7 @@ Result<bool> holds(const plugin::LogStore& log, const kvs_log_state& state, raft
   if (id.index == raft::Index{0} && state.base.index == 0) return true;
   if (id.index.value < state.base.index || id.index.value > state.last.index) return false;
   Result<uint64_t> term = log.term(id.index.value);
-  if (!term) return term.status();  // not to be taken for a log that has less
+  if (!term) return term.status();  // a read error must not look like a short log
   return *term == id.term.value;
 }
 
@@ -41,12 +41,12 @@ Status read_log(const plugin::LogStore& log, const kvs_log_state& state, raft::R
       Result<raft::Entry> entry = entry_from_abi(e);
       if (!entry) return entry.status();
       if (entry->id.index.value != next) {
-        return Status(Code::kCorrupt, fmt::format("the log has entry {} where {} belongs",
+        return Status(Code::kCorrupt, fmt::format("found log entry {} where {} was expected",
                                                   entry->id.index.value, next));
       }
       if (entry->id.term < out->last().term) {
         return Status(Code::kCorrupt,
-                      fmt::format("entry {} of the log has term {}, but the one before it has {}",
+                      fmt::format("log entry {} has term {}, but the previous entry has term {}",
                                   next, entry->id.term.value, out->last().term.value));
       }
       out->restore(*entry);
@@ -83,7 +83,7 @@ Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint6
                     "remove this node, empty its data directory and add it again",
                     mark->index, log_state.base.index));
   }
-  // Whoever applied anything had heard of a term first, and the log keeps it through every reset.
+  // A node learns a term before it applies anything, and the log keeps the term across resets.
   if (mark->index > 0 && log_state.hard.term == 0) {
     return Status(
         Code::kCorrupt,
@@ -100,8 +100,7 @@ Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint6
     if (Status s = reset_to_applied(log, &log_state, out.applied); !s) return s;
   }
   out.hard_state = {{log_state.hard.term}, {log_state.hard.voted_for}, {log_state.hard.commit}};
-  // The hint can be newer than what survived of the log without a sync; consensus finds the rest
-  // again.
+  // The commit hint can be ahead of an unsynced log. Raft recovers the rest.
   out.hard_state.commit = std::min(out.hard_state.commit, raft::Index{log_state.last.index});
   out.log = raft::RaftLog({{log_state.base.term}, {log_state.base.index}}, cache_bytes);
   if (Status s = read_log(*log, log_state, &out.log); !s) return s;

@@ -1,4 +1,4 @@
-// Bringing log and state together at start.
+// Reconciles the log and the state at startup.
 #pragma once
 
 #include "base/status.hpp"
@@ -9,9 +9,9 @@
 
 namespace kvstore::node::runtime {
 
-// Reads the whole log and the state's mark.  A log that does not hold the state's last applied
-// entry is reset to it (abi.md §7, step c); CORRUPT when the state ends before the log begins, the
-// log was emptied under a state, or an entry fails its checksum.
+// Reads the whole log and the state's applied mark. If the log does not contain the last applied
+// entry, it is reset to that entry. Returns CORRUPT if the state ends before the log begins, if the
+// log was lost but the state was not, or on a checksum mismatch.
 Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint64_t cache_bytes);
 
 }  // namespace kvstore::node::runtime

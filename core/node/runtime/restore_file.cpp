@@ -19,18 +19,16 @@ namespace {
 
 constexpr size_t kPieceBytes = 256 << 10;
 
-// Names the file, and what to do about it.
+// Adds the file name and the remedy to an error.
 Status about(const std::string& path, const Status& why) {
   if (why.code() != Code::kCorrupt && why.code() != Code::kUnsupported) return why;
-  // Not the code of damaged data: nothing of this node is damaged.
-  return {
-      Code::kInvalid,
-      fmt::format("{} cannot be restored: {}; put a good one there with kvstore-client snapshot "
-                  "restore --force, or remove it",
-                  path, why.message())};
+  // Not kCorrupt, because this node's own data is intact.
+  return {Code::kInvalid, fmt::format("{} cannot be restored: {}; replace it using kvstore-client "
+                                      "snapshot restore --force, or remove it",
+                                      path, why.message())};
 }
 
-// Feeds the file to the reader until its end, or until the header was read.
+// Feeds the whole file to the reader, or only the header if `whole` is false.
 Status read_file(const std::string& path, int fd, bool whole, wire::SnapshotFileReader* reader) {
   std::string piece(kPieceBytes, '\0');
   while (whole || reader->header() == nullptr) {
@@ -62,7 +60,7 @@ Result<uint64_t> planned_revision(const std::string& data_dir, const RestoreFile
                             path, file.path));
 }
 
-// The machine's record with the new revision, as BumpRevision changes it.
+// Returns the machine record with its revision raised, as BumpRevision would do.
 Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
   Result<kv::MachineRecord> machine = kv::decode_machine(encoded);
   if (!machine) return machine.status();
@@ -70,7 +68,7 @@ Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
   return kv::encode_machine(*machine);
 }
 
-// Gives the pairs to the plugin, the machine's record with the new revision.
+// Writes the pairs to the plugin, raising the revision in the machine record.
 Status put_bumped(plugin::Restore* restore, uint64_t revision,
                   std::span<const wire::SnapshotPair> pairs) {
   const auto is_machine = [](const wire::SnapshotPair& pair) {
@@ -86,11 +84,10 @@ Status put_bumped(plugin::Restore* restore, uint64_t revision,
 }
 
 Status holds_data(const std::string& what) {
-  return {
-      Code::kInvalid,
-      fmt::format("the {} holds data already, which is not that of an earlier attempt to restore "
-                  "this file: restore into an empty data directory",
-                  what)};
+  return {Code::kInvalid,
+          fmt::format("the {} already contains data that is not from an earlier attempt to restore "
+                      "this file: restore into an empty data directory",
+                      what)};
 }
 
 }  // namespace
@@ -109,8 +106,8 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
     const bool used = read && known->restored_file == reader.fingerprint();
     if (!used) {
       return Status(Code::kInvalid,
-                    fmt::format("{} is there to be restored, but {} belongs to a cluster already: "
-                                "remove the file, or restore into an empty data directory",
+                    fmt::format("{} is waiting to be restored, but {} already belongs to a "
+                                "cluster: remove the file, or restore into an empty data directory",
                                 found.path, data_dir));
     }
     if (Status s = remove_restore_file(data_dir); !s) return s;
@@ -118,8 +115,8 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   }
   if (!bootstrap) {
     return Status(Code::kInvalid,
-                  fmt::format("{} is there to be restored: start with --bootstrap to begin a new "
-                              "cluster from it, or remove the file",
+                  fmt::format("{} is waiting to be restored: start with --bootstrap to create a "
+                              "new cluster from it, or remove the file",
                               found.path));
   }
   if (!read) return read;
@@ -159,13 +156,13 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   });
   if (Status s = read_file(file.path, in.fd, /*whole=*/true, &reader); !s) return s;
   if (reader.fingerprint() != file.fingerprint) {
-    return {Code::kInvalid, file.path + " was replaced while it was read: start again"};
+    return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
   Status committed = restore->commit(at, configuration.encode());
   if (committed) {
-    KVS_LOG(kInfo, "restore", "state of {}: index={} revision={} raised to {}, keys={}", file.path,
-            at.index, file.header.revision, file.revision, reader.keys());
+    KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} raised to {}, keys={}",
+            file.path, at.index, file.header.revision, file.revision, reader.keys());
   }
   return committed;
 }

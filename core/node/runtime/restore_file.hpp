@@ -1,23 +1,20 @@
-// A new cluster that begins from a snapshot file, which lies in the data directory as
-// wire::kRestoreFileName.
+// Creates a new cluster from the snapshot file wire::kRestoreFileName in the data directory.
 //
-// What becomes durable, in this order, and what a crash behind each step leaves:
-//   0. restore.json, then the file,    by `kvstore-client snapshot restore`: a start finds them
-//      whole
-//   1. the stores, empty               the next start makes nothing new and goes on
-//   2. the state is the file's, with   one atomic commit of a restore.  The state stands exactly
-//      a configuration of this node    where the file does, without node.json: by that the next
-//      alone and the new revision      start knows its own work, and does it again
-//   3. the log is empty and begins     as above
-//      behind the file's last entry
-//   4. the log's hard state: the       as above
-//      file's term, no vote
-//   5. node.json, which names the      the cluster exists; the next start is an ordinary one, and
-//      file                            knows the file for one that was used
-//   6. the file is gone, then
-//      restore.json
-// Up to step 5 every start does all of it again with an id of its own, so nothing is left of an
-// earlier attempt: 2 replaces the whole state, 3 the log, 4 the vote.
+// These steps become durable in order:
+// 0. `kvstore-client snapshot restore` writes restore.json, then the snapshot file. A starting node
+//    never sees a partial file.
+// 1. The empty stores are created. After a crash, the next start reuses them.
+// 2. One atomic commit replaces the state with the file's contents, a single-node configuration and
+//    the new revision.
+// 3. The log is reset to start after the file's last entry.
+// 4. The hard state is set to the file's term, with no vote.
+// 5. node.json is written with the file's fingerprint. The cluster now exists. The next start is an
+//    ordinary one, and recognizes that the file has been used.
+// 6. The snapshot file is deleted, then restore.json.
+//
+// A crash after step 2, 3 or 4 leaves the state exactly at the file's position, with no node.json.
+// The next start recognizes this and repeats the restore with a new id. Nothing of the earlier
+// attempt survives: step 2 replaces the whole state, step 3 the log and step 4 the vote.
 #pragma once
 
 #include <optional>
@@ -32,36 +29,38 @@
 
 namespace kvstore::node::runtime {
 
-// A file that was found whole.
+// A verified snapshot file.
 struct RestoreFile {
   std::string path;
   wire::SnapshotFileHeader header;
   uint32_t fingerprint = 0;
-  // The first revision that the new cluster shows, with everything before it compacted, so that
-  // nothing refers to revisions that the old cluster made after the file.  That of the file itself:
-  // the state is taken as it is.
+  // The first revision of the new cluster. All earlier revisions are compacted, so that nothing can
+  // refer to revisions that the old cluster created after the snapshot. If it equals the file's
+  // revision, the state is restored unchanged.
   uint64_t revision = 0;
 };
 
-// What a start has to restore; nullopt: nothing.  `known`: node.json, null at a first start.
+// Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
+// null on the first start.
 //
-// At a first start with --bootstrap the whole file is read; later one that was used before is
-// removed.  INVALID, naming the file and the way out, when it is damaged or of a format that is not
-// known, and for a file that this start does not lead to a new cluster: nothing is changed then.
+// A first start with --bootstrap verifies the whole file. A later start deletes a file that has
+// already been restored. Returns INVALID and changes nothing if the file is damaged, if its format
+// is unknown, or if this start would not create a cluster. The message names the file and the
+// remedy.
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap);
 
-// Before step 2.  INVALID when the stores hold anything but what an earlier attempt at the same
-// file left.
+// Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
+// restore the same file.
 Status check_restorable(const RestoreFile& file, const plugin::LogStore& log, StateAdapter* state);
 
-// Step 2.  The state is read by nobody yet.
+// Step 2. Requires that the state has no readers yet.
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,
                      const raft::Configuration& configuration);
 // Steps 3 and 4.
 Status restore_log(const RestoreFile& file, plugin::LogStore* log);
 
-// Step 6; fine when they are gone already.
+// Step 6. Succeeds if the files are already deleted.
 Status remove_restore_file(const std::string& data_dir);
 
 }  // namespace kvstore::node::runtime

@@ -1,4 +1,4 @@
-// From the pairs of a snapshot stream to a restore of the state plugin.
+// Writes the pairs of a snapshot stream to a restore of the state plugin.
 #pragma once
 
 #include <span>
@@ -8,7 +8,7 @@
 
 namespace kvstore::node::runtime {
 
-// Pairs go to the plugin in runs of one space.
+// Makes one plugin call for each run of pairs in the same space.
 Status put_pairs(plugin::Restore* restore, std::span<const wire::SnapshotPair> pairs);
 
 }  // namespace kvstore::node::runtime

@@ -113,7 +113,7 @@ struct Server::Impl : ObserverPort {
   bool fresh = false;
   IdentityFile file;
   Identity identity;
-  std::optional<RestoreFile> restore;  // a new cluster begins from it
+  std::optional<RestoreFile> restore;  // the file to create a new cluster from
 
   plugin::LogStore log_store;
   plugin::StateStore state_store;
@@ -138,11 +138,11 @@ struct Server::Impl : ObserverPort {
   std::vector<std::pair<std::string, std::string>> api_addresses;
   bool threads_running = false;
   std::atomic<bool> failed{false};
-  std::atomic<const char*> stop_step{"its beginning"};
+  std::atomic<const char*> stop_step{"the first step"};
   std::atomic<bool> damaged{false};
 };
 
-// Whatever part finds the data damaged: the operator is told where, and the way out.
+// Adds the directory and the remedy to every corruption error, whichever component reports it.
 Status Server::Impl::start() {
   Status s = start_parts();
   const std::string advice = rebuild_advice(options.data_dir);
@@ -154,7 +154,7 @@ Status Server::Impl::start_parts() {
   if (is_wildcard(options.advertise_address.empty() ? options.bind_address
                                                     : options.advertise_address)) {
     return {Code::kInvalid,
-            fmt::format("bind address {} is no address that others can dial: set advertise_address",
+            fmt::format("other nodes cannot connect to bind address {}: set advertise_address",
                         options.bind_address)};
   }
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
@@ -210,8 +210,8 @@ Status Server::Impl::check_engines(const IdentityFile& known) const {
     if (*was == *is) continue;
     return {Code::kIncompatible,
             fmt::format("the {0} in {1} was written by {2} and cannot be opened with {3}: set "
-                        "{0}.plugin to the former one; or, to change the engine, remove the node "
-                        "from the cluster, empty the directory and add it again",
+                        "{0}.plugin to the original plugin; or, to change the engine, remove the "
+                        "node from the cluster, empty the directory and add it again",
                         role, options.data_dir, *was, *is)};
   }
   return Status::ok();
@@ -260,7 +260,7 @@ Status Server::Impl::open_stores() {
     o.data_dir = options.data_dir + "/" + role;
     o.config_json = use.config_json;
     o.create = fresh;
-    if (fresh) (void)make_durable_directory(o.data_dir);  // the plugin reports what it cannot use
+    if (fresh) (void)make_durable_directory(o.data_dir);  // the plugin reports any problem
     return o;
   };
   Result<plugin::LogStore> log =
@@ -285,9 +285,10 @@ Status Server::Impl::check_stores_are_new() const {
   Result<kvs_log_state> log = log_store.state();
   if (!log) return log.status();
   if (mark->index == 0 && log->last.index == 0) return Status::ok();
-  return {Code::kInvalid,
-          fmt::format("{} holds data but no node.json: restore it, or empty the directory",
-                      options.data_dir)};
+  return {
+      Code::kInvalid,
+      fmt::format("{} contains data but no node.json: restore that file, or empty the directory",
+                  options.data_dir)};
 }
 
 // The node creates or joins a cluster later, see Bootstrap.
@@ -298,7 +299,7 @@ Status Server::Impl::finish_first_start() {
   return write_identity(options.data_dir, file);
 }
 
-// The order of the steps is that of restore_file.hpp.
+// See restore_file.hpp for the order of the steps.
 Status Server::Impl::restore_cluster() {
   if (Status s = check_restorable(*restore, log_store, adapter.get()); !s) return s;
   identity.cluster = file.cluster = make_cluster_id();
@@ -314,7 +315,8 @@ Status Server::Impl::restore_cluster() {
 }
 
 Status Server::Impl::build_node() {
-  // First, as it refuses data of a newer version: recover() may change the log.
+  // Open the state machine first. It rejects data from a newer version before recover() can change
+  // the log.
   Result<std::unique_ptr<kv::StateMachine>> opened =
       kv::StateMachine::open(adapter.get(), options.node.feature_level_max);
   if (!opened) return opened.status();
@@ -398,7 +400,7 @@ void Server::Impl::start_threads() {
   log_thread->start();
   holdings_writer.start("holdings", [this](std::vector<std::vector<raft::Holding>>* waiting) {
     const Status written = write_holdings(options.data_dir, waiting->back());
-    if (written.code() == Code::kIo) return fatal(written);  // no file of a failed disk is trusted
+    if (written.code() == Code::kIo) return fatal(written);  // the disk can no longer be trusted
     if (!written) KVS_LOG(kWarn, "server", "{}", written.to_string());
   });
   watches->start();
@@ -471,7 +473,7 @@ std::string Server::Impl::node_info_json() const {
 
 void Server::Impl::fatal(const Status& why) {
   const bool first = !failed.exchange(true);
-  // Nothing on the disk is waited for before the node stops voting and serving.
+  // Stop voting and serving before doing anything that may block on the disk.
   if (first) raft_thread.post([this, why] { node->fail(why); });
   if (engine) engine->stop_blobs();
   if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
@@ -496,17 +498,17 @@ void Server::Impl::drain() {
   });
   raft_thread.post([this] { node->fail(Status(Code::kClosed, "the node is shutting down")); });
   engine->stop_blobs();
-  stop_step = "the end of the watches";
+  stop_step = "the cancellation of watches";
   watches->cancel_all();
-  stop_step = "the end of the requests under way";
+  stop_step = "the requests in progress";
   wait_until(1'000,
              [this] { return engine->proposals().items() == 0 && engine->reads().items() == 0; });
 }
 
-// The order of abi.md §10: hand over and drain, front ends, transport, threads, then what they
-// stood on.
+// Transfers leadership and drains requests. Then stops the front ends, the transport and the
+// threads, and finally releases the resources that they used.
 void Server::Impl::stop() {
-  stop_step = "the handing over of leadership";
+  stop_step = "the leadership transfer";
   if (threads_running) drain();
   stop_step = "the API plugins";
   for (plugin::Api& api : apis) api.stop();
@@ -523,9 +525,9 @@ void Server::Impl::stop() {
   raft_thread.stop();
   stop_step = "the apply thread";
   if (apply_thread) apply_thread->stop();
-  stop_step = "the hashing of the state";
+  stop_step = "the state hasher";
   hasher.stop();
-  stop_step = "the writing of acknowledgements";
+  stop_step = "the writer of acknowledged.json";
   holdings_writer.stop();
   stop_step = "the log thread";
   if (log_thread) log_thread->stop();
@@ -534,8 +536,8 @@ void Server::Impl::stop() {
 }
 
 void Server::Impl::release() {
-  stop_step = "the end of what the front ends still wait for";
-  node.reset();  // ends whatever a stuck thread left over: the front ends must still be there
+  stop_step = "the cancellation of remaining requests";
+  node.reset();  // fails requests left by a stuck thread, so the front ends must still exist
   stop_step = "the closing of the API plugins";
   apis.clear();
   snapshots.reset();

@@ -1,7 +1,8 @@
-// A whole node: opens its data directory with the given plugins, runs every thread, stops in order.
+// A complete node. Opens the data directory with the given plugins, runs all threads, and stops
+// them in order.
 //
-// Lifecycle: open() .. start() .. stop(); stop() also after a failed start.  One thread drives
-// these. Concurrency: on_fatal may come from any of the node's threads.
+// Lifecycle: call start() and then stop() from the same thread. Call stop() even if start() failed.
+// Concurrency: on_fatal may be called from any of the node's threads.
 #pragma once
 
 #include <functional>
@@ -23,10 +24,10 @@ namespace kvstore::node::runtime {
 
 // One plugin in one role.
 struct PluginUse {
-  const void* table = nullptr;  // of the role's interface
+  const void* table = nullptr;  // function table of the role's interface
   const kvs_host* host = nullptr;
   std::string id;       // the plugin's manifest id
-  std::string version;  // of the plugin
+  std::string version;  // the plugin's version
   std::string path;
   std::string config_json = "{}";
 };
@@ -39,7 +40,7 @@ struct ApiUse {
 };
 
 struct ServerOptions {
-  std::string version;  // of the program, for status
+  std::string version;  // program version, for status reports
   std::string name;     // node_id
   std::string data_dir;
   std::string bind_address;
@@ -48,7 +49,7 @@ struct ServerOptions {
   uint64_t tick_ms = 25;
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint32_t snapshot_chunk_timeout_ms = 30'000;
-  uint32_t snapshot_finish_timeout_ms = 120'000;  // the receiver installs within it
+  uint32_t snapshot_finish_timeout_ms = 120'000;  // time for the receiver to install
   uint64_t drain_ms = 2'500;                      // stop(): leadership transfer and open requests
   Options node;                                   // raft.id is filled in
   EngineLimits limits;
@@ -58,7 +59,7 @@ struct ServerOptions {
   std::vector<ApiUse> apis;
   const kvs_metrics* metrics = nullptr;  // may be null
   std::function<std::string()> metrics_text;
-  // The node cannot go on; the program should stop() and exit with an error.
+  // Called on a fatal error. The program should call stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
 };
 
@@ -67,15 +68,15 @@ class Server {
   explicit Server(ServerOptions options);
   ~Server();
 
-  // Everything up to serving clients; a failure names what is wrong and leaves the directory as it
-  // was.
+  // Starts the node and begins serving clients. On failure, describes the problem and leaves the
+  // directory unchanged.
   Status start();
   void stop();
-  // What stop() is doing at the moment, as a text of static storage.  Any thread, also a signal
-  // handler.
+  // Returns a static string that names the current step of stop(). Thread-safe and
+  // async-signal-safe.
   const char* stop_step() const noexcept;
 
-  // After start(): where it listens, by API instance name.
+  // Returns the address of each API instance, by name. Valid after start().
   std::vector<std::pair<std::string, std::string>> api_addresses() const;
   std::string raft_address() const;
 

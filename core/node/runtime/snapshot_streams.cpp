@@ -21,8 +21,8 @@ struct StagedRestore : StagedSnapshot {
 
 }  // namespace
 
-// Receives one stream on the transport's thread.  finish() waits for the Node's decision and, if it
-// installs, for the install: its answer is what the sender learns.
+// Receives one stream on the transport's thread. finish() waits for the Node's decision and for the
+// install, if any. Its result goes to the sender.
 class SnapshotStreams::Incoming : public plugin::RxStream {
  public:
   Incoming(SnapshotStreams* owner, wire::SnapshotHeader header,
@@ -51,7 +51,8 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
       node->on_snapshot_staged(std::move(event), header.cluster, std::move(*staged),
                                [decided](const Status& status) { decided->set_value(status); });
     });
-    // A stopping raft thread drops the post or the Node ends it: either way the wait is bounded.
+    // During shutdown, the raft thread drops the task or the Node fails it. The wait is always
+    // bounded.
     auto limit = std::chrono::milliseconds(owner_->parts_.finish_timeout_ms);
     auto end = std::chrono::steady_clock::now() + limit;
     while (answer.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
@@ -61,7 +62,7 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
     }
     try {
       return answer.get();
-    } catch (const std::future_error&) {  // the raft thread stopped before it looked
+    } catch (const std::future_error&) {  // the raft thread stopped before running the task
       return Status(Code::kCancelled, "the node is shutting down");
     }
   }
@@ -141,10 +142,10 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(const kvs_stre
   Result<wire::SnapshotHeader> header = wire::decode_snapshot_header(plugin::to_bytes(info.header));
   if (!header) return header.status();
   if (header->from != info.from)
-    return Status(Code::kInvalid, "the stream's sender is another node");
+    return Status(Code::kInvalid, "the snapshot header names a different sender");
   wire::ClusterId cluster = parts_.cluster();
   if (cluster != wire::ClusterId{} && cluster != header->cluster) {
-    return Status(Code::kIncompatible, "the snapshot is of another cluster");
+    return Status(Code::kIncompatible, "the snapshot belongs to another cluster");
   }
   if (stopping_ || receiving_->exchange(true)) {
     return Status(Code::kBusy, "another snapshot is being received");
@@ -154,7 +155,8 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(const kvs_stre
     *receiving_ = false;
     return opened.status();
   }
-  // The next one may come when this one is gone, wherever it waits for its install meanwhile.
+  // Accept the next snapshot only after this restore is destroyed, wherever it is queued until
+  // then.
   std::shared_ptr<plugin::Restore> restore(new plugin::Restore(std::move(*opened)),
                                            [receiving = receiving_](plugin::Restore* done) {
                                              delete done;
@@ -169,7 +171,7 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(const kvs_stre
 void SnapshotStreams::install(std::unique_ptr<StagedSnapshot> staged,
                               const raft::SnapshotMeta& meta) {
   auto restore = std::move(static_cast<StagedRestore*>(staged.get())->restore);
-  // State first, then log: a crash in between is finished at the next start (abi.md §7, step c).
+  // Replace the state first, then the log. After a crash in between, recover() resets the log.
   parts_.apply->install(std::move(restore), meta, [this, meta](const AppliedReport& report) {
     parts_.log->reset(meta.last, [this, meta, report] {
       parts_.raft_thread->post(

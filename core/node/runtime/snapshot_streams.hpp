@@ -1,5 +1,5 @@
-// Snapshots between nodes: built from a view and streamed out, received into a restore and handed
-// to the Node.
+// Snapshot transfer between nodes. Outgoing snapshots are streamed from a view. Incoming snapshots
+// are written to a restore and handed to the Node.
 #pragma once
 
 #include <atomic>
@@ -28,10 +28,10 @@ class SnapshotStreams : public SnapshotPort {
     ApplyThread* apply = nullptr;
     LogThread* log = nullptr;
     std::function<wire::ClusterId()> cluster;
-    FatalFn fatal;  // the own state cannot be read
+    FatalFn fatal;  // called if the local state cannot be read
     raft::NodeId self;
     uint32_t chunk_timeout_ms = 30'000;
-    uint32_t finish_timeout_ms = 120'000;  // the receiver installs within it
+    uint32_t finish_timeout_ms = 120'000;  // time for the receiver to install
   };
 
   explicit SnapshotStreams(Parts parts) : parts_(std::move(parts)) {}
@@ -40,14 +40,15 @@ class SnapshotStreams : public SnapshotPort {
   void start(Node* node);
   // Streams in both directions end at their next chunk, or when the transport stops.  [any-thread]
   void begin_stop() { stopping_ = true; }
-  // Joins the sender: after the transport stopped, which frees it from a peer that does not answer.
+  // Joins the sender thread. Stop the transport first: that unblocks a send to an unresponsive
+  // peer.
   void stop();
 
   // [raft-thread]
   void send(raft::NodeId peer, raft::Term term) override;
   void install(std::unique_ptr<StagedSnapshot> staged, const raft::SnapshotMeta& meta) override;
 
-  // [plugin-threads] Accepts a stream or says why not.
+  // [plugin-threads] Accepts or rejects an incoming stream.
   Result<std::unique_ptr<plugin::RxStream>> accept(const kvs_stream_info& info);
 
  private:
@@ -63,7 +64,7 @@ class SnapshotStreams : public SnapshotPort {
   Node* node_ = nullptr;
   Worker<Outgoing> sender_;
   std::atomic<bool> stopping_{false};
-  // Outlives this object in a restore that still waits for its install.
+  // Shared with the restore, which may outlive this object while it waits to be installed.
   std::shared_ptr<std::atomic<bool>> receiving_ = std::make_shared<std::atomic<bool>>(false);
 };
 

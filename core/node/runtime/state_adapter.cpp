@@ -9,10 +9,11 @@
 namespace kvstore::node::runtime {
 namespace {
 
-// Attempts to get a view while readers that use theirs are waited for, a millisecond each.
+// Limit on attempts to open a view while all views are in use. Each attempt waits a millisecond.
 constexpr int kViewAttemptsMax = 5'000;
 
-// Takes few pairs at first, since a walk that jumps needs no more, and more as it goes on.
+// Starts with small batches, because a caller that seeks often needs few pairs. The batches grow
+// during sequential reads.
 class CursorAdapter : public kv::Cursor {
  public:
   explicit CursorAdapter(plugin::Iterator iterator) : iterator_(std::move(iterator)) {}

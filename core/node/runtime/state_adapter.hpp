@@ -1,4 +1,4 @@
-// The state machine's view of a state plugin.
+// Adapts a state plugin to kv::Store.
 #pragma once
 
 #include <atomic>
@@ -18,14 +18,14 @@ class StateAdapter : public kv::Store {
   Status get_many(uint32_t space, std::span<const Bytes> keys,
                   const kv::GetManySink& sink) override;
   Status write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& applied) override;
-  // Views may be scarce (storage-sqlite: readers_max).  When there is none, others are asked to
+  // A store may limit its views (readers_max in storage-sqlite). At the limit, this asks readers to
   // release theirs.
   Result<std::unique_ptr<kv::View>> open_view() override;
-  // Makes durable what was written before the call.
+  // Makes all earlier writes durable.
   Status sync() { return store_->sync().status(); }
 
-  // `release` releases a view that is held, or waits a moment when all are being used; false: none
-  // is held.  Called by any thread that opens a view.  [before any thread opens one]
+  // `release` must release one view, or wait briefly if all are in use. It returns false if no view
+  // is held. It runs on any thread that opens a view. Set it before the first view is opened.
   void set_release_view(std::function<bool()> release) { release_view_ = std::move(release); }
 
   // Bytes written since the last call.

@@ -17,7 +17,7 @@ void StateHasher::start(Report report, FatalFn fatal) {
           } else if (condemns_state(hash.status().code())) {
             fatal(hash.status());
           } else {
-            KVS_LOG(kWarn, "state", "a checkpoint is not hashed: {}", hash.status().to_string());
+            KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", hash.status().to_string());
           }
         }
       });
@@ -30,7 +30,7 @@ void StateHasher::stop() {
 
 void StateHasher::add(std::unique_ptr<kv::View> view) {
   if (worker_.waiting() > 0) {
-    KVS_LOG(kWarn, "state", "a checkpoint is not hashed: an earlier one still is");
+    KVS_LOG(kWarn, "state", "cannot hash a checkpoint: an earlier one is still being hashed");
     return;
   }
   worker_.push(std::move(view));

@@ -17,11 +17,11 @@ class StateHasher {
 
   ~StateHasher() { stop(); }
 
-  // Both run on the hasher's thread.
+  // Both callbacks run on the hasher's thread.
   void start(Report report, FatalFn fatal);
   void stop();
 
-  // At most one view waits behind the one that is being read; another is dropped, and its hash
+  // Queues a view for hashing. If one is already queued, the new view is dropped and its hash is
   // never reported.
   void add(std::unique_ptr<kv::View> view);
 

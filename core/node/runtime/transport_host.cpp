@@ -32,7 +32,7 @@ void TransportHost::set_identity(const Identity& identity, const Membership& mem
   if (transport_ == nullptr) return;
   Result<std::string> encoded = wire::encode_hello(make_hello(identity, membership));
   Status set = encoded ? transport_->set_hello(*encoded) : encoded.status();
-  if (!set) KVS_LOG(kError, "transport", "the hello was not updated: {}", set.to_string());
+  if (!set) KVS_LOG(kError, "transport", "cannot update the handshake: {}", set.to_string());
 }
 
 void TransportHost::open_for_peers(Node* node, StreamFn on_stream) {
@@ -134,13 +134,13 @@ void TransportHost::on_peer(const kvs_peer_event& event) {
   }
 }
 
-// Two processes that are the same node: one of them has a copy of the other's data directory.
+// Detects two processes with the same node id, which means that a data directory was copied.
 Status TransportHost::judge_copy(const wire::Hello& remote) const {
   const std::string reached = sessions_.address_of(remote.node);
   if (reached.empty() || reached == remote.raft_address) return Status::ok();
   return {Code::kConflict,
-          fmt::format("{} runs at {} already, and {} has a copy of its data directory: stop one of "
-                      "them; for another member, start with an empty directory and a new name",
+          fmt::format("{} is already running at {}, and {} has a copy of its data directory: stop "
+                      "one of them; to add a member, use an empty directory and a new name",
                       remote.name, reached, remote.raft_address)};
 }
 

@@ -1,4 +1,4 @@
-// Between the transport plugin and the Node: sends messages, judges hellos, passes events on.
+// Connects the transport plugin to the Node: sends messages, validates handshakes, forwards events.
 #pragma once
 
 #include <functional>
@@ -22,14 +22,15 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   using StreamFn =
       std::function<Result<std::unique_ptr<plugin::RxStream>>(const kvs_stream_info& info)>;
 
-  // `policy`: which nodes may connect although they are no members.
+  // `policy` determines which non-members may connect.
   TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy)
       : policy_(std::move(policy)), raft_thread_(raft_thread), metrics_(metrics) {}
 
-  // The identity of this node; incoming connections are refused as BUSY until open_for_peers().
+  // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
   void set_identity(const Identity& identity, const Membership& membership);
-  // `node` takes events (on the raft thread, those since its construction included: it dials before
-  // it can take an answer), `on_stream` incoming snapshots.  Call it before the raft thread starts.
+  // Delivers events to `node` on the raft thread, and incoming snapshots to `on_stream`. This
+  // includes events queued since the node was constructed, because its constructor already dials.
+  // Call before the raft thread starts.
   void open_for_peers(Node* node, StreamFn on_stream);
   void attach(plugin::Transport* transport) { transport_ = transport; }
 

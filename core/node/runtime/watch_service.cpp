@@ -16,8 +16,8 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvs_watch_fn fn = nullptr;
   void* user = nullptr;
   kvstore::kv::WatchOptions options;
-  kvstore::kv::Watcher* watcher = nullptr;  // the thread's own
-  bool closed = false;                      // under the service's lock
+  kvstore::kv::Watcher* watcher = nullptr;  // watch thread only
+  bool closed = false;                      // guarded by the service's mutex
 
   void on_changes(std::span<const kvstore::kv::ChangeView> changes, uint64_t revision) override;
   void on_progress(uint64_t revision) override {
@@ -55,7 +55,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// After a read that failed for want of something.
+// Delay before retrying a read that failed for lack of resources.
 constexpr milliseconds kRetryPause{50};
 // How long cancel_all() waits for callbacks, which must not block.
 constexpr milliseconds kCancelPatience{5'000};
@@ -100,7 +100,7 @@ void WatchService::stop() {
 void WatchService::advanced(uint64_t revision) {
   revision_.store(revision);
   if (!sleeping_.load() || watches_.load() == 0) return;
-  // With the lock, so that the thread does not miss it between its last look and its wait.
+  // Take the lock, so that the wakeup is not lost between the thread's last check and its wait.
   {
     std::lock_guard lock(mutex_);
     sleeping_.store(false);
@@ -113,13 +113,15 @@ Status WatchService::open(kv::WatchOptions options, kvs_watch_fn fn, void* user,
   if (options.from_revision == 0) {
     options.from_revision = machine_->revision() + 1;
   } else if (options.from_revision <= compacted) {
-    return {Code::kCompacted, fmt::format("the changes of revision {} are compacted: the oldest "
-                                          "are those of revision {}",
-                                          options.from_revision, compacted + 1)};
+    return {
+        Code::kCompacted,
+        fmt::format("the changes of revision {} are compacted: the oldest available is revision {}",
+                    options.from_revision, compacted + 1)};
   }
   if (watches_.fetch_add(1) >= watches_max_) {
     watches_.fetch_sub(1);
-    return {Code::kBusy, fmt::format("{} watches are open (limits.watches_max)", watches_max_)};
+    return {Code::kBusy, fmt::format("the limit of {} open watches is reached (limits.watches_max)",
+                                     watches_max_)};
   }
   auto watch = std::make_unique<kvs_watch>();
   watch->service = this;
@@ -150,7 +152,7 @@ void WatchService::push(Command command) {
 
 void WatchService::credit(kvs_watch* watch, uint32_t batches) {
   std::lock_guard lock(mutex_);
-  // A callback that is under way may allow batches while another thread closes the watch.
+  // A running callback may grant credit while another thread closes the watch.
   if (!watch->closed) push({Command::Kind::kCredit, watch, batches});
 }
 
@@ -241,7 +243,7 @@ void WatchService::execute(const Command& command) {
   }
 }
 
-// True when there is more to do at once.
+// Returns true if more work is ready.
 bool WatchService::step() {
   seen_ = revision_.load();
   if (failed_) return false;
@@ -253,7 +255,7 @@ bool WatchService::step() {
     fatal_(why);
     return false;
   }
-  KVS_LOG(kWarn, "watch", "changes cannot be read at the moment: {}", why.to_string());
+  KVS_LOG(kWarn, "watch", "cannot read changes, will retry: {}", why.to_string());
   std::this_thread::sleep_for(kRetryPause);
   return true;
 }

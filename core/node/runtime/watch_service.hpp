@@ -1,10 +1,10 @@
-// The thread behind watches: a kv::WatchHub fed by the apply thread, and the handles that front
-// ends hold.
+// The watch thread. It runs a kv::WatchHub fed by the apply thread, and manages the watch handles
+// of the front ends.
 //
-// Lifecycle: start() .. cancel_all() .. stop(); a handle may be closed until the destructor.
-// Concurrency: [any-thread] but for start() and stop().  Callbacks run on the one thread,
-// `kvs-watch`; the apply thread pays an atomic store, and a wake when somebody watches and nothing
-// is under way.
+// Lifecycle: start(), cancel_all(), stop(). Handles may be closed until the service is destroyed.
+// Concurrency: [any-thread], except start() and stop(). All callbacks run on the thread
+// `kvs-watch`. The cost to the apply thread is an atomic store, plus a wakeup if there are watches
+// and the watch thread is idle.
 #pragma once
 
 #include <atomic>
@@ -25,10 +25,10 @@ namespace kvstore::node::runtime {
 
 class WatchService {
  public:
-  // How often watches with progress are told how far they are, when nothing else tells them.
+  // Interval between progress notifications for idle watches that requested them.
   static constexpr uint64_t kProgressMs = 1'000;
 
-  // All outlive the service.
+  // `store` and `machine` must outlive the service.
   WatchService(kv::Store* store, kv::StateMachine* machine, uint64_t watches_max,
                const kv::WatchLimits& limits, FatalFn fatal);
   ~WatchService();
@@ -36,16 +36,16 @@ class WatchService {
   void start();
   void stop();
 
-  // [apply-thread] A new view shows this revision.
+  // [apply-thread] Reports that `revision` is visible to new views.
   void advanced(uint64_t revision);
 
-  // *out is set before the first callback.  from_revision 0: what comes after this call.  BUSY
-  // above watches_max, COMPACTED, CLOSED after cancel_all().
+  // Opens a watch and sets *out before the first callback. A from_revision of 0 selects the changes
+  // after this call. Errors: BUSY at watches_max, COMPACTED, or CLOSED after cancel_all().
   Status open(kv::WatchOptions options, kvs_watch_fn fn, void* user, kvs_watch** out);
   void credit(kvs_watch* watch, uint32_t batches);
   void close(kvs_watch* watch);
 
-  // Ends every watch with CANCELLED and returns when all of them were told; opens none any more.
+  // Ends every watch with CANCELLED and waits until all are notified. Later calls of open() fail.
   void cancel_all();
 
   uint64_t watches() const { return watches_.load(std::memory_order_relaxed); }
@@ -60,7 +60,7 @@ class WatchService {
   };
 
   void run();
-  // Waits for something to do; false when it is time to end.
+  // Waits for work. Returns false when the thread should exit.
   bool wait(bool more, std::vector<Command>* commands);
   void execute(const Command& command);
   bool step();
@@ -73,14 +73,14 @@ class WatchService {
   const FatalFn fatal_;
   std::atomic<uint64_t> watches_{0};
   std::atomic<uint64_t> revision_{0};
-  std::atomic<bool> sleeping_{false};  // nothing wakes the thread but a new revision or a command
+  std::atomic<bool> sleeping_{false};  // the thread waits for a new revision or a command
 
   std::mutex mutex_;
   std::condition_variable wake_;
   std::condition_variable called_;  // a callback returned, or all watches were cancelled
   std::vector<Command> commands_;
   kvs_watch* in_call_ = nullptr;
-  uint64_t waiting_ = 0;  // for called_
+  uint64_t waiting_ = 0;  // threads waiting on called_
   bool running_ = false;
   bool stopping_ = false;
   bool cancelled_ = false;
@@ -88,7 +88,7 @@ class WatchService {
   std::thread thread_;
   std::thread::id thread_id_;
 
-  kv::WatchHub hub_;  // the thread's own, like what follows
+  kv::WatchHub hub_;  // this and the following: watch thread only
   uint64_t seen_ = 0;
   bool failed_ = false;
   uint64_t progress_due_ms_ = 0;

@@ -13,17 +13,16 @@
 
 namespace kvstore::node::runtime {
 
-// Lifecycle: start() .. stop(); stop() lets the thread finish what is queued, unless `run` was told
-// to give up.
+// Lifecycle: start(), then stop(). stop() lets the thread finish the queued tasks, unless `run`
+// itself abandons them.
 template <typename Task>
 class Worker {
  public:
-  // Bounds come from what feeds the queue (in-flight limits of consensus), so the queue itself has
-  // none.
+  // The queue is unbounded because its producers are bounded, by Raft's in-flight limits.
   Worker() : queue_(SIZE_MAX, SIZE_MAX) {}
   ~Worker() { stop(); }
 
-  // `run` gets every queued task at once.  `name` is the thread's, at most 15 characters.
+  // `run` receives all queued tasks at once. `name` is the thread name, at most 15 characters.
   void start(const char* name, std::function<void(std::vector<Task>*)> run) {
     thread_ = std::thread([this, name, run = std::move(run)] {
       pthread_setname_np(pthread_self(), name);
@@ -32,7 +31,7 @@ class Worker {
     });
   }
 
-  // False once stopped.
+  // Returns false after stop().
   bool push(Task task) { return queue_.push_unbounded(std::move(task)); }
   size_t waiting() const { return queue_.size(); }
 

@@ -188,7 +188,7 @@ TEST_CASE("a directory that belongs to a cluster takes no other state") {
   place(node.options.data_dir, file);
   Status s = node.start();
   CHECK(s.code() == Code::kInvalid);
-  CHECK(s.message().find("belongs to a cluster already") != std::string::npos);
+  CHECK(s.message().find("already belongs to a cluster") != std::string::npos);
   CHECK(is_placed(node.options.data_dir));
 }
 
@@ -258,13 +258,13 @@ TEST_CASE("stores with other data are not overwritten") {
     REQUIRE(stores.adapter.write({}, {1, 2, configuration.encode()}).is_ok());
     Status s = check_restorable(**found, stores.log, &stores.adapter);
     CHECK(s.code() == Code::kInvalid);
-    CHECK(s.message().find("the state holds data") != std::string::npos);
+    CHECK(s.message().find("the state already contains data") != std::string::npos);
   }
   Stores stores;
   const kvs_entry entry{{1, 1}, 0, 0, {}};
   REQUIRE(stores.log.write(KVS_LOG_SYNC, {}, 0, {&entry, 1}).is_ok());
   Status s = check_restorable(**found, stores.log, &stores.adapter);
-  CHECK(s.message().find("the log holds data") != std::string::npos);
+  CHECK(s.message().find("the log already contains data") != std::string::npos);
 }
 
 }  // namespace kvstore::node::runtime

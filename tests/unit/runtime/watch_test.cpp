@@ -160,10 +160,10 @@ TEST_CASE_FIXTURE(Fixture, "what cannot be watched is refused") {
   for (const char* value : {"1", "2", "3"}) put("k", value);
   REQUIRE(node.control("admin.compact", R"({"revision":2})", 20'000).wait().status == KVS_OK);
   REQUIRE(eventually([&] { return first.open("k", 2, 1, 0, &message) == KVS_E_COMPACTED; }));
-  CHECK(message == "the changes of revision 2 are compacted: the oldest are those of revision 3");
+  CHECK(message == "the changes of revision 2 are compacted: the oldest available is revision 3");
   REQUIRE(first.open("k", 3, 1) == KVS_OK);
   CHECK(second.open("k", 3, 1, 0, &message) == KVS_E_BUSY);
-  CHECK(message == "1 watches are open (limits.watches_max)");
+  CHECK(message == "the limit of 1 open watches is reached (limits.watches_max)");
   CHECK(first.says("3+k=3;"));
   first.close();
   CHECK(second.open("k", 3, 1) == KVS_OK);
