@@ -1,5 +1,4 @@
-// How long committed entries wait until the state machine has applied them: the measure of a state
-// whose disk is slow.
+// Measures how long committed entries wait to be applied. A long delay indicates a slow state disk.
 #pragma once
 
 #include <cstdint>
@@ -11,11 +10,11 @@ namespace kvstore::node {
 
 class ApplyDelay {
  public:
-  // On each tick.
+  // Call on each tick.
   void look(raft::Index committed, raft::Index applied, uint64_t now_ms) {
     while (!marks_.empty() && marks_.front().committed <= applied) marks_.pop_front();
     if (committed <= applied || (!marks_.empty() && marks_.back().committed == committed)) return;
-    // The longer the delay, the coarser the marks, so that there are never many.
+    // Marks get coarser as the delay grows, which keeps their number small.
     if (marks_.empty() || now_ms - marks_.back().at_ms > oldest_ms(now_ms) / kMarksPerDelay)
       marks_.push_back({committed, now_ms});
   }

@@ -16,8 +16,8 @@ uint64_t hash_of(const std::vector<ListedNode>& list) {
   return text.empty() ? 0 : provisional_id(text).value;
 }
 
-// The handshake values of a node with `bootstrap`, in place of the hash of a list: it creates its
-// cluster at once, or after its peers have responded.
+// Values that a node with `bootstrap` sends in its handshake instead of a list hash. They say
+// whether it creates its cluster immediately or after its peers have responded.
 const uint64_t kAtOnce = provisional_id("bootstrap").value;
 const uint64_t kAfterPeers = provisional_id("bootstrap after peers").value;
 
@@ -46,7 +46,7 @@ Bootstrap::Bootstrap(const std::string& name, bool alone,
   role_ = creator_ == name ? Role::kCreates : Role::kFollows;
 }
 
-// The reason why no cluster can be created with this node; empty: it is ready.
+// Returns why this contact blocks the bootstrap, or "" if it is ready.
 std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Contact& contact,
                                   uint64_t now_ms) const {
   const wire::Hello& hello = contact.hello;
@@ -55,30 +55,30 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
     return "belongs to cluster " + cluster_id_text(hello.cluster);
   }
   if (is_peer) {
-    // When nodes wait for each other, the one with the lowest id goes first.  A node that never
-    // called this one does not have it among its peers, and does not wait for it.
+    // When nodes wait for each other, the lowest id goes first. A node that never connected to this
+    // one does not list it as a peer, so it is not waiting for it.
     const bool calls = contact.called_ms != 0 && now_ms - contact.called_ms < kCallMs;
     const bool waits_for_this = role_ == Role::kCreatesAlone && hello.node > self.id.value && calls;
     const bool goes_first = hello.initial_members == kAtOnce ||
                             (hello.initial_members == kAfterPeers && !waits_for_this);
-    return goes_first ? "creates a cluster itself, as it was started with --bootstrap, too: start "
-                        "only one node with it"
+    return goes_first ? "was also started with --bootstrap and creates its own cluster: use the "
+                        "flag on one node only"
                       : "";
   }
   if (hello.initial_members != list_hash_ && !KVS_MUTATED(kBootstrapAnyList)) {
-    return "has other initial_members, or the same ones in another order";
+    return "has different initial_members, or lists them in a different order";
   }
-  return hello.empty ? "" : "has data";
+  return hello.empty ? "" : "already has data";
 }
 
 std::string Bootstrap::problem_at(const Identity& self, const ListedNode& node,
                                   const Contacts& contacts, uint64_t now_ms) const {
   const auto contact = contacts.find(provisional_id(node.address));
-  if (contact == contacts.end()) return "does not answer";
+  if (contact == contacts.end()) return "does not respond";
   const Contact& there = contact->second;
-  if (!there.refusal.empty()) return "refuses: " + there.refusal;
+  if (!there.refusal.empty()) return "rejects this node: " + there.refusal;
   if (there.hello.node == 0 || (!there.connected && now_ms - there.heard_ms >= kAnswerMs))
-    return "does not answer";
+    return "does not respond";
   if (!node.name.empty() && there.hello.name != node.name) return "is '" + there.hello.name + "'";
   return problem_of(self, node.name.empty(), there, now_ms);
 }
@@ -119,20 +119,20 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
     complete_ = 0;
     decision.waiting =
         problems.empty()
-            ? fmt::format("'{}' creates the cluster", creator_)
-            : fmt::format("no cluster is created before all nodes of {} are ready: {}",
+            ? fmt::format("waiting for '{}' to create the cluster", creator_)
+            : fmt::format("cannot create the cluster until all nodes in {} are ready: {}",
                           role_ == Role::kCreatesAlone ? "peers" : "initial_members", problems);
     return decision;
   }
-  // One answer of each is not enough: after its answer a node may receive data from another one,
-  // which loses its disk before it answers.  A second answer of each shows that all were ready at
-  // the same time.
+  // One response per node is not enough: after responding, a node may receive data from another
+  // node, which then loses its disk before it responds. A second response from each node proves
+  // that all were ready at the same time.
   const bool is_alone = newest == 0;
   if (is_alone || (complete_ != 0 && oldest > complete_) || KVS_MUTATED(kBootstrapOldAnswers)) {
     decision.voters = std::move(voters);
     return decision;
   }
-  decision.waiting = "all nodes are ready and asked once more";
+  decision.waiting = "all nodes are ready; waiting for a second confirmation";
   if (complete_ == 0) {
     complete_ = newest;
     decision.ask_again.clear();

@@ -1,10 +1,12 @@
-// Decides when a node without data creates a cluster (config keys `bootstrap`, `initial_members`).
+// Decides when an empty node creates a cluster (config keys `bootstrap` and `initial_members`).
 //
-// With `initial_members` every node gets the same list, and the first of it creates the cluster
-// with all of them as voters.  It does so only while all others answer, have no data and have the
-// same list: a new cluster never stands beside data that survived on the disk of a listed node, nor
-// beside the cluster of a node in `peers`, which have to answer, too.
-// With `bootstrap` a node creates a cluster of itself alone, once every peer has answered and none
+// With `initial_members`, every node gets the same list. The first node in the list creates the
+// cluster, with all listed nodes as voters. It does so only when:
+// * all other listed nodes respond, have no data and have the same list, and
+// * all nodes in `peers` respond and do not belong to a cluster.
+// A new cluster is therefore never created next to surviving data or next to a peer's cluster.
+//
+// With `bootstrap`, a node creates a single-node cluster once every peer has responded and no peer
 // belongs to a cluster or is about to create one.
 #pragma once
 
@@ -18,46 +20,48 @@
 namespace kvstore::node {
 
 struct ListedNode {
-  std::string name;  // empty: any node may answer there
+  std::string name;  // empty: any name is accepted
   std::string address;
   bool operator==(const ListedNode&) const = default;
 };
 
-// The newest answer of the node at an address.
+// The latest handshake response from an address.
 struct Contact {
-  wire::Hello hello;      // node 0: no answer yet
-  uint64_t heard = 0;     // number of the answer, counted over all nodes
-  uint64_t heard_ms = 0;  // time of the answer
+  wire::Hello hello;      // node 0: no response yet
+  uint64_t heard = 0;     // sequence number of the response, across all nodes
+  uint64_t heard_ms = 0;  // time of the response
   bool connected = false;
-  std::string refusal;     // the reason why it refuses this node; empty: it accepts it
-  bool is_self = false;    // this node answers there itself
-  uint64_t called_ms = 0;  // when it opened a connection to this node last; 0: not yet
+  std::string refusal;     // why it rejects this node; empty if it does not
+  bool is_self = false;    // the address is this node's own
+  uint64_t called_ms = 0;  // when it last connected to this node; 0: never
 };
 using Contacts = std::map<raft::NodeId, Contact>;  // by provisional_id() of their addresses
 
 class Bootstrap {
  public:
-  // An answer remains valid for this time after the connection was closed to ask again.
+  // How long a response stays valid once the connection has been closed to repeat the handshake.
   static constexpr uint64_t kAnswerMs = 2'000;
-  // A node that stands in the way, or may lead a cluster to join, is asked again at this interval.
+  // Interval between handshakes with a node that blocks the bootstrap or may lead a cluster to
+  // join.
   static constexpr uint64_t kAskAgainMs = 1'000;
-  // A node that waits for this one calls it at that interval.  After this time it does not wait.
+  // A node that waits for this one connects every kAskAgainMs. After this long without a
+  // connection, it no longer counts as waiting.
   static constexpr uint64_t kCallMs = 5'000;
 
   Bootstrap(const std::string& name, bool alone, const std::vector<ListedNode>& initial_members,
             const std::vector<std::string>& peers);
 
-  // False: this node only joins a cluster.
+  // Returns false if this node can only join an existing cluster.
   bool takes_part() const { return role_ != Role::kJoins; }
-  // The same for equal lists; 0 for none.  With `bootstrap` it says so.
+  // Hash of `initial_members`; 0 if there are none. With `bootstrap`, a special marker value.
   uint64_t list_hash() const { return list_hash_; }
 
   struct Decision {
-    std::vector<MemberInfo> voters;       // not empty: create a cluster of these
-    std::vector<raft::NodeId> ask_again;  // contacts whose answer is too old
-    std::string waiting;  // the reason why there is no cluster yet; empty: this node only joins
+    std::vector<MemberInfo> voters;       // if not empty, create a cluster with these voters
+    std::vector<raft::NodeId> ask_again;  // contacts whose response is too old
+    std::string waiting;  // why there is no cluster yet; empty: this node only joins
   };
-  // To be called on each tick while the node has no data and no cluster.
+  // Call on each tick while the node has no data and no cluster.
   Decision decide(const Identity& self, const Contacts& contacts, uint64_t now_ms);
 
  private:
@@ -70,9 +74,9 @@ class Bootstrap {
 
   Role role_ = Role::kJoins;
   std::string creator_;
-  std::vector<ListedNode> others_;  // have to be ready, too
+  std::vector<ListedNode> others_;  // nodes that must also be ready
   uint64_t list_hash_ = 0;
-  // Number of the answer with which all nodes were ready for the first time; 0: not yet.
+  // Sequence number of the response that first showed all nodes ready; 0: not yet.
   uint64_t complete_ = 0;
 };
 

@@ -6,7 +6,7 @@ namespace kvstore::node {
 
 void CompactionPolicy::on_appended(raft::Index last, uint64_t bytes) {
   total_bytes_ += bytes;
-  while (!marks_.empty() && marks_.back().index >= last) marks_.pop_back();  // truncated meanwhile
+  while (!marks_.empty() && marks_.back().index >= last) marks_.pop_back();  // since truncated
   if (marks_.empty() || total_bytes_ - marks_.back().bytes >= mark_bytes_) {
     marks_.push_back({last, total_bytes_});
   }

@@ -1,8 +1,8 @@
-// Decides how much of the log may go: never above what the state made durable, nor above what the
-// receiver of a snapshot will need, and leaving a tail for slow followers.
+// Decides how far the log can be compacted.
 //
-// A tail of `trailing_entries` is always kept, and more for peers that take part but lag, up to
-// `trailing_bytes`; large entries make both shorter.
+// Compaction never passes the durable state, and keeps the entries that the receiver of a snapshot
+// will need. It also keeps a tail for slow followers: `trailing_entries` entries, or more if an
+// active peer lags further. `trailing_bytes` caps the tail in both cases.
 #pragma once
 
 #include <algorithm>
@@ -21,35 +21,35 @@ class CompactionPolicy {
         trailing_bytes_(trailing_bytes),
         mark_bytes_(std::clamp<uint64_t>(trailing_bytes / 64, 1, kMarkBytesMax)) {}
 
-  // Entries up to `last` were appended, `bytes` more than when last told.
+  // Records that entries up to `last` were appended, `bytes` in total since the previous call.
   void on_appended(raft::Index last, uint64_t bytes);
 
-  // What follows `from` is kept for this peer until release(), but no longer than `until_ms`: a
-  // stream to it runs, or has ended and the peer has yet to take what came after.
+  // Keeps the entries after `from` for `peer` until release() or `until_ms`, whichever is first.
+  // Used while a snapshot is streamed to the peer, and afterwards while the peer catches up.
   void hold(raft::NodeId peer, raft::Index from, uint64_t until_ms) {
     holds_[peer] = {from, until_ms};
   }
-  // The same for another stream to the peer.  It may still install what an earlier one brought, so
-  // what is held for that stays.
+  // Like hold(), but leaves an unexpired hold in place: the peer may still install the snapshot
+  // from an earlier stream.
   void hold_again(raft::NodeId peer, raft::Index from, uint64_t now_ms, uint64_t until_ms) {
     const auto [hold, is_new] = holds_.try_emplace(peer, Hold{from, until_ms});
     if (!is_new && hold->second.until_ms <= now_ms) hold->second = {from, until_ms};
   }
   void release(raft::NodeId peer) { holds_.erase(peer); }
   void release_all() { holds_.clear(); }
-  // The peer has everything up to `match`: what is held for it begins there.
+  // Advances the peer's hold to its match index.
   void follow(raft::NodeId peer, raft::Index match);
 
-  // The index up to which the log can be dropped now; the log's base when nothing is worth
-  // dropping.  `slowest`: the smallest match of the peers that take part.  Without `keep_tail` no
-  // entries are kept but those that a peer is about to need.
+  // Returns the index up to which the log can be dropped now, or the log's base if there is nothing
+  // to drop. `slowest` is the smallest match index of the active peers. If `keep_tail` is false,
+  // only entries that a peer is about to need are kept.
   raft::Index upto(const raft::RaftLog& log, raft::Index durable, raft::Index slowest,
                    uint64_t now_ms, bool keep_tail = true);
 
  private:
   struct Mark {
     raft::Index index;
-    uint64_t bytes = 0;  // total appended since start up to here
+    uint64_t bytes = 0;  // total appended from startup through `index`
   };
   struct Hold {
     raft::Index from;
@@ -61,7 +61,7 @@ class CompactionPolicy {
 
   uint64_t trailing_entries_;
   uint64_t trailing_bytes_;
-  uint64_t mark_bytes_;  // how exactly bytes are known
+  uint64_t mark_bytes_;  // granularity of the byte counts
   uint64_t total_bytes_ = 0;
   std::deque<Mark> marks_;
   std::map<raft::NodeId, Hold> holds_;

@@ -10,7 +10,7 @@
 namespace kvstore::node {
 namespace {
 
-// Ends a request whose effect is unknown.
+// Fails a request whose outcome is unknown.
 void abandon(ForwardTable::Request request, const char* message) {
   if (auto* proposal = std::get_if<ProposalPtr>(&request)) {
     (*proposal)->fail(Code::kIndeterminate, message, Committed::kUnknown);
@@ -19,7 +19,7 @@ void abandon(ForwardTable::Request request, const char* message) {
   }
 }
 
-constexpr const char* kNoAnswer = "the leader did not answer; the request may still take effect";
+constexpr const char* kNoAnswer = "the leader did not respond; the request may still take effect";
 
 }  // namespace
 
@@ -36,7 +36,7 @@ uint64_t deadline_of(const ForwardTable::Request& request) {
 }
 
 ForwardTable::~ForwardTable() {
-  fail_all(Code::kCancelled, "the node stops");
+  fail_all(Code::kCancelled, "the node is stopping");
 }
 
 void ForwardTable::add_sent(uint64_t number, raft::NodeId leader, Request request) {
@@ -79,7 +79,7 @@ void ForwardTable::on_response(raft::NodeId from, wire::ForwardResponse response
       outcome.result = std::move(*result);
     } else {
       outcome.code = Code::kInternal;
-      outcome.message = "the leader's answer is malformed: " + result.status().message();
+      outcome.message = "malformed response from the leader: " + result.status().message();
     }
   }
   proposal->done(std::move(outcome));

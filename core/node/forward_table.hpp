@@ -1,4 +1,4 @@
-// Requests that wait for a leader, and those that were sent to one and wait for its answer.
+// Requests that wait for a leader to be known, and forwarded requests that wait for a response.
 #pragma once
 
 #include <cstdint>
@@ -17,36 +17,36 @@ class ForwardTable {
  public:
   using Request = std::variant<ProposalPtr, ControlPtr>;
 
-  // Numbers go on from `last_number`, which should differ in every life of the process: a late
-  // answer to an earlier life is then not taken for one to this.
+  // Request numbers continue from `last_number`. It should differ after every restart, so that a
+  // late response to an earlier process does not match a new request.
   explicit ForwardTable(uint64_t last_number) : last_number_(last_number) {}
   ~ForwardTable();
 
-  // Held until a leader takes it or the deadline comes.
+  // Holds the request until a leader accepts it or its deadline passes.
   void wait_for_leader(Request request) { waiting_.push_back(std::move(request)); }
   std::vector<Request> take_waiting() { return std::exchange(waiting_, {}); }
   bool has_waiting() const { return !waiting_.empty(); }
-  // Requests of both sorts.
+  // Number of waiting and sent requests.
   size_t size() const { return waiting_.size() + sent_.size(); }
 
-  // Sent to `leader` under the returned number.
+  // Returns the number for the next request; pass it to add_sent().
   uint64_t next_number() { return ++last_number_; }
   void add_sent(uint64_t number, raft::NodeId leader, Request request);
-  // Not sent after all.
+  // Removes and returns a request that could not be sent.
   Request take_back(uint64_t number);
 
-  // Answers of the node that it was sent to; others are dropped.  A NOT_LEADER or BUSY answer says
-  // that nothing was proposed: NOT_LEADER waits for the next leader.
+  // Completes the request. A response from any node but the recipient is dropped. NOT_LEADER and
+  // BUSY mean that nothing was proposed; after NOT_LEADER the request waits for the next leader.
   void on_response(raft::NodeId from, wire::ForwardResponse response);
   void on_response(raft::NodeId from, wire::ControlResponse response);
 
-  // Controls whose outcome is known without the answer of the node that they were sent to.
+  // Selects control requests whose outcome is known without the recipient's response.
   using Settled = std::function<bool(raft::NodeId sent_to, const Control& control)>;
   std::vector<ControlPtr> take_settled(const Settled& settled);
 
-  // The session with this node ended: answers of requests sent to it will not come.
+  // Fails the requests sent to `leader`: the session has ended, so no response will arrive.
   void on_disconnected(raft::NodeId leader);
-  // `why`: what is told to requests that still wait.
+  // Fails requests that are past their deadline. Those not yet sent fail with `why`.
   void expire(uint64_t now_ms, const Status& why);
   void fail_all(Code code, const char* message);
 
@@ -55,7 +55,8 @@ class ForwardTable {
     raft::NodeId leader;
     Request request;
   };
-  // The request of this number if it is of this kind and was sent to this node; null otherwise.
+  // Removes and returns request `number` if it has this type and was sent to `from`; otherwise
+  // null.
   template <typename Ptr>
   Ptr take_answered(raft::NodeId from, uint64_t number);
 
@@ -64,7 +65,7 @@ class ForwardTable {
   uint64_t last_number_;
 };
 
-// Ends a request of either kind that had no effect.
+// Fails a request that definitely had no effect.
 void refuse(ForwardTable::Request request, Code code, const std::string& message);
 uint64_t deadline_of(const ForwardTable::Request& request);
 

@@ -7,7 +7,7 @@
 namespace kvstore::node {
 namespace {
 
-// Of a node that lags; beyond it the newest claim takes the place of the one before.
+// Limit on pending claims on a lagging node. At the limit, a new claim replaces the previous one.
 constexpr size_t kClaimsMax = 64;
 
 }  // namespace
@@ -23,7 +23,7 @@ void Freshness::on_known(uint64_t at_ms, raft::Index commit) {
     return;
   }
   if (at_ms <= fresh_ms_) return;
-  // A claim that is told late says less than one that is there.
+  // A claim that arrives late is weaker than the one already stored.
   if (!claims_.empty() && claims_.back().at_ms >= at_ms) return;
   const bool same = !claims_.empty() && claims_.back().commit >= commit;
   if (same || claims_.size() >= kClaimsMax) {

@@ -1,9 +1,9 @@
-// How old this node's state is at most: everything acknowledged before fresh_ms() is in it.
+// Bounds the staleness of the local state: it contains every write acknowledged before fresh_ms().
 //
-// A follower learns it from its leader's heartbeats.  Each of its answers carries a token, which is
-// the time of its own clock in disguise; a heartbeat brings back the token of an answer that the
-// leader had before it began a round that a quorum confirmed, and the commit index at that begin.
-// So no other clock is needed, and a delay of any message only makes the state look older.
+// A follower derives the bound from heartbeats. Each of its responses carries a token that encodes
+// the time on its own clock. Once a quorum has confirmed a round, the leader sends back a token
+// that it received before that round began, with the commit index at the start of the round. Only
+// the follower's clock is used, so a delayed message can only make the state look older.
 #pragma once
 
 #include <cstdint>
@@ -15,18 +15,18 @@ namespace kvstore::node {
 
 class Freshness {
  public:
-  // `base`, not 0: where the tokens of this life start, far from those of any other.
+  // `base` is the first token. It must be nonzero and far from the tokens of earlier processes.
   Freshness(uint64_t base, uint64_t now_ms) : base_(base), start_ms_(now_ms) {}
 
-  // For an answer that leaves now or later.
+  // Returns the token for a response that is sent now or later.
   uint64_t token(uint64_t now_ms) const { return base_ + (now_ms - start_ms_); }
-  // A heartbeat said so; what is not a token of this life is ignored.
+  // Handles the token and commit index of a heartbeat. Ignores tokens not issued by this process.
   void on_told(uint64_t token, raft::Index commit, uint64_t now_ms);
   // Everything acknowledged before `at_ms` is at or below `commit`.
   void on_known(uint64_t at_ms, raft::Index commit);
   void on_applied(raft::Index applied);
 
-  uint64_t fresh_ms() const { return fresh_ms_; }  // 0: nothing is known
+  uint64_t fresh_ms() const { return fresh_ms_; }  // 0: unknown
 
  private:
   struct Claim {
@@ -38,7 +38,7 @@ class Freshness {
   const uint64_t start_ms_;
   raft::Index applied_;
   uint64_t fresh_ms_ = 0;
-  std::deque<Claim> claims_;  // not applied that far yet; oldest first, at most kClaimsMax
+  std::deque<Claim> claims_;  // not yet applied; oldest first, at most kClaimsMax
 };
 
 }  // namespace kvstore::node

@@ -6,13 +6,13 @@
 namespace kvstore::node {
 namespace {
 
-// Few changes at a time keep an entry short; many are taken when the removal falls behind.
+// Small batches keep each entry quick to apply. Large ones are used when removal falls behind.
 constexpr uint64_t kChangesUsually = 1'000;
 constexpr uint64_t kBacklogRevisions = 10'000;
-// A command for a few revisions alone waits so long for more.
+// A compaction of only a few revisions waits this long for more to accumulate.
 constexpr uint64_t kPatienceMs = 10'000;
 
-// `part` / `whole` of `n`, about, rounded up.
+// Returns approximately n * part / whole, rounded up.
 uint64_t share(uint64_t n, uint64_t part, uint64_t whole) {
   return static_cast<uint64_t>(
       std::ceil(static_cast<double>(n) * static_cast<double>(part) / static_cast<double>(whole)));
@@ -47,8 +47,8 @@ uint64_t HistoryRetention::aged_out(uint64_t now_ms) {
   return aged_revision_;
 }
 
-// The revision up to which about as many bytes lie as are too many, were all revisions alike; what
-// is missing then is found the next time.
+// Estimates the revision to compact to in order to free the excess bytes, assuming revisions of
+// equal size. A later call makes up any shortfall.
 uint64_t HistoryRetention::excess() const {
   if (state_.history_bytes <= limits_.bytes_max) return 0;
   const uint64_t wanted = limits_.bytes_max - limits_.bytes_max / 8;

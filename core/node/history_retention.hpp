@@ -1,9 +1,9 @@
-// Decides how much of the store's history may go: what the leader proposes to compact, and when.
+// Decides when the leader proposes to compact the store's history, and how far.
 //
-// A revision is kept while it is among the newest keep_revisions or younger than keep_ms; above
-// bytes_max the oldest go all the same, until the history is an eighth below it. Time is the
-// leaders' as it stands in the log: a revision counts as made at the latest time at which it may
-// have been.
+// A revision is kept while it is among the newest keep_revisions or younger than keep_ms. If the
+// history exceeds bytes_max, the oldest revisions are compacted regardless, until it is one eighth
+// below that limit. Ages are measured in log time (see LogClock). If the exact time of a revision
+// is unknown, the latest possible time is assumed.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@ struct HistoryLimits {
   uint64_t bytes_max = 256 << 20;
 };
 
-// What the state machine says of its history.
+// History statistics reported by the state machine.
 struct HistoryState {
   uint64_t revision = 0;
   uint64_t newest_time_ms = 0;
@@ -31,27 +31,28 @@ struct HistoryState {
   bool removal_pending() const { return oldest_change <= compacted_revision; }
 };
 
-// Every node tells it what it applied, so that a new leader knows the ages. After a start all that
-// was applied before counts as made at the newest time in the state.
+// Runs on every node, so that a new leader already knows the ages of revisions. After a restart,
+// all existing revisions are dated to the newest time in the state.
 class HistoryRetention {
  public:
   explicit HistoryRetention(const HistoryLimits& limits) : limits_(limits) {}
 
   void on_applied(const HistoryState& state);
-  // The state was replaced: as after a start.
+  // Call after the state was replaced. Has the same effect as a restart.
   void reset(const HistoryState& state);
 
-  // Less while disks are nearly full.
+  // Used to lower the limit while a disk is nearly full.
   void set_bytes_max(uint64_t bytes) { limits_.bytes_max = bytes; }
-  // On the leader: the command that is due, if one is. leader_time_ms: what it would stamp now.
+  // Returns the compaction that the leader should propose, if any. `leader_time_ms` is the current
+  // log time.
   std::optional<kv::Compact> due(uint64_t leader_time_ms);
 
  private:
   struct Mark {
-    uint64_t revision;  // and all before it
-    uint64_t time_ms;   // were made by then
+    uint64_t revision;  // this and all earlier revisions
+    uint64_t time_ms;   // existed at this time
   };
-  // Marks that are kept: the age is known to this part of keep_ms.
+  // Number of marks kept. Ages have a resolution of keep_ms / kMarks.
   static constexpr uint64_t kMarks = 64;
 
   void mark(uint64_t time_ms);
@@ -61,7 +62,7 @@ class HistoryRetention {
   HistoryLimits limits_;
   HistoryState state_;
   std::deque<Mark> marks_;
-  uint64_t aged_revision_ = 0;  // this and all before are older than keep_ms
+  uint64_t aged_revision_ = 0;  // revisions up to here are older than keep_ms
   uint64_t last_ms_ = 0;        // when a command was last due
 };
 

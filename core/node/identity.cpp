@@ -7,7 +7,7 @@
 namespace kvstore::node {
 
 raft::NodeId provisional_id(const std::string& address) {
-  uint64_t hash = 0xcbf29ce484222325u;  // FNV-1a: ids need no strength, only to differ
+  uint64_t hash = 0xcbf29ce484222325u;  // FNV-1a; a cryptographic hash is not needed
   for (char c : address) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3u;
   return {hash | (uint64_t{1} << 63)};
 }
@@ -16,7 +16,7 @@ bool claims_us(const Identity& self, const wire::Hello& remote) {
   if (!self.joined() || remote.cluster == wire::ClusterId{} || remote.cluster == self.cluster) {
     return false;
   }
-  // An older version sends no hashes, and the list may be cut at its end.
+  // Older versions send no hashes, and the member list may be truncated.
   const uint64_t own = provisional_id(self.raft_address).value;
   const auto& hashes = remote.member_hashes;
   return std::find(hashes.begin(), hashes.end(), own) != hashes.end() ||
@@ -41,7 +41,7 @@ Status check_versions(const std::string& old_name, uint32_t old_max, const std::
 Status judge_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
                    raft::NodeId dialed, const MembershipPolicy& policy) {
   if (remote.node == 0 || is_provisional({remote.node})) {
-    return {Code::kInvalid, "the hello carries no valid node id"};
+    return {Code::kInvalid, "the handshake contains no valid node id"};
   }
   raft::NodeId id{remote.node};
   if (id == self.id) {
@@ -57,7 +57,7 @@ Status judge_hello(const Identity& self, const Membership& membership, const wir
                           remote.name, remote.name)};
     }
     return {Code::kConflict,
-            fmt::format("another node ('{}', id {:016x}) answers at the address of id {:016x}",
+            fmt::format("a different node ('{}', id {:016x}) responds at the address of id {:016x}",
                         remote.name, id.value, dialed.value)};
   }
   bool remote_joined = remote.cluster != wire::ClusterId{};
@@ -72,16 +72,15 @@ Status judge_hello(const Identity& self, const Membership& membership, const wir
     return s;
   if (!self.joined()) return Status::ok();
   if (membership.is_removed(id)) {
-    return {Code::kClosed,
-            fmt::format("'{}' was removed from the cluster: to come back it needs an empty data "
-                        "directory and to be added again",
-                        remote.name)};
+    return {Code::kClosed, fmt::format("'{}' was removed from the cluster: to rejoin, empty its "
+                                       "data directory and add it again",
+                                       remote.name)};
   }
-  // While this node lags behind it may not know a member that others know: a joined node of the
-  // same cluster is let in, consensus checks every message by its term anyway.
+  // A lagging node may not know every member yet, so accept any node of the same cluster. Raft
+  // still checks the term of every message.
   if (membership.find(id) != nullptr || remote_joined) return Status::ok();
   if (membership.find_name(remote.name) != nullptr) {
-    // The leader decides when it takes the member's place.
+    // The leader decides when the empty node replaces the member.
     if (remote.empty && policy.replace_ms > 0) return Status::ok();
     return {Code::kConflict,
             fmt::format("the name '{}' is bound to another node: this one has a wiped or a "

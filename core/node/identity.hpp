@@ -1,4 +1,4 @@
-// Who a node is, and how two nodes judge each other's hello.
+// Node identity and handshake validation.
 #pragma once
 
 #include <string>
@@ -12,10 +12,10 @@
 
 namespace kvstore::node {
 
-// What node.json keeps, with the addresses that the configuration adds.
+// The contents of node.json, plus the configured addresses.
 struct Identity {
   wire::ClusterId cluster{};  // all zero until the node belongs to a cluster
-  raft::NodeId id;            // made with the data directory: the incarnation
+  raft::NodeId id;            // identifies the incarnation; created with the data directory
   std::string name;
   std::string raft_address;  // advertised
   std::vector<std::pair<std::string, std::string>> api_addresses;
@@ -32,23 +32,25 @@ struct Identity {
 
 using wire::cluster_id_text;
 
-// Addresses that others dial for a purpose other than talking to a known member (admissions,
-// --peers) get an id of their own, with the top bit set; equal addresses get equal ids.
+// Returns the id for dialling an address at which no known member is expected (admissions,
+// --peers). The id has its top bit set. Equal addresses get equal ids.
 raft::NodeId provisional_id(const std::string& address);
 inline bool is_provisional(raft::NodeId id) {
   return (id.value >> 63) != 0;
 }
 
-// Whether the connection may stand, seen from `self`.  Refusals, with a message for the other
-// side's operator: INCOMPATIBLE (another cluster, or a version that is too old), CLOSED (its id was
-// removed), CONFLICT (its name is bound to another id), NOT_FOUND (not admitted yet), INVALID
-// (claims this node's own id). `dialed` is the member the connection was meant for, kNoNode for
-// incoming and provisional ones.
+// Decides whether `self` accepts the handshake of `remote`. `dialed` is the expected member, or
+// kNoNode for incoming and provisional connections. Error messages address the remote operator.
+// * INCOMPATIBLE: it belongs to another cluster, or one side's version is too old.
+// * CLOSED: its id was removed.
+// * CONFLICT: its name is bound to another id, or it is not the expected member.
+// * NOT_FOUND: it is not admitted yet.
+// * INVALID: its id is invalid or equal to this node's.
 Status judge_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
                    raft::NodeId dialed, const MembershipPolicy& policy = {});
 
-// True when `remote` is of another cluster that counts this node's address among its members: two
-// clusters are fighting over one machine.  Names do not count: every cluster has a node1.
+// Returns true if `remote` belongs to another cluster that lists this node's address as a member.
+// Names are not compared, because names such as node1 occur in many clusters.
 bool claims_us(const Identity& self, const wire::Hello& remote);
 
 wire::Hello make_hello(const Identity& self, const Membership& membership);

@@ -1,5 +1,5 @@
-// Bytes in JSON: keys as text when they are UTF-8, else as "key_base64"; what others say of
-// themselves as text in any case.
+// Encoding of arbitrary bytes in JSON. Keys are text if they are valid UTF-8, and "key_base64"
+// otherwise. Strings that other nodes report about themselves are always text.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +36,7 @@ inline nlohmann::ordered_json key_json(const std::string& key) {
   return out;
 }
 
-// A document that holds what other nodes said: bytes that are no UTF-8 are replaced.
+// Serializes a document that contains strings from other nodes, replacing invalid UTF-8.
 template <typename Json>
 std::string text_of(const Json& document) {
   return document.dump(-1, ' ', false, Json::error_handler_t::replace);

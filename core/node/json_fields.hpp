@@ -1,4 +1,4 @@
-// The fields of a JSON object that comes from a client or from another node: anything may be in it.
+// Checked access to untrusted JSON objects from clients or other nodes.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,13 @@
 
 namespace kvstore::node {
 
-// Why a verb was refused, for programs.
+// Returns the machine-readable error document for a rejected verb.
 inline std::string code_json(const std::string& code) {
   return nlohmann::json{{"code", code}}.dump();
 }
 
-// Arguments and answers of verbs, read with checks; error() is about the first wrong one.
+// Reads and validates the arguments or the response of a verb. error() describes the first invalid
+// field.
 class JsonFields {
  public:
   explicit JsonFields(const std::string& text)

@@ -7,8 +7,8 @@
 namespace kvstore::node {
 namespace {
 
-// Rounds that no quorum echoed yet.  Beyond it new ones are not noted: an older one stands in for
-// them, which only makes the lease shorter.
+// Limit on unconfirmed rounds. Further rounds are not recorded and use the start time of an older
+// round, which only shortens the lease.
 constexpr size_t kRoundsMax = 256;
 
 }  // namespace
@@ -32,7 +32,7 @@ void LeadershipClock::look(const LeaderSight& sight, uint64_t now_ms) {
   while (rounds_.size() > 1 && rounds_[1].round <= done) rounds_.pop_front();
 }
 
-// The newest that is noted at or before this one: it began no later.
+// Returns the newest recorded round at or before `round`. It began no later than `round` did.
 const LeadershipClock::Round* LeadershipClock::begun(uint64_t round) const {
   auto after = std::upper_bound(rounds_.begin(), rounds_.end(), round,
                                 [](uint64_t wanted, const Round& r) { return wanted < r.round; });

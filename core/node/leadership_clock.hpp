@@ -1,10 +1,9 @@
-// When the leader's rounds began, and so until when its lease runs and how old its state is at
-// most.
+// Derives the leader lease, and a bound on the leader's staleness, from the start times of rounds.
 //
-// A lease is counted from the moment before the first message of a confirmed round could leave, on
-// this node's clock, and is shortened by how much clocks may drift against each other within it.
-// Whoever uses it reads the clock after the request came: what was acknowledged before is then in
-// the state up to the commit index, whatever happens afterwards.
+// The lease starts just before the first message of a confirmed round could be sent, measured on
+// this node's clock. It is shortened by the maximum clock drift. Callers must read the clock after
+// the request has arrived. If the lease holds then, every write acknowledged before the request is
+// at or below the commit index, whatever happens afterwards.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +14,7 @@
 
 namespace kvstore::node {
 
-// Of one leadership; on a node that does not lead, `leads` is false and the rest is ignored.
+// The current leadership state. If `leads` is false, the other fields are ignored.
 struct LeaderSight {
   bool leads = false;
   raft::Term term;
@@ -30,12 +29,12 @@ class LeadershipClock {
  public:
   explicit LeadershipClock(uint64_t drift_percent) : drift_percent_(drift_percent) {}
 
-  // After every step, before its messages leave.
+  // Call after every step, before its messages are sent.
   void look(const LeaderSight& sight, uint64_t now_ms);
 
-  // Nobody else leads before this moment; 0: not known.
+  // No other node can be leader before this time; 0: unknown.
   uint64_t until_ms() const { return until_ms_; }
-  // The newest moment at which this node certainly led, and the commit index of then.
+  // The latest time at which this node was certainly the leader, and the commit index at that time.
   struct Confirmed {
     uint64_t at_ms = 0;
     raft::Index commit;

@@ -9,8 +9,7 @@
 namespace kvstore::node {
 namespace {
 
-// Looks at leases that are gone or have another end are dropped when there are more than about one
-// for each lease.
+// Obsolete heap entries are dropped once there is more than about one per lease.
 constexpr size_t kLooksSlack = 1024;
 
 }  // namespace
@@ -53,7 +52,7 @@ void LeaseClock::apply(const kv::LeaseChange& change) {
   if (entry.generation != change.generation)
     entry = {change.ttl_ms, change.generation, full_time(change.ttl_ms)};
   if (change.ending) {
-    // The next piece is due.
+    // The next batch of keys is due.
     entry.ending = true;
     entry.proposed = false;
     entry.deadline_ms = clock_ms_;
@@ -107,7 +106,7 @@ void LeaseClock::hold(uint64_t id) {
 
 void LeaseClock::release(uint64_t id) {
   auto it = leases_.find(id);
-  // Another lease may have the id by now.
+  // The id may have been reused.
   if (it == leases_.end() || it->second.holds == 0) return;
   if (--it->second.holds == 0) look_at(id, it->second);
 }
@@ -137,7 +136,7 @@ std::optional<LeaseClock::Lease> LeaseClock::find(uint64_t id) const {
 std::vector<LeaseClock::Lease> LeaseClock::list(uint64_t after, size_t limit) const {
   std::vector<Lease> out;
   for (auto it = leases_.upper_bound(after); it != leases_.end() && out.size() < limit; ++it) {
-    if (kv::is_own_lease(it->first)) break;  // above all that are granted
+    if (kv::is_own_lease(it->first)) break;  // these ids sort after all granted leases
     out.push_back(describe(it->first, it->second));
   }
   return out;

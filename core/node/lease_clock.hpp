@@ -1,9 +1,9 @@
-// When leases end, as their leader sees it: from its own elapsed time alone, never early.
+// Tracks lease expiry using only the leader's elapsed time. A lease never expires early.
 //
-// Every node keeps the leases that it applied.  Only the leader's clock counts: it gives each lease
-// its full time from the moment at which the node began to lead, or saw the lease granted or kept
-// alive.  Between two looks at the clock at most `step_ms_max` pass, so that a node that was
-// stopped does not find at its return that everything is over.
+// Every node tracks the leases that it has applied, but only the leader expires them. A lease gets
+// its full TTL when it is granted, when it is kept alive, and when this node becomes leader. Each
+// advance() counts at most `step_ms_max`, so that a node that was suspended does not expire all
+// leases when it resumes.
 #pragma once
 
 #include <cstdint>
@@ -23,37 +23,37 @@ class LeaseClock {
   struct Lease {
     uint64_t id = 0;
     uint64_t ttl_ms = 0;
-    uint64_t remaining_ms = 0;  // 0: it ends
-    bool ends = false;          // nothing keeps it alive any more
+    uint64_t remaining_ms = 0;  // 0: expiring
+    bool ends = false;          // can no longer be renewed
   };
 
-  // Time passes; before each of the others.
+  // Advances the clock. Call before any of the methods below.
   void advance(uint64_t now_ms);
 
-  // What the state machine applied.
+  // Records the lease changes that the state machine applied.
   void apply(const kv::LeaseChanges& changes);
-  // This node leads from now on: every lease has its full time.
+  // Call when this node becomes leader. Resets every lease to its full TTL.
   void begin_leading();
 
-  // At most `max` leases whose time is over or whose end was begun.  From then on nothing keeps
-  // them alive, unless end_not_proposed() says that no log has the command for them.
+  // Returns up to `max` leases that have expired or are partly deleted. They can no longer be
+  // renewed, unless end_not_proposed() reports that their LeaseEnd is in no log.
   std::vector<kv::LeaseRef> take_due(size_t max);
   void end_not_proposed(const std::vector<kv::LeaseRef>& leases);
 
-  // While somebody else sees to the end of the lease it is not due.
+  // Excludes a lease from take_due() while the caller revokes it.
   void hold(uint64_t id);
   void release(uint64_t id);
 
-  // The lease has its full time again; false when there is none or it ends.
+  // Resets the lease to its full TTL. Returns false if it does not exist or is ending.
   bool renew(uint64_t id);
 
   std::optional<Lease> find(uint64_t id) const;
   // Granted leases with ids above `after`, in order of their ids.
   std::vector<Lease> list(uint64_t after, size_t limit) const;
   size_t size() const { return leases_.size(); }
-  // Of them, TTLs of keys.
+  // Number of leases that are per-key TTLs.
   size_t own_count() const { return own_count_; }
-  // Leases that are gone since their time was over, while this node led.
+  // Number of leases that expired while this node was leader.
   uint64_t ended() const { return ended_; }
 
  private:
@@ -62,12 +62,12 @@ class LeaseClock {
     uint64_t ttl_ms = 0;
     uint64_t generation = 0;
     uint64_t deadline_ms = 0;  // on clock_ms_
-    bool ending = false;       // by the state: a first piece is gone
-    bool proposed = false;     // its end is on its way through the log
-    bool overdue = false;      // and that because its time was over
+    bool ending = false;       // the state machine has deleted the first batch of keys
+    bool proposed = false;     // a LeaseEnd is in flight
+    bool overdue = false;      // it ends because it expired
     uint32_t holds = 0;
   };
-  // When to look at a lease; it may have been renewed or gone since.
+  // A scheduled expiry check. The lease may have been renewed or deleted since.
   struct Look {
     uint64_t at_ms = 0;
     uint64_t id = 0;
@@ -75,7 +75,7 @@ class LeaseClock {
   };
 
   void apply(const kv::LeaseChange& change);
-  // The end of a time that begins now; one more because the clock's milliseconds are cut.
+  // Returns the deadline of a TTL that starts now. Adds 1 ms because the clock truncates.
   uint64_t full_time(uint64_t ttl_ms) const { return clock_ms_ + ttl_ms + 1; }
   Lease describe(uint64_t id, const Entry& entry) const;
   void look_at(uint64_t id, const Entry& entry);

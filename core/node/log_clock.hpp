@@ -1,9 +1,9 @@
-// The time of the log: what a leader stamps on commands, and what ages in the state are measured
-// by.
+// Log time: the timestamp that a leader puts on commands. Ages in the state are measured with it.
 //
-// It passes as elapsed time does and depends on no wall clock.  Every node continues from the
-// newest time that it applied, so a new leader adds what has passed since then.  While no member
-// runs, the time stands still: things are then kept longer than configured, never shorter.
+// Log time advances with elapsed time and is independent of wall clocks. Every node continues from
+// the newest timestamp that it has applied, so a new leader adds the time elapsed since then. Log
+// time stops while no member is running. Data may therefore be kept longer than configured, but
+// never shorter.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@ namespace kvstore::node {
 // now_ms: the node's monotonic clock.
 class LogClock {
  public:
-  // The newest time among the applied commands; 0: there were none yet.
+  // `newest_time_ms` is the newest timestamp of any applied command, or 0 if there is none.
   void on_applied(uint64_t newest_time_ms, uint64_t now_ms);
 
-  // The time that a leader stamps now; at least 1 and never less than before.
+  // Returns the current log time. It is at least 1 and never decreases.
   uint64_t read(uint64_t now_ms);
 
  private:
-  uint64_t time_ms_ = 0;  // at at_ms_; 0: the log has no time yet
+  uint64_t time_ms_ = 0;  // as of at_ms_; 0: no log time yet
   uint64_t at_ms_ = 0;
 };
 

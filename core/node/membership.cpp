@@ -94,7 +94,7 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
   bool agree = out.members_.size() == configuration.members.size() &&
                std::all_of(configuration.members.begin(), configuration.members.end(),
                            [&](const raft::Member& m) { return out.find(m.id) != nullptr; });
-  if (!agree) return Status(Code::kCorrupt, "membership: members and names differ");
+  if (!agree) return Status(Code::kCorrupt, "membership: the names do not match the configuration");
   return out;
 }
 
@@ -133,18 +133,19 @@ Status Membership::check_address(const std::string& address, const std::string& 
     if (a.address == address && owner == name) owner = a.name;
   }
   if (owner == name) return Status::ok();
-  return {Code::kConflict, "address " + address + " belongs to '" + owner + "' already"};
+  return {Code::kConflict, "address " + address + " is already used by '" + owner + "'"};
 }
 
 Status Membership::admit(const Admission& admission) {
   if (Status s = check_labels(admission.name, admission.address); !s) return s;
   if (find_name(admission.name) != nullptr) {
-    return {Code::kConflict, "node_id '" + admission.name + "' is a member already"};
+    return {Code::kConflict, "node_id '" + admission.name + "' is already a member"};
   }
   if (Status s = check_address(admission.address, admission.name); !s) return s;
   remove_admission(admission.name);
   if (members_.size() + admissions_.size() >= kMembersMax) {
-    return {Code::kConflict, "the cluster has its maximum of 64 members and admissions"};
+    return {Code::kConflict,
+            "the cluster has reached the limit of 64 members, including pending ones"};
   }
   admissions_.push_back(admission);
   return Status::ok();
@@ -152,7 +153,7 @@ Status Membership::admit(const Admission& admission) {
 
 Status Membership::bind(const MemberInfo& member) {
   if (is_removed(member.id)) return {Code::kConflict, "this id was removed from the cluster"};
-  if (find(member.id) != nullptr) return {Code::kConflict, "this id is a member already"};
+  if (find(member.id) != nullptr) return {Code::kConflict, "this id is already a member"};
   if (find_admission(member.name) == nullptr) return {Code::kNotFound, "not admitted"};
   remove_admission(member.name);
   members_.push_back(member);

@@ -1,5 +1,4 @@
-// Who belongs to the cluster, by name and address: what a raft::Configuration carries as its
-// context.
+// Names and addresses of the cluster members, stored as the context of a raft::Configuration.
 #pragma once
 
 #include <cstdint>
@@ -11,15 +10,15 @@
 
 namespace kvstore::node {
 
-// A member that consensus knows by id.
+// A member that has an id in the Raft configuration.
 struct MemberInfo {
   raft::NodeId id;
   std::string name;     // unique in the cluster
-  std::string address;  // of its raft port, as others dial it; unique in the cluster
+  std::string address;  // advertised Raft address; unique in the cluster
   bool operator==(const MemberInfo&) const = default;
 };
 
-// A name that may join: the first node that says hello under it with an unused id is bound to it.
+// A name that may join. It is bound to the first node that presents it with an unused id.
 struct Admission {
   std::string name;
   std::string address;
@@ -27,24 +26,24 @@ struct Admission {
   bool operator==(const Admission&) const = default;
 };
 
-// Members, admissions and the ids that were removed and may never come back.  A value type; every
-// change is made on a copy, which is then proposed as a whole.
+// Members, admissions, and removed ids that may never rejoin. A value type: each change is made on
+// a copy, which is then proposed as a whole.
 class Membership {
  public:
   static constexpr size_t kNameBytesMax = 128;
   static constexpr size_t kAddressBytesMax = 255;
   static constexpr size_t kMembersMax = 64;  // members and admissions together
-  // Removed ids that are remembered; beyond them the oldest is forgotten.  Its node, should it come
-  // back after that many removals, is heard but has no vote, as it is in no configuration.
+  // Limit on remembered removed ids; the oldest is forgotten first. A node with a forgotten id can
+  // connect again, but has no vote because it is not in the configuration.
   static constexpr size_t kRemovedMax = 1'024;
 
-  // The first configuration of a cluster: these voters, or one.
+  // Returns the first configuration of a cluster with the given voters.
   static raft::Configuration bootstrap(const std::vector<MemberInfo>& voters);
   static raft::Configuration bootstrap(const MemberInfo& self) {
     return bootstrap(std::vector<MemberInfo>{self});
   }
 
-  // Reads the context of a configuration; CORRUPT when it does not agree with the members.
+  // Decodes the context of a configuration. CORRUPT if it does not match the members.
   static Result<Membership> decode(const raft::Configuration& configuration);
   std::string encode_context() const;
 
@@ -61,19 +60,21 @@ class Membership {
   Status admit(const Admission& admission);
   // Turns the admission of this name into a member; CONFLICT when the id was removed or is taken.
   Status bind(const MemberInfo& member);
-  // NOT_FOUND without such a member; CONFLICT when another one has the address.
+  // Changes a member's address. NOT_FOUND if there is no such member; CONFLICT if the address is
+  // taken.
   Status move(raft::NodeId id, const std::string& address);
-  // The member was reached there: also when another one, which has moved too, is still recorded at
-  // this address.  INVALID when it is malformed, NOT_FOUND without such a member.
+  // Records the address at which a member was reached. Unlike move(), accepts an address that is
+  // still recorded for another member, which must have moved too. INVALID if the address is
+  // malformed; NOT_FOUND if there is no such member.
   Status record_move(raft::NodeId id, const std::string& address);
   void remove_admission(const std::string& name);
-  // Takes a member out and its id out of use.
+  // Removes a member and retires its id.
   void remove(raft::NodeId id);
 
   bool operator==(const Membership&) const = default;
 
  private:
-  // CONFLICT when the address is that of another member or admission than `name`.
+  // CONFLICT if a member or admission other than `name` has the address.
   Status check_address(const std::string& address, const std::string& name) const;
 
   std::vector<MemberInfo> members_;  // sorted by name
@@ -81,8 +82,8 @@ class Membership {
   std::vector<raft::NodeId> removed_;  // oldest first
 };
 
-// A name or address that may be shown and stored: 1..max bytes of printable ASCII without space,
-// quote or '/'.
+// Returns true if a name or address is safe to display and store: 1..bytes_max bytes of printable
+// ASCII without spaces, quotes or slashes.
 bool is_valid_label(const std::string& text, size_t bytes_max);
 
 }  // namespace kvstore::node

@@ -10,7 +10,7 @@
 namespace kvstore::node {
 
 MembershipManager::~MembershipManager() {
-  fail_all(Code::kCancelled, "the node stops");
+  fail_all(Code::kCancelled, "the node is stopping");
 }
 
 void MembershipManager::enqueue(Edit edit, uint64_t deadline_ms, Done done) {
@@ -29,9 +29,9 @@ void MembershipManager::end_late(uint64_t now_ms) {
     return true;
   });
   for (Change& change : late) {
-    change.done(Status(Code::kTimeout, "other membership changes took the time of this one"));
+    change.done(Status(Code::kTimeout, "timed out waiting for other membership changes"));
   }
-  // The change under way keeps its place until its end is known, but its caller does not wait.
+  // The current change stays active until its outcome is known, but its caller stops waiting.
   if (active_ && current_.done && current_.deadline_ms <= now_ms) {
     std::exchange(current_.done, nullptr)(
         Status(Code::kIndeterminate,
@@ -53,7 +53,7 @@ void MembershipManager::on_proposed(const raft::ProposeResult& result) {
     current_id_ = result.id;
     return;
   }
-  if (result.code == Code::kBusy) {  // another change slipped in (a promotion): later again
+  if (result.code == Code::kBusy) {  // another change (a promotion) came first: retry later
     active_ = false;
     queue_.push_front(std::exchange(current_, {}));
     return;
@@ -67,8 +67,9 @@ void MembershipManager::pump(const raft::RaftNode& raft, const Membership& membe
     if (raft.commit_index() >= current_id_.index) {
       auto term = raft.log().term_at(current_id_.index);
       bool ours = !term || *term == current_id_.term;
-      finish_current(ours ? Status::ok()
-                          : Status(Code::kNotLeader, "leadership was lost before the change"));
+      finish_current(
+          ours ? Status::ok()
+               : Status(Code::kNotLeader, "leadership was lost before the change was committed"));
     } else if (raft.role() != raft::Role::kLeader) {
       finish_current(Status(Code::kIndeterminate,
                             "leadership was lost; the membership change may still take effect"));
@@ -132,13 +133,14 @@ void MembershipManager::check_role_waits(const raft::RaftNode& raft, const Membe
                          (wait.learner_is_enough || raft.configuration().is_voter(member->id));
     const bool gone = member == nullptr && membership.find_admission(wait.name) == nullptr;
     const bool leads = raft.role() == raft::Role::kLeader;
-    // A vote is also taken from a node that is dead.
+    // A node can be demoted even if it is down.
     const bool may_be_silent = (settled && wait.learner_is_enough) || gone || !leads;
     const Obstacle obstacle = may_be_silent ? Obstacle() : obstacle_of(wait.name);
     const bool over = !leads || now_ms >= wait.deadline_ms ||
                       (obstacle.lasting && now_ms >= wait.patient_until_ms);
     if (gone) {
-      wait.control->finish(Code::kNotFound, "'" + wait.name + "' was removed meanwhile");
+      wait.control->finish(Code::kNotFound,
+                           "'" + wait.name + "' was removed while the request was waiting");
     } else if (over && member != nullptr && obstacle) {
       wait.control->finish(Code::kConflict, obstacle.reason, R"({"code":"no_contact"})");
     } else if (over || (settled && !obstacle)) {

@@ -1,5 +1,4 @@
-// The leader's membership work: changes one at a time, and callers that wait until a node has its
-// role.
+// Serializes membership changes on the leader, and tracks callers that wait for a node's new role.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +13,7 @@
 
 namespace kvstore::node {
 
-// The reason why a node does not take part; empty without one.
+// Why a node is not participating in the cluster; empty if there is no problem.
 struct Obstacle {
   std::string reason;
   bool lasting = false;  // waiting does not help
@@ -22,39 +21,41 @@ struct Obstacle {
   explicit operator bool() const { return !reason.empty(); }
 };
 
-// How: control verbs and hellos queue edits; pump() proposes the next one when no change is under
-// way.  All state here is volatile: what is committed is in the configuration, and a caller whose
-// leader went away gets INDETERMINATE and may repeat the call.
+// Control verbs and handshakes enqueue edits. pump() proposes the next edit when no change is in
+// progress. All state here is volatile; committed changes are in the configuration. If leadership
+// is lost, the caller gets INDETERMINATE and may retry.
 class MembershipManager {
  public:
   static constexpr size_t kQueueMax = 64;
 
-  // Changes copies of both; a failure ends the edit without a change, but after BUSY it is called
-  // again.
+  // Modifies copies of the membership and the configuration. An edit that returns BUSY is retried.
+  // Any other error cancels it.
   using Edit = std::function<Status(Membership*, raft::Configuration*)>;
   using Done = std::function<void(const Status&)>;
   using Step = std::function<void(raft::Event)>;
 
   ~MembershipManager();
 
-  // `done` comes when the edit is committed, refused or lost.  BUSY when the queue is full.  At
-  // `deadline_ms` TIMEOUT when its turn did not come, and INDETERMINATE when it is under way.
+  // Calls `done` when the edit is committed, rejected or lost. BUSY if the queue is full. At
+  // `deadline_ms`, the result is TIMEOUT if the edit is still queued, or INDETERMINATE if it has
+  // been proposed.
   void enqueue(Edit edit, uint64_t deadline_ms, Done done);
 
-  // Called after anything happened: finishes the current edit, starts the next.
+  // Finishes the current edit and starts the next. Call after every event.
   void pump(const raft::RaftNode& raft, const Membership& membership, uint64_t now_ms,
             const Step& step);
-  // The result of the proposal that pump() stepped.
+  // Handles the result of the proposal made by pump().
   void on_proposed(const raft::ProposeResult& result);
 
-  // Answers when this name has the role and takes part, at the deadline, or once it is clear that
-  // neither will happen: CONFLICT for a member that does not take part.
+  // A request that waits until the named node has its role and participates. It also completes at
+  // the deadline, or once waiting is pointless. CONFLICT if the node is a member but does not
+  // participate.
   struct RoleWait {
     std::string name;
     bool learner_is_enough = false;
     uint64_t deadline_ms = 0;
     ControlPtr control;
-    // An obstacle ends the wait only from here on: before, it may be one that the change removed.
+    // An obstacle does not end the wait before this time, because the change may have removed it.
     uint64_t patient_until_ms = 0;
   };
   void wait_for_role(RoleWait wait) { role_waits_.push_back(std::move(wait)); }
@@ -64,14 +65,14 @@ class MembershipManager {
 
   void fail_all(Code code, const std::string& message);
 
-  // Tokens of its proposals have this bit, so that they are told from others.
+  // Set in the tokens of membership proposals, to distinguish them from other proposals.
   static constexpr uint64_t kTokenBit = uint64_t{1} << 63;
 
  private:
   struct Change {
     Edit edit;
     uint64_t deadline_ms = UINT64_MAX;
-    Done done;  // empty when it was called at the deadline
+    Done done;  // empty if already called at the deadline
   };
   void end_late(uint64_t now_ms);
   void finish_current(const Status& status);
@@ -84,7 +85,7 @@ class MembershipManager {
   std::vector<RoleWait> role_waits_;
 };
 
-// "voter", "learner" or "pending" with the other fields of cluster.add's answer.
+// Returns the response of cluster.add. Its state is "voter", "learner" or "pending".
 std::string role_json(const raft::RaftNode& raft, const Membership& membership,
                       const std::string& name, const Obstacle& obstacle);
 

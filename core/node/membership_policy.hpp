@@ -1,4 +1,4 @@
-// Changes of the membership that a leader makes automatically (config keys `membership.*`).
+// Membership changes that the leader makes automatically (config keys `membership.*`).
 #pragma once
 
 #include <cstdint>
@@ -12,9 +12,9 @@
 namespace kvstore::node {
 
 struct MembershipPolicy {
-  std::vector<std::string> admit;  // names of nodes that may join, with the wildcards of a shell
-  // An empty node replaces the member with its name after this time without contact to the member;
-  // 0: never.
+  std::vector<std::string> admit;  // shell patterns for the names of nodes that may join
+  // An empty node replaces the member of the same name once that member has been silent for this
+  // long; 0: never.
   uint64_t replace_ms = 0;
   // A voter is removed after this time without contact; 0: never.
   uint64_t remove_silent_ms = 0;
@@ -22,23 +22,22 @@ struct MembershipPolicy {
   bool admits(const std::string& name) const;
 };
 
-// The time since a leader last received a message from each member.  Starts anew with each leader.
-// Time in which the leader itself was suspended is not counted, because it could not receive any
-// messages.
+// Tracks the time since the leader last heard from each member. Every new leader starts from zero.
+// Time during which the leader was suspended does not count, because it could not receive messages.
 class SilentMembers {
  public:
-  // Fewest voters that an automatic removal leaves.
+  // Automatic removal never leaves fewer voters than this.
   static constexpr size_t kVotersMin = 3;
 
-  // Counts at most `step_ms_max` between two looks.
+  // Counts at most `step_ms_max` between two calls of look().
   explicit SilentMembers(uint64_t step_ms_max) : step_ms_max_(step_ms_max) {}
 
-  // To be called on each tick, with no peers on a node that does not lead.
+  // Call on each tick. `peers` is empty unless this node is the leader.
   void look(const std::vector<raft::PeerStatus>& peers, uint64_t now_ms);
-  // As of the last look.
+  // As of the last call of look().
   uint64_t silent_ms(raft::NodeId id) const;
 
-  // A voter that has been silent for too long, while enough others are left; else kNoNode.
+  // Returns a voter that has been silent for too long, if enough others remain; otherwise kNoNode.
   raft::NodeId to_remove(const raft::Configuration& configuration,
                          const MembershipPolicy& policy) const;
 

@@ -14,8 +14,8 @@ namespace {
 
 constexpr uint64_t kSweepIntervalMaxMs = 10'000;
 
-// Where the numbers of this life's questions to other nodes start: far from those of an earlier
-// life, whose late answers must not be taken for answers to this one.
+// Returns the first number for requests to other nodes. It is far from the numbers used before a
+// restart, so that late responses do not match new requests.
 uint64_t first_number(uint64_t seed, uint64_t wall_ms) {
   return (seed ^ wall_ms * 0x9e3779b97f4a7c15u) >> 2;
 }
@@ -55,8 +55,8 @@ Node::Node(Start start, const Ports& ports)
       applied_(std::move(start.applied)),
       last_token_(first_number(options_.raft.seed, ports.clock->wall_ms())) {
   KVS_ASSERT(identity_.id && identity_.id == options_.raft.id);
-  // The state that was found may be only in the page cache.  It is durable up to where the log
-  // begins; the first tick asks for a sync of the rest, and until then the log keeps it.
+  // The recovered state may exist only in the page cache. It is known to be durable only up to the
+  // log's base. The first tick requests a sync; until that finishes, the log keeps the rest.
   state_durable_ =
       KVS_MUTATED(kTrustFoundState) ? start.restored.applied : start.restored.log.base();
   synced_index_ = state_durable_.index;
@@ -76,20 +76,20 @@ Node::Node(Start start, const Ports& ports)
 }
 
 Node::~Node() {
-  // While every member still stands: ends may look at the node.
-  reads_.fail_all(Code::kCancelled, "the node stops");
-  forwards_.fail_all(Code::kCancelled, "the node stops");
-  manager_.fail_all(Code::kCancelled, "the node stops");
-  for (AddCall& move : moves_) move.control->finish(Code::kCancelled, "the node stops");
-  fail_held_calls(Code::kCancelled, "the node stops");
-  hashes_.fail_all(Code::kCancelled, "the node stops");
-  end_comparison(Code::kCancelled, "the node stops");
+  // Fail requests before any data member is destroyed: completions may access the node.
+  reads_.fail_all(Code::kCancelled, "the node is stopping");
+  forwards_.fail_all(Code::kCancelled, "the node is stopping");
+  manager_.fail_all(Code::kCancelled, "the node is stopping");
+  for (AddCall& move : moves_) move.control->finish(Code::kCancelled, "the node is stopping");
+  fail_held_calls(Code::kCancelled, "the node is stopping");
+  hashes_.fail_all(Code::kCancelled, "the node is stopping");
+  end_comparison(Code::kCancelled, "the node is stopping");
   if (transfer_.control) {
-    std::exchange(transfer_, {}).control->finish(Code::kCancelled, "the node stops");
+    std::exchange(transfer_, {}).control->finish(Code::kCancelled, "the node is stopping");
   }
-  proposals_.fail_all(Code::kCancelled, "the node stops");
+  proposals_.fail_all(Code::kCancelled, "the node is stopping");
   if (install_decided_) {
-    std::exchange(install_decided_, nullptr)(Status(Code::kCancelled, "the node stops"));
+    std::exchange(install_decided_, nullptr)(Status(Code::kCancelled, "the node is stopping"));
   }
 }
 
@@ -106,13 +106,13 @@ void Node::tick() {
   seek_cluster(now_ms);
   const std::string no_leader = missing_leader().why;
   if (leads() && raft_->any_space_low()) {
-    forwards_.expire(now_ms, {Code::kNoSpace,
-                              "a disk is nearly full, and what was deleted before "
-                              "is still being removed"});
+    forwards_.expire(
+        now_ms, {Code::kNoSpace,
+                 "a disk is nearly full, and space from earlier deletes is still being reclaimed"});
   } else {
     forwards_.expire(
         now_ms, {Code::kUnreachable,
-                 no_leader.empty() ? "the leader did not take the request in time" : no_leader});
+                 no_leader.empty() ? "the leader did not accept the request in time" : no_leader});
   }
   reads_.tick(now_ms, options_.read_retry_ms, no_leader);
   log_missing_leader(no_leader, now_ms);
@@ -126,7 +126,7 @@ void Node::tick() {
   if (dialing_stale_) refresh_dialing();
   settle_removals();
   check_foreign_claim(now_ms);
-  // A successor that does not answer keeps the place for an election timeout; then another may.
+  // An unresponsive successor blocks the transfer for one election timeout. Then try another.
   if (draining_) hand_leadership_over();
   maybe_sync_state(now_ms);
   maybe_save_holdings(now_ms);
@@ -170,12 +170,12 @@ void Node::on_state_synced(raft::LogId durable) {
   settle_snapshot_calls();
 }
 
-// After each sync of the state, and now and then without one: what is kept for others changes, too.
+// Runs after each state sync. Also runs periodically, because the entries that peers need change.
 void Node::compact_log(bool keep_tail) {
   compacted_ms_ = ports_.clock->now_ms();
   if (install_decided_) return;  // the log is about to be replaced
-  // The report of the sync can overtake that of the entries which it covers, and entries can be
-  // applied before they are on this node's own disk (a quorum of others has them).
+  // The sync report can arrive before the applied report for the same entries. Also, entries can be
+  // applied before they are on the local disk, if a quorum of other nodes has them.
   raft::Index droppable =
       std::min({state_durable_.index, raft_->applied_index(), raft_->durable_index()});
   const raft::Index slowest = follow_peers();
@@ -187,7 +187,7 @@ void Node::compact_log(bool keep_tail) {
   ports_.log->compact(id);
 }
 
-// Tells the compaction where the peers are; the smallest match of those that take part.
+// Passes peer progress to the compaction policy. Returns the smallest match index of active peers.
 raft::Index Node::follow_peers() {
   const std::vector<raft::PeerStatus> peers = raft_->peers();
   if (peers.empty()) compaction_.release_all();
@@ -220,7 +220,7 @@ void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId
                               std::function<void(Status)> decided) {
   if (failed() || install_decided_ || cluster == wire::ClusterId{} ||
       (!identity_.joined() && !adopt(cluster)) || identity_.cluster != cluster) {
-    decided(Status(Code::kBusy, "not now"));
+    decided(Status(Code::kBusy, "this node cannot install the snapshot now"));
     return;
   }
   if (Result<Membership> membership = Membership::decode(staged.meta.configuration); !membership) {
@@ -243,7 +243,7 @@ void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId
   install_decided_ = std::move(decided);
   KVS_LOG(kInfo, "node", "installing snapshot index={} term={}", meta.last.index.value,
           meta.last.term.value);
-  carry_out();  // what was committed before goes to the apply thread first
+  carry_out();  // earlier committed entries must reach the apply thread first
   ports_.snapshot->install(std::move(snapshot), meta);
 }
 
@@ -280,7 +280,7 @@ void Node::flush() {
   if (view_unsettled_ && !failed() && !raft_->configuration_change_pending()) publish_view();
 }
 
-// Hands one output to the ports; false when there was nothing in it.
+// Passes the pending Raft output to the ports. Returns false if it was empty.
 bool Node::carry_out() {
   if (failed()) return false;
   raft::Output out = std::exchange(out_, {});
@@ -311,8 +311,8 @@ bool Node::carry_out() {
 }
 
 void Node::send_messages(std::vector<raft::Message> messages) {
-  // Appends share the LOG lane so that they stay in order; all else is small and must not wait
-  // behind them.
+  // Appends share the LOG lane so that they stay in order. Other messages are small and must not
+  // wait behind them.
   std::map<std::pair<raft::NodeId, Lane>, std::vector<wire::EncodedMessage>> batches;
   for (raft::Message& m : messages) {
     if (m.type == raft::MessageType::kAppendReply || m.type == raft::MessageType::kHeartbeatReply)
@@ -365,7 +365,7 @@ void Node::on_configuration_changed() {
   if (!decoded) return stop_for(decoded.status());
   membership_ = std::move(*decoded);
   refresh_dialing();
-  dialing_stale_ = true;  // once more when the change is committed
+  dialing_stale_ = true;  // refresh again when the change is committed
   publish_view();
 }
 
@@ -379,12 +379,12 @@ void Node::publish_view() {
   view.leader = raft_->leader();
   view.identity = identity_;
   view.membership = membership_;
-  // What is not committed judges nobody: it may never be, and a member that it removes may be the
-  // leader that ends it.
+  // Do not validate handshakes against an uncommitted configuration. It may never commit, and a
+  // member that it removes may be the leader that decides its outcome.
   view_unsettled_ = raft_->configuration_change_pending();
   if (view_unsettled_) {
     auto settled = Membership::decode(raft_->configuration_at(raft_->applied_index()));
-    // In a new cluster nothing is committed yet, and its members have to be let in.
+    // A new cluster has no committed configuration yet, but its members must be able to connect.
     if (settled && settled->members().empty())
       settled = Membership::decode(Membership::bootstrap(membership_.members()));
     if (settled) view.membership = std::move(*settled);
@@ -404,7 +404,7 @@ void Node::publish_view() {
 void Node::maybe_sync_state(uint64_t now_ms) {
   bool due =
       now_ms - last_sync_ms_ >= options_.sync_interval_ms || unsynced_bytes_ >= options_.sync_bytes;
-  // An engine gives space back when it syncs, which may become possible without a write.
+  // A storage engine frees space when it syncs, which may become possible without a new write.
   if (due && (space_low_ || applied_.index > synced_index_)) sync_state(now_ms);
 }
 
@@ -454,7 +454,8 @@ void Node::begin_shutdown() {
   hand_leadership_over();
 }
 
-// To whichever live voter is furthest; nothing when there is no other, or one is taking over.
+// Transfers leadership to the most up-to-date live voter. Does nothing if there is no other voter
+// or a transfer is in progress.
 void Node::hand_leadership_over() {
   if (leads() && !raft_->transferring() && raft_->configuration().voter_count() > 1) {
     step(raft::TransferLeadership{raft::kNoNode});
@@ -481,7 +482,8 @@ void Node::fail(const Status& why) {
   } else {
     KVS_LOG(kError, "node", "stopped: {}", why.to_string());
   }
-  // Nothing is served from what cannot be trusted.  A reader may have seen the lease already.
+  // Stop local reads: the state cannot be trusted. Keep the commit index, because a reader may
+  // already have seen the lease.
   LocalReads none;
   none.commit = raft_->commit_index();
   ports_.observer->on_local_reads(none);

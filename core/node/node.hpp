@@ -1,15 +1,25 @@
-// One node of the cluster: consensus, requests and membership over ports.
+// One cluster node: consensus, request handling and membership. All I/O goes through ports.
 //
-// Lifecycle: built from what the disk holds; driven by the functions below, each batch of calls
-// followed by flush(), which carries out what they led to; begin_shutdown() and fail() end it.
-// Concurrency: one executor (the raft thread, or the simulator); nothing here locks or blocks.
-// Outline: node.cpp turns events into raft steps and outputs into port calls; node_requests.cpp has
-// proposals and forwarding; node_reads.cpp reads; node_space.cpp the disk reserve;
-// node_membership.cpp hellos and dialling; node_bootstrap.cpp a node without data that seeks a
-// cluster; node_joining.cpp automatic changes of the membership; node_control.cpp the verbs;
-// node_admission.cpp adding members; node_hash.cpp the comparison of states; node_level.cpp the
-// feature level; node_history.cpp giving up old history; node_leases.cpp leases; node_snapshot.cpp
-// the verb admin.snapshot; node_status.cpp the reports.
+// Lifecycle: construct it from the data on disk, then drive it with the methods below. Follow each
+// batch of calls with flush(), which performs their effects. begin_shutdown() and fail() stop it.
+// Concurrency: runs on one executor (the raft thread or the simulator). Never locks or blocks.
+//
+// Source files:
+//   node.cpp             turns events into Raft steps, and Raft output into port calls
+//   node_admission.cpp   adding members
+//   node_bootstrap.cpp   creating or finding a cluster
+//   node_control.cpp     control verbs
+//   node_hash.cpp        comparing member states
+//   node_history.cpp     history compaction
+//   node_joining.cpp     automatic membership changes
+//   node_leases.cpp      leases
+//   node_level.cpp       the feature level
+//   node_membership.cpp  handshakes and dialling
+//   node_reads.cpp       reads
+//   node_requests.cpp    proposals and forwarding
+//   node_snapshot.cpp    the verb admin.snapshot
+//   node_space.cpp       the disk reserve
+//   node_status.cpp      status and health reports
 #pragma once
 
 #include <cstdint>
@@ -46,9 +56,9 @@ class StateMachine;
 
 namespace kvstore::node {
 
-// What the state machine says after a batch.
+// The state machine's progress after applying a batch.
 struct AppliedReport {
-  // Takes the changes of leases out of the machine; `bytes` is the caller's to fill in.
+  // Moves the pending lease changes out of `machine`. The caller fills in `bytes`.
   static AppliedReport of(kv::StateMachine* machine);
 
   raft::Index index;
@@ -64,7 +74,7 @@ struct AppliedReport {
   kv::LeaseChanges leases;
 };
 
-// What a node starts from.
+// The initial state of a node.
 struct Start {
   Options options;
   Identity identity;
@@ -73,7 +83,7 @@ struct Start {
   wire::ClusterId new_cluster{};  // the id to use if this node creates a cluster
 };
 
-// What has to do with leases and was not done, by reason.
+// Rejected lease requests, by reason.
 struct LeaseRefusals {
   uint64_t not_found = 0;
   uint64_t exists = 0;
@@ -84,19 +94,19 @@ struct LeaseRefusals {
 struct Counters {
   uint64_t proposals = 0;
   uint64_t reads = 0;
-  uint64_t lease_reads = 0;      // of them, served by the lease
-  uint64_t too_stale_reads = 0;  // refused
+  uint64_t lease_reads = 0;      // reads served under the leader lease
+  uint64_t too_stale_reads = 0;  // rejected
   uint64_t forwarded = 0;
   uint64_t leader_changes = 0;
   uint64_t snapshots_sent = 0;
   uint64_t snapshots_installed = 0;
   uint64_t messages_dropped = 0;   // malformed or from another cluster
-  uint64_t state_divergences = 0;  // comparisons that found members with another state
-  // Of this node as the leader.
+  uint64_t state_divergences = 0;  // hash comparisons that found a mismatch
+  // Counted while this node is the leader.
   uint64_t leases_granted = 0;
   uint64_t leases_revoked = 0;
   uint64_t lease_keepalives = 0;
-  LeaseRefusals lease_refusals;  // calls of lease.*
+  LeaseRefusals lease_refusals;  // lease.* requests
 };
 
 class Node {
@@ -117,13 +127,13 @@ class Node {
   void on_connected(raft::NodeId peer);
   void on_disconnected(raft::NodeId peer);
   void on_peer_writable(raft::NodeId peer, Lane lane);
-  // One of the two sides refused the other.  `dialed`: the id under which this node dialled.
+  // Either side rejected the handshake. `dialed` is the id that this node dialled.
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
-  // A hello that judge_hello accepted.  `dialed`: as above; none for an incoming connection.
+  // A handshake passed judge_hello(). `dialed` is kNoNode for an incoming connection.
   void on_hello(const wire::Hello& hello, raft::NodeId dialed = raft::kNoNode);
-  // A hello for which claims_us holds: requests are refused and leadership is handed over until
-  // kForeignClaimMs after the last such hello.  Unless that cluster can never serve again, as most
-  // of its addresses belong to members of this one.
+  // After a handshake for which claims_us() is true, the node rejects requests and transfers
+  // leadership for kForeignClaimMs. The claim is ignored if members of this cluster hold most of
+  // the other cluster's addresses, because that cluster can never serve again.
   static constexpr uint64_t kForeignClaimMs = 60'000;
   void on_foreign_hello(const wire::Hello& hello);
 
@@ -132,11 +142,11 @@ class Node {
   void on_loaded(raft::EntriesLoaded loaded);
   void on_applied(const AppliedReport& report);
   void on_state_synced(raft::LogId durable);
-  // What is free on the disk, in bytes; below Options::disk_reserve_bytes on any member the leader
-  // refuses with NO_SPACE what may grow the state.
+  // Reports the free disk space. While any member has less than Options::disk_reserve_bytes, the
+  // leader rejects requests that may grow the state with NO_SPACE.
   void on_disk_space(uint64_t free_bytes);
 
-  // The state right after a Checkpoint was applied.
+  // Reports the hash of the state immediately after a Checkpoint was applied.
   void on_state_hash(const kv::StateHash& hash);
 
   // ---- snapshots
@@ -148,18 +158,19 @@ class Node {
                           std::function<void(Status)> decided);
   void on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedReport& report);
 
-  // Where this node's front ends are reached, once they listen.
+  // Sets the addresses of this node's front ends, once they are listening.
   void set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses);
 
-  // Carries out everything that the calls since the last flush led to.
+  // Performs the effects of all calls since the last flush().
   void flush();
 
-  // Hands leadership over and refuses new requests with CLOSED.
+  // Transfers leadership and rejects new requests with CLOSED.
   void begin_shutdown();
-  // Nothing is left that a client waits for, and another node leads (or nobody could).
+  // Returns true if no client request is pending, and this node is either not the leader or the
+  // only voter.
   bool may_stop() const;
-  // The node cannot go on (a disk failed, state is damaged): everything pending ends, later calls
-  // do nothing.
+  // Stops the node, for example after a disk failure or corruption. Pending requests fail, and
+  // later calls have no effect.
   void fail(const Status& why);
   bool failed() const { return !failure_.is_ok(); }
 
@@ -168,17 +179,17 @@ class Node {
   const Identity& identity() const { return identity_; }
   const Counters& counters() const { return counters_; }
   const Options& options() const { return options_; }
-  uint64_t forwarded_requests() const { return forwarded_requests_; }  // of others, served here
+  uint64_t forwarded_requests() const { return forwarded_requests_; }  // from other nodes
   uint64_t lease_until_ms() const { return lease_.until_ms(); }
   const LeaseClock& lease_clock() const { return lease_clock_; }
   const AppliedReport& applied() const { return applied_; }
   raft::LogId state_durable() const { return state_durable_; }
-  uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: not known
+  uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
 
  private:
   // node.cpp
   void step(raft::Event event);
-  // fail() for a reason that the node found itself.
+  // Calls fail() and notifies the observer. For errors that the node detects itself.
   void stop_for(const Status& why);
   bool carry_out();
   void send_messages(std::vector<raft::Message> messages);
@@ -264,7 +275,8 @@ class Node {
   struct VoterCheck {
     bool force = false;
     const char* remedy = "start the others first";
-    // The round that the voters have to answer, and what their logs have to hold; 0: not asked yet.
+    // The round that the voters must acknowledge (0: not started), and the index that their logs
+    // must reach.
     uint64_t round = 0;
     raft::Index held;
     uint64_t deadline_ms = 0;
@@ -274,7 +286,7 @@ class Node {
   void finish_edit(ControlPtr control, const Status& status, const std::string& code);
 
   // node_admission.cpp
-  // A call of cluster.add, and until when it waits for the role.
+  // A cluster.add request, with its deadline for the node to reach its role.
   struct AddCall {
     ControlPtr control;
     Admission admission;
@@ -333,8 +345,8 @@ class Node {
   std::string slow_disk() const;
   std::string missing_quorum() const;
   struct MissingLeader {
-    std::string check;  // the health check that fails for it
-    std::string why;    // with the remedy; empty: there is a leader
+    std::string check;  // name of the failing health check
+    std::string why;    // includes the remedy; empty if there is a leader
   };
   MissingLeader missing_leader() const;
   void log_missing_leader(const std::string& why, uint64_t now_ms);
@@ -360,30 +372,30 @@ class Node {
   Bootstrap bootstrap_;
   wire::ClusterId new_cluster_;
   uint64_t cluster_heard_ms_ = 0;  // when an empty node last had a leader or joined a cluster
-  std::string no_cluster_;         // the reason why an empty node belongs to no cluster yet
+  std::string no_cluster_;         // why an empty node has no cluster yet
   SilentMembers silent_{options_.step_ms_max};
-  bool removes_silent_ = false;  // a removal is under way
-  bool member_missing_ = false;  // at the last look
-  bool searching_ = false;       // for such members, at every address that this node knows
+  bool removes_silent_ = false;  // a removal is in progress
+  bool member_missing_ = false;  // at the last check
+  bool searching_ = false;       // for missing members, at every known address
   uint64_t last_search_ms_ = 0;
   MembershipManager manager_;
-  std::vector<AddCall> moves_;  // of members, until they answer at their new addresses
+  std::vector<AddCall> moves_;  // wait for the member to respond at its new address
   CompactionPolicy compaction_;
   HistoryRetention retention_;
   bool compaction_proposed_ = false;
   LeaseClock lease_clock_{options_.step_ms_max};
-  raft::Term leases_led_in_;  // the term in which the clock began to count
+  raft::Term leases_led_in_;  // the term in which lease_clock_ started
   uint64_t lease_ends_under_way_ = 0;
   uint64_t lease_seed_;
-  // Calls whose answer comes from another thread, so that a stop or their deadline can end them.
+  // Requests whose result comes from another thread. They are kept here so that a shutdown or their
+  // deadline can fail them.
   struct HeldCall {
     ControlPtr control;
-    Status late;  // what they end with at their deadline; OK: what they wait for ends in time
+    Status late;  // the error at the deadline; OK if the awaited operation has its own timeout
   };
   std::map<uint64_t, HeldCall> held_calls_;
   uint64_t last_held_call_ = 0;
-  // Calls of admin.snapshot, by the number under which they are held, and the state that they wait
-  // for to be durable.
+  // An admin.snapshot request: its key in held_calls_, and the state that must become durable.
   struct SnapshotCall {
     uint64_t number = 0;
     raft::LogId at;
@@ -395,13 +407,13 @@ class Node {
 
   AppliedReport applied_;
   raft::LogId state_durable_;
-  uint32_t level_proposed_ = 0;  // a command to raise the feature level is under way; 0: none
-  uint64_t last_token_;          // of our questions for read indexes; starts anew in every life
+  uint32_t level_proposed_ = 0;  // level of the RaiseLevel in flight; 0: none
+  uint64_t last_token_;          // for read index requests; differs after every restart
   LogClock log_clock_;
   raft::NodeId known_leader_;
   bool dialing_stale_ = true;
   bool view_unsettled_ = false;            // published while a configuration was not committed
-  std::vector<raft::NodeId> unreachable_;  // to be told to raft at the next flush
+  std::vector<raft::NodeId> unreachable_;  // reported to Raft at the next flush
 
   bool sync_running_ = false;
   uint64_t compacted_ms_ = 0;  // when the log was last compacted as far as possible
@@ -413,13 +425,13 @@ class Node {
   uint64_t holdings_saved_ms_ = 0;
   uint64_t last_greeting_ms_ = 0;
   uint64_t next_resubmit_ms_ = 0;
-  std::string no_leader_;  // the reason at the last tick, and since when it is the same
+  std::string no_leader_;  // the reason at the last tick, and when it last changed
   uint64_t no_leader_since_ms_ = 0;
   bool no_leader_logged_ = false;
 
   std::function<void(Status)> install_decided_;
 
-  // The caller that waits for a transfer of leadership.
+  // A request that waits for a leadership transfer.
   struct Transfer {
     ControlPtr control;
     raft::NodeId target;
@@ -427,8 +439,8 @@ class Node {
   };
   Transfer transfer_;
 
-  // Requests of other nodes that are being served here.  Their ends may run on other threads, so
-  // the budget is given back through the executor: respond() runs there.
+  // Requests in progress that other nodes forwarded here. They may complete on other threads, so
+  // the budget is released on the executor, where respond() also runs.
   uint64_t forwarded_requests_ = 0;
   uint64_t forwarded_bytes_ = 0;
 

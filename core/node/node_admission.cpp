@@ -1,4 +1,4 @@
-// The verb cluster.add: admits a node, or gives a member another address or role.
+// The verb cluster.add: admits a node, or changes a member's address or role.
 #include <algorithm>
 #include <utility>
 
@@ -10,15 +10,15 @@
 namespace kvstore::node {
 namespace {
 
-// So long a node may still be refused after it was admitted.
+// A node may still be rejected for this long after its admission.
 constexpr uint64_t kStaleRefusalMs = 1'000;
-// Members that move at a time.
+// Limit on concurrent address changes.
 constexpr size_t kMovesMax = MembershipManager::kQueueMax;
 
 std::string no_answer(const std::string& name, const std::string& address) {
   return fmt::format(
-      "no kvstore node answers at {}: start '{}' there, or give the address of its --bind-address, "
-      "not that of its HTTP port",
+      "no kvstore node responds at {}: start '{}' there, or specify its --bind-address instead of "
+      "its HTTP port",
       address, name);
 }
 
@@ -39,32 +39,31 @@ void Node::control_add(ControlPtr control) {
   if (!args.error().empty()) {
     return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
   }
-  // A little before the caller's own deadline, so that the answer says how far it got.
+  // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ports_.clock->now_ms();
   const uint64_t left_ms = control->deadline_ms > now_ms ? control->deadline_ms - now_ms : 0;
   call.role_deadline_ms = now_ms + std::min(timeout_ms, left_ms - left_ms / 10);
   call.control = std::move(control);
   const MemberInfo* member = membership_.find_name(wanted.name);
-  // An address that is malformed or taken is refused without asking anybody.
+  // A malformed or taken address is rejected without contacting any node.
   const bool moves = member != nullptr && member->address != wanted.address &&
                      Membership(membership_).move(member->id, wanted.address).is_ok();
   if (!moves || (member->id == identity_.id && wanted.address == identity_.raft_address))
     return admit(std::move(call));
   if (member->id == identity_.id) {
-    return refuse(call.control.get(),
-                  fmt::format("'{}' leads and announces the address {}: restart it with the new "
-                              "one first",
-                              wanted.name, identity_.raft_address));
+    return refuse(call.control.get(), fmt::format("'{}' is the leader and advertises the address "
+                                                  "{}: restart it with the new address first",
+                                                  wanted.name, identity_.raft_address));
   }
   if (moves_.size() >= kMovesMax)
-    return call.control->finish(Code::kBusy, "too many members change their addresses");
+    return call.control->finish(Code::kBusy, "too many address changes are in progress");
   peers_.hang_up(provisional_id(wanted.address));
   dialing_stale_ = true;
   moves_.push_back(std::move(call));
 }
 
-// A member's address changes once the member itself answers at the new one.  Otherwise a mistyped
-// name would cut a healthy member off.
+// A member's address changes only once the member responds at the new one. Otherwise a typo would
+// cut off a healthy member.
 void Node::check_moves(uint64_t now_ms) {
   if (!moves_.empty()) dialing_stale_ = true;
   for (AddCall& call : std::exchange(moves_, {})) {
@@ -79,11 +78,12 @@ void Node::check_moves(uint64_t now_ms) {
     } else if (answered || now_ms >= call.role_deadline_ms) {
       const PeerInfo* other = answered ? peers_.find(dialed->found) : nullptr;
       const std::string why =
-          other != nullptr ? fmt::format("'{}' answers at {}", other->hello.name, wanted.address)
+          other != nullptr ? fmt::format("'{}' responds at {}", other->hello.name, wanted.address)
           : answered       ? dialed->refused.message()
                            : no_answer(wanted.name, wanted.address);
-      refuse(call.control.get(), fmt::format("'{}' is a member already and stays at {}: {}",
-                                             wanted.name, member->address, why));
+      refuse(call.control.get(),
+             fmt::format("'{}' is already a member and keeps the address {}: {}", wanted.name,
+                         member->address, why));
     } else {
       moves_.push_back(std::move(call));
     }
@@ -91,7 +91,7 @@ void Node::check_moves(uint64_t now_ms) {
 }
 
 void Node::admit(AddCall call) {
-  // A refusal of before may be out of date.
+  // An earlier rejection may be out of date.
   const MemberInfo* known = membership_.find_name(call.admission.name);
   const raft::NodeId id = known != nullptr ? known->id : provisional_id(call.admission.address);
   if (const Dialed* dialed = peers_.dialed(id); dialed != nullptr && !dialed->refused.is_ok()) {
@@ -130,7 +130,7 @@ void Node::admit(AddCall call) {
       });
 }
 
-// The reason why this member or admitted node does not take part.
+// Returns why this member or admitted node is not participating.
 Obstacle Node::obstacle_of(const std::string& name) const {
   const MemberInfo* member = membership_.find_name(name);
   const Admission* admission = membership_.find_admission(name);
@@ -140,17 +140,17 @@ Obstacle Node::obstacle_of(const std::string& name) const {
   const raft::NodeId id = member != nullptr ? member->id : provisional_id(address);
   const std::vector<raft::NodeId> reverted = raft_->reverted_members();
   if (std::find(reverted.begin(), reverted.end(), id) != reverted.end()) {
-    return {fmt::format("an old copy of the disk of '{0}' was put back: remove '{0}', empty its "
+    return {fmt::format("'{0}' was restored from an old copy of its disk: remove '{0}', empty its "
                         "data directory and add it again",
                         name),
             true};
   }
   const PeerInfo* peer = peers_.find(id);
   const Dialed* dialed = peers_.dialed(id);
-  const bool found = dialed != nullptr && dialed->found;  // the rest takes a moment
+  const bool found = dialed != nullptr && dialed->found;  // it will join shortly
   if (found || (peer != nullptr && peer->connected)) return {};
   if (dialed == nullptr || dialed->refused.is_ok()) return {no_answer(name, address), false};
-  // An admitted node may have been asked before this node knew of its admission.
+  // NOT_FOUND is temporary: the handshake may have happened before this node knew of the admission.
   return {dialed->refused.message(), dialed->refused.code() != Code::kNotFound};
 }
 

@@ -13,22 +13,23 @@ constexpr uint64_t kForgetClusterMs = 5'000;
 
 }  // namespace
 
-// This node cannot have acknowledged anything, whatever node.json says.
+// An empty node cannot have acknowledged anything, regardless of node.json.
 bool Node::is_empty() const {
   return applied_.index.value == 0 && raft_->log().last().index.value == 0 && !install_decided_;
 }
 
-// Creates a cluster if this node has no data and may do so; otherwise notes the reason to wait.
+// Creates a cluster if this node is empty and allowed to. Otherwise records why it is waiting.
 void Node::seek_cluster(uint64_t now_ms) {
   no_cluster_.clear();
   if (!is_empty() || raft_->leader()) {
     cluster_heard_ms_ = now_ms;
     return;
   }
-  // It voted or was about to join, and heard nothing more.  Its id and its vote are kept.
+  // The node voted or began to join, then lost contact. It keeps its id and its vote.
   if (identity_.joined()) {
     if (now_ms - cluster_heard_ms_ < kForgetClusterMs) return;
-    KVS_LOG(kInfo, "node", "cluster={} does not answer, and this node has no data of it",
+    KVS_LOG(kInfo, "node",
+            "leaving cluster={}: it does not respond, and this node has no data from it",
             cluster_id_text(identity_.cluster));
     identity_.cluster = {};
     publish_view();
@@ -41,13 +42,13 @@ void Node::seek_cluster(uint64_t now_ms) {
   if (!decision.voters.empty()) return create_cluster(decision.voters);
   no_cluster_ = std::move(decision.waiting);
   if (!no_cluster_.empty()) return;
-  no_cluster_ = "this node belongs to no cluster";
+  no_cluster_ = "this node does not belong to a cluster";
   if (!peers_.refusal().empty()) {
-    no_cluster_ += "; a peer says: " + peers_.refusal();
+    no_cluster_ += "; a peer reports: " + peers_.refusal();
   } else if (!options_.initial_members.empty()) {
     no_cluster_ += fmt::format(
-        ", and its name '{0}' is not in its initial_members: correct one of the two, or add it "
-        "with 'kvstore-client member add {0} {1}' on a member",
+        ", and its name '{0}' is not in its initial_members: correct the name or the list, or add "
+        "it with 'kvstore-client member add {0} {1}' on a member",
         identity_.name, identity_.raft_address);
   } else {
     no_cluster_ += fmt::format(
@@ -59,13 +60,13 @@ void Node::seek_cluster(uint64_t now_ms) {
   for (const std::string& address : options_.peers) {
     if (!peers_.contacts().contains(provisional_id(address))) silent.push_back(address);
   }
-  if (!silent.empty()) no_cluster_ += fmt::format("; no answer from {}", fmt::join(silent, ", "));
+  if (!silent.empty()) no_cluster_ += fmt::format("; no response from {}", fmt::join(silent, ", "));
 }
 
-// The first entry of the log is the configuration.  It is taken like one from the leader of an
-// earlier term, so that consensus needs no other way to begin.
+// The first log entry is the configuration. It is delivered as if it came from the leader of an
+// earlier term, so that Raft needs no separate bootstrap path.
 void Node::create_cluster(const std::vector<MemberInfo>& voters) {
-  // A crash between the two leaves an empty node, which begins again.
+  // A crash between saving the cluster id and the entry leaves an empty node, which starts over.
   if (!adopt(new_cluster_)) return;
   raft::Entry entry;
   entry.id = {raft_->term() + 1, {1}};
@@ -82,7 +83,8 @@ void Node::create_cluster(const std::vector<MemberInfo>& voters) {
   step(raft::Campaign{});
   std::string names;
   for (const MemberInfo& m : voters) names += (names.empty() ? "" : ", ") + m.name;
-  KVS_LOG(kInfo, "node", "created cluster={} of {}", cluster_id_text(identity_.cluster), names);
+  KVS_LOG(kInfo, "node", "created cluster={} with voters {}", cluster_id_text(identity_.cluster),
+          names);
 }
 
 }  // namespace kvstore::node

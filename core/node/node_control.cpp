@@ -24,7 +24,7 @@ bool is_leader_verb(const std::string& verb) {
          verb == "admin.compact" || verb == "admin.bump-revision" || verb.starts_with("lease.");
 }
 
-// The code of a failed membership edit, unless the edit named one.
+// Returns the default error code for a failed membership edit.
 const char* edit_code(Code code) {
   switch (code) {
     case Code::kNotFound:
@@ -78,7 +78,7 @@ void Node::control(ControlPtr control) {
   }
 }
 
-// Serves a verb that needs the leader, which this node is.
+// Executes a leader-only verb. Requires that this node is the leader.
 void Node::execute(ControlPtr control) {
   if (control->verb == "cluster.add") {
     control_add(std::move(control));
@@ -103,14 +103,14 @@ void Node::execute(ControlPtr control) {
   }
 }
 
-// Checks that a majority of the remaining voters is alive and can go on writing: they answer a
-// heartbeat that was sent after the request, and hold what was committed by then.
-// BUSY until enough have answered or an election timeout is over.
+// Checks that a majority of the remaining voters can continue to commit. They must acknowledge a
+// heartbeat sent after the request, and have everything that was committed by then. Returns BUSY
+// until enough have responded or an election timeout has passed.
 Status Node::check_voters(const raft::Configuration& wanted, VoterCheck* check,
                           std::string* code) const {
   if (wanted.voter_count() == raft_->configuration().voter_count()) return Status::ok();
   *code = "quorum_loss";
-  if (wanted.voter_count() == 0) return {Code::kConflict, "the last voter has to keep its vote"};
+  if (wanted.voter_count() == 0) return {Code::kConflict, "cannot remove or demote the last voter"};
   const uint64_t now_ms = ports_.clock->now_ms();
   if (check->round == 0) {
     check->round = raft_->read_round() + 1;
@@ -122,9 +122,10 @@ Status Node::check_voters(const raft::Configuration& wanted, VoterCheck* check,
     code->clear();
     return Status::ok();
   }
-  if (now_ms < check->deadline_ms) return {Code::kBusy, "the remaining voters are being asked"};
+  if (now_ms < check->deadline_ms)
+    return {Code::kBusy, "waiting for the remaining voters to respond"};
   return {Code::kConflict,
-          fmt::format("only {} of the {} remaining voters answer and are up to date, fewer than "
+          fmt::format("only {} of the {} remaining voters are reachable and up to date, fewer than "
                       "their quorum of {}: {}",
                       ready, wanted.voter_count(), wanted.quorum(), check->remedy)};
 }
@@ -162,7 +163,7 @@ void Node::control_remove(ControlPtr control) {
       });
 }
 
-// Ends a call whose membership edit was not made, or passes it on to the next leader.
+// Fails a request whose membership edit was not made, or forwards it to the next leader.
 void Node::finish_edit(ControlPtr control, const Status& status, const std::string& code) {
   if (status.code() == Code::kNotLeader && control->may_forward)
     return serve_elsewhere(std::move(control));
@@ -171,8 +172,8 @@ void Node::finish_edit(ControlPtr control, const Status& status, const std::stri
   control->finish(status.code(), status.message(), name.empty() ? "" : code_json(name));
 }
 
-// A leader that removes itself is cut off as soon as the others know, often before its answer is
-// read; but then the outcome is known here.
+// A leader that removes itself is disconnected as soon as the others learn of it, often before its
+// response arrives. In that case the local configuration shows the outcome.
 void Node::settle_removals() {
   if (forwards_.size() == 0 || raft_->configuration_change_pending()) return;
   std::vector<ControlPtr> done =
@@ -204,17 +205,17 @@ void Node::control_transfer(ControlPtr control) {
     return;
   }
   if (transfer_.control) {
-    control->finish(Code::kBusy, "another transfer of leadership is under way",
+    control->finish(Code::kBusy, "another leadership transfer is in progress",
                     code_json("change_in_progress"));
     return;
   }
-  // Writes wait during a transfer, in vain if nobody takes over.
+  // Writes block during a transfer, so do not start one that cannot succeed.
   const std::vector<raft::PeerStatus> peers = raft_->peers();
   const bool ready = std::any_of(peers.begin(), peers.end(), [&](const raft::PeerStatus& peer) {
     return peer.id == target->id && peer.recently_active && !peer.reverted;
   });
   if (!ready) {
-    control->finish(Code::kConflict, "'" + name + "' does not answer and cannot lead",
+    control->finish(Code::kConflict, "'" + name + "' does not respond and cannot become leader",
                     code_json("no_contact"));
     return;
   }
@@ -222,18 +223,18 @@ void Node::control_transfer(ControlPtr control) {
   step(raft::TransferLeadership{target->id});
 }
 
-// Answers the caller of a transfer once it is known who leads.
+// Completes a transfer request once the new leader is known.
 void Node::check_transfer() {
   if (!transfer_.control) return;
   Control& control = *transfer_.control;
   if (raft_->leader() == transfer_.target) {
     control.finish(Code::kOk, {}, json{{"node_id", transfer_.name}}.dump());
   } else if (leads() && !raft_->transferring()) {
-    control.finish(Code::kTimeout, "'" + transfer_.name + "' did not take leadership over");
+    control.finish(Code::kTimeout, "'" + transfer_.name + "' did not take over as leader");
   } else if (!leads() && raft_->leader()) {
     control.finish(Code::kConflict, "another node became leader");
   } else if (ports_.clock->now_ms() >= control.deadline_ms) {
-    control.finish(Code::kIndeterminate, "it is not known yet who leads");
+    control.finish(Code::kIndeterminate, "the new leader is not known yet");
   } else {
     return;
   }

@@ -1,4 +1,4 @@
-// Comparing the states of all members at one place in the log: the verb admin.hash.
+// The verb admin.hash: compares the states of all members at the same log index.
 #include <map>
 #include <utility>
 
@@ -18,7 +18,7 @@ namespace kvstore::node {
 using nlohmann::json;
 using nlohmann::ordered_json;
 
-// Answers of the members so far; the last one ends the call.
+// The responses collected so far. The last response completes the request.
 struct Node::HashComparison {
   ControlPtr control;
   raft::LogId at;
@@ -43,7 +43,7 @@ void Node::control_hash_at(ControlPtr control) {
 
 void Node::control_hash(ControlPtr control) {
   if (comparison_) {
-    control->finish(Code::kBusy, "another comparison of hashes is under way");
+    control->finish(Code::kBusy, "another hash comparison is in progress");
     return;
   }
   comparison_ = std::make_shared<HashComparison>();
@@ -53,7 +53,7 @@ void Node::control_hash(ControlPtr control) {
   checkpoint->may_forward = false;
   comparison_->control = std::move(control);
   checkpoint->done = Completion<ProposalOutcome>([this](ProposalOutcome&& outcome) {
-    // It ends on the apply thread.
+    // The completion runs on the apply thread.
     ports_.executor->post([this, outcome = std::move(outcome)] { compare_hashes(outcome); });
   });
   std::vector<ProposalPtr> one;
@@ -71,7 +71,8 @@ void Node::compare_hashes(const ProposalOutcome& checkpoint) {
   comparison->at = checkpoint.at;
   const std::vector<MemberInfo> members = membership_.members();
   comparison->outstanding = members.size();
-  // A little before the caller's own deadline, so that the answer names who did not answer.
+  // Finish shortly before the caller's deadline, so that the response can name unresponsive
+  // members.
   const uint64_t now_ms = ports_.clock->now_ms();
   const uint64_t left_ms =
       comparison->control->deadline_ms - std::min(now_ms, comparison->control->deadline_ms);
@@ -94,7 +95,7 @@ void Node::compare_hashes(const ProposalOutcome& checkpoint) {
   }
 }
 
-// Sends a verb that any member serves to this one.
+// Sends `member` a verb that does not require the leader.
 void Node::ask_member(raft::NodeId member, ControlPtr control) {
   const uint64_t now_ms = ports_.clock->now_ms();
   const uint64_t timeout_ms = control->deadline_ms - std::min(now_ms, control->deadline_ms);
@@ -131,22 +132,22 @@ void Node::finish_comparison(HashComparison* comparison) {
   const bool differ = counts.size() > 1;
   if (differ) {
     ++counters_.state_divergences;
-    KVS_LOG(kError, "node", "the states of members differ at index {}: {}",
-            comparison->at.index.value, text_of(members));
+    KVS_LOG(kError, "node", "member states differ at index {}: {}", comparison->at.index.value,
+            text_of(members));
   }
   ordered_json out{{"index", comparison->at.index.value},
                    {"term", comparison->at.term.value},
                    {"agree", nullptr},
                    {"complete", unknown == 0},
                    {"members", std::move(members)}};
-  if (differ || known > 1) out["agree"] = !differ;  // one alone agrees with nobody
+  if (differ || known > 1) out["agree"] = !differ;  // agreement needs at least two hashes
   if (comparison_.get() == comparison) comparison_.reset();
   comparison->control->finish(Code::kOk, {}, text_of(out));
 }
 
 void Node::end_comparison(Code code, const std::string& message) {
   std::shared_ptr<HashComparison> comparison = std::exchange(comparison_, nullptr);
-  // With members asked, their answers, which all come, end it.
+  // If requests to members are outstanding, their completions always run and finish the comparison.
   if (comparison && comparison->outstanding == 0) comparison->control->finish(code, message);
 }
 

@@ -1,4 +1,4 @@
-// Giving up old history: automatically on the leader, and by the verbs admin.compact and
+// History compaction: automatic on the leader, and through the verbs admin.compact and
 // admin.bump-revision.
 #include <algorithm>
 #include <utility>
@@ -13,7 +13,7 @@ namespace {
 
 constexpr uint64_t kCompactDeadlineMs = 60'000;
 
-// The revision that the call names; 0 when it names none and was refused.
+// Returns the `revision` argument. If it is missing or invalid, fails the request and returns 0.
 uint64_t take_revision(Control* control) {
   JsonFields args(control->json);
   const uint64_t revision = args.number("revision", 0);
@@ -32,7 +32,7 @@ HistoryState Node::history_state() const {
           applied_.oldest_change, applied_.history_bytes};
 }
 
-// One command at a time: the next one is due when this one was applied here.
+// Proposes one command at a time: the next one waits until the previous one is applied locally.
 void Node::maybe_compact_history() {
   if (compaction_proposed_ || draining_ || !leads() || !raft_->leader_ready()) return;
   retention_.set_bytes_max(history_bytes_max());
@@ -57,7 +57,7 @@ void Node::control_compact(ControlPtr control) {
     } else if (outcome.code != Code::kOk) {
       asked.finish(outcome.code, outcome.message);
     } else {
-      // What was given up before may not be reported yet.
+      // The applied report may not include the latest compaction yet.
       const kv::OpResult& removed = outcome.result.ops.front();
       asked.finish(Code::kOk, {},
                    nlohmann::ordered_json{

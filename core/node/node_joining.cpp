@@ -12,8 +12,8 @@ constexpr uint64_t kRemovalTimeoutMs = 10'000;
 
 }  // namespace
 
-// The leader makes a node that showed its id a learner: one that was admitted, one whose name may
-// join, or an empty one in place of a member that has been silent for long.
+// On the leader, adds a node as a learner once a handshake has shown its id. The node must be
+// admitted, match `membership.admit`, or be an empty replacement for a long-silent member.
 void Node::bind_newcomer(const wire::Hello& hello) {
   const raft::NodeId id{hello.node};
   if (!leads() || membership_.is_removed(id) || membership_.find(id) != nullptr) return;
@@ -40,7 +40,7 @@ void Node::bind_newcomer(const wire::Hello& hello) {
         if (replaced) {
           if (membership->find(replaced) == nullptr) return Status(Code::kNotFound, "was removed");
           if (silent_.silent_ms(replaced) < options_.membership.replace_ms)
-            return Status(Code::kConflict, "the member answers again");
+            return Status(Code::kConflict, "the member is responding again");
           configuration->remove(replaced);
           membership->remove(replaced);
         }
@@ -69,9 +69,9 @@ void Node::remove_silent(uint64_t now_ms) {
   manager_.enqueue(
       [this, id, check](Membership* membership, raft::Configuration* configuration) {
         if (configuration->voter_count() <= SilentMembers::kVotersMin)
-          return Status(Code::kConflict, "too few voters would be left");
+          return Status(Code::kConflict, "too few voters would remain");
         if (silent_.silent_ms(id) < options_.membership.remove_silent_ms)
-          return Status(Code::kConflict, "the member answers again");
+          return Status(Code::kConflict, "the member is responding again");
         configuration->remove(id);
         membership->remove(id);
         std::string code;
@@ -80,12 +80,12 @@ void Node::remove_silent(uint64_t now_ms) {
       now_ms + kRemovalTimeoutMs,
       [this, id](const Status& status) {
         removes_silent_ = false;
-        KVS_LOG(kWarn, "node", "removing the silent member id={:016x}: {}", id.value,
+        KVS_LOG(kWarn, "node", "removing unresponsive member id={:016x}: {}", id.value,
                 status.to_string());
       });
 }
 
-// A node reached this member at another address than that in the configuration.
+// Handles a report that a member was reached at an address other than its configured one.
 void Node::control_moved(ControlPtr control) {
   JsonFields args(control->json);
   const std::string name = args.string("node_id"), address = args.string("address");

@@ -1,8 +1,8 @@
-// Leases: their end, decided by the leader's clock, and the verbs lease.*.
+// Lease expiry, which the leader's clock decides, and the verbs lease.*.
 //
-// A keep-alive is answered after a read round: the round shows that no other node led after the
-// question came, so a later leader gives the lease its full time from then on, and an end that was
-// proposed before is applied by then.
+// A keep-alive is acknowledged after a read round. The round proves that this node was still the
+// leader after the request arrived. Any later leader therefore restarts the full TTL after that
+// point, and any LeaseEnd proposed earlier has been applied.
 #include <algorithm>
 #include <utility>
 
@@ -22,13 +22,13 @@ namespace {
 using nlohmann::ordered_json;
 
 constexpr uint64_t kEndDeadlineMs = 60'000;
-// Commands under way that end leases, each with up to kLeaseEndMax of them and kLeaseEndKeysMax
-// keys.  Two keep the apply thread busy without a pause; a write waits for two of them at most.
+// Limit on LeaseEnd commands in flight. Each covers up to kLeaseEndMax leases and kLeaseEndKeysMax
+// keys. Two are enough to keep the apply thread busy, and a write waits for at most two.
 constexpr uint64_t kEndsUnderWayMax = 2;
 constexpr uint64_t kListMax = 1'000;
 constexpr uint64_t kKeysMax = 1'000;
 
-// The code of the document that goes with a refusal; null: none.
+// Returns the code for the error document, or null if there is none.
 const char* refusal_code(Code code) {
   switch (code) {
     case Code::kNotFound:
@@ -42,7 +42,7 @@ const char* refusal_code(Code code) {
   }
 }
 
-// The lease's id among the arguments.
+// Returns the lease id argument.
 Result<uint64_t> required_id(const Control& control) {
   JsonFields args(control.json);
   const uint64_t id = args.number("id", 0);
@@ -63,7 +63,7 @@ void Node::apply_leases(const kv::LeaseChanges& changes) {
   lease_clock_.apply(changes);
 }
 
-// Once for each term in which this node leads.
+// Restarts the lease clock once per term in which this node is the leader.
 void Node::maybe_begin_leases() {
   if (!leads() || leases_led_in_ == raft_->term()) return;
   leases_led_in_ = raft_->term();
@@ -71,8 +71,8 @@ void Node::maybe_begin_leases() {
   lease_clock_.begin_leading();
 }
 
-// On each tick, and whenever something was applied: the next piece of a lease with many keys need
-// not wait for a tick.
+// Runs on each tick and after each apply, so that the next batch of a lease with many keys does not
+// wait for a tick.
 void Node::maybe_end_leases(uint64_t now_ms) {
   maybe_begin_leases();
   lease_clock_.advance(now_ms);
@@ -96,12 +96,12 @@ void Node::end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms) {
 
 void Node::on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
                            const ProposalOutcome& outcome) {
-  // What was applied is reported by the state; what may still be applied keeps its
-  // leases from living on.
+  // The state machine reports commands that were applied. While a command may still be applied, its
+  // leases must not be renewed.
   const bool applied = outcome.at.index != raft::Index{};
   if (!applied && outcome.committed == Committed::kNo && term == leases_led_in_)
     lease_clock_.end_not_proposed(due);
-  // What was refused waits for the next tick.
+  // A rejected command is retried on the next tick.
   if (outcome.code == Code::kOk) maybe_end_leases(ports_.clock->now_ms());
 }
 
@@ -114,7 +114,7 @@ void Node::propose_internal(const kv::Command& command, uint64_t deadline_ms,
   proposal->may_forward = false;
   proposal->done = Completion<ProposalOutcome>([executor = ports_.executor,
                                                 done = std::move(done)](ProposalOutcome&& outcome) {
-    // It ends on the apply thread.
+    // The completion runs on the apply thread.
     executor->post([done, outcome = std::move(outcome)]() mutable { done(std::move(outcome)); });
   });
   std::vector<ProposalPtr> one;
@@ -122,7 +122,7 @@ void Node::propose_internal(const kv::Command& command, uint64_t deadline_ms,
   propose_local(std::move(one));
 }
 
-// ---- calls that wait for a read round or an entry; a stop ends what is left
+// ---- requests that wait for a read round or an entry; a shutdown fails the remaining ones
 
 uint64_t Node::hold_call(ControlPtr control, Status late) {
   held_calls_.emplace(++last_held_call_, HeldCall{std::move(control), std::move(late)});
@@ -153,8 +153,8 @@ void Node::fail_held_calls(Code code, const std::string& message) {
   for (auto& [number, call] : std::exchange(held_calls_, {})) call.control->finish(code, message);
 }
 
-// Calls `serve` once this node is known to have led after the call came, with everything applied
-// that was committed before.
+// Calls `serve` once this node has confirmed that it was the leader after the request arrived, and
+// has applied everything committed before that.
 void Node::confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr)) {
   auto read = std::make_unique<Read>();
   read->deadline_ms = control->deadline_ms;
@@ -177,7 +177,7 @@ void Node::confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr)) 
   reads_.add(std::move(read), applied_.revision);
 }
 
-// A call that certainly had no effect, since this node does not lead any more or hands over.
+// Redirects a request that had no effect because this node lost or is transferring leadership.
 void Node::serve_elsewhere(ControlPtr call) {
   if (call->may_forward)
     forwards_.wait_for_leader(std::move(call));
@@ -185,7 +185,7 @@ void Node::serve_elsewhere(ControlPtr call) {
     call->finish(Code::kNotLeader, "this node is not the leader");
 }
 
-// Ends a call that was not done.
+// Fails a lease request and counts the reason.
 void Node::refuse_lease_call(ControlPtr control, Code code, const std::string& message) {
   LeaseRefusals& refusals = counters_.lease_refusals;
   refusals.not_found += code == Code::kNotFound ? 1 : 0;
@@ -214,7 +214,7 @@ void Node::execute_lease(ControlPtr control) {
   }
 }
 
-// A number that hardly any other lease has; the state machine refuses one that is taken.
+// Returns an id that is very unlikely to be in use. The state machine rejects duplicates.
 uint64_t Node::choose_lease_id() {
   lease_seed_ += 0x9e3779b97f4a7c15u;
   uint64_t x = lease_seed_;
@@ -259,7 +259,7 @@ void Node::control_lease_revoke(ControlPtr control) {
   revoke_lease(hold_call(std::move(control)), *id, 0);
 }
 
-// Proposes the end again until no key is left.
+// Proposes LeaseEnd repeatedly until no key is left.
 void Node::revoke_lease(uint64_t number, uint64_t id, uint64_t deleted) {
   const uint64_t deadline_ms = held_calls_.at(number).control->deadline_ms;
   auto done = [this, number, id, deleted](ProposalOutcome&& outcome) {
@@ -267,21 +267,23 @@ void Node::revoke_lease(uint64_t number, uint64_t id, uint64_t deleted) {
     const bool ok = outcome.code == Code::kOk;
     const uint64_t count = deleted + (ok ? outcome.result.ops.front().count : 0);
     if (waits && ok && outcome.result.ops.front().more) return revoke_lease(number, id, count);
-    // What is left of it ends like a lease whose time is over.
+    // Any remaining keys are deleted as for an expired lease.
     lease_clock_.release(id);
     ControlPtr call = take_call(number);
     if (!call) return;
-    // Once it was begun the leader ends the lease by itself, which may come first.
+    // Once revocation has begun, the leader continues it automatically and may finish first.
     if (ok || (deleted != 0 && outcome.code == Code::kNotFound)) {
       ++counters_.leases_revoked;
       call->finish(Code::kOk, {},
                    ordered_json{{"id", id}, {"revoked", true}, {"deleted", count}}.dump());
     } else if (deleted != 0) {
-      // The next leader goes on.  To say that nothing was done, or to ask it, which may find the
-      // lease gone, would be wrong.
+      // The next leader continues the revocation. Reporting "no effect" would be wrong. So would
+      // forwarding the request, because that leader may find the lease already gone.
       call->finish(
           Code::kIndeterminate,
-          fmt::format("lease {} ends: {} of its keys are deleted, the rest follows", id, deleted));
+          fmt::format(
+              "lease {} is being revoked: {} of its keys are deleted, and the rest will follow", id,
+              deleted));
     } else if (outcome.code == Code::kNotLeader) {
       serve_elsewhere(std::move(call));
     } else {
@@ -325,8 +327,8 @@ void Node::control_lease_get(ControlPtr control) {
   const std::optional<LeaseClock::Lease> lease = lease_clock_.find(id);
   if (status && (!lease || lease->ends)) status = kv::lease_not_found(id);
   if (!status) return refuse_lease_call(std::move(control), status.code(), status.message());
-  const uint64_t number = hold_call(
-      std::move(control), {Code::kTimeout, "the keys of the lease could not be read in time"});
+  const uint64_t number =
+      hold_call(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ports_.state->read_lease_keys(id, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
     ports_.executor->post([this, number, lease, keys = std::move(keys)] {
       ControlPtr call = take_call(number);

@@ -1,4 +1,4 @@
-// The feature level of the cluster: who supports what, and the command that raises it.
+// The cluster's feature level: checks what the members support, and raises the level.
 #include <algorithm>
 
 #include <fmt/format.h>
@@ -20,7 +20,7 @@ void append(std::string* list, const std::string& item) {
 
 }  // namespace
 
-// The log holds the first configuration and no-ops alone.
+// Returns true if the log contains only the first configuration and no-ops.
 bool Node::cluster_is_new() const {
   const raft::RaftLog& log = raft_->log();
   if (applied_.newest_time_ms != 0 || log.base().index != raft::Index{0}) return false;
@@ -31,9 +31,9 @@ bool Node::cluster_is_new() const {
                      [](const raft::Entry& e) { return e.kind == raft::EntryKind::kNoop; });
 }
 
-// The highest level that every member supports.  A member that is not connected may be replaced by
-// an older version before it returns, so it counts as one that supports the current level alone. In
-// a new cluster it is passed over: one dead node must not delay the first command.
+// Returns the highest level that every member supports. A disconnected member may be downgraded
+// before it returns, so it is assumed to support only the current level. A new cluster ignores
+// disconnected members, because one dead node must not delay the first command.
 uint32_t Node::supported_by_all() const {
   const bool is_new = cluster_is_new();
   uint32_t level = options_.feature_level_max;
@@ -59,7 +59,7 @@ void Node::maybe_raise_level() {
   level_proposed_ = level;
   propose_internal(kv::RaiseLevel{level}, ports_.clock->now_ms() + kRaiseDeadlineMs,
                    [this](ProposalOutcome&& outcome) {
-                     // Otherwise the report of the state ends it.
+                     // On success, on_level() resets it.
                      if (outcome.code != Code::kOk) level_proposed_ = 0;
                    });
 }
@@ -87,7 +87,7 @@ void Node::limit_appends() {
       std::min(options_.raft.append_bytes_max, payload_bytes_max(applied_.feature_level)));
 }
 
-// UNSUPPORTED, naming the members that are in the way, when the cluster is below `level`.
+// Returns UNSUPPORTED if the cluster is below `level`. The message names the members responsible.
 Status Node::check_level(uint32_t level) const {
   if (applied_.feature_level >= level) return Status::ok();
   std::string old, unknown;
@@ -107,7 +107,7 @@ Status Node::check_level(uint32_t level) const {
                         "upgrade {}",
                         level, applied_.feature_level, old)};
   }
-  if (!leads()) return Status::ok();  // the leader knows better
+  if (!leads()) return Status::ok();  // let the leader decide
   if (!unknown.empty()) {
     return {Code::kUnsupported,
             fmt::format("this request needs feature level {}, and the cluster has level {} until "
@@ -117,13 +117,13 @@ Status Node::check_level(uint32_t level) const {
   return {Code::kBusy, fmt::format("the cluster is being raised to feature level {}", level)};
 }
 
-// Checks that every member understands the command and can receive it.  An entry that cannot reach
-// a member would keep everything behind it from that member.
+// Checks that every member understands the command and can receive it. An entry that a member
+// cannot receive would block all later entries for that member.
 Status Node::check_supported(const Proposal& proposal) const {
   const uint64_t bytes = proposal.command.size();
   if (KVS_MUTATED(kEntriesNotLimited)) return Status::ok();
   if (bytes > payload_bytes_max(options_.feature_level_max)) {
-    return {Code::kInvalid, fmt::format("the request takes {} bytes, and nodes accept at most {}",
+    return {Code::kInvalid, fmt::format("the request is {} bytes, but nodes accept at most {}",
                                         bytes, payload_bytes_max(options_.feature_level_max))};
   }
   return check_level(bytes > payload_bytes_max(wire::kVersionMin)

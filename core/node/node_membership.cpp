@@ -15,15 +15,15 @@ constexpr uint64_t kSearchIntervalMs = 1'000;
 
 }  // namespace
 
-// Whether messages of this peer may be heard; a node without a cluster joins the one that first
-// talks to it.
+// Returns whether messages from this peer are accepted. A node without a cluster joins the first
+// cluster that sends it a message.
 bool Node::accept_cluster_of(raft::NodeId from) {
   const PeerInfo* peer = peers_.find(from);
   if (peer == nullptr || peer->hello.node != from.value) return false;
   if (!identity_.joined()) {
     return peer->hello.cluster != wire::ClusterId{} && adopt(peer->hello.cluster);
   }
-  // A peer that had no cluster at its hello can have joined ours only.
+  // A peer that had no cluster at the time of its handshake can only have joined ours.
   return peer->hello.cluster == identity_.cluster || peer->hello.cluster == wire::ClusterId{};
 }
 
@@ -37,7 +37,7 @@ bool Node::adopt(const wire::ClusterId& cluster) {
   identity_ = std::move(joined);
   KVS_LOG(kInfo, "node", "joined cluster={}", cluster_id_text(cluster));
   cluster_heard_ms_ = ports_.clock->now_ms();
-  publish_view();  // first, so that the others are told of the cluster
+  publish_view();  // before dialling, so that handshakes carry the cluster id
   refresh_dialing();
   return true;
 }
@@ -70,15 +70,16 @@ void Node::on_peer_writable(raft::NodeId peer, Lane lane) {
 }
 
 void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
-  if (why.code() == Code::kBusy) return;  // it is starting: the next attempt will do
+  if (why.code() == Code::kBusy) return;  // the peer is starting; the next attempt will succeed
   peers_.on_rejected(dialed, why, by_peer);
   // A member that looks for the others may find another cluster.
   if (!by_peer || (is_provisional(dialed) && membership_.find(identity_.id) != nullptr)) return;
-  // A peer that lags behind does not know this node yet.  Other refusals last, and are told once,
-  // maybe while this node still takes the one that removed it for its leader.
+  // NOT_FOUND comes from a lagging peer that does not know this node yet. Other rejections are
+  // permanent and reported only once, possibly while this node still follows the leader that
+  // removed it.
   if (raft_->leader() && why.code() == Code::kNotFound) return;
   if (!raft_->leader() && peers_.refusal() != why.message()) {
-    KVS_LOG(kWarn, "node", "a peer refuses this node: {}", why.message());
+    KVS_LOG(kWarn, "node", "a peer rejected this node: {}", why.message());
   }
   peers_.set_refusal(why.message());
 }
@@ -90,7 +91,7 @@ void Node::on_hello(const wire::Hello& hello, raft::NodeId dialed) {
   if (raft::NodeId{hello.node} == raft_->leader()) publish_view();
 }
 
-// True when members of this cluster have more than half of the addresses of the other one.
+// Returns true if members of this cluster hold more than half of the other cluster's addresses.
 bool Node::has_replaced(const wire::Hello& hello) const {
   std::set<uint64_t> theirs(hello.member_hashes.begin(), hello.member_hashes.end());
   for (const wire::HelloMember& m : hello.members) theirs.insert(provisional_id(m.address).value);
@@ -104,29 +105,30 @@ bool Node::has_replaced(const wire::Hello& hello) const {
 void Node::on_foreign_hello(const wire::Hello& hello) {
   if (is_empty() || has_replaced(hello)) return;  // an empty node may join that cluster
   if (foreign_.empty()) {
-    KVS_LOG(kError, "node", "cluster {} counts this node's address {} as its own: serving stops",
+    KVS_LOG(kError, "node",
+            "cluster {} lists this node's address {} as one of its members: rejecting requests",
             cluster_id_text(hello.cluster), identity_.raft_address);
   }
   foreign_until_ms_ = ports_.clock->now_ms() + kForeignClaimMs;
   foreign_ = "foreign_cluster: node '" + hello.name + "' of cluster " +
              cluster_id_text(hello.cluster) +
-             " takes this node for a member of its own: stop one of the two";
+             " lists this node as a member of that cluster: stop one of the two";
 }
 
 void Node::check_foreign_claim(uint64_t now_ms) {
   if (foreign_.empty()) return;
   if (now_ms < foreign_until_ms_) {
-    // Again and again: a transfer may fail, and nothing keeps this node from being elected.
+    // Repeat on every tick: a transfer may fail, and this node may be elected again.
     hand_leadership_over();
     return;
   }
-  KVS_LOG(kInfo, "node", "no other cluster claimed this node for {} s: serving again",
+  KVS_LOG(kInfo, "node", "no other cluster has claimed this node for {} s: serving again",
           kForeignClaimMs / 1000);
   foreign_.clear();
 }
 
-// A node whose hello came while this one did not lead, or whose binding was lost with the
-// leadership or in a full queue, has to say hello again.
+// Repeats the handshake with admitted nodes. The first one may have arrived before this node became
+// leader, or the binding may have been lost to a leader change or a full queue.
 void Node::greet_admitted(uint64_t now_ms) {
   if (!leads() || now_ms - last_greeting_ms_ < kGreetingIntervalMs) return;
   last_greeting_ms_ = now_ms;
@@ -137,7 +139,7 @@ void Node::greet_admitted(uint64_t now_ms) {
   }
 }
 
-// Addresses at which this node asks who is there: a cluster to join, or members that moved.
+// Adds the addresses to probe for a cluster to join, or for members that have moved.
 void Node::dial_listed(std::map<raft::NodeId, std::string>* wanted) const {
   const bool member = membership_.find(identity_.id) != nullptr;
   if (member && !searching_) return;
@@ -147,7 +149,7 @@ void Node::dial_listed(std::map<raft::NodeId, std::string>* wanted) const {
   }
   peers_.each([&](const wire::Hello& hello) {
     if (member && membership_.find({hello.node}) != nullptr) addresses.insert(hello.raft_address);
-    // The leader may be none of the listed nodes, but they know it.
+    // The leader may not be listed, but the listed nodes know it.
     if (identity_.joined() || hello.cluster == wire::ClusterId{}) return;
     for (const wire::HelloMember& m : hello.members) addresses.insert(m.address);
   });
@@ -160,13 +162,13 @@ void Node::dial_listed(std::map<raft::NodeId, std::string>* wanted) const {
 
 void Node::refresh_dialing() {
   std::map<raft::NodeId, std::string> wanted;
-  // An old configuration may show another member at what is this node's address now.
+  // An old configuration may list another member at this node's current address.
   auto want = [&](const MemberInfo& m) {
     const std::string& address = peers_.address_of(m);
     if (m.id != identity_.id && address != identity_.raft_address) wanted.emplace(m.id, address);
   };
   for (const MemberInfo& m : membership_.members()) want(m);
-  // A member on its way out is dialled until the change is committed, so that it can learn of it.
+  // Keep dialling a member until its removal is committed, so that it can learn of the removal.
   if (raft_->configuration_change_pending()) {
     if (auto before = Membership::decode(raft_->configuration_at(raft_->applied_index()))) {
       for (const MemberInfo& m : before->members()) want(m);
@@ -181,8 +183,8 @@ void Node::refresh_dialing() {
     }
   }
   dial_listed(&wanted);
-  // Whoever talks to us as one of our cluster gets answers, even while our configuration is older
-  // than that: a joining node knows no member before its first entries.
+  // Respond to any node of our cluster, even if our configuration does not list it yet. A joining
+  // node knows no members until it receives its first entries.
   peers_.each([&](const wire::Hello& hello) {
     raft::NodeId id{hello.node};
     bool ours = identity_.joined() && hello.cluster == identity_.cluster;
@@ -194,10 +196,10 @@ void Node::refresh_dialing() {
   dialing_stale_ = !dialed || raft_->configuration_change_pending();
 }
 
-// All members may have new addresses, which no configuration names: a majority would have to agree
-// first.  So a member that is not reached is looked for at every address that this node knows.
+// Searches every known address for unreachable members. If all members have moved, the
+// configuration cannot provide their addresses: updating it would need a majority first.
 void Node::search_members(uint64_t now_ms) {
-  // On each tick, as a change of the configuration makes what was found before obsolete.
+  // Runs on each tick, because a configuration change invalidates earlier results.
   for (const auto& [id, contact] : peers_.contacts()) {
     const MemberInfo* member = membership_.find({contact.hello.node});
     if (!searching_ || !contact.connected || member == nullptr) continue;
@@ -221,9 +223,9 @@ void Node::search_members(uint64_t now_ms) {
   correct_addresses();
 }
 
-// Records in the configuration what members that were found elsewhere announce.  The leader is told
-// its own address by those who found it.  The address where a member was found may work for this
-// node only: others would correct it again.
+// Records the advertised addresses of moved members in the configuration. If the leader has moved,
+// the nodes that found it report its address. The address at which a member was found is not
+// recorded: it may work only from this node, and other nodes would change it again.
 void Node::correct_addresses() {
   for (const MemberInfo& m : membership_.members()) {
     if (!peers_.was_found_elsewhere(m) || !peers_.is_connected(m.id)) continue;

@@ -1,4 +1,4 @@
-// Reads: confirmed by the leader, by a lease, or as old as the caller allows.
+// Linearizable, lease and stale reads.
 #include <utility>
 
 #include <fmt/format.h>
@@ -35,7 +35,7 @@ void Node::read_stale(ReadPtr read) {
                  age_ms ? fmt::format("this node's state may be {} ms old, more than the {} ms "
                                       "allowed",
                                       *age_ms, read->max_staleness_ms)
-                        : "this node does not know yet how old its state is",
+                        : "the age of this node's state is not known yet",
                  "too_stale");
       return;
     }
@@ -60,8 +60,8 @@ void Node::ask_reads() {
   step(raft::ReadIndexRequest{token});
 }
 
-// Before anything of this turn is told to others: who learns of a commit index, or is told to
-// campaign, may act on it at once.
+// Must run before this turn's messages are sent. A peer that learns a commit index, or is told to
+// campaign, may act on it immediately.
 void Node::publish_local_reads() {
   LeaderSight sight;
   sight.leads = leads();

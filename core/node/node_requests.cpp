@@ -13,9 +13,9 @@
 
 namespace kvstore::node {
 namespace {
-// Commands that become one log write, unless a single one is larger: see LogThread.
+// Size limit for the commands in one log write. A single command may exceed it. See LogThread.
 constexpr uint64_t kProposeBytesMax = 1 << 20;
-// How long after a refused send a waiting request is tried again.
+// Delay before a request is retried after a rejected send.
 constexpr uint64_t kResubmitPauseMs = 50;
 
 Status check_command(Bytes encoded, uint32_t* level) {
@@ -26,15 +26,15 @@ Status check_command(Bytes encoded, uint32_t* level) {
   return txn != nullptr ? kv::validate_txn(*txn) : Status::ok();
 }
 
-// Stands for an answer that an older member cannot receive.
+// Returns the substitute for a response that is too large for an older member.
 template <typename Response>
 std::string too_large(uint64_t request, uint64_t bytes) {
   Response response;
   response.request = request;
   response.code = Code::kIndeterminate;
   response.message = fmt::format(
-      "the request was executed, but its answer of {} bytes cannot be forwarded until all members "
-      "are upgraded: ask the leader itself",
+      "the request was executed, but its response of {} bytes cannot be forwarded until all "
+      "members are upgraded: connect to the leader directly",
       bytes);
   return wire::encode(response);
 }
@@ -52,7 +52,7 @@ Status check_memberships(const raft::Message& message) {
 }
 }  // namespace
 
-// Why this node takes no requests at the moment; OK when it does.
+// Returns why this node currently rejects requests, or OK if it accepts them.
 Status Node::refusal() const {
   if (failed()) return {Code::kClosed, "this node stopped: " + failure_.message()};
   if (!foreign_.empty()) return {Code::kUnreachable, foreign_};
@@ -82,7 +82,8 @@ void Node::propose_local(std::vector<ProposalPtr> proposals) {
                                ? ports_.clock->wall_ms()
                                : log_clock_.read(ports_.clock->now_ms());
   KVS_ASSERT(out_.proposals.empty());
-  // Kept alive so that a refused command can be offered to the next leader; sharing costs no copy.
+  // Keep the commands, so that a rejected one can be sent to the next leader. Sharing avoids a
+  // copy.
   std::vector<SharedBytes> commands;
   commands.reserve(proposals.size());
   raft::Propose event;
@@ -109,7 +110,7 @@ void Node::propose_local(std::vector<ProposalPtr> proposals) {
       proposal->command = commands[result.token].view();
       forwards_.wait_for_leader(std::move(proposal));
     } else if (result.code == Code::kBusy && !raft_->transferring()) {
-      proposal->fail(Code::kBusy, "too many writes wait to be committed and applied",
+      proposal->fail(Code::kBusy, "too many writes are waiting to be committed and applied",
                      Committed::kNo);
     } else {
       proposal->fail(Code::kNotLeader, "this node is not the leader", Committed::kNo);
@@ -147,15 +148,15 @@ void Node::forward(ForwardTable::Request request) {
   send_request(leader, std::move(frame), number);
 }
 
-// A message above the limits would be refused or end the connection, again and again.  Whatever
-// makes messages keeps to them.
+// Callers must respect the size limits. An oversized message would be rejected, or close the
+// connection, on every retry.
 Status Node::send_to(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) {
   Status sent = ports_.transport->send(to, lane, std::move(messages));
   KVS_ASSERT(sent.code() != Code::kInvalid);
   return sent;
 }
 
-// One message on the lane of requests and their answers.
+// Sends one message on the lane for requests and responses.
 Status Node::send_frame(raft::NodeId to, std::string frame) {
   std::vector<wire::EncodedMessage> one(1);
   one[0].bytes = frame.size();
@@ -172,8 +173,8 @@ void Node::send_request(raft::NodeId to, std::string frame, uint64_t number) {
   next_resubmit_ms_ = ports_.clock->now_ms() + kResubmitPauseMs;
 }
 
-// A node that we take for the leader and that is not: asking it again at once would only turn in
-// circles until one of the two knows better.
+// The presumed leader says that it is not the leader. An immediate retry would loop until one of
+// the two nodes learns who is.
 void Node::pause_after_refusal(raft::NodeId from, Code code) {
   if (code != Code::kNotLeader || from != raft_->leader()) return;
   next_resubmit_ms_ = ports_.clock->now_ms() + kResubmitPauseMs;
@@ -256,10 +257,10 @@ bool Node::reserve_forwarded(uint64_t bytes) {
 }
 
 void Node::respond(raft::NodeId to, std::string frame) {
-  // A lost answer is one that the other node's deadline takes care of.
+  // If the response is lost, the request times out on the other node.
   Status sent = send_frame(to, std::move(frame));
   if (!sent)
-    KVS_LOG(kDebug, "node", "answer to {:016x} was not sent: {}", to.value, sent.to_string());
+    KVS_LOG(kDebug, "node", "cannot send a response to {:016x}: {}", to.value, sent.to_string());
 }
 
 void Node::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
@@ -277,7 +278,7 @@ void Node::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
     refused = Status(Code::kBusy, "the leader has too many forwarded requests");
   }
   uint32_t level = kv::kFeatureLevelMin;
-  // What is malformed must not reach the log, where it would stop every node.
+  // A malformed command must not reach the log, where it would stop every node.
   if (refused) {
     refused = check_command(request->command.view(), &level);
     if (!refused) {
@@ -286,7 +287,7 @@ void Node::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
     }
   }
   if (!refused) {
-    // One that leads and refuses is handing over: the next leader takes it.
+    // A leader that rejects all requests is transferring leadership. Its successor serves this one.
     const bool handing_over =
         refused.code() == Code::kClosed || refused.code() == Code::kUnreachable;
     response.code = handing_over ? Code::kNotLeader : refused.code();
@@ -349,8 +350,8 @@ void Node::on_control_request(raft::NodeId from, const SharedBytes& payload) {
     control->finish(Code::kBusy, "the leader has too many forwarded requests");
   } else if (control->verb == kHashAtVerb) {
     control_hash_at(std::move(control));
-  } else if (!leads() || !refusal()) {  // also while leadership is handed over: the next one serves
-    control->finish(Code::kNotLeader, "this node does not lead, or not for long");
+  } else if (!leads() || !refusal()) {  // during a transfer, the next leader serves it
+    control->finish(Code::kNotLeader, "this node is not the leader, or is stepping down");
   } else {
     execute(std::move(control));
   }

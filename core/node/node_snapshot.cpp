@@ -1,7 +1,7 @@
-// Making the own state durable at once, and the log short: the verb admin.snapshot.
+// The verb admin.snapshot: makes the local state durable immediately and compacts the log.
 //
-// The state plugin's durable state is what a node starts from, so a sync of it is the snapshot, and
-// what the log holds up to there is not needed to start.
+// A node restarts from the state plugin's durable state. Syncing that state therefore is the
+// snapshot, and the log entries that it covers are no longer needed for a restart.
 #include <algorithm>
 #include <utility>
 
@@ -22,19 +22,20 @@ void Node::control_snapshot(ControlPtr control) {
   }
   const auto term = raft_->log().term_at(applied_.index);
   if (applied_.index == raft::Index{0} || !term) {
-    control->finish(Code::kUnreachable, "this node has no state of a cluster yet");
+    control->finish(Code::kUnreachable, "this node has no cluster state yet");
     return;
   }
   SnapshotCall call;
   call.at = {*term, applied_.index};
   call.revision = applied_.revision;
   call.number =
-      hold_call(std::move(control), {Code::kTimeout, "the state was not durable in time"});
+      hold_call(std::move(control), {Code::kTimeout, "timed out syncing the state to disk"});
   snapshot_calls_.push_back(call);
   settle_snapshot_calls();
 }
 
-// Answers those whose state is durable; for the others a sync that began after they came is needed.
+// Completes the requests whose state is durable. The others need a sync that starts after they
+// arrived.
 void Node::settle_snapshot_calls() {
   std::erase_if(snapshot_calls_,
                 [this](const SnapshotCall& call) { return !held_calls_.contains(call.number); });

@@ -1,10 +1,9 @@
-// The disk reserve.  While a member's disk is nearly full,
-// * what makes the state grow is refused before it reaches the log;
-// * old history and the tail of the log go early;
-// * deletions go on, but they write, too: what they delete becomes history first.  So a few are
-//   proposed at a time, and the next ones when the history that these left has gone and the store
-//   has released its space;
-// * a range whose history might not fit is refused, so that it is deleted in smaller pieces.
+// The disk reserve. While any member's disk is nearly full:
+// * Commands that grow the state are rejected before they reach the log.
+// * Old history and the log tail are compacted early.
+// * Deletes are throttled, because deleted data is first written to the history. The next batch
+//   waits until that history is compacted and the store has released the space.
+// * A range delete whose history might not fit is rejected, so that the client splits it.
 #include <algorithm>
 
 #include <fmt/format.h>
@@ -21,11 +20,11 @@ namespace {
 constexpr uint64_t kReleaseMsMax = 5'000;
 constexpr uint64_t kHistoryPartsMax = kv::kTxnHistoryBytesMax / kv::kPartBytes;
 
-// Upper bound of what a command writes: next to nothing, old versions, or more than it removes.
+// Upper bound on what a command writes: almost nothing, history only, or more than it removes.
 struct Effect {
   bool grows = false;
   uint64_t history_bytes = 0;
-  bool divisible = false;  // deletes a range that can be deleted in smaller pieces
+  bool divisible = false;  // a range delete that the client can split
 };
 
 void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
@@ -62,18 +61,18 @@ void Node::on_disk_space(uint64_t free_bytes) {
   if (failed()) return;
   free_bytes_ = free_bytes;
   const uint64_t reserve = options_.disk_reserve_bytes;
-  // Free again only a little above the reserve, or the answer would flicker at its edge.
+  // Hysteresis: recover only somewhat above the reserve, to avoid flapping.
   const bool low = free_bytes < (space_low_ ? reserve + reserve / 8 : reserve);
   if (low == space_low_) return;
   space_low_ = low;
   if (low) {
-    KVS_LOG(kError, "node", "{} MiB are free on the disk, less than disk_reserve_bytes ({} MiB)",
+    KVS_LOG(kError, "node", "low disk space: {} MiB free, less than disk_reserve_bytes ({} MiB)",
             free_bytes >> 20, reserve >> 20);
   } else {
-    KVS_LOG(kInfo, "node", "the disk has space again: {} MiB", free_bytes >> 20);
+    KVS_LOG(kInfo, "node", "disk space recovered: {} MiB free", free_bytes >> 20);
   }
   step(raft::DiskSpace{low});
-  if (low) sync_state(ports_.clock->now_ms());  // what is durable in the state can leave the log
+  if (low) sync_state(ports_.clock->now_ms());  // a sync allows log compaction
 }
 
 uint64_t Node::history_bytes_max() const {
@@ -81,8 +80,7 @@ uint64_t Node::history_bytes_max() const {
   return raft_->any_space_low() ? std::min(usually, options_.disk_reserve_bytes / 16) : usually;
 }
 
-// The names of the members whose disk is nearly full, as far as the leader hears of them; empty:
-// none.
+// Returns the names of the active members whose disk is nearly full, or "" if there are none.
 std::string Node::members_low_on_space() const {
   std::string names = space_low_ ? identity_.name : "";
   for (const raft::PeerStatus& peer : raft_->peers()) {
@@ -93,7 +91,7 @@ std::string Node::members_low_on_space() const {
   return names;
 }
 
-// Takes out what has to wait or is refused; whether deletions are left.
+// Removes the proposals that must wait or are rejected. Returns true if any deletes remain.
 bool Node::spare_disks(std::vector<ProposalPtr>* proposals) {
   if (!leads() || !raft_->any_space_low()) return false;
   const std::string low = members_low_on_space();
@@ -119,16 +117,16 @@ bool Node::spare_disks(std::vector<ProposalPtr>* proposals) {
       return true;
     }
     if (effect.history_bytes == 0 || KVS_MUTATED(kDeletionsAtOnce)) return false;
-    // Its history might need more space than there is; then the state would wait for ever.
+    // Its history might not fit on the disk, and then the state store would block forever.
     if (effect.divisible && effect.history_bytes > room) {
       proposal->fail(Code::kInvalid,
-                     fmt::format("the disk of {} is nearly full: delete the range in pieces of at "
+                     fmt::format("the disk of {} is nearly full: delete the range in batches of at "
                                  "most {} keys (limit)",
                                  low, std::max<uint64_t>(1, room / kv::kPartBytes)),
                      Committed::kNo);
       return true;
     }
-    // One always goes, however large it may be.
+    // The first delete is allowed regardless of its size.
     const bool goes = settled && (taken == 0 || taken + effect.history_bytes <= room);
     taken += effect.history_bytes;
     any |= goes;

@@ -16,12 +16,12 @@ namespace {
 using nlohmann::json;
 using nlohmann::ordered_json;
 
-// How long a follower waits for the leader's figures before it answers with its own.
+// How long a follower waits for the leader's member list before it responds with its own.
 constexpr uint64_t kProgressTimeoutMs = 500;
-// The lack of a leader is logged once it has lasted so long: a change of leader takes less.
+// A missing leader is logged after this long. A normal leader change takes less.
 constexpr uint64_t kNoLeaderLogMs = 5'000;
-// A voter that hears several candidacies, which are two to four read_retry_ms apart, and answers
-// none is taken for silent.
+// A voter counts as silent once it has ignored several elections, which are two to four
+// read_retry_ms apart.
 constexpr uint64_t kSilentRetries = 12;
 
 const char* state_name(raft::PeerStatus::State state) {
@@ -40,7 +40,7 @@ std::string id_text(raft::NodeId id) {
   return fmt::format("{:016x}", id.value);
 }
 
-// "role=id/version" of a hello, as objects.
+// Converts the "role=id/version" strings of a handshake to JSON objects.
 ordered_json plugins_json(const std::vector<std::string>& plugins) {
   ordered_json out = ordered_json::array();
   for (const std::string& plugin : plugins) {
@@ -53,7 +53,7 @@ ordered_json plugins_json(const std::vector<std::string>& plugins) {
   return out;
 }
 
-// Parses the members that another node sent; null if it is something else.
+// Parses a member list from another node. Returns null if it is malformed.
 ordered_json parse_members(const std::string& text) {
   ordered_json members = ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
   const auto is_member = [](const ordered_json& entry) {
@@ -69,21 +69,21 @@ bool is_required(const ordered_json& check) {
 
 }  // namespace
 
-// The reason why writes wait; empty if they do not.
+// Returns why writes are delayed, or "" if they are not.
 std::string Node::slow_disk() const {
-  if (raft_->disk_stalled()) return "a log write makes no progress";
+  if (raft_->disk_stalled()) return "a log write is stalled";
   const uint64_t delay_ms = apply_delay_.oldest_ms(ports_.clock->now_ms());
   if (delay_ms < options_.apply_delay_ms_max) return "";
-  return fmt::format("the state is slow: committed entries have waited {} ms to be applied",
+  return fmt::format("the state store is slow: committed entries have waited {} ms to be applied",
                      delay_ms);
 }
 
-// The voters that keep a leader from being elected, with the remedy; empty if enough take part.
+// Describes the voters that prevent an election, with the remedy. Returns "" if there is a quorum.
 std::string Node::missing_quorum() const {
   const raft::Configuration& configuration = raft_->configuration();
   const std::vector<raft::NodeId> reverted = raft_->reverted_members();
-  // The connection to a process that hangs still stands.  Its silence shows while it is asked for
-  // its vote again and again.
+  // A hung process keeps its connection open. It is detected when it ignores repeated vote
+  // requests.
   const bool asks =
       raft_->role() == raft::Role::kPreCandidate || raft_->role() == raft::Role::kCandidate;
   const uint64_t now_ms = ports_.clock->now_ms();
@@ -109,12 +109,12 @@ std::string Node::missing_quorum() const {
   if (reached >= configuration.quorum()) return "";
   std::string text = fmt::format("{} of {} voters reachable", reached, configuration.voter_count());
   if (!outdated.empty())
-    text += fmt::format("; an old copy of the disk was put back on {}, which is not counted",
+    text += fmt::format("; not counting {} (restored from an old copy of the disk)",
                         fmt::join(outdated, ", "));
   if (!silent.empty())
-    text += fmt::format("; no answer from {}. Start them again", fmt::join(silent, ", "));
+    text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
   return text +
-         ". If their disks are lost, save what this node has ('kvstore-client snapshot save FILE "
+         ". If their disks are lost, save this node's data ('kvstore-client snapshot save FILE "
          "--consistency stale') and restore it into a new cluster";
 }
 
@@ -123,7 +123,7 @@ Node::MissingLeader Node::missing_leader() const {
   if (!no_cluster_.empty())
     return {bootstrap_.takes_part() ? "bootstrap" : "membership", no_cluster_};
   if (!peers_.refusal().empty())
-    return {"membership", "a peer refuses this node: " + peers_.refusal()};
+    return {"membership", "a peer rejected this node: " + peers_.refusal()};
   if (std::string quorum = missing_quorum(); !quorum.empty()) return {"replication", quorum};
   return {"leader", "no leader is known"};
 }
@@ -143,7 +143,7 @@ void Node::control_health(ControlPtr control) {
   ordered_json checks;
   const MissingLeader missing = missing_leader();
   const auto report = [&](const std::string& name, const std::string& problem,
-                          const std::string& fine = "in order") {
+                          const std::string& fine = "ok") {
     const std::string& why = name == missing.check ? missing.why : problem;
     checks[name] = {{"ok", why.empty()}, {"message", why.empty() ? fine : why}};
   };
@@ -153,15 +153,15 @@ void Node::control_health(ControlPtr control) {
   const bool member = raft_->configuration().find(identity_.id) != nullptr;
   report("membership", member ? "" : "not a member of a cluster", "member");
   report("disk", slow_disk());
-  report("replication",
-         raft_->reverted()
-             ? "this node lost entries that it had acknowledged (an old copy of its disk?) and is "
-               "not counted: remove it, empty its data directory and add it again"
-             : "");
+  report("replication", raft_->reverted()
+                            ? "this node lost entries that it had acknowledged (restored from an "
+                              "old copy of its disk?) and does not count toward a quorum: remove "
+                              "it, empty its data directory and add it again"
+                            : "");
   report("space", space_low_ ? fmt::format("{} MiB are free, less than limits.disk_reserve_bytes",
                                            free_bytes_ >> 20)
                              : "");
-  // Without space this node still serves reads and deletes: no reason to send clients elsewhere.
+  // A node that is low on space still serves reads and deletes, so it stays ready.
   checks["space"]["required"] = false;
   const bool has_leader = raft_->leader() && (!leads() || raft_->leader_ready());
   const MemberInfo* leader = membership_.find(raft_->leader());
@@ -184,7 +184,7 @@ void Node::control_health(ControlPtr control) {
   control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
 }
 
-// The members and admissions as this node knows them; a leader adds how far each of them is.
+// Returns the members and admissions known to this node. The leader adds their progress.
 ordered_json Node::members_json() const {
   std::map<raft::NodeId, json> progress;
   const uint64_t last = raft_->log().last().index.value;
@@ -242,7 +242,7 @@ void Node::control_status(ControlPtr control) {
   forward(std::move(ask));
 }
 
-// `leaders_members`: the leader's answer to cluster.members; empty without one.
+// `leaders_members` is the leader's response to cluster.members, or empty if there is none.
 std::string Node::status_json(const std::string& leaders_members) const {
   ordered_json out;
   out["cluster_name"] = options_.cluster_name;

@@ -10,9 +10,10 @@ Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32
                                              raft::Term term, raft::NodeId self,
                                              const wire::ClusterId& cluster) {
   if (mark.term > term.value) {
-    return Status(Code::kNotLeader,
-                  fmt::format("ordered in term {}, but the state is of term {} already", term.value,
-                              mark.term));
+    return Status(
+        Code::kNotLeader,
+        fmt::format("the snapshot was requested in term {}, but the state is already at term {}",
+                    term.value, mark.term));
   }
   Result<raft::Configuration> configuration = raft::Configuration::decode(mark.meta);
   if (!configuration) return configuration.status();
@@ -29,7 +30,7 @@ Result<wire::SnapshotFileHeader> file_header(const kv::AppliedMark& mark,
                                              const kv::Revisions& revisions, const Identity& self,
                                              uint64_t created_ms) {
   if (!self.joined() || mark.index == 0) {
-    return Status(Code::kUnreachable, "this node has no state of a cluster yet");
+    return Status(Code::kUnreachable, "this node has no cluster state yet");
   }
   Result<raft::Configuration> configuration = raft::Configuration::decode(mark.meta);
   if (!configuration) return configuration.status();

@@ -1,5 +1,5 @@
-// What a leader says of the state that it sends as a snapshot, and any node of the one that it
-// gives away as a file.
+// Builds the headers of snapshot streams, which the leader sends, and of snapshot files, which any
+// node can produce.
 #pragma once
 
 #include "base/status.hpp"
@@ -13,18 +13,18 @@
 
 namespace kvstore::node {
 
-// The header for a state with this mark in a cluster of this feature level, which the leader of
-// `term` was told to send.
-//
-// kCorrupt: the configuration in the mark cannot be read.  kNotLeader: the state holds entries of a
-// later term, so the order is an old one: sending takes its time, and leadership can end before.
+// Returns the stream header for the state at `mark`. `term` is the term in which the leader was
+// asked to send it.
+// * kCorrupt: the configuration in the mark cannot be decoded.
+// * kNotLeader: the state contains entries of a later term. Sending takes time, so leadership may
+//   have ended since the request.
 Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32_t feature_level,
                                              raft::Term term, raft::NodeId self,
                                              const wire::ClusterId& cluster);
 
-// The same for a file, taken at `created_ms` since 1970 by the node `self` of a cluster.
-//
-// kUnreachable: nothing is applied yet.  kCorrupt: the configuration in the mark cannot be read.
+// Returns the header for a snapshot file that `self` takes at `created_ms` (Unix time).
+// * kUnreachable: nothing has been applied yet.
+// * kCorrupt: the configuration in the mark cannot be decoded.
 Result<wire::SnapshotFileHeader> file_header(const kv::AppliedMark& mark,
                                              const kv::Revisions& revisions, const Identity& self,
                                              uint64_t created_ms);

@@ -46,7 +46,7 @@ void PeerDirectory::set_connected(raft::NodeId id, bool connected) {
     if (connected) {
       contacts_[id].connected = true;
     } else {
-      contacts_.erase(id);  // another node may answer there next
+      contacts_.erase(id);  // a different node may respond there next
     }
     return;
   }
@@ -110,11 +110,11 @@ bool PeerDirectory::dial(const std::map<raft::NodeId, std::string>& wanted) {
     }
     refused.insert(id);
     if (refused_.count(id) == 0)
-      KVS_LOG(kError, "node", "peer {:016x} at {} is not dialled yet: {}", id.value, address,
+      KVS_LOG(kError, "node", "cannot dial peer {:016x} at {} yet: {}", id.value, address,
               set.to_string());
   }
   refused_ = std::move(refused);
-  // Hellos of strangers are remembered only as long as they are few.
+  // Bound the number of handshakes kept for unknown peers.
   for (auto it = peers_.begin(); peers_.size() > kPeersMax && it != peers_.end();) {
     it = dialed_.count(it->first) == 0 ? peers_.erase(it) : std::next(it);
   }

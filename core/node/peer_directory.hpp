@@ -1,5 +1,5 @@
-// What a node learned about others from their hellos and connections, and which of them it dials.
-// Members are dialled by id, all else under the provisional id of an address.
+// Tracks the handshakes and connections of other nodes, and which nodes to dial. Members are
+// dialled by id. Any other address is dialled under its provisional id.
 #pragma once
 
 #include <map>
@@ -16,31 +16,31 @@ namespace kvstore::node {
 // A connection that this node opens to an address.
 struct Dialed {
   std::string address;
-  // The node that answered; none before one was accepted.
+  // The node that responded; kNoNode until a handshake is accepted.
   raft::NodeId found;
-  // Why it does not stand, as one of the two sides said; OK while no reason is known.
+  // Why either side rejected the connection; OK if no reason is known.
   Status refused;
-  bool by_peer = false;  // the other side said so
+  bool by_peer = false;  // the other side rejected it
 };
 
 struct PeerInfo {
-  wire::Hello hello;       // the newest
-  bool connected = false;  // our connection to it stands
-  uint64_t heard_ms = 0;   // when it connected or sent a message last
+  wire::Hello hello;       // the latest handshake
+  bool connected = false;  // our outgoing connection is open
+  uint64_t heard_ms = 0;   // when it last connected or sent a message
 };
 
 class PeerDirectory {
  public:
   explicit PeerDirectory(TransportPort* transport) : transport_(transport) {}
 
-  // `dialed`: what this node dialled, kNoNode for an incoming connection.
+  // `dialed` is the id that this node dialled, or kNoNode for an incoming connection.
   void on_hello(const wire::Hello& hello, raft::NodeId dialed, uint64_t now_ms);
   void on_rejected(raft::NodeId dialed, const Status& why, bool by_peer);
   void set_connected(raft::NodeId id, bool connected);
   void on_heard(raft::NodeId id, uint64_t now_ms) { peers_[id].heard_ms = now_ms; }
-  // nullptr when nothing is known.
+  // Returns nullptr for an unknown node.
   const PeerInfo* find(raft::NodeId id) const;
-  // nullptr unless this node dials it.
+  // Returns nullptr unless this node dials `id`.
   const Dialed* dialed(raft::NodeId id) const;
 
   bool is_connected(raft::NodeId id) const {
@@ -52,11 +52,11 @@ class PeerDirectory {
     const auto it = dialed_.find(id);
     return it == dialed_.end() ? "" : it->second.address;
   }
-  // Answers from addresses that are dialled under provisional ids.
+  // Responses from addresses that are dialled under provisional ids.
   const Contacts& contacts() const { return contacts_; }
 
-  // Where the member is reached: at its address in the configuration, or at the one where it was
-  // found when nothing was reached there.
+  // Returns the member's configured address or, if it was unreachable there, the address at which
+  // it was found.
   const std::string& address_of(const MemberInfo& member) const;
   bool was_found_elsewhere(const MemberInfo& member) const {
     return address_of(member) != member.address;
@@ -70,17 +70,17 @@ class PeerDirectory {
     for (const auto& [id, peer] : peers_) fn(peer.hello);
   }
 
-  // Forgets nodes of this name that said hello; whether there was one.
+  // Forgets the handshakes of all nodes with this name. Returns true if there were any.
   bool forget(const std::string& name);
-  // Closes the connection of this id; the next dial() that wants it opens another one.
+  // Closes the connection to `id`. The next dial() that includes `id` reconnects.
   void hang_up(raft::NodeId id);
 
-  // Dials exactly these: members by id, addresses under provisional ids.  False when the transport
-  // refused some of them: call it again later.
+  // Makes `wanted` the set of dialled peers. Returns false if the transport rejected any of them;
+  // the caller should retry later.
   bool dial(const std::map<raft::NodeId, std::string>& wanted);
 
-  // The last refusal that another node told us ("not admitted yet...").  A new connection ends it,
-  // unless a member still refuses this node: it says so once.
+  // The latest rejection by another node, such as "not admitted yet". A new connection clears it,
+  // unless a member still rejects this node: a rejection is reported only once.
   void set_refusal(std::string message) { refusal_ = std::move(message); }
   const std::string& refusal() const { return refusal_; }
 
@@ -92,7 +92,7 @@ class PeerDirectory {
   TransportPort* transport_;
   std::map<raft::NodeId, PeerInfo> peers_;
   std::map<raft::NodeId, Dialed> dialed_;
-  std::set<raft::NodeId> refused_;  // by the transport, when they were last to be dialled
+  std::set<raft::NodeId> refused_;  // rejected by the transport in the last dial()
   Contacts contacts_;
   uint64_t answers_ = 0;
   struct Found {

@@ -1,6 +1,6 @@
-// What a node needs of the world.  Node calls a port and goes on; the answer comes back as a call
-// of the Node's on_... function, later, on the same executor.  No port call blocks or calls back
-// into the Node.
+// The interfaces through which a Node performs I/O. A port call does not block and does not call
+// back into the Node. Its result arrives later, on the same executor, as a call of a Node::on_...()
+// method.
 #pragma once
 
 #include <cstdint>
@@ -23,9 +23,9 @@ namespace kvstore::node {
 class Clock {
  public:
   virtual ~Clock() = default;
-  // Monotonic milliseconds; deadlines are in it.
+  // Monotonic milliseconds. All deadlines use this clock.
   virtual uint64_t now_ms() = 0;
-  // Milliseconds since 1970.  It may jump, so nothing but labels and seeds may come from it.
+  // Milliseconds since 1970. It may jump, so use it only for labels and seeds.
   virtual uint64_t wall_ms() = 0;
 };
 
@@ -33,7 +33,7 @@ class Clock {
 class Executor {
  public:
   virtual ~Executor() = default;
-  // Later, in order, followed by Node::flush(); dropped once the node stopped.
+  // Runs `work` later, in order, followed by Node::flush(). Drops it if the node has stopped.
   virtual void post(std::function<void()> work) = 0;
 };
 
@@ -41,16 +41,16 @@ class Executor {
 class LogPort {
  public:
   virtual ~LogPort() = default;
-  // -> Node::on_persisted with this or a higher sequence.  In order.
+  // Writes in order. Results in Node::on_persisted() with this or a higher sequence number.
   virtual void write(raft::LogWrite write) = 0;
-  // -> Node::on_loaded.
+  // Reads entries. Results in Node::on_loaded().
   virtual void load(const raft::LoadRequest& request) = 0;
-  // Drops entries up to and including `upto`.  In order with writes; no answer.
+  // Drops entries up to and including `upto`. Ordered with writes. Reports no result.
   virtual void compact(raft::LogId upto) = 0;
 };
 
-// Committed entries with the proposals of this node among them: offset in `entries` -> proposal,
-// ascending.
+// Committed entries, and this node's proposals for them as (offset in `entries`, proposal) pairs in
+// ascending order.
 struct ApplyBatch {
   std::vector<raft::Entry> entries;
   std::vector<std::pair<size_t, CommittedPtr>> proposals;
@@ -60,12 +60,12 @@ struct ApplyBatch {
 class StatePort {
  public:
   virtual ~StatePort() = default;
-  // Applies and completes the proposals -> Node::on_applied.  In order.
+  // Applies batches in order and completes their proposals. Results in Node::on_applied().
   virtual void apply(ApplyBatch batch) = 0;
-  // Makes the state durable -> Node::on_state_synced.  One at a time.
+  // Makes the state durable. Results in Node::on_state_synced(). Only one sync may run at a time.
   virtual void sync() = 0;
-  // Reads the keys of a lease, at most `limit`, in the state that is applied by then.  `done` runs
-  // on any thread, or never once the node stopped.
+  // Reads up to `limit` keys of a lease from the applied state. `done` runs on any thread. It may
+  // never run if the node stops.
   virtual void read_lease_keys(uint64_t lease, uint64_t limit,
                                std::function<void(Result<kv::LeaseKeys>)> done) = 0;
 };
@@ -75,10 +75,10 @@ enum class Lane : uint8_t { kControl = 0, kLog = 1, kClient = 2 };
 class TransportPort {
  public:
   virtual ~TransportPort() = default;
-  // BUSY (full; Node::on_peer_writable follows) or UNREACHABLE: nothing was taken from the refused
-  // message on.
+  // On BUSY or UNREACHABLE, the rejected message and all later ones were not sent. BUSY means that
+  // the queue is full; Node::on_peer_writable() follows.
   virtual Status send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) = 0;
-  // BUSY: it has as many peers as it may have.
+  // BUSY if the transport has reached its peer limit.
   virtual Status set_peer(raft::NodeId id, const std::string& address) = 0;
   virtual void remove_peer(raft::NodeId id) = 0;
 };
@@ -86,20 +86,20 @@ class TransportPort {
 // An incoming snapshot that was received completely but not committed.
 class StagedSnapshot {
  public:
-  virtual ~StagedSnapshot() = default;  // gives it up unless it was installed
+  virtual ~StagedSnapshot() = default;  // discards it unless it was installed
 };
 
 class SnapshotPort {
  public:
   virtual ~SnapshotPort() = default;
-  // Streams the newest applied state to the peer -> Node::on_snapshot_sent.
+  // Streams the newest applied state to the peer. Results in Node::on_snapshot_sent().
   virtual void send(raft::NodeId peer, raft::Term term) = 0;
-  // Replaces state and then log, durably -> Node::on_snapshot_installed.  In order with apply() and
-  // write().
+  // Durably replaces the state, then the log. Ordered with apply() and write(). Results in
+  // Node::on_snapshot_installed().
   virtual void install(std::unique_ptr<StagedSnapshot> staged, const raft::SnapshotMeta& meta) = 0;
 };
 
-// What other threads may know of the node; published whenever it changes.
+// The node's status for other threads. Published whenever it changes.
 struct NodeView {
   wire::ClusterId cluster{};
   raft::NodeId id;
@@ -113,26 +113,25 @@ struct NodeView {
   Membership membership;
 };
 
-// What other threads may answer without asking the node, see LeadershipClock and Freshness.
+// Lets other threads serve reads without involving the node. See LeadershipClock and Freshness.
 struct LocalReads {
-  uint64_t lease_until_ms = 0;  // no other node leads before; on the node's clock
-  raft::Index commit;           // what a read under the lease must hold
-  uint64_t fresh_ms = 0;        // all that was acknowledged before is applied; 0: nothing is known
+  uint64_t lease_until_ms = 0;  // end of the leader lease, on the node's clock
+  raft::Index commit;           // a lease read must see this index
+  uint64_t fresh_ms = 0;        // all writes acknowledged earlier are applied; 0: unknown
 };
 
 class ObserverPort {
  public:
   virtual ~ObserverPort() = default;
-  // After every step, before anything of it is told to another node.
+  // Called after every step, before its messages are sent.
   virtual void on_local_reads(const LocalReads& reads) = 0;
   virtual void on_view(const NodeView& view) = 0;
-  // Durably records that this node now belongs to identity.cluster.  The one port call that may
-  // block: it happens once in a node's life.
+  // Durably records that this node now belongs to identity.cluster. This is the only port call that
+  // may block; it happens only when the node joins a cluster.
   virtual Status save_identity(const Identity& identity) = 0;
-  // Records durably, soon, what the others are known to hold.
+  // Durably records, in the background, which entries the other members are known to have.
   virtual void save_holdings(std::vector<raft::Holding> holdings) = 0;
-  // The node found that it cannot go on, and has failed: its process must end.  CORRUPT: its data
-  // must not be used again.
+  // The node has failed and the process must exit. After CORRUPT, its data must not be used again.
   virtual void on_fatal(const Status& why) = 0;
 };
 

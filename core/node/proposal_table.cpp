@@ -12,18 +12,18 @@ constexpr const char* kDisplaced = "leadership was lost before the write was com
 void fail_expired(std::vector<ProposalPtr>* proposals, uint64_t now_ms) {
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     if (proposal->deadline_ms > now_ms) return false;
-    proposal->fail(Code::kTimeout, "the time of the request was over before it could be proposed",
+    proposal->fail(Code::kTimeout, "the request timed out before it could be proposed",
                    Committed::kNo);
     return true;
   });
 }
 
 ProposalTable::~ProposalTable() {
-  fail_all(Code::kCancelled, "the node stops");
+  fail_all(Code::kCancelled, "the node is stopping");
 }
 
 void ProposalTable::add(raft::LogId id, ProposalPtr proposal) {
-  // What is at or above this index was truncated from the log: another entry has its place now.
+  // Entries at or above this index were truncated from the log and replaced.
   while (!pending_.empty() && pending_.back().id.index >= id.index) {
     Pending lost = std::move(pending_.back());
     pending_.pop_back();

@@ -11,7 +11,7 @@
 
 namespace kvstore::node {
 
-// Ends those that are past their deadline, as not done, and takes them out.
+// Removes the proposals that are past their deadline and fails them as not committed.
 void fail_expired(std::vector<ProposalPtr>* proposals, uint64_t now_ms);
 
 class ProposalTable {
@@ -21,15 +21,16 @@ class ProposalTable {
   // `id` is above every id added before that is still in the log.
   void add(raft::LogId id, ProposalPtr proposal);
 
-  // A committed entry is about to be applied: returns its proposal if it is ours, and ends those
-  // that another entry displaced (a definite no: a committed entry of another term has their
-  // place).  The table keeps the proposal until on_applied(), for its deadline.
+  // Call before a committed entry is applied. Returns its proposal if this node made it. Proposals
+  // displaced by a committed entry of another term fail as not committed. The table keeps the
+  // returned proposal until on_applied(), to enforce its deadline.
   CommittedPtr commit(raft::LogId id);
   void on_applied(raft::Index applied);
 
-  // A snapshot replaced everything up to `upto`: whether those were part of it is unknown.
+  // Call when a snapshot replaces the log up to `upto`. Those proposals fail with an unknown
+  // outcome.
   void fail_up_to(raft::Index upto);
-  // Ends those past their deadline, as unknown.
+  // Fails proposals that are past their deadline, with an unknown outcome.
   void expire(uint64_t now_ms);
   void fail_all(Code code, const char* message);
 
@@ -45,7 +46,7 @@ class ProposalTable {
     CommittedPtr proposal;
   };
   std::deque<Pending> pending_;         // ascending index
-  std::deque<BeingApplied> committed_;  // ascending index, below those that are pending
+  std::deque<BeingApplied> committed_;  // ascending index, all below pending_
   uint64_t next_expiry_ms_ = UINT64_MAX;
 };
 

@@ -13,7 +13,7 @@ void finish(ReadPtr read, raft::LogId at) {
   read->done(std::move(outcome));
 }
 
-// Ends the reads of a map or vector that are past their deadline.
+// Fails the reads in a map or vector that are past their deadline.
 template <typename Container, typename Get>
 void expire(Container* reads, uint64_t now_ms, Get get, Code code, const std::string& message,
             const char* reason = nullptr) {
@@ -37,7 +37,7 @@ constexpr const char* kBehind = "this node did not catch up in time";
 }  // namespace
 
 ReadTable::~ReadTable() {
-  fail_all(Code::kCancelled, "the node stops");
+  fail_all(Code::kCancelled, "the node is stopping");
 }
 
 void ReadTable::add(ReadPtr read, uint64_t revision) {
@@ -63,7 +63,7 @@ void ReadTable::settle(ReadPtr read, raft::LogId at) {
   } else if (by_revision_.size() < revision_waiters_max_) {
     by_revision_.emplace(read->min_revision, std::move(read));
   } else {
-    read->fail(Code::kBusy, "too many reads wait for a revision that is not there yet");
+    read->fail(Code::kBusy, "too many reads are waiting for a future revision");
   }
 }
 

@@ -1,5 +1,5 @@
-// Reads on their way: waiting to be asked for, asked, confirmed and waiting for the state to catch
-// up, or for the revision that they want at least.
+// Reads in progress. A read waits in turn for a read index request to be sent, for the response,
+// for the state to reach that index, and for its min_revision.
 #pragma once
 
 #include <cstdint>
@@ -17,29 +17,29 @@ class ReadTable {
       : revision_waiters_max_(revision_waiters_max) {}
   ~ReadTable();
 
-  // kStale: waits for its min_revision alone.
+  // A kStale read waits only for its min_revision.
   void add(ReadPtr read, uint64_t revision);
-  // One that needs no question: it waits for this index.
+  // Adds a read whose read index is already known.
   void add_confirmed(ReadPtr read, raft::Index index, raft::Term term);
 
   bool has_unasked() const { return !unasked_.empty() || ask_again_; }
-  // All reads that were not asked for yet become one question with this token.  Tokens grow.
+  // Batches all new reads into one read index request. Tokens must increase.
   void ask(uint64_t token, uint64_t now_ms);
 
-  // The answer.  It holds for every read that came before the question, so also for those of older
-  // questions: they wait for their index.  When leadership moved, the reads are asked for again.
+  // Handles a read index response. It is valid for every read that arrived before the request,
+  // including those of older requests. If leadership changed, the reads are retried.
   void on_result(const raft::ReadResult& result, raft::Term term);
-  // The state reached this index and revision: whatever waited for it is done.
+  // Completes the reads that were waiting for this index or revision.
   void on_applied(raft::Index applied, raft::Term term, uint64_t revision);
 
-  // Questions older than `retry_ms` are repeated, as their answer may be lost; it still counts when
-  // it is only late.  Reads past their deadline end.  `no_leader`: explains a missing
-  // leader; empty if there is one.
+  // Fails reads that are past their deadline. Repeats requests older than `retry_ms`, because the
+  // response may be lost; a late response is still accepted. `no_leader` explains why there is no
+  // leader, and is empty if there is one.
   void tick(uint64_t now_ms, uint64_t retry_ms, const std::string& no_leader);
   void fail_all(Code code, const char* message);
 
  private:
-  // Ends the read, or lets it wait for its revision.
+  // Completes the read, or queues it until its min_revision is reached.
   void settle(ReadPtr read, raft::LogId at);
 
   struct Asked {

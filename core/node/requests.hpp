@@ -1,5 +1,5 @@
-// Requests on their way through a node.  Each ends exactly once through `done`, on whatever thread
-// ends it, never inside the call that submitted it.
+// The request types of a node. Each request completes exactly once through `done`. That may happen
+// on any thread, but never inside the call that submitted it.
 #pragma once
 
 #include <atomic>
@@ -20,7 +20,7 @@ namespace kvstore::node {
 enum class Committed : uint8_t { kNo = 0, kYes = 1, kUnknown = 2 };
 
 struct ProposalOutcome {
-  Code code = Code::kOk;  // OK: applied, `result` says with what effect
+  Code code = Code::kOk;  // OK: applied, see `result`
   std::string message;
   Committed committed = Committed::kNo;
   raft::LogId at;
@@ -28,9 +28,9 @@ struct ProposalOutcome {
 };
 
 struct ReadOutcome {
-  Code code = Code::kOk;  // OK: the applied state serves the read from now on
+  Code code = Code::kOk;  // OK: the applied state may now serve the read
   std::string message;
-  const char* reason = nullptr;  // why not, in one word: too_stale, revision_not_reached
+  const char* reason = nullptr;  // on failure: too_stale or revision_not_reached
   raft::LogId at;
 };
 
@@ -40,7 +40,7 @@ struct ControlOutcome {
   std::string json;
 };
 
-// The end of one request: a callback that must be called exactly once.
+// A completion callback that must be called exactly once.
 template <typename Outcome>
 class Completion {
  public:
@@ -54,10 +54,10 @@ class Completion {
     fn_ = std::exchange(other.fn_, nullptr);
     return *this;
   }
-  ~Completion() { KVS_ASSERT(!fn_); }  // a request was forgotten
+  ~Completion() { KVS_ASSERT(!fn_); }  // otherwise a request was leaked
 
   explicit operator bool() const { return static_cast<bool>(fn_); }
-  // The request was never taken in: its end is reported another way.
+  // Discards the callback of a request that was never accepted. The caller reports the error.
   void drop() { fn_ = nullptr; }
   void operator()(Outcome&& outcome) {
     KVS_ASSERT(fn_);
@@ -74,7 +74,7 @@ struct Proposal {
   std::string command;                    // kv::encode_command, time not yet stamped
   uint32_t level = kv::kFeatureLevelMin;  // kv::required_level of the command
   uint64_t deadline_ms = 0;
-  bool may_forward = true;  // false: a forwarded request, or the client asked for the leader alone
+  bool may_forward = true;  // false if already forwarded, or the client disabled forwarding
   Completion<ProposalOutcome> done;
 
   void fail(Code code, std::string message, Committed committed) {
@@ -87,8 +87,8 @@ struct Proposal {
 };
 using ProposalPtr = std::unique_ptr<Proposal>;
 
-// A proposal whose entry is committed and is being applied.  Two threads may end it: the apply
-// thread with the result, and the node when its deadline is over.  The first one counts.
+// A proposal whose entry is committed and is being applied. The apply thread completes it with the
+// result, or the node does so at its deadline, whichever comes first.
 // Concurrency: [any-thread].
 class CommittedProposal {
  public:
@@ -114,21 +114,21 @@ class CommittedProposal {
 using CommittedPtr = std::shared_ptr<CommittedProposal>;
 
 enum class Consistency : uint8_t {
-  kLinearizable,  // holds what was acknowledged before the read came
-  kLease,         // the same, on the word of the leader's lease; without one as kLinearizable
-  kStale,         // what this node has, within max_staleness_ms
+  kLinearizable,  // sees every write acknowledged before the read arrived
+  kLease,         // the same, relying on the leader lease; falls back to kLinearizable
+  kStale,         // the local state, at most max_staleness_ms old
 };
 
-// A wait for the moment from which the local applied state may serve a read.
+// A request to wait until the local applied state may serve a read.
 struct Read {
   Consistency consistency = Consistency::kLinearizable;
-  uint64_t max_staleness_ms = 0;  // kStale: what was acknowledged so long ago is held; 0: any age
-  uint64_t min_revision = 0;      // the state must be there; 0: none
+  uint64_t max_staleness_ms = 0;  // kStale: must see writes acknowledged this long ago; 0: no limit
+  uint64_t min_revision = 0;      // the state must reach this revision; 0: none
   uint64_t deadline_ms = 0;
   bool may_forward = true;
   Completion<ReadOutcome> done;
 
-  // `reason`, of static storage: more exact than the code.
+  // `reason` refines the code. It must have static storage duration.
   void fail(Code code, std::string message, const char* reason = nullptr) {
     ReadOutcome outcome;
     outcome.code = code;

@@ -10,7 +10,7 @@
 namespace kvstore::node {
 
 StateHashes::~StateHashes() {
-  fail_all(Code::kCancelled, "the node stops");
+  fail_all(Code::kCancelled, "the node is stopping");
 }
 
 bool StateHashes::answer(uint64_t index, ControlPtr* control) const {
@@ -40,7 +40,7 @@ void StateHashes::add(const kv::StateHash& hash) {
 void StateHashes::wait(uint64_t index, ControlPtr control) {
   if (answer(index, &control)) return;
   if (waiters_.size() >= kWaitersMax) {
-    control->finish(Code::kBusy, "too many callers wait for a hash of the state");
+    control->finish(Code::kBusy, "too many requests are waiting for a state hash");
     return;
   }
   waiters_.push_back({index, std::move(control)});

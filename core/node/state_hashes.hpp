@@ -21,8 +21,8 @@ class StateHashes {
   ~StateHashes();
 
   void add(const kv::StateHash& hash);
-  // Ends the control with the hash of the state as of `index`: now, when it comes, or with TIMEOUT;
-  // NOT_FOUND when it is known that it will not come; BUSY when too many wait.
+  // Completes `control` with the state hash at `index` as soon as it is available. TIMEOUT at the
+  // deadline; NOT_FOUND if the hash will never be available; BUSY if too many requests are waiting.
   void wait(uint64_t index, ControlPtr control);
   void expire(uint64_t now_ms);
   void fail_all(Code code, const std::string& message);
@@ -32,7 +32,7 @@ class StateHashes {
     uint64_t index;
     ControlPtr control;
   };
-  // False when the hash may still come.
+  // Completes `control` if possible. Returns false if the hash may still arrive.
   bool answer(uint64_t index, ControlPtr* control) const;
 
   std::deque<kv::StateHash> kept_;  // ascending index

@@ -46,10 +46,10 @@ TEST_CASE("a member stays where it is until it answers at another address") {
     return member != nullptr && member->address == cluster[follower].address() &&
            cluster.leader() == leader;
   };
-  check_no_contact(cluster, add(cluster, third, name, "nowhere:1"), "no kvstore node answers");
+  check_no_contact(cluster, add(cluster, third, name, "nowhere:1"), "no kvstore node responds");
   CHECK(stands());
   check_no_contact(cluster, add(cluster, third, cluster[leader].name(), "nowhere:1"),
-                   "announces the address");
+                   "advertises the address");
   CHECK(stands());
   // An empty node, and one of another cluster.
   const size_t stranger = cluster.add_node();
@@ -79,7 +79,7 @@ TEST_CASE("a member that is dead or wiped is not added with OK") {
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
   cluster.crash(follower);
-  check_no_contact(cluster, cluster.add_member(leader, follower), "no kvstore node answers");
+  check_no_contact(cluster, cluster.add_member(leader, follower), "no kvstore node responds");
   cluster[follower].wipe();
   cluster[follower].start();
   check_no_contact(cluster, cluster.add_member(leader, follower), "remove");

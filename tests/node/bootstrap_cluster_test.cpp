@@ -68,7 +68,7 @@ TEST_CASE("nodes with the same list become one cluster, in every order and with 
       trio.cluster[late].start();
       CHECK(trio.cluster.run_until([&] { return trio.all_voters(); }, 10 * kSecond));
       CHECK(trio.cluster.wait(trio.cluster.put(late, "k", "v")) == Code::kOk);
-      CHECK(trio.check(late, "bootstrap") == "in order");
+      CHECK(trio.check(late, "bootstrap") == "ok");
     }
   } while (std::next_permutation(order.begin(), order.end()));
 }
@@ -119,7 +119,7 @@ TEST_CASE("an empty node that bootstraps alone waits for every peer") {
   cluster[0].config.options.peers = {cluster[1].address(), cluster[2].address()};
   cluster[0].start();
   cluster.run_for(30 * kSecond);
-  CHECK(trio.check(0, "bootstrap").find("host-n2:7000 does not answer; host-n3:7000 does not") !=
+  CHECK(trio.check(0, "bootstrap").find("host-n2:7000 does not respond; host-n3:7000 does not") !=
         std::string::npos);
   cluster[1].start();
   cluster.run_for(10 * kSecond);
@@ -234,7 +234,7 @@ TEST_CASE("a node that was never added says what to do, also to refused requests
   CHECK(cluster.wait(health) == Code::kUnreachable);
   const std::string said = json_of(health)["checks"]["membership"]["message"];
   CHECK(said.find("'kvstore-client member add n1 host-n1:7000'") != std::string::npos);
-  CHECK(said.find("no answer from host-dead:7000") != std::string::npos);
+  CHECK(said.find("no response from host-dead:7000") != std::string::npos);
   WritePtr write = cluster.put(0, "k", "v", 200);
   CHECK(cluster.wait(write) == Code::kUnreachable);
   CHECK(write->outcome->committed == node::Committed::kNo);

@@ -52,7 +52,7 @@ struct Fixture {
       for (auto& [id, contact] : contacts) contact.heard = ++heard;
     }
     const std::string what =
-        "no cluster is created before all nodes of initial_members are ready: ";
+        "cannot create the cluster until all nodes in initial_members are ready: ";
     REQUIRE(decision.waiting.starts_with(what));
     return decision.waiting.substr(what.size());
   }
@@ -93,22 +93,23 @@ TEST_CASE_FIXTURE(Fixture, "the others wait for the first one, and name who is m
   self.id = {2};
   Bootstrap bootstrap("n2", false, kList, {});
   answer("n1", "h1:1");
-  CHECK(decide(bootstrap).waiting ==
-        "no cluster is created before all nodes of initial_members are ready: n3 at h3:1 does not "
-        "answer");
+  CHECK(
+      decide(bootstrap).waiting ==
+      "cannot create the cluster until all nodes in initial_members are ready: n3 at h3:1 does not "
+      "respond");
   answer("n3", "h3:1");
   for (int round = 0; round < 3; ++round) {
     answer_all();
     CHECK(decide(bootstrap).voters.empty());
   }
-  CHECK(decide(bootstrap).waiting == "'n1' creates the cluster");
+  CHECK(decide(bootstrap).waiting == "waiting for 'n1' to create the cluster");
 }
 
 TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
   answer_all();
   SUBCASE("data") {
     at("h3:1").hello.empty = false;
-    CHECK(obstacle() == "n3 at h3:1 has data");
+    CHECK(obstacle() == "n3 at h3:1 already has data");
   }
   SUBCASE("a cluster") {
     at("h3:1").hello.cluster.fill(7);
@@ -116,12 +117,14 @@ TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
   }
   SUBCASE("another list") {
     at("h2:1").hello.initial_members ^= 1;
-    CHECK(obstacle() == "n2 at h2:1 has other initial_members, or the same ones in another order");
+    CHECK(obstacle() ==
+          "n2 at h2:1 has different initial_members, or lists them in a different order");
   }
   SUBCASE("an older version, which does not say whether it has data") {
     at("h2:1").hello.empty = false;
     at("h2:1").hello.initial_members = 0;
-    CHECK(obstacle() == "n2 at h2:1 has other initial_members, or the same ones in another order");
+    CHECK(obstacle() ==
+          "n2 at h2:1 has different initial_members, or lists them in a different order");
   }
   SUBCASE("another name") {
     at("h2:1").hello.name = "n9";
@@ -129,7 +132,7 @@ TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
   }
   SUBCASE("a refusal") {
     at("h2:1").refusal = "because";
-    CHECK(obstacle() == "n2 at h2:1 refuses: because");
+    CHECK(obstacle() == "n2 at h2:1 rejects this node: because");
   }
   SUBCASE("an answer that is too old") {
     at("h2:1").connected = false;
@@ -137,7 +140,7 @@ TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
     Bootstrap bootstrap("n1", false, kList, {});
     CHECK(decide(bootstrap).ask_again.size() == 2);
     now_ms += 1;
-    CHECK(obstacle() == "n2 at h2:1 does not answer");
+    CHECK(obstacle() == "n2 at h2:1 does not respond");
   }
 }
 
@@ -155,7 +158,7 @@ TEST_CASE_FIXTURE(Fixture, "a node alone creates its cluster once every peer has
   Bootstrap bootstrap("n1", true, {}, {"h2:1", "h3:1"});
   answer("n2", "h2:1").hello.initial_members = 0;
   CHECK(decide(bootstrap).waiting ==
-        "no cluster is created before all nodes of peers are ready: h3:1 does not answer");
+        "cannot create the cluster until all nodes in peers are ready: h3:1 does not respond");
   answer("n3", "h3:1").hello.cluster.fill(7);
   CHECK(decide(bootstrap).voters.empty());
   for (int round = 0; round < 2; ++round) {
@@ -211,7 +214,7 @@ TEST_CASE_FIXTURE(Fixture, "peers beside the list have to answer and to be witho
     return count;
   };
   CHECK(voters() == 0);
-  CHECK(decide(bootstrap).waiting.ends_with("h4:1 does not answer"));
+  CHECK(decide(bootstrap).waiting.ends_with("h4:1 does not respond"));
   answer("n4", "h4:1").hello.cluster.fill(7);
   CHECK(voters() == 0);
   answer("n4", "h4:1").hello.initial_members = 0;

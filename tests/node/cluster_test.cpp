@@ -223,7 +223,7 @@ TEST_CASE("a lost quorum is named with the voters that are missing and with the 
   }
   REQUIRE(cluster.run_until([&] { return !cluster[left].raft().leader(); }));
   if (hang) cluster.run_for(10 * kSecond);
-  const std::string named = "1 of 3 voters reachable; no answer from " + silent + ". ";
+  const std::string named = "1 of 3 voters reachable; no response from " + silent + ". ";
   const auto names_it = [&](const std::string& text) {
     CAPTURE(text);
     CHECK(text.find(named) != std::string::npos);

@@ -38,8 +38,8 @@ TEST_CASE("a node whose state is slow is not ready, and says why") {
   cluster.run_for(3 * kSecond);
   ControlCallPtr health = cluster.control(leader, "health", "{}");
   CHECK(toString(cluster.wait(health)) == toString(Code::kUnreachable));
-  CHECK(json_of(health)["checks"]["disk"]["message"].get<std::string>().find("the state is slow") !=
-        std::string::npos);
+  CHECK(json_of(health)["checks"]["disk"]["message"].get<std::string>().find(
+            "the state store is slow") != std::string::npos);
   cluster.run_for(8 * kSecond);
   CHECK(toString(cluster.wait(cluster.control(leader, "health", "{}"))) == toString(Code::kOk));
 }

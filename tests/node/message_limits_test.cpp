@@ -100,7 +100,7 @@ TEST_CASE("a follower delivers a large result, and says so when it cannot") {
       if (fits)
         CHECK(call->outcome->result.ops[0].items.size() >= 3);
       else
-        CHECK(call->outcome->message.find("ask the leader itself") != std::string::npos);
+        CHECK(call->outcome->message.find("connect to the leader directly") != std::string::npos);
     }
   }
 }

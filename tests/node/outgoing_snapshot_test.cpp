@@ -75,7 +75,8 @@ TEST_CASE("the largest configuration fits, but for clusters of the lowest featur
 TEST_CASE("an order from before the state's term is not carried out") {
   Result<wire::SnapshotHeader> header = header_in({4}, mark());
   CHECK(header.status().code() == Code::kNotLeader);
-  CHECK(header.status().message() == "ordered in term 4, but the state is of term 5 already");
+  CHECK(header.status().message() ==
+        "the snapshot was requested in term 4, but the state is already at term 5");
 }
 
 TEST_CASE("a mark without a readable configuration is corrupt") {

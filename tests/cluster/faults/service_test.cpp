@@ -118,7 +118,7 @@ TEST_CASE("a-write-on-a-stalled-state-ends-at-its-deadline") {
     CHECK(faults.io(0).waiting() > 0);
     faults.cluster().wait_until("the node to say that it is not ready", [&] {
       const HttpAnswer ready = node.http("GET", "/readyz");
-      return ready.status == 503 && contains(ready.body, "the state is slow");
+      return ready.status == 503 && contains(ready.body, "the state store is slow");
     });
     faults.io(0).stall(false);
     faults.cluster().wait_until("the node to be ready",

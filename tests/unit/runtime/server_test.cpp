@@ -139,7 +139,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   b.options.node.peers = {a.server().raft_address()};
   REQUIRE(b.start().is_ok());
   CHECK(eventually([&] {
-    return b.control("health", "{}").wait().json.find("refuses: 'b' is not admitted") !=
+    return b.control("health", "{}").wait().json.find("rejects this node: 'b' is not admitted") !=
            std::string::npos;
   }));
   CHECK(status(b)["cluster_id"] == "");
