@@ -8,6 +8,7 @@ install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-htt
   LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)
 install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 
 # For plugin authors: find_package(kvstore), target kvstore::sdk, kvs_add_plugin().
 install(DIRECTORY core/abi/include/kvstore core/sdk/include/kvstore DESTINATION include)

@@ -27,7 +27,7 @@ std::string stem_of(const fs::path& path) {
 
 // Keeps a shared object mapped until the process exits.  Thread-local destructors and atexit
 // handlers registered by a plugin's libraries may run after main().
-void keep_for_ever(shared_library library) {
+void keep_mapped(shared_library library) {
   static auto* const kept = new std::vector<shared_library>;
   kept->push_back(std::move(library));
 }
@@ -69,7 +69,7 @@ Result<const kvs_plugin_manifest*> open_object(const std::string& path) {
                             "; rebuild it on this machine, or install its dependencies");
   }
   if (!library.has(KVS_PLUGIN_ENTRY_NAME)) {
-    keep_for_ever(std::move(library));
+    keep_mapped(std::move(library));
     return plugin_error(
         Code::kInvalid, path,
         "it does not export " KVS_PLUGIN_ENTRY_NAME
@@ -77,7 +77,7 @@ Result<const kvs_plugin_manifest*> open_object(const std::string& path) {
   }
   auto entry = reinterpret_cast<kvs_plugin_entry_fn>(
       &library.get<const kvs_plugin_manifest*()>(KVS_PLUGIN_ENTRY_NAME));
-  keep_for_ever(std::move(library));
+  keep_mapped(std::move(library));
   const kvs_plugin_manifest* manifest = entry();
   if (Status status = check_manifest(path, manifest); !status) return status;
   return manifest;

@@ -101,7 +101,7 @@ void observe(void*, uint64_t handle, double v) noexcept {
 class ProcessCollector : public prometheus::Collectable {
  public:
   std::vector<prometheus::MetricFamily> Collect() const override {
-    const ProcessFigures f = read_process_figures();
+    const ProcessStats f = read_process_stats();
     std::vector<prometheus::MetricFamily> all;
     auto put = [&all](const char* name, const char* help, prometheus::MetricType type,
                       double value) {

@@ -33,8 +33,8 @@ double boot_time_seconds() {
 
 }  // namespace
 
-ProcessFigures read_process_figures() {
-  ProcessFigures figures;
+ProcessStats read_process_stats() {
+  ProcessStats figures;
   std::istringstream stat;
   if (read_stat(&stat)) {
     const double ticks = static_cast<double>(sysconf(_SC_CLK_TCK));

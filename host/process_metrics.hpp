@@ -5,7 +5,7 @@
 
 namespace kvstore::host {
 
-struct ProcessFigures {
+struct ProcessStats {
   double cpu_seconds = 0;         // user and system
   double start_time_seconds = 0;  // since the epoch
   uint64_t resident_bytes = 0;
@@ -16,6 +16,6 @@ struct ProcessFigures {
 };
 
 // Fields that cannot be read are left at 0.
-ProcessFigures read_process_figures();
+ProcessStats read_process_stats();
 
 }  // namespace kvstore::host

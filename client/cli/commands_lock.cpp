@@ -35,7 +35,7 @@ struct Held {
   uint64_t revision = 0;  // increases with each holder
 };
 
-bool may_pass(const client::Error& error) {
+bool is_temporary_failure(const client::Error& error) {
   return error.kind == client::ErrorKind::kUnreachable ||
          error.kind == client::ErrorKind::kNoLeader;
 }
@@ -75,8 +75,8 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
 }
 
 // Joins the queue and blocks until the key for `lease` is first.
-client::Result<Held> wait_in_line(client::Client& client, const std::string& name, uint64_t lease,
-                                  const std::function<void(const std::string& holder)>& on_wait) {
+client::Result<Held> wait_for_lock(client::Client& client, const std::string& name, uint64_t lease,
+                                   const std::function<void(const std::string& holder)>& on_wait) {
   const std::string prefix = name + "/";
   Held own{prefix + std::to_string(lease), 0};
   const auto put = client.put(own.key, describe_self(), {}, {lease, {}});
@@ -101,7 +101,7 @@ client::Result<Held> wait_in_line(client::Client& client, const std::string& nam
       error = before.error();
     }
     // Retries are limited by the lifetime of the lease.
-    if (!may_pass(error)) return error;
+    if (!is_temporary_failure(error)) return error;
     std::this_thread::sleep_for(kRetryPause);
   }
 }
@@ -136,12 +136,12 @@ class Lock {
                             if (!lease) return fail_with(lease.error());
                             lease_ = lease->id;
                             on_renewed(sent, lease);
-                            stand_in_line();
+                            join_lock_queue();
                           });
                         });
   }
 
-  void stand_in_line() {
+  void join_lock_queue() {
     const auto on_wait = [this](const std::string& holder) {
       loop_.post([this, holder] {
         if (io_.progress) io_.err << "waiting for " << escape(holder) << '\n' << std::flush;
@@ -150,7 +150,7 @@ class Lock {
     };
     client_.submit_then(
         [name = options_.key, lease = lease_, on_wait](client::Client& c) {
-          return wait_in_line(c, name, lease, on_wait);
+          return wait_for_lock(c, name, lease, on_wait);
         },
         [this](client::Result<Held> held) { loop_.post([this, held] { on_turn(held); }); },
         waiting_);
@@ -185,7 +185,7 @@ class Lock {
     if (lease) {
       valid_until_ = sent + ttl_;
       renew_at_ = sent + ttl_ / 3;
-    } else if (may_pass(lease.error())) {
+    } else if (is_temporary_failure(lease.error())) {
       problem_ = lease.error().message;
       renew_at_ = Clock::now() + kRetryPause;
     } else {

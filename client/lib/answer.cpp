@@ -21,7 +21,7 @@ ErrorKind kind_of(int status, const std::string& code, bool retryable) {
 }
 
 // Interprets a response without an error document, as sent by a proxy or an unrelated server.
-Refusal read_foreign(const HttpResponse& response, bool is_write) {
+Refusal read_non_api_error(const HttpResponse& response, bool is_write) {
   Refusal out;
   out.error.http_status = response.status;
   out.error.code = "http_" + std::to_string(response.status);
@@ -57,7 +57,7 @@ Error error_of(const Json& error, int status, bool is_write) {
 Refusal read_refusal(const HttpResponse& response, bool is_write) {
   const Json document = Json::parse(response.body, nullptr, false);
   const Json* error = document.is_object() ? find_object(document, "error") : nullptr;
-  Refusal out = read_foreign(response, is_write);
+  Refusal out = read_non_api_error(response, is_write);
   if (error != nullptr) {
     const bool not_done = is_not_done(*error);
     out.error = error_of(*error, response.status, is_write);
@@ -75,8 +75,8 @@ Refusal read_refusal(const HttpResponse& response, bool is_write) {
   return out;
 }
 
-AnswerInfo read_info(const HttpResponse& response, const Endpoint& endpoint) {
-  AnswerInfo info;
+ResponseInfo read_info(const HttpResponse& response, const Endpoint& endpoint) {
+  ResponseInfo info;
   info.server = endpoint.url();
   info.node = response.header("X-Kvstore-Node");
   info.cluster = response.header(kClusterField);

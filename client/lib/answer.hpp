@@ -31,7 +31,7 @@ Refusal read_refusal(const HttpResponse& response, bool is_write);
 Error error_of(const Json& error, int status, bool is_write);
 
 // Reads the response metadata from the headers.
-AnswerInfo read_info(const HttpResponse& response, const Endpoint& endpoint);
+ResponseInfo read_info(const HttpResponse& response, const Endpoint& endpoint);
 
 // Returns the mod_revision in the ETag, or 0 if there is none.
 uint64_t read_etag(const HttpResponse& response);

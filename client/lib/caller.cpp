@@ -37,7 +37,7 @@ std::string with_server_timeout(const std::string& target, Clock::duration limit
 }
 
 // Returns true if the error came from the state machine, not from an earlier stage.
-bool is_judgement(const Error& error) {
+bool is_state_machine_error(const Error& error) {
   return error.kind == ErrorKind::kConditionFailed || error.code == "idempotency_mismatch";
 }
 
@@ -64,7 +64,7 @@ struct Caller::Progress {
 Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
                const ClientOptions& options)
     : cluster_(std::move(cluster)),
-      given_count_(servers.size()),
+      configured_count_(servers.size()),
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes) {
   for (auto& server : servers) connections_.emplace_back(std::move(server), cluster_);
@@ -92,7 +92,7 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
   }
   Result<Answer> result = run_rounds(call, progress);
   const bool repeated = progress.unknown || progress.incomplete;
-  if (!result && progress.incomplete && !is_judgement(result.error())) {
+  if (!result && progress.incomplete && !is_state_machine_error(result.error())) {
     result = std::move(*progress.incomplete);
   }
   if (result) result->is_repetition = repeated;
@@ -100,7 +100,7 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
     return result;
   }
   // With a request id, the state machine's result for one attempt applies to all attempts.
-  if (call.has_request_id() && is_judgement(result.error())) return result;
+  if (call.has_request_id() && is_state_machine_error(result.error())) return result;
   // The retry failed, but the first attempt may still have taken effect.
   Error error = *progress.unknown;
   error.message += "; retry failed: " + result.error().message;
@@ -174,10 +174,10 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
     request.headers.emplace_back("Idempotency-Revision", std::to_string(progress.revision));
   }
   Exchange exchange = connection.exchange(request, deadline);
-  return judge_exchange(call, exchange, progress);
+  return handle_exchange(call, exchange, progress);
 }
 
-Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progress& progress) {
+Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progress& progress) {
   const Endpoint& endpoint = connections_[current_].endpoint();
   (exchange.end == ExchangeEnd::kOtherCluster ? progress.any_other_cluster
                                               : progress.any_connected) = true;
@@ -191,9 +191,9 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
       newest_revision_ =
           std::max(newest_revision_, read_info(exchange.response, endpoint).revision);
       if (status / 100 != 2 && status != call.accepted_status) {
-        return judge_refusal(call, exchange.response, progress);
+        return handle_error_response(call, exchange.response, progress);
       }
-      AnswerInfo info = read_info(exchange.response, endpoint);
+      ResponseInfo info = read_info(exchange.response, endpoint);
       Answer answer{std::move(exchange.response), std::move(info)};
       if (!call.is_incomplete || !call.is_incomplete(answer.response)) {
         return finish(std::move(answer));
@@ -217,7 +217,7 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
                               ", and may have executed the write there"});
     case ExchangeEnd::kTimedOut:
     case ExchangeEnd::kConnectionLost:
-      return judge_loss(call, exchange, progress);
+      return handle_lost_response(call, exchange, progress);
     case ExchangeEnd::kNotConnected:
     case ExchangeEnd::kOtherCluster:
       break;
@@ -227,7 +227,8 @@ Caller::Step Caller::judge_exchange(const Call& call, Exchange& exchange, Progre
 }
 
 // Handles a request that was sent but received no response.
-Caller::Step Caller::judge_loss(const Call& call, const Exchange& exchange, Progress& progress) {
+Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exchange,
+                                          Progress& progress) {
   const std::string url = connections_[current_].endpoint().url();
   progress.notes.emplace_back(url, exchange.message);
   // The next attempt checks for cancellation before it sends anything.
@@ -243,11 +244,12 @@ Caller::Step Caller::judge_loss(const Call& call, const Exchange& exchange, Prog
   return Step::kFinished;
 }
 
-Caller::Step Caller::judge_refusal(const Call& call, const HttpResponse& response,
-                                   Progress& progress) {
+Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse& response,
+                                           Progress& progress) {
   const std::string url = connections_[current_].endpoint().url();
   Refusal refusal = read_refusal(response, call.is_write);
-  if (refusal.error.code == kTooOld) return judge_too_old(call, std::move(refusal.error), progress);
+  if (refusal.error.code == kTooOld)
+    return handle_too_old(call, std::move(refusal.error), progress);
   const bool unknown = refusal.error.kind == ErrorKind::kUnknownOutcome;
   if (unknown) progress.unknown = refusal.error;
   const bool repeat = refusal.retryable || (unknown && repeats_unknown(call));
@@ -271,7 +273,7 @@ Caller::Step Caller::judge_refusal(const Call& call, const HttpResponse& respons
 
 // Handles "request_too_old": the cluster cannot tell whether an earlier attempt was executed.  If
 // there was no earlier attempt, it is safe to retry with a newer revision.
-Caller::Step Caller::judge_too_old(const Call& call, Error error, Progress& progress) const {
+Caller::Step Caller::handle_too_old(const Call& call, Error error, Progress& progress) const {
   const bool is_first = call.request_id.revision == 0 && !progress.unknown && !progress.incomplete;
   if (!is_first) {
     progress.result = std::move(error);
@@ -317,7 +319,7 @@ size_t Caller::find_or_add(const Endpoint& endpoint) {
   for (size_t i = 0; i < connections_.size(); ++i) {
     if (connections_[i].endpoint() == endpoint) return i;
   }
-  if (connections_.size() - given_count_ >= kNamedLeadersMax) {
+  if (connections_.size() - configured_count_ >= kNamedLeadersMax) {
     connections_.back() = HttpConnection(endpoint, cluster_);
   } else {
     connections_.emplace_back(endpoint, cluster_);

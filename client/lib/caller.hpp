@@ -30,7 +30,7 @@ struct Call {
 
 struct Answer {
   HttpResponse response;
-  AnswerInfo info;
+  ResponseInfo info;
   // If true, an earlier attempt may have executed operations that this response reports as failed.
   bool is_repetition = false;
 };
@@ -52,10 +52,10 @@ class Caller {
   Result<Answer> run_attempts(const Call& call, Progress& progress);
   Result<Answer> run_rounds(const Call& call, Progress& progress);
   Step attempt(const Call& call, Progress& progress);
-  Step judge_exchange(const Call& call, Exchange& exchange, Progress& progress);
-  Step judge_loss(const Call& call, const Exchange& exchange, Progress& progress);
-  Step judge_refusal(const Call& call, const HttpResponse& response, Progress& progress);
-  Step judge_too_old(const Call& call, Error error, Progress& progress) const;
+  Step handle_exchange(const Call& call, Exchange& exchange, Progress& progress);
+  Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
+  Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
+  Step handle_too_old(const Call& call, Error error, Progress& progress) const;
   bool wait_for_next_round(Progress& progress) const;
   bool repeats_unknown(const Call& call) const {
     return call.has_request_id() || repeat_unknown_writes_;
@@ -66,7 +66,7 @@ class Caller {
 
   const std::shared_ptr<ClusterPin> cluster_;
   std::vector<HttpConnection> connections_;  // configured servers, then discovered leaders
-  size_t given_count_;
+  size_t configured_count_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
   CallLimits limits_;

@@ -14,7 +14,7 @@ constexpr size_t kLineBytesMax = 16 << 20;
 
 void ChangeLines::reconnect() {
   rest_.clear();
-  last_word_.clear();
+  end_reason_.clear();
   skip_ = partial_;
 }
 
@@ -75,9 +75,9 @@ bool ChangeLines::take_progress(uint64_t revision) {
 bool ChangeLines::take_end(const Json& line) {
   const Json* error = find_object(line, "error");
   const std::string code = error != nullptr ? get_string(*error, "code") : "";
-  last_word_ = error != nullptr ? get_string(*error, "message") : "";
+  end_reason_ = error != nullptr ? get_string(*error, "message") : "";
   if (code != "compacted") return true;
-  error_ = Error{ErrorKind::kRefused, code, last_word_, 410};
+  error_ = Error{ErrorKind::kRefused, code, end_reason_, 410};
   return false;
 }
 

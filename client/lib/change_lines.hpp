@@ -34,7 +34,7 @@ class ChangeLines {
   uint64_t next() const { return next_; }
   const std::optional<Error>& error() const { return error_; }
   // The server's reason for ending the last connection, if it gave one.
-  const std::string& last_word() const { return last_word_; }
+  const std::string& end_reason() const { return end_reason_; }
 
  private:
   bool take_line(const std::string& line);
@@ -49,7 +49,7 @@ class ChangeLines {
   uint64_t partial_ = 0;  // changes of next_ that were delivered
   uint64_t skip_ = 0;     // of those, how many this connection will repeat
   std::string rest_;      // the incomplete last line
-  std::string last_word_;
+  std::string end_reason_;
   std::optional<Error> error_;
 };
 

@@ -314,7 +314,7 @@ Result<AddResult> Client::promote_member(const std::string& name) {
   return Error{ErrorKind::kNotFound, "not_a_member", "no member has this name"};
 }
 
-Result<AnswerInfo> Client::remove_member(const std::string& name, bool force) {
+Result<ResponseInfo> Client::remove_member(const std::string& name, bool force) {
   if (name.empty()) return invalid_argument("the member's name is empty");
   const std::string target = kApi + "/cluster/nodes/" + percent_encode(name);
   auto answer = impl_->run(write_call("DELETE", target + (force ? "?force=true" : "")));
@@ -322,7 +322,7 @@ Result<AnswerInfo> Client::remove_member(const std::string& name, bool force) {
   return answer->info;
 }
 
-Result<AnswerInfo> Client::transfer_leader(const std::string& name) {
+Result<ResponseInfo> Client::transfer_leader(const std::string& name) {
   auto answer = impl_->run_json(write_call("POST", kApi + "/cluster/leader"), {{"node_id", name}});
   if (!answer) return answer.error();
   return answer->info;

@@ -22,7 +22,7 @@ inline Error invalid_argument(std::string message) {
   return {ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
 }
 
-inline Error malformed(const AnswerInfo& info, const std::string& what) {
+inline Error malformed(const ResponseInfo& info, const std::string& what) {
   return {ErrorKind::kMalformedAnswer, "malformed_answer",
           info.server + ": the response is not a valid " + what + " (is it a kvstore server?)"};
 }

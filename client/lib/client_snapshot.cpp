@@ -29,7 +29,7 @@ class Tail {
 
 }  // namespace
 
-Result<AnswerInfo> Client::save_snapshot(const ReadOptions& options, const ValueSink& sink) {
+Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const ValueSink& sink) {
   Tail tail;
   Call call = read_call(with_query(kApi + "/admin/snapshot", read_query(options)));
   call.request.headers.emplace_back("Accept", "application/octet-stream");

@@ -10,7 +10,7 @@ namespace kvstore::client {
 namespace {
 
 // A chunk fits in one server transaction, so its response reports exactly what was deleted.
-constexpr uint64_t kDeletePieceKeys = 10'000;
+constexpr uint64_t kDeleteChunkKeys = 10'000;
 // Leaves room to append the chunk number.
 constexpr size_t kDeleteIdBytesMax = 100;
 
@@ -85,7 +85,7 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
     return invalid_argument("the range covers every key; use KeyRange::all() if that is intended");
   }
   const std::string target =
-      kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeletePieceKeys);
+      kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeleteChunkKeys);
   if (options.request_id.size() > kDeleteIdBytesMax) {
     return invalid_argument("the request id has more than " + std::to_string(kDeleteIdBytesMax) +
                             " characters");

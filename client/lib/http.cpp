@@ -265,7 +265,7 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
 
   bool too_large = false;
   const ValueSink collect = [&](uint64_t, std::string_view bytes) {
-    too_large = result.response.body.size() + bytes.size() > kAnswerBytesMax;
+    too_large = result.response.body.size() + bytes.size() > kResponseBytesMax;
     if (!too_large) result.response.body.append(bytes);
     return !too_large;
   };

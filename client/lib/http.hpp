@@ -44,20 +44,20 @@ struct HttpRequest {
 struct HttpResponse {
   int status = 0;
   Headers headers;
-  std::string body;  // at most kAnswerBytesMax
+  std::string body;  // at most kResponseBytesMax
 
   // Returns the first header called `name`, ignoring case, or "" if there is none.
   std::string_view header(std::string_view name) const;
 };
 
-inline constexpr uint64_t kAnswerBytesMax = uint64_t{256} << 20;
+inline constexpr uint64_t kResponseBytesMax = uint64_t{256} << 20;
 
 enum class ExchangeEnd {
   kAnswered,              // a complete response was received
   kNotConnected,          // the server never saw the request
   kTimedOut,              // sent, and the deadline passed before the response was complete
   kConnectionLost,        // sent, and the connection failed before the response was complete
-  kTooLarge,              // the response is larger than kAnswerBytesMax
+  kTooLarge,              // the response is larger than kResponseBytesMax
   kSourceFailed,          // HttpRequest::body could not be read; the server has no complete request
   kSinkStopped,           // HttpRequest::sink returned false
   kOtherCluster,          // the server belongs to another cluster and did nothing

@@ -16,7 +16,7 @@ bool ItemLines::take(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
     line_.append(bytes.substr(0, end));
-    if (line_.size() > kAnswerBytesMax) {
+    if (line_.size() > kResponseBytesMax) {
       error_ = malformed("has a line that is too long");
       return false;
     }

@@ -110,7 +110,7 @@ bool Watcher::take_text(std::string_view text) {
 // Returns true if the watch should reconnect.
 bool Watcher::judge(const Exchange& exchange, const Endpoint& server) {
   if (result_) return false;
-  if (!lines_.last_word().empty()) notes_ += "; " + server.url() + ": " + lines_.last_word();
+  if (!lines_.end_reason().empty()) notes_ += "; " + server.url() + ": " + lines_.end_reason();
   if (exchange.end != ExchangeEnd::kAnswered) {
     notes_ += "; " + server.url() + ": " + exchange.message;
     return true;

@@ -1,9 +1,12 @@
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 kvs_library(kvstore_kv
-  SOURCES batch.cpp change_reader.cpp command_codec.cpp compactor.cpp empty_ranges.cpp fingerprint.cpp history.cpp
-          range.cpp reader.cpp
-          record.cpp requests.cpp result_codec.cpp state_hash.cpp state_machine.cpp system_records.cpp txn_compare.cpp
-          txn_executor.cpp uploads.cpp validate.cpp version_links.cpp versions.cpp watch_hub.cpp watch_index.cpp
-          lease_ender.cpp lease_records.cpp leases.cpp
+  SOURCES range.cpp
+    commands/command_codec.cpp commands/fingerprint.cpp commands/result_codec.cpp commands/validate.cpp
+    records/history.cpp records/lease_records.cpp records/record.cpp records/system_records.cpp
+    records/version_links.cpp
+    apply/batch.cpp apply/compactor.cpp apply/empty_ranges.cpp apply/lease_revoker.cpp apply/leases.cpp
+    apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
+    read/reader.cpp read/state_hash.cpp read/versions.cpp
+    watch/change_reader.cpp watch/watch_hub.cpp watch/watch_index.cpp
   LINK kvstore_base)

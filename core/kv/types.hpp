@@ -254,7 +254,7 @@ struct BumpRevision {
   bool operator==(const BumpRevision&) const = default;
 };
 inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
-// Leaves an equal number of revisions for later writes; see own_lease_id().
+// Leaves an equal number of revisions for later writes; see private_lease_id().
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
 
 using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,

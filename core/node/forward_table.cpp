@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 
 namespace kvstore::node {
 namespace {

@@ -10,7 +10,7 @@ constexpr size_t kClaimsMax = 64;
 
 }  // namespace
 
-void Freshness::on_told(uint64_t token, raft::Index commit, uint64_t now_ms) {
+void Freshness::on_heartbeat_token(uint64_t token, raft::Index commit, uint64_t now_ms) {
   if (token < base_ || token - base_ > now_ms - start_ms_) return;
   on_known(start_ms_ + (token - base_), commit);
 }

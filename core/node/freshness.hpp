@@ -21,7 +21,7 @@ class Freshness {
   // Returns the token for a response that is sent now or later.
   uint64_t token(uint64_t now_ms) const { return base_ + (now_ms - start_ms_); }
   // Handles the token and commit index of a heartbeat. Ignores tokens not issued by this process.
-  void on_told(uint64_t token, raft::Index commit, uint64_t now_ms);
+  void on_heartbeat_token(uint64_t token, raft::Index commit, uint64_t now_ms);
   // Everything acknowledged before `at_ms` is at or below `commit`.
   void on_known(uint64_t at_ms, raft::Index commit);
   void on_applied(raft::Index applied);

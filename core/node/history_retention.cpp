@@ -7,7 +7,7 @@ namespace kvstore::node {
 namespace {
 
 // Small batches keep each entry quick to apply. Large ones are used when removal falls behind.
-constexpr uint64_t kChangesUsually = 1'000;
+constexpr uint64_t kChangesDefault = 1'000;
 constexpr uint64_t kBacklogRevisions = 10'000;
 // A compaction of only a few revisions waits this long for more to accumulate.
 constexpr uint64_t kPatienceMs = 10'000;
@@ -61,7 +61,7 @@ std::optional<kv::Compact> HistoryRetention::due(uint64_t leader_time_ms) {
   const uint64_t now_ms = std::max(leader_time_ms, state_.newest_time_ms);
   mark(now_ms);
   const uint64_t aged = aged_out(now_ms);
-  kv::Compact compact{state_.compacted_revision, kChangesUsually};
+  kv::Compact compact{state_.compacted_revision, kChangesDefault};
   if (state_.removal_pending()) {
     const uint64_t behind = state_.compacted_revision - state_.oldest_change;
     if (behind >= kBacklogRevisions || state_.history_bytes > limits_.bytes_max)

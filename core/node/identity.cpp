@@ -38,8 +38,8 @@ Status check_versions(const std::string& old_name, uint32_t old_max, const std::
 
 }  // namespace
 
-Status judge_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
-                   raft::NodeId dialed, const MembershipPolicy& policy) {
+Status validate_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
+                      raft::NodeId dialed, const MembershipPolicy& policy) {
   if (remote.node == 0 || is_provisional({remote.node})) {
     return {Code::kInvalid, "the handshake contains no valid node id"};
   }

@@ -46,8 +46,8 @@ inline bool is_provisional(raft::NodeId id) {
 // * CONFLICT: its name is bound to another id, or it is not the expected member.
 // * NOT_FOUND: it is not admitted yet.
 // * INVALID: its id is invalid or equal to this node's.
-Status judge_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
-                   raft::NodeId dialed, const MembershipPolicy& policy = {});
+Status validate_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
+                      raft::NodeId dialed, const MembershipPolicy& policy = {});
 
 // Returns true if `remote` belongs to another cluster that lists this node's address as a member.
 // Names are not compared, because names such as node1 occur in many clusters.

@@ -11,7 +11,7 @@ constexpr size_t kRoundsMax = 256;
 
 }  // namespace
 
-void LeadershipClock::look(const LeaderSight& sight, uint64_t now_ms) {
+void LeadershipClock::look(const LeadershipState& sight, uint64_t now_ms) {
   if (!sight.leads || sight.term != term_) {
     rounds_.clear();
     confirmed_.reset();

@@ -15,7 +15,7 @@
 namespace kvstore::node {
 
 // The current leadership state. If `leads` is false, the other fields are ignored.
-struct LeaderSight {
+struct LeadershipState {
   bool leads = false;
   raft::Term term;
   bool ready = false;  // committed its first entry
@@ -30,7 +30,7 @@ class LeadershipClock {
   explicit LeadershipClock(uint64_t drift_percent) : drift_percent_(drift_percent) {}
 
   // Call after every step, before its messages are sent.
-  void look(const LeaderSight& sight, uint64_t now_ms);
+  void look(const LeadershipState& sight, uint64_t now_ms);
 
   // No other node can be leader before this time; 0: unknown.
   uint64_t until_ms() const { return until_ms_; }

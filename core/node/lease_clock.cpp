@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/lease_records.hpp"
+#include "kv/records/lease_records.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -29,14 +29,14 @@ void LeaseClock::apply(const kv::LeaseChanges& changes) {
   for (const kv::LeaseChange& change : changes.changes) {
     if (auto it = before.find(change.id); it != before.end()) {
       leases_.insert(before.extract(it));
-      own_count_ += kv::is_own_lease(change.id) ? 1 : 0;
+      own_count_ += kv::is_private_lease(change.id) ? 1 : 0;
     }
     apply(change);
   }
 }
 
 void LeaseClock::apply(const kv::LeaseChange& change) {
-  const size_t own = kv::is_own_lease(change.id) ? 1 : 0;
+  const size_t own = kv::is_private_lease(change.id) ? 1 : 0;
   if (change.ttl_ms == 0) {
     const auto gone = leases_.find(change.id);
     if (gone == leases_.end()) return;
@@ -135,7 +135,7 @@ std::optional<LeaseClock::Lease> LeaseClock::find(uint64_t id) const {
 std::vector<LeaseClock::Lease> LeaseClock::list(uint64_t after, size_t limit) const {
   std::vector<Lease> out;
   for (auto it = leases_.upper_bound(after); it != leases_.end() && out.size() < limit; ++it) {
-    if (kv::is_own_lease(it->first)) break;  // these ids sort after all granted leases
+    if (kv::is_private_lease(it->first)) break;  // these ids sort after all granted leases
     out.push_back(describe(it->first, it->second));
   }
   return out;

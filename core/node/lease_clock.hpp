@@ -11,7 +11,7 @@
 #include <optional>
 #include <vector>
 
-#include "kv/leases.hpp"
+#include "kv/apply/leases.hpp"
 
 namespace kvstore::node {
 

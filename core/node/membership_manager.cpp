@@ -136,8 +136,8 @@ void MembershipManager::check_role_waits(const raft::RaftNode& raft, const Membe
     // A node can be demoted even if it is down.
     const bool may_be_silent = (settled && wait.learner_is_enough) || gone || !leads;
     const Obstacle obstacle = may_be_silent ? Obstacle() : obstacle_of(wait.name);
-    const bool over = !leads || now_ms >= wait.deadline_ms ||
-                      (obstacle.lasting && now_ms >= wait.patient_until_ms);
+    const bool over =
+        !leads || now_ms >= wait.deadline_ms || (obstacle.lasting && now_ms >= wait.grace_until_ms);
     if (gone) {
       wait.control->finish(Code::kNotFound,
                            "'" + wait.name + "' was removed while the request was waiting");

@@ -56,7 +56,7 @@ class MembershipManager {
     uint64_t deadline_ms = 0;
     ControlPtr control;
     // An obstacle does not end the wait before this time, because the change may have removed it.
-    uint64_t patient_until_ms = 0;
+    uint64_t grace_until_ms = 0;
   };
   void wait_for_role(RoleWait wait) { role_waits_.push_back(std::move(wait)); }
   using Obstacles = std::function<Obstacle(const std::string& name)>;

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "base/log.hpp"
-#include "kv/command_codec.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/commands/command_codec.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -120,12 +120,12 @@ void Node::tick() {
                             [this](const std::string& name) { return obstacle_of(name); });
   search_members(now_ms);
   remove_silent(now_ms);
-  greet_admitted(now_ms);
+  redial_admitted(now_ms);
   if (dialing_stale_) refresh_dialing();
   settle_removals();
   check_foreign_claim(now_ms);
   // An unresponsive successor blocks the transfer for one election timeout. Then try another.
-  if (draining_) hand_leadership_over();
+  if (draining_) start_leadership_transfer();
   maybe_sync_state(now_ms);
   maybe_save_holdings(now_ms);
   expire_held_calls(now_ms);
@@ -449,12 +449,12 @@ void Node::begin_shutdown() {
            [](raft::NodeId, const Control& control) { return control.verb == kHashAtVerb; })) {
     ask->finish(Code::kCancelled, "the node is shutting down");
   }
-  hand_leadership_over();
+  start_leadership_transfer();
 }
 
 // Transfers leadership to the most up-to-date live voter. Does nothing if there is no other voter
 // or a transfer is in progress.
-void Node::hand_leadership_over() {
+void Node::start_leadership_transfer() {
   if (leads() && !raft_->transferring() && raft_->configuration().voter_count() > 1) {
     step(raft::TransferLeadership{raft::kNoNode});
   }

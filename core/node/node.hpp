@@ -129,7 +129,7 @@ class Node {
   void on_peer_writable(raft::NodeId peer, Lane lane);
   // Either side rejected the handshake. `dialed` is the id that this node dialled.
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
-  // A handshake passed judge_hello(). `dialed` is kNoNode for an incoming connection.
+  // A handshake passed validate_hello(). `dialed` is kNoNode for an incoming connection.
   void on_hello(const wire::Hello& hello, raft::NodeId dialed = raft::kNoNode);
   // After a handshake for which claims_us() is true, the node rejects requests and transfers
   // leadership for kForeignClaimMs. The claim is ignored if members of this cluster hold most of
@@ -230,7 +230,7 @@ class Node {
   // node_space.cpp
   std::string members_low_on_space() const;
   uint64_t history_bytes_max() const;
-  bool spare_disks(std::vector<ProposalPtr>* proposals);
+  bool enforce_disk_reserve(std::vector<ProposalPtr>* proposals);
 
   // node_level.cpp
   bool cluster_is_new() const;
@@ -246,7 +246,7 @@ class Node {
   // node_membership.cpp
   bool accept_cluster_of(raft::NodeId from);
   bool adopt(const wire::ClusterId& cluster);
-  void greet_admitted(uint64_t now_ms);
+  void redial_admitted(uint64_t now_ms);
   void refresh_dialing();
   void dial_listed(std::map<raft::NodeId, std::string>* wanted) const;
   void search_members(uint64_t now_ms);
@@ -260,7 +260,7 @@ class Node {
   void create_cluster(const std::vector<MemberInfo>& voters);
 
   // node_joining.cpp
-  void bind_newcomer(const wire::Hello& hello);
+  void bind_joining_node(const wire::Hello& hello);
   void remove_silent(uint64_t now_ms);
   void control_moved(ControlPtr control);
 
@@ -270,7 +270,7 @@ class Node {
   void control_transfer(ControlPtr control);
   void settle_removals();
   void check_transfer();
-  void hand_leadership_over();
+  void start_leadership_transfer();
   // The condition that a change of voters waits for.
   struct VoterCheck {
     bool force = false;
@@ -331,7 +331,7 @@ class Node {
   void expire_held_calls(uint64_t now_ms);
   void fail_held_calls(Code code, const std::string& message);
   void confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr));
-  void serve_elsewhere(ControlPtr call);
+  void redirect_to_leader(ControlPtr call);
   void execute_lease(ControlPtr control);
   uint64_t choose_lease_id();
   void control_lease_grant(ControlPtr control);
@@ -385,7 +385,7 @@ class Node {
   bool compaction_proposed_ = false;
   LeaseClock lease_clock_{options_.step_ms_max};
   raft::Term leases_led_in_;  // the term in which lease_clock_ started
-  uint64_t lease_ends_under_way_ = 0;
+  uint64_t lease_ends_in_flight_ = 0;
   uint64_t lease_seed_;
   // Requests whose result comes from another thread. They are kept here so that a shutdown or their
   // deadline can fail them.

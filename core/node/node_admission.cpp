@@ -125,7 +125,7 @@ void Node::admit(AddCall call) {
         if (!status) return finish_edit(std::move(*shared), status, *code);
         dialing_stale_ = true;
         wait->control = std::move(*shared);
-        wait->patient_until_ms = ports_.clock->now_ms() + kStaleRefusalMs;
+        wait->grace_until_ms = ports_.clock->now_ms() + kStaleRefusalMs;
         manager_.wait_for_role(std::move(*wait));
       });
 }

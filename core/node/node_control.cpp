@@ -166,7 +166,7 @@ void Node::control_remove(ControlPtr control) {
 // Fails a request whose membership edit was not made, or forwards it to the next leader.
 void Node::finish_edit(ControlPtr control, const Status& status, const std::string& code) {
   if (status.code() == Code::kNotLeader && control->may_forward)
-    return serve_elsewhere(std::move(control));
+    return redirect_to_leader(std::move(control));
   const char* fallback = edit_code(status.code());
   const std::string name = !code.empty() ? code : fallback != nullptr ? fallback : "";
   control->finish(status.code(), status.message(), name.empty() ? "" : code_json(name));

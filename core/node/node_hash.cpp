@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
 #include "node/node.hpp"

@@ -14,7 +14,7 @@ constexpr uint64_t kRemovalTimeoutMs = 10'000;
 
 // On the leader, adds a node as a learner once a handshake has shown its id. The node must be
 // admitted, match `membership.admit`, or be an empty replacement for a long-silent member.
-void Node::bind_newcomer(const wire::Hello& hello) {
+void Node::bind_joining_node(const wire::Hello& hello) {
   const raft::NodeId id{hello.node};
   if (!leads() || membership_.is_removed(id) || membership_.find(id) != nullptr) return;
   if (hello.version_max < std::max(applied_.feature_level, level_proposed_)) return;

@@ -9,8 +9,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "kv/command_codec.hpp"
-#include "kv/validate.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
 #include "node/node.hpp"
@@ -23,7 +23,7 @@ using nlohmann::ordered_json;
 constexpr uint64_t kEndDeadlineMs = 60'000;
 // Limit on LeaseEnd commands in flight. Each covers up to kLeaseEndMax leases and kLeaseEndKeysMax
 // keys. Two are enough to keep the apply thread busy, and a write waits for at most two.
-constexpr uint64_t kEndsUnderWayMax = 2;
+constexpr uint64_t kEndsInFlightMax = 2;
 constexpr uint64_t kListMax = 1'000;
 constexpr uint64_t kKeysMax = 1'000;
 
@@ -76,7 +76,7 @@ void Node::maybe_end_leases(uint64_t now_ms) {
   maybe_begin_leases();
   lease_clock_.advance(now_ms);
   if (!leads() || !raft_->leader_ready() || draining_) return;
-  while (lease_ends_under_way_ < kEndsUnderWayMax) {
+  while (lease_ends_in_flight_ < kEndsInFlightMax) {
     std::vector<kv::LeaseRef> due = lease_clock_.take_due(kv::kLeaseEndMax);
     if (due.empty()) return;
     end_leases(std::move(due), now_ms + kEndDeadlineMs);
@@ -84,11 +84,11 @@ void Node::maybe_end_leases(uint64_t now_ms) {
 }
 
 void Node::end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms) {
-  ++lease_ends_under_way_;
+  ++lease_ends_in_flight_;
   const kv::Command command = kv::LeaseEnd{due};
   propose_internal(command, deadline_ms,
                    [this, due = std::move(due), term = leases_led_in_](ProposalOutcome&& outcome) {
-                     --lease_ends_under_way_;
+                     --lease_ends_in_flight_;
                      on_end_answered(due, term, outcome);
                    });
 }
@@ -165,7 +165,7 @@ void Node::confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr)) 
       if (outcome.code != Code::kOk) {
         call->finish(outcome.code, outcome.message);
       } else if (!leads()) {
-        serve_elsewhere(std::move(call));
+        redirect_to_leader(std::move(call));
       } else {
         maybe_begin_leases();
         lease_clock_.advance(ports_.clock->now_ms());
@@ -177,7 +177,7 @@ void Node::confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr)) 
 }
 
 // Redirects a request that had no effect because this node lost or is transferring leadership.
-void Node::serve_elsewhere(ControlPtr call) {
+void Node::redirect_to_leader(ControlPtr call) {
   if (call->may_forward)
     forwards_.wait_for_leader(std::move(call));
   else
@@ -239,7 +239,7 @@ void Node::control_lease_grant(ControlPtr control) {
         ControlPtr call = take_call(number);
         if (!call) return;
         if (outcome.code == Code::kNotLeader) {
-          serve_elsewhere(std::move(call));
+          redirect_to_leader(std::move(call));
         } else if (outcome.code != Code::kOk) {
           refuse_lease_call(std::move(call), outcome.code, outcome.message);
         } else {
@@ -282,7 +282,7 @@ void Node::revoke_lease(uint64_t number, uint64_t id, uint64_t deleted) {
               "lease {} is being revoked: {} of its keys are deleted, and the rest will follow", id,
               deleted));
     } else if (outcome.code == Code::kNotLeader) {
-      serve_elsewhere(std::move(call));
+      redirect_to_leader(std::move(call));
     } else {
       refuse_lease_call(std::move(call), outcome.code, outcome.message);
     }

@@ -86,7 +86,7 @@ void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
 
 void Node::on_hello(const wire::Hello& hello, raft::NodeId dialed) {
   peers_.on_hello(hello, dialed, ports_.clock->now_ms());
-  bind_newcomer(hello);
+  bind_joining_node(hello);
   if (membership_.find({hello.node}) == nullptr) refresh_dialing();
   if (raft::NodeId{hello.node} == raft_->leader()) publish_view();
 }
@@ -119,7 +119,7 @@ void Node::check_foreign_claim(uint64_t now_ms) {
   if (foreign_.empty()) return;
   if (now_ms < foreign_until_ms_) {
     // Repeat on every tick: a transfer may fail, and this node may be elected again.
-    hand_leadership_over();
+    start_leadership_transfer();
     return;
   }
   KVS_LOG(kInfo, "node", "no other cluster has claimed this node for {} s: serving again",
@@ -129,7 +129,7 @@ void Node::check_foreign_claim(uint64_t now_ms) {
 
 // Repeats the handshake with admitted nodes. The first one may have arrived before this node became
 // leader, or the binding may have been lost to a leader change or a full queue.
-void Node::greet_admitted(uint64_t now_ms) {
+void Node::redial_admitted(uint64_t now_ms) {
   if (!leads() || now_ms - last_greeting_ms_ < kGreetingIntervalMs) return;
   last_greeting_ms_ = now_ms;
   for (const Admission& admission : membership_.admissions()) {

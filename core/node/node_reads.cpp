@@ -63,7 +63,7 @@ void Node::ask_reads() {
 // Must run before this turn's messages are sent. A peer that learns a commit index, or is told to
 // campaign, may act on it immediately.
 void Node::publish_local_reads() {
-  LeaderSight sight;
+  LeadershipState sight;
   sight.leads = leads();
   sight.term = raft_->term();
   if (sight.leads) {

@@ -4,8 +4,8 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "kv/command_codec.hpp"
-#include "kv/validate.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 #include "node/node.hpp"
 #include "wire/frame.hpp"
 #include "wire/peer_codec.hpp"
@@ -76,7 +76,7 @@ void Node::submit(std::vector<ProposalPtr> proposals) {
 void Node::propose_local(std::vector<ProposalPtr> proposals) {
   fail_expired(&proposals, ports_.clock->now_ms());
   refuse_unsupported(&proposals);
-  const bool deletes = spare_disks(&proposals);
+  const bool deletes = enforce_disk_reserve(&proposals);
   const uint64_t time_ms = log_clock_.read(ports_.clock->now_ms());
   KVS_ASSERT(out_.proposals.empty());
   // Keep the commands, so that a rejected one can be sent to the next leader. Sharing avoids a
@@ -218,7 +218,7 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
         return;
       }
       if (message->type == raft::MessageType::kHeartbeat)
-        freshness_.on_told(message->token, message->match, ports_.clock->now_ms());
+        freshness_.on_heartbeat_token(message->token, message->match, ports_.clock->now_ms());
       step(raft::MessageReceived{std::move(*message)});
       return;
     }

@@ -9,7 +9,7 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "node/node.hpp"
 
 namespace kvstore::node {
@@ -91,7 +91,7 @@ std::string Node::members_low_on_space() const {
 }
 
 // Removes the proposals that must wait or are rejected. Returns true if any deletes remain.
-bool Node::spare_disks(std::vector<ProposalPtr>* proposals) {
+bool Node::enforce_disk_reserve(std::vector<ProposalPtr>* proposals) {
   if (!leads() || !raft_->any_space_low()) return false;
   const std::string low = members_low_on_space();
   if (low.empty()) return false;

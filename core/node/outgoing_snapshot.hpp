@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/status.hpp"
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
 #include "kv/store.hpp"
 #include "node/identity.hpp"
 #include "raft/types.hpp"

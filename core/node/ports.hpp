@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/status.hpp"
-#include "kv/leases.hpp"
+#include "kv/apply/leases.hpp"
 #include "node/identity.hpp"
 #include "node/requests.hpp"
 #include "raft/event.hpp"

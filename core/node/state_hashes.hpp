@@ -5,7 +5,7 @@
 #include <deque>
 #include <vector>
 
-#include "kv/state_hash.hpp"
+#include "kv/read/state_hash.hpp"
 #include "node/requests.hpp"
 
 namespace kvstore::node {

@@ -18,7 +18,7 @@ inline constexpr const char* kCallNames[kCallCount] = {"open", "start", "stop", 
 
 // The open handles of one type that were given to the plugin. [any-thread]
 template <typename T>
-class Living {
+class HandleRegistry {
  public:
   T* add(T* object) {
     std::lock_guard lock(mutex_);
@@ -94,14 +94,14 @@ struct CheckedApi {
   kvs_engine engine{};               // the proxy's table, given to the plugin
   std::atomic<bool> running{false};  // between start() and the return of stop()
   std::atomic<int> pending{0};       // completions that the plugin waits for
-  Living<Reader> readers;
-  Living<Upload> uploads;
-  Living<Watch> watches;
-  Living<Blob> blobs;
+  HandleRegistry<Reader> readers;
+  HandleRegistry<Upload> uploads;
+  HandleRegistry<Watch> watches;
+  HandleRegistry<Blob> blobs;
 };
 
 // The pending calls of all front ends. A completion for any other call is duplicate or spurious.
-Living<Pending>& pending_calls();
+HandleRegistry<Pending>& pending_calls();
 
 // The call that this thread is submitting. It must not complete before the submission returns.
 inline thread_local const Pending* t_submitting = nullptr;

@@ -380,8 +380,8 @@ void calls_end(void* ctx) noexcept {
 
 }  // namespace
 
-Living<Pending>& pending_calls() {
-  static auto* const only = new Living<Pending>;
+HandleRegistry<Pending>& pending_calls() {
+  static auto* const only = new HandleRegistry<Pending>;
   return *only;
 }
 

@@ -55,8 +55,8 @@ void RaftNode::Impl::finish_step() {
     drop_removed_peers();
     step_down_if_removed();
   }
-  give_out_committed();
-  KVS_ASSERT(applied_ <= given_out_ && given_out_ <= commit_ && commit_ <= log_.last().index);
+  dispatch_committed();
+  KVS_ASSERT(applied_ <= dispatched_ && dispatched_ <= commit_ && commit_ <= log_.last().index);
   KVS_ASSERT(writes_.durable() <= log_.last().index && log_.base().index <= applied_);
   // Entries that wait to be applied may leave the cache: they are read from the log again.
   log_.trim_cache(writes_.durable(), settled());
@@ -65,7 +65,7 @@ void RaftNode::Impl::finish_step() {
 
 // Returns the last index that was passed to the state machine and that every peer has.
 Index RaftNode::Impl::settled() const {
-  Index settled = given_out_;
+  Index settled = dispatched_;
   for (const Progress& peer : peers_) settled = std::min(settled, peer.match);
   return settled;
 }

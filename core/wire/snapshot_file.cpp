@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
-#include "kv/system_records.hpp"
+#include "kv/records/system_records.hpp"
 #include "kv/types.hpp"
 #include "wire/checked_frame.hpp"
 #include "wire/frame.hpp"

@@ -62,7 +62,7 @@ class SnapshotFrames {
 
   kv::View* view_;
   std::unique_ptr<kv::Cursor> cursor_;  // over space_; null until opened
-  bool standing_ = false;               // the cursor is at an unconsumed pair
+  bool at_pair_ = false;                // the cursor is at an unconsumed pair
   std::string body_;
   uint32_t space_ = 0;
   uint32_t chain_;

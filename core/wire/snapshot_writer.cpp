@@ -48,12 +48,12 @@ Result<bool> SnapshotFrames::fill() {
       if (!opened) return opened.status();
       cursor_ = std::move(*opened);
     }
-    if (!standing_) {
+    if (!at_pair_) {
       Result<bool> moved = cursor_->next();
       if (!moved) return moved.status();
-      standing_ = *moved;
+      at_pair_ = *moved;
     }
-    if (!standing_) {
+    if (!at_pair_) {
       cursor_.reset();
       ++space_;
       if (!body_.empty()) return true;
@@ -73,7 +73,7 @@ Result<bool> SnapshotFrames::fill() {
     e.bytes(value);
     pairs_++;
     bytes_ += key.size() + value.size();
-    standing_ = false;
+    at_pair_ = false;
   }
   return false;
 }

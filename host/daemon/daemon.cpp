@@ -26,13 +26,13 @@
 #include "host/metrics.hpp"
 #include "host/plugin_options.hpp"
 #include "host/services.hpp"
-#include "node/runtime/identity_file.hpp"
+#include "runtime/identity_file.hpp"
 
 namespace kvstore::host {
 namespace {
 
 constexpr unsigned kStopSecondsMax = 5;
-constexpr unsigned kLastWordsSecondsMax = 1;
+constexpr unsigned kFinalMessageSecondsMax = 1;
 
 constexpr int kStderrMsMax = 1'000;
 
@@ -87,7 +87,7 @@ int list_plugins(const Config& config, Services* services) {
 // The server being stopped, for the SIGALRM handler.
 std::atomic<const node::runtime::Server*> stopping_server{nullptr};
 
-void complain_from_handler(const char* text) {
+void print_error_from_handler(const char* text) {
   const ssize_t ignored = write(STDERR_FILENO, text, std::strlen(text));
   static_cast<void>(ignored);
 }
@@ -95,10 +95,10 @@ void complain_from_handler(const char* text) {
 void exit_late(int) {
   // stderr may be on the stalled disk.  If the writes below block, a second alarm exits.
   signal(SIGALRM, [](int) { _exit(1); });
-  alarm(kLastWordsSecondsMax);
-  complain_from_handler("kvstore-server: stopping took too long, exiting; still waiting for ");
-  complain_from_handler(stopping_server.load()->stop_step());
-  complain_from_handler("\n");
+  alarm(kFinalMessageSecondsMax);
+  print_error_from_handler("kvstore-server: stopping took too long, exiting; still waiting for ");
+  print_error_from_handler(stopping_server.load()->stop_step());
+  print_error_from_handler("\n");
   flush_log();
   _exit(1);
 }

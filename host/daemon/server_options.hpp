@@ -6,7 +6,7 @@
 #include "host/loader.hpp"
 #include "host/metrics.hpp"
 #include "host/services.hpp"
-#include "node/runtime/server.hpp"
+#include "runtime/server.hpp"
 
 namespace kvstore::host {
 

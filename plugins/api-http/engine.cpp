@@ -6,7 +6,7 @@ namespace kvstore::http {
 namespace {
 
 // How long shut() waits for completions that the host should already have drained.
-constexpr std::chrono::milliseconds kShutPatience{2000};
+constexpr std::chrono::milliseconds kDrainTimeout{2000};
 
 // Call batching state of an event loop thread.
 thread_local bool t_ends_calls = false;  // this thread uses end_calls()
@@ -165,7 +165,7 @@ void Engine::finish() {
 bool Engine::shut() {
   draining_.store(true);
   std::unique_lock lock(mutex_);
-  const bool idle = idle_.wait_for(lock, kShutPatience, [&] { return outstanding_.load() == 0; });
+  const bool idle = idle_.wait_for(lock, kDrainTimeout, [&] { return outstanding_.load() == 0; });
   shut_.store(true, std::memory_order_release);
   return idle;
 }

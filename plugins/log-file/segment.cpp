@@ -16,7 +16,7 @@ constexpr size_t kReadAheadBytes = 1u << 20;
 constexpr uint64_t kSectorBytes = 512;
 
 template <typename Header>
-uint32_t check_sum(const Header& header) {
+uint32_t header_checksum(const Header& header) {
   return crc32c(&header, offsetof(Header, crc32c));
 }
 
@@ -83,13 +83,14 @@ Segment::Segment(const std::string& dir, uint32_t number)
     : file_(dir + "/" + name(number), BlockFile::Mode::kOpen) {
   Window window(file_);
   std::memcpy(&header_, window.get(0, sizeof header_, 0), sizeof header_);
-  if (header_.magic != kMagic || header_.crc32c != check_sum(header_) || header_.number != number) {
+  if (header_.magic != kMagic || header_.crc32c != header_checksum(header_) ||
+      header_.number != number) {
     throw sdk::Error(KVS_E_CORRUPT, file_.path() + ": the header is damaged");
   }
 }
 
 void Segment::write_header() {
-  header_.crc32c = check_sum(header_);
+  header_.crc32c = header_checksum(header_);
   BlockBuffer block;
   block.resize(sizeof header_);
   std::memcpy(block.data(), &header_, sizeof header_);
@@ -116,7 +117,7 @@ uint64_t Segment::replay(Contents* contents) {
     if (!is_frame || frame.records_crc32c != crc32c(records, frame.records_bytes)) {
       const bool is_cut = is_frame ? is_torn(at, records, frame.records_bytes)
                                    : is_zero(reinterpret_cast<const char*>(&frame), sizeof frame);
-      if (!was_closed && is_cut && !has_frame_behind(at)) break;
+      if (!was_closed && is_cut && !has_frame_after(at)) break;
       throw sdk::Error(KVS_E_CORRUPT, file_.path() + ": damaged at byte " + std::to_string(at));
     }
     apply_frame(at, {records, frame.records_bytes}, contents);
@@ -128,10 +129,10 @@ uint64_t Segment::replay(Contents* contents) {
 
 bool Segment::is_frame_header(const FrameHeader& frame, uint64_t at) const {
   return frame.log_id == header_.log_id && frame.segment == header_.number && frame.offset == at &&
-         frame.crc32c == check_sum(frame);
+         frame.crc32c == header_checksum(frame);
 }
 
-bool Segment::has_frame_behind(uint64_t at) const {
+bool Segment::has_frame_after(uint64_t at) const {
   Window window(file_);
   for (at += kFrameUnit; at + kFrameUnit <= file_.size(); at += kFrameUnit) {
     FrameHeader frame{};

@@ -84,7 +84,7 @@ class Segment {
  private:
   void write_header();
   bool is_frame_header(const FrameHeader& frame, uint64_t at) const;
-  bool has_frame_behind(uint64_t at) const;
+  bool has_frame_after(uint64_t at) const;
   void apply_frame(uint64_t at, std::string_view records, Contents* contents) const;
 
   BlockFile file_;

@@ -41,7 +41,7 @@ class BufferedSocket {
   // Returns kOk if any bytes were sent, or kLater if the buffer is empty or the socket would block.
   Io send(uint64_t now_ns);
 
-  Patience receive_patience, send_patience;
+  Patience receive_timeout, send_timeout;
 
  private:
   Socket socket_;

@@ -106,7 +106,7 @@ void EventLoop::start(std::function<void()> round_end) {
 void EventLoop::begin_stop(std::chrono::milliseconds patience) {
   uint64_t running = 0;
   const auto ns = static_cast<uint64_t>(patience.count()) * kNsPerMs + 1;
-  if (patience_ns_.compare_exchange_strong(running, ns)) inbox_->interrupt();
+  if (grace_period_ns_.compare_exchange_strong(running, ns)) inbox_->interrupt();
 }
 
 void EventLoop::join() {
@@ -128,7 +128,7 @@ void EventLoop::run(const std::function<void()>& round_end) {
     for (const std::shared_ptr<Channel>& channel : woken) turn(channel);
     woken.clear();
     fire_timers();
-    if (patience_ns_.load(std::memory_order_relaxed) != 0) stop_channels();
+    if (grace_period_ns_.load(std::memory_order_relaxed) != 0) stop_channels();
     left_.clear();
     if (round_end) round_end();
   }
@@ -204,7 +204,7 @@ void EventLoop::for_each(Fn&& fn) {
 
 void EventLoop::stop_channels() {
   if (abort_ns_ == kNever) {
-    abort_ns_ = now_ns_ + patience_ns_.load(std::memory_order_relaxed);
+    abort_ns_ = now_ns_ + grace_period_ns_.load(std::memory_order_relaxed);
     for_each([](Channel& channel) { channel.on_stop(); });
   } else if (now_ns_ >= abort_ns_) {
     for_each([](Channel& channel) { channel.on_abort(); });

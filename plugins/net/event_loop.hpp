@@ -148,7 +148,7 @@ class EventLoop {
   const int epoll_fd_;
   const std::shared_ptr<Inbox> inbox_;
   std::thread thread_;
-  std::atomic<uint64_t> patience_ns_{0};  // nonzero once a stop has been requested
+  std::atomic<uint64_t> grace_period_ns_{0};  // nonzero once a stop has been requested
 
   uint64_t now_ns_ = 0;  // this and the members below: loop thread only
   uint64_t abort_ns_ = kNever;

@@ -193,9 +193,9 @@ void prepare_wals(const std::string& dir) {
     throw sdk::Error(KVS_E_CORRUPT, "the write-ahead file " + path + " is missing");
   }
   if (!synced->bytes) return;
-  cut_torn_tail(path, *synced->bytes);
+  truncate_torn_tail(path, *synced->bytes);
   for (const auto& file : std::filesystem::directory_iterator(dir)) {
-    if (is_wal(file.path()) && leaf_of(file.path()) != synced->name) check_whole(file.path());
+    if (is_wal(file.path()) && leaf_of(file.path()) != synced->name) check_intact(file.path());
   }
 }
 
@@ -208,7 +208,7 @@ void prepare_manifest(const std::string& dir) {
   if (::access(path.c_str(), F_OK) != 0) {
     throw sdk::Error(KVS_E_CORRUPT, "the manifest " + path + " is missing");
   }
-  if (synced->bytes) cut_torn_tail(path, *synced->bytes);
+  if (synced->bytes) truncate_torn_tail(path, *synced->bytes);
 }
 
 }  // namespace

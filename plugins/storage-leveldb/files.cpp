@@ -104,10 +104,10 @@ class Writer : public leveldb::WritableFile {
 
   // Only EIO indicates lost data.  Sync() reports any other error that matters.
   Status begin_writeback() {
-    if (written_ - handed_over_ < kWritebackBytes) return Status::OK();
-    const int result =
-        ::sync_file_range(fd_.get(), handed_over_, written_ - handed_over_, SYNC_FILE_RANGE_WRITE);
-    handed_over_ = written_;
+    if (written_ - writeback_end_ < kWritebackBytes) return Status::OK();
+    const int result = ::sync_file_range(fd_.get(), writeback_end_, written_ - writeback_end_,
+                                         SYNC_FILE_RANGE_WRITE);
+    writeback_end_ = written_;
     return result != 0 && errno == EIO ? error_of(name_, EIO) : Status::OK();
   }
 
@@ -116,7 +116,7 @@ class Writer : public leveldb::WritableFile {
   const std::atomic<bool>* waits_;
   std::string buffer_;
   off_t written_ = 0;
-  off_t handed_over_ = 0;  // bytes for which writeback has been started
+  off_t writeback_end_ = 0;  // bytes for which writeback has been started
 };
 
 }  // namespace

@@ -14,11 +14,11 @@ namespace {
 
 // Less garbage than this is not worth reclaiming.
 constexpr uint64_t kGarbageBytesMin = 16u << 20;
-// The database is checked every kLookMs.  It is quiet if less than kQuietBytes were written in each
-// of the last kQuietLooks intervals.
-constexpr uint64_t kLookMs = 1000;
+// The database is checked every kCheckIntervalMs.  It is quiet if less than kQuietBytes were
+// written in each of the last kQuietChecks intervals.
+constexpr uint64_t kCheckIntervalMs = 1000;
 constexpr uint64_t kQuietBytes = 1u << 20;
-constexpr uint64_t kQuietLooks = 3;
+constexpr uint64_t kQuietChecks = 3;
 // Runs triggered by kDeletionsMax use at most 1/kRestFactor of a CPU.
 constexpr int kRestFactor = 20;
 // The distance between probed keys, and the number of reads for each.  LevelDB compacts a table
@@ -29,7 +29,7 @@ constexpr int kReads = 4096;
 // Compaction is asynchronous.  It is considered finished after kIdleRounds rounds without progress.
 constexpr uint64_t kRoundMs = 250;
 constexpr int kIdleRounds = 8;
-// Maximum length of the keys that key_behind() generates.
+// Maximum length of the keys that key_at_distance() generates.
 constexpr size_t kKeyBytesMax = 64;
 // Sorts after every key of this plugin.
 const char kLastKey[] = "\xff";
@@ -69,7 +69,7 @@ bool Reclaimer::wait(uint64_t ms) {
 }
 
 void Reclaimer::run() {
-  while (wait(kLookMs)) {
+  while (wait(kCheckIntervalMs)) {
     if (!due(stored("", kLastKey))) continue;
     std::vector<Written::Range> ranges;
     uint64_t deletions = 0;
@@ -88,9 +88,9 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   const bool scarce = sdk::free_bytes(dir_) < stored_bytes / 2;
   std::lock_guard lock(mutex_);
   const uint64_t fresh = written_.put_bytes - std::exchange(bytes_seen_, written_.put_bytes);
-  quiet_looks_ = fresh < kQuietBytes ? quiet_looks_ + 1 : 0;
+  quiet_checks_ = fresh < kQuietBytes ? quiet_checks_ + 1 : 0;
   // Deletions from before the database was opened are unknown, and can be anywhere.
-  if (std::exchange(first_look_, false) && scarce) {
+  if (std::exchange(first_check_, false) && scarce) {
     written_.deleted = {{std::string(1, '\0'), kLastKey}};
     return true;
   }
@@ -99,7 +99,7 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   const uint64_t garbage = written_.deletions * average;
   if (written_.deletions >= kDeletionsMax && Clock::now() >= rests_until_) return true;
   return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) &&
-         (scarce || quiet_looks_ >= kQuietLooks);
+         (scarce || quiet_checks_ >= kQuietChecks);
 }
 
 void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {
@@ -146,7 +146,7 @@ void Reclaimer::read(const Written::Range& range) {
   std::string key = range.first;
   read_at(key);
   while (stored(key, range.last) > step && wait(0)) {
-    std::string next = key_behind(key, step);
+    std::string next = key_at_distance(key, step);
     if (next <= key) return;
     key = std::move(next);
     read_at(key);
@@ -163,7 +163,7 @@ void Reclaimer::read_at(const std::string& key) {
 }
 
 // Returns a key such that approximately `bytes` bytes are stored between `begin` and that key.
-std::string Reclaimer::key_behind(const std::string& begin, uint64_t bytes) const {
+std::string Reclaimer::key_at_distance(const std::string& begin, uint64_t bytes) const {
   std::string key;
   while (key.size() < kKeyBytesMax && (key <= begin || stored(begin, key) < bytes / 2)) {
     // Find the largest next byte that keeps the distance within `bytes`.

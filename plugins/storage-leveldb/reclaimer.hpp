@@ -53,7 +53,7 @@ class Reclaimer {
   void delete_absent(std::string key);
   void read(const Written::Range& range);
   void read_at(const std::string& key);
-  std::string key_behind(const std::string& begin, uint64_t bytes) const;
+  std::string key_at_distance(const std::string& begin, uint64_t bytes) const;
   uint64_t stored(const std::string& begin, const std::string& end) const;
   bool wait(uint64_t ms);
 
@@ -66,8 +66,8 @@ class Reclaimer {
   bool stopping_ = false;
   Written written_;          // puts since the open, deletions since the last run
   uint64_t bytes_seen_ = 0;  // written_.put_bytes at the last check
-  uint64_t quiet_looks_ = 0;
-  bool first_look_ = true;
+  uint64_t quiet_checks_ = 0;
+  bool first_check_ = true;
   Clock::time_point rests_until_;
   std::thread thread_;
 };

@@ -75,7 +75,7 @@ void check_synced(const std::string& path, uint64_t end, uint64_t synced_bytes) 
 
 }  // namespace
 
-void cut_torn_tail(const std::string& path, uint64_t synced_bytes) {
+void truncate_torn_tail(const std::string& path, uint64_t synced_bytes) {
   const sdk::Fd fd = sdk::Fd::open(path, O_RDWR);
   const uint64_t size = size_of(fd.get(), path);
   if (size < synced_bytes) {
@@ -90,7 +90,7 @@ void cut_torn_tail(const std::string& path, uint64_t synced_bytes) {
   if (::fsync(fd.get()) != 0) throw sdk::system_error("sync", path, errno);
 }
 
-void check_whole(const std::string& path) {
+void check_intact(const std::string& path) {
   const sdk::Fd fd = sdk::Fd::open(path, O_RDONLY);
   check_synced(path, end_of_records(fd.get(), path), size_of(fd.get(), path));
 }

@@ -13,9 +13,9 @@ namespace kvstore::storage_leveldb {
 // Truncates the file at the first damaged or incomplete record, and syncs it.  Throws CORRUPT if
 // that record starts before `synced_bytes`.  LevelDB mistakes some damage for the end of the file,
 // and would lose synced data.
-void cut_torn_tail(const std::string& path, uint64_t synced_bytes);
+void truncate_torn_tail(const std::string& path, uint64_t synced_bytes);
 
 // Verifies a file that was synced completely.  Throws CORRUPT if any record is damaged.
-void check_whole(const std::string& path);
+void check_intact(const std::string& path);
 
 }  // namespace kvstore::storage_leveldb

@@ -16,7 +16,7 @@ constexpr const char* kFile = "/state.db";
 // Free pages to release in one step.
 constexpr uint64_t kShrinkPages = 1024;
 // Maximum time to wait for open views before a truncating checkpoint.  New views block meanwhile.
-constexpr std::chrono::milliseconds kCheckpointPatience{50};
+constexpr std::chrono::milliseconds kCheckpointWait{50};
 
 // Table kv holds the pairs, each with a checksum.  Table meta has three rows: 1 is the applied mark
 // (term, index), 2 the core's blob, and 3 a counter that gives a sync something to write.
@@ -125,7 +125,7 @@ std::string StateReader::meta() {
   return read_blob(select_meta_);
 }
 
-Statement StateReader::take_scan(const ScanShape& shape) {
+Statement StateReader::acquire_scan(const ScanShape& shape) {
   std::vector<Statement>& idle = scans_[shape.number()];
   if (idle.empty()) {
     idle.reserve(4);
@@ -136,7 +136,7 @@ Statement StateReader::take_scan(const ScanShape& shape) {
   return statement;
 }
 
-void StateReader::give_scan(const ScanShape& shape, Statement statement) noexcept {
+void StateReader::release_scan(const ScanShape& shape, Statement statement) noexcept {
   statement.reset();
   std::vector<Statement>& idle = scans_[shape.number()];
   if (idle.size() < idle.capacity()) idle.push_back(std::move(statement));
@@ -237,7 +237,7 @@ void Generation::checkpoint(bool empty_file) {
     ~Pause() { pool.resume(); }
     StateReaderPool& pool;
   } pause(*readers_);
-  if (!readers_->pause(kCheckpointPatience)) return;
+  if (!readers_->pause(kCheckpointWait)) return;
   std::lock_guard lock(writer_mutex_);
   writer_->checkpoint_truncate();
 }

@@ -51,8 +51,8 @@ class StateReader {
   std::string meta();
   Statement& select_value() { return select_value_; }
   // A cache of prepared statements for iterators.
-  Statement take_scan(const ScanShape& shape);
-  void give_scan(const ScanShape& shape, Statement statement) noexcept;
+  Statement acquire_scan(const ScanShape& shape);
+  void release_scan(const ScanShape& shape, Statement statement) noexcept;
 
  private:
   Connection connection_;

@@ -75,7 +75,7 @@ OpenMark::OpenMark(std::string dir, const std::string& name)
 
 OpenMark::~OpenMark() {
   std::error_code failed;
-  if (stays_ || !std::filesystem::remove(path_, failed)) return;
+  if (keep_file_ || !std::filesystem::remove(path_, failed)) return;
   try {
     sdk::sync_dir(dir_);
   } catch (const sdk::Error&) {
@@ -84,8 +84,8 @@ OpenMark::~OpenMark() {
 }
 
 void OpenMark::begin(const Held& found) {
-  stays_ = found_.has_value() && !found.covers(*found_);
-  if (stays_) {
+  keep_file_ = found_.has_value() && !found.covers(*found_);
+  if (keep_file_) {
     throw corrupt("the write-ahead file in " + dir_ + " is damaged: the log has " + name_of(found) +
                   ", but " + name_of(*found_) + " were synced");
   }

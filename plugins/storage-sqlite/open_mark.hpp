@@ -48,7 +48,7 @@ class OpenMark {
 
   const std::string dir_;
   const std::string path_;
-  bool stays_ = false;  // keep the file, so that the next open also detects the damage
+  bool keep_file_ = false;  // keep the file, so that the next open also detects the damage
   std::optional<Held> found_;
   Held held_;
   sdk::Fd fd_;

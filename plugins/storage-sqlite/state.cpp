@@ -146,7 +146,7 @@ Iter::~Iter() {
 }
 
 void Iter::release() noexcept {
-  if (scan_.has_value()) view_.reader().give_scan(shape_, std::move(*scan_));
+  if (scan_.has_value()) view_.reader().release_scan(shape_, std::move(*scan_));
   scan_.reset();
 }
 
@@ -155,7 +155,7 @@ void Iter::start(std::string lower, std::optional<std::string> upper) {
   bound_lower_ = std::move(lower);
   bound_upper_ = std::move(upper);
   shape_ = {reverse_, bound_upper_.has_value(), keys_only_};
-  scan_ = view_.reader().take_scan(shape_);
+  scan_ = view_.reader().acquire_scan(shape_);
   scan_->bind(1, static_cast<uint64_t>(space_));
   scan_->bind(2, std::string_view(bound_lower_));
   if (bound_upper_.has_value()) scan_->bind(3, std::string_view(*bound_upper_));

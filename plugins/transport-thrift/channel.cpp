@@ -11,10 +11,10 @@ namespace {
 
 using apache::thrift::transport::TTransportException;
 
-constexpr uint32_t kAnswerFrameMax = 64 << 10;  // handshake and error responses are small
+constexpr uint32_t kResponseFrameMax = 64 << 10;  // handshake and error responses are small
 constexpr size_t kReasonBytesMax = 1024;
 
-void tell_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
+void send_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
   try {
     channel.call(deadline_ns, [&](wire::PeerLinkClient& c) { c.refuse(why.code(), why.what()); });
   } catch (const sdk::Error&) {  // best effort: the connection is closed anyway
@@ -24,9 +24,9 @@ void tell_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
 }  // namespace
 
 Channel::Channel(Context& context, int fd)
-    : transport_(std::make_shared<FrameTransport>(fd, context.host, kAnswerFrameMax)),
+    : transport_(std::make_shared<FrameTransport>(fd, context.host, kResponseFrameMax)),
       protocol_(
-          std::make_shared<Protocol>(transport_, kAnswerFrameMax, kAnswerFrameMax, true, true)),
+          std::make_shared<Protocol>(transport_, kResponseFrameMax, kResponseFrameMax, true, true)),
       client_(protocol_) {
   tune(fd, context.settings.dead_peer_timeout_ms);
 }
@@ -116,7 +116,7 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
     context.judge(false, id, answer.hello, remote);
   } catch (const Refused& why) {
     context.counters.hellos_refused++;
-    tell_refusal(*channel, deadline_ns, why);
+    send_refusal(*channel, deadline_ns, why);
     throw;
   }
   return channel;

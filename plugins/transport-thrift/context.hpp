@@ -88,7 +88,7 @@ class Context {
   // Logs a problem that unknown peers can trigger. Logs at most one warning per second, and the
   // same reason once every ten minutes. The rest is logged at DEBUG level.
   void complain(const std::string& what, const std::string& why) {
-    host.log(is_news(why) ? KVS_LEVEL_WARN : KVS_LEVEL_DEBUG, what + ": " + why);
+    host.log(should_warn(why) ? KVS_LEVEL_WARN : KVS_LEVEL_DEBUG, what + ": " + why);
   }
 
   // Has the host validate a handshake, and returns the peer's id. Throws Refused with the host's
@@ -133,7 +133,7 @@ class Context {
     return std::string(sdk::view(hello));
   }
 
-  bool is_news(const std::string& reason) {
+  bool should_warn(const std::string& reason) {
     constexpr uint64_t kSecondNs = 1'000'000'000, kAgainNs = 600 * kSecondNs;
     constexpr size_t kReasonsMax = 64;
     const uint64_t now_ns = host.now_ns();

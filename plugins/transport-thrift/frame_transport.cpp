@@ -19,7 +19,7 @@ using apache::thrift::transport::TTransportException;
 constexpr uint32_t kWriteBufferBytes = 64 << 10;
 constexpr uint32_t kKeepBytes = 4 << 20;  // larger buffers are freed after use
 constexpr uint32_t kReadAheadBytes = 16 << 10;
-constexpr uint32_t kHttpAnswer = 0x48545450;  // "HTTP" read as a frame size
+constexpr uint32_t kHttpResponsePrefix = 0x48545450;  // "HTTP" read as a frame size
 constexpr int kNoLimit = 0x7fffffff;
 constexpr uint32_t kFrameBytesMin = 4 << 10;  // makes a frame's memory more likely to be reused
 
@@ -121,7 +121,7 @@ bool FrameTransport::readFrame() {
     have += got;
   }
   size = ntohl(size);
-  http_ = size == kHttpAnswer;
+  http_ = size == kHttpResponsePrefix;
   if (size > frame_bytes_max_) {
     throw TTransportException(TTransportException::CORRUPTED_DATA,
                               "frame too large: " + std::to_string(size) + " bytes, the limit is " +

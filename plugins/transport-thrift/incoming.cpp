@@ -41,9 +41,9 @@ class Dispatcher : public wire::PeerLinkProcessor {
 
 }  // namespace
 
-Incoming::Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_greeted)
+Incoming::Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_handshake)
     : context_(context),
-      on_greeted_(std::move(on_greeted)),
+      on_handshake_(std::move(on_handshake)),
       transport_(std::make_shared<FrameTransport>(fd, context.host, kHelloFrameMax)),
       protocol_(std::make_shared<Protocol>(transport_, kHelloFrameMax, kHelloFrameMax, true, true)),
       remote_(remote_text(fd)) {
@@ -137,7 +137,7 @@ void Incoming::greet(wire::Answer& answer, const wire::Hello& theirs) {
   uint32_t frame_bytes_max = context_.settings.frame_bytes_max();
   transport_->set_frame_bytes_max(frame_bytes_max);
   protocol_->setStringSizeLimit(static_cast<int32_t>(frame_bytes_max));
-  if (kind_ == KVS_LANE_CONTROL) on_greeted_(peer);
+  if (kind_ == KVS_LANE_CONTROL) on_handshake_(peer);
 }
 
 void Incoming::refuse(const int32_t status, const std::string& message) {

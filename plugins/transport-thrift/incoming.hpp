@@ -21,8 +21,8 @@ namespace kvstore::transport_thrift {
 
 class Incoming : public wire::PeerLinkNull {
  public:
-  // Takes ownership of `fd`. Calls `on_greeted` when a peer completes a control lane handshake.
-  Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_greeted);
+  // Takes ownership of `fd`. Calls `on_handshake` when a peer completes a control lane handshake.
+  Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_handshake);
 
   void run();
   // [any-thread] Makes run() return soon.
@@ -49,7 +49,7 @@ class Incoming : public wire::PeerLinkNull {
   void end_stream(kvs_status why);
 
   Context& context_;
-  const std::function<void(kvs_node_id)> on_greeted_;
+  const std::function<void(kvs_node_id)> on_handshake_;
   std::shared_ptr<FrameTransport> transport_;
   std::shared_ptr<Protocol> protocol_;
   const std::string remote_;

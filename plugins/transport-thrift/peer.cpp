@@ -140,7 +140,7 @@ bool Peer::dial_lanes(Channels* channels) {
   } catch (const Refused& why) {
     report_refused(why);
   } catch (const std::exception& e) {
-    report_trouble(e.what());
+    report_connect_failure(e.what());
   }
   return false;
 }
@@ -158,13 +158,13 @@ Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
 // Emits REJECTED only when the reason changes.
 void Peer::report_refused(const Refused& why) {
   std::string key = std::to_string(why.code()) + " " + why.what();
-  report_trouble("refused: " + std::string(why.what()));
+  report_connect_failure("refused: " + std::string(why.what()));
   if (key == last_refusal_) return;
   last_refusal_ = std::move(key);
   emit(KVS_PEER_REJECTED, 0, why.code(), 0, why.what());
 }
 
-void Peer::report_trouble(const std::string& why) {
+void Peer::report_connect_failure(const std::string& why) {
   bool news = false;
   std::string address;
   {

@@ -60,7 +60,7 @@ class Peer {
   bool dial_lanes(Channels* channels);
   Channels dial_lanes_at(const sdk::SocketAddress& at);
   void report_refused(const Refused& why);
-  void report_trouble(const std::string& why);
+  void report_connect_failure(const std::string& why);
   void serve(Channels channels);
   kvs_status watch(const Channels& channels);
   void back_off();

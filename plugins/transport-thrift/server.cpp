@@ -103,8 +103,8 @@ bool Server::make_room() {
   std::lock_guard lock(mutex_);
   if (connections_.size() >= 2 * size_t{context_.settings.incoming_connections_max}) return false;
   for (Connection& c : connections_) {
-    if (c.sent_away || c.done.load() || c.incoming->peer() != 0) continue;
-    c.sent_away = true;
+    if (c.evicted || c.done.load() || c.incoming->peer() != 0) continue;
+    c.evicted = true;
     c.incoming->interrupt();
     return true;
   }
@@ -112,7 +112,7 @@ bool Server::make_room() {
 }
 
 void Server::add(int fd) {
-  auto incoming = std::make_unique<Incoming>(context_, fd, on_greeted_);
+  auto incoming = std::make_unique<Incoming>(context_, fd, on_handshake_);
   std::lock_guard lock(mutex_);
   Connection& c = connections_.emplace_back();
   c.incoming = std::move(incoming);

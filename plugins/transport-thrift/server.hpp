@@ -18,8 +18,8 @@ namespace kvstore::transport_thrift {
 
 class Server {
  public:
-  Server(Context& context, std::function<void(kvs_node_id)> on_greeted)
-      : context_(context), on_greeted_(std::move(on_greeted)) {}
+  Server(Context& context, std::function<void(kvs_node_id)> on_handshake)
+      : context_(context), on_handshake_(std::move(on_handshake)) {}
   ~Server() { stop(); }
 
   // Throws sdk::Error that names the address.
@@ -36,7 +36,7 @@ class Server {
   struct Connection {
     std::unique_ptr<Incoming> incoming;
     std::atomic<bool> done{false};
-    bool sent_away = false;
+    bool evicted = false;
     std::thread thread;
   };
 
@@ -47,7 +47,7 @@ class Server {
   void reap();
 
   Context& context_;
-  const std::function<void(kvs_node_id)> on_greeted_;
+  const std::function<void(kvs_node_id)> on_handshake_;
   Address bound_;
   int listen_fd_ = -1;
   WakeFd wake_;

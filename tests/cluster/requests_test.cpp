@@ -179,18 +179,18 @@ class Counters {
     }
   }
 
-  static client::Result<client::AnswerInfo> put(client::Client& client, const std::string& next,
-                                                const client::Condition& condition,
-                                                const std::string& id) {
+  static client::Result<client::ResponseInfo> put(client::Client& client, const std::string& next,
+                                                  const client::Condition& condition,
+                                                  const std::string& id) {
     const auto put = client.put("counter", next, condition, {}, id);
     if (!put) return put.error();
     return put->info;
   }
 
-  static client::Result<client::AnswerInfo> transact(client::Client& client,
-                                                     const std::string& next,
-                                                     const client::Condition& condition,
-                                                     const std::string& id) {
+  static client::Result<client::ResponseInfo> transact(client::Client& client,
+                                                       const std::string& next,
+                                                       const client::Condition& condition,
+                                                       const std::string& id) {
     client::Txn txn;
     txn.compares = {client::Compare::mod_revision("counter", *condition.mod_revision)};
     txn.then_ops = {client::Operation::put("counter", next)};

@@ -3,14 +3,14 @@
 
 #include "../support/memory_store.hpp"
 #include "base/codec.hpp"
-#include "kv/command_codec.hpp"
-#include "kv/history.hpp"
-#include "kv/lease_records.hpp"
-#include "kv/record.hpp"
-#include "kv/state_machine.hpp"
-#include "kv/system_records.hpp"
-#include "kv/validate.hpp"
-#include "kv/version_links.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
+#include "kv/records/history.hpp"
+#include "kv/records/lease_records.hpp"
+#include "kv/records/record.hpp"
+#include "kv/records/system_records.hpp"
+#include "kv/records/version_links.hpp"
 #include "target.hpp"
 #include "wire/frame.hpp"
 
@@ -108,7 +108,7 @@ std::vector<kv::Command> sample_commands() {
           kv::LeaseGrant{7, 5000},
           put_under(7, 0),
           put_under(0, 250),
-          kv::LeaseEnd{{{7, 0}, {kv::own_lease_id(6, 0), 6}}},
+          kv::LeaseEnd{{{7, 0}, {kv::private_lease_id(6, 0), 6}}},
           kv::Checkpoint{},
           kv::RaiseLevel{wire::kVersionMax},
           kv::Compact{2, 100}};
@@ -230,7 +230,7 @@ void seed_record(Seeds* out) {
   record.value_bytes = 3 << 20;
   record.upload_id = 99;
   out->push_back(kv::encode_record(record));
-  record.lease = kv::own_lease_id(400, 1);
+  record.lease = kv::private_lease_id(400, 1);
   record.ttl_ms = 5000;
   out->push_back(kv::encode_record(record));
   record.change = 2;

@@ -12,9 +12,9 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "kv/state_hash.hpp"
-#include "node/runtime/state_adapter.hpp"
+#include "kv/read/state_hash.hpp"
 #include "plugin/state_store.hpp"
+#include "runtime/state_adapter.hpp"
 #include "support/temp_dir.hpp"
 #include "unit/kv/command_generator.hpp"
 #include "unit/runtime/plugin_set.hpp"

@@ -2,7 +2,7 @@
 // the leader takes so many requests of others at a time.
 // Method: whole nodes on the simulated ports; a node is asked as the leader although it does not
 // lead, for once and for as long as the asker cannot know better; a leader that cannot commit.
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "sim_testing.hpp"
 #include "wire/peer_codec.hpp"
 

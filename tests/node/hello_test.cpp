@@ -30,7 +30,7 @@ struct Fixture {
   }
 
   Status judge(raft::NodeId dialed = raft::kNoNode) {
-    return judge_hello(self, membership, remote, dialed);
+    return validate_hello(self, membership, remote, dialed);
   }
 };
 

@@ -2,9 +2,9 @@
 // Method: simulated clusters; old revisions and changes are read from every member's state.
 #include <algorithm>
 
-#include "kv/change_reader.hpp"
-#include "kv/reader.hpp"
-#include "kv/system_records.hpp"
+#include "kv/read/reader.hpp"
+#include "kv/records/system_records.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "sim_testing.hpp"
 
 namespace kvstore::sim {

@@ -8,8 +8,8 @@
 namespace kvstore::node {
 namespace {
 
-LeaderSight sight(uint64_t round, uint64_t lease_round, uint64_t confirmed = 0) {
-  LeaderSight s;
+LeadershipState sight(uint64_t round, uint64_t lease_round, uint64_t confirmed = 0) {
+  LeadershipState s;
   s.leads = true;
   s.term = {3};
   s.ready = true;
@@ -36,7 +36,7 @@ TEST_CASE("it ends with leadership, with the term and when consensus takes it ba
     LeadershipClock clock(10);
     clock.look(sight(1, 1), 1'000);
     REQUIRE(clock.until_ms() == 1'540);
-    LeaderSight next = sight(1, 1);
+    LeadershipState next = sight(1, 1);
     if (way == 0) next.leads = false;
     if (way == 1) next.term = {4}, next.lease.round = 0;
     if (way == 2) next.lease.round = 0;
@@ -47,7 +47,7 @@ TEST_CASE("it ends with leadership, with the term and when consensus takes it ba
 
 TEST_CASE("a single voter's lease has no end") {
   LeadershipClock clock(10);
-  LeaderSight s = sight(1, 1);
+  LeadershipState s = sight(1, 1);
   s.lease.promise_ms = UINT64_MAX;
   clock.look(s, 1'000);
   CHECK(clock.until_ms() == UINT64_MAX);
@@ -61,7 +61,7 @@ TEST_CASE("a confirmed round says when this node certainly led, with the commit 
   REQUIRE(clock.confirmed());
   CHECK(clock.confirmed()->at_ms == 1'000);
   CHECK(clock.confirmed()->commit == raft::Index{10});
-  LeaderSight early = sight(1, 0, 0);
+  LeadershipState early = sight(1, 0, 0);
   early.term = {5};
   early.ready = false;  // its commit index may be old
   clock.look(early, 2'000);

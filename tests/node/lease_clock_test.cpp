@@ -9,7 +9,7 @@
 
 #include <doctest/doctest.h>
 
-#include "kv/lease_records.hpp"
+#include "kv/records/lease_records.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -57,7 +57,7 @@ TEST_CASE("a lease is due after its time and not before") {
 
 TEST_CASE("TTLs of keys are counted apart") {
   Fixture f;
-  const uint64_t own = kv::own_lease_id(5, 0), other = kv::own_lease_id(5, 1);
+  const uint64_t own = kv::private_lease_id(5, 0), other = kv::private_lease_id(5, 1);
   f.apply({granted(7, 3), granted(own, 5), granted(other, 5)});
   f.apply({granted(own, 5)});
   CHECK(f.clock.size() == 3);
@@ -215,7 +215,7 @@ TEST_CASE("at most as many as asked for are due at once") {
 
 TEST_CASE("lists are pages of granted leases in order") {
   Fixture f;
-  f.apply({granted(9, 1), granted(7, 2), granted(kv::own_lease_id(5, 0), 5)});
+  f.apply({granted(9, 1), granted(7, 2), granted(kv::private_lease_id(5, 0), 5)});
   std::vector<LeaseClock::Lease> page = f.clock.list(0, 10);
   REQUIRE(page.size() == 2);
   CHECK(page[0].id == 7);

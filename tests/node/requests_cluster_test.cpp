@@ -2,7 +2,7 @@
 // repeated.
 // Method: simulated clusters; the answer is lost at every moment of a write's way, leaders are cut
 // off, nodes lose power, the log is compacted away, and the request is sent again.
-#include "kv/fingerprint.hpp"
+#include "kv/commands/fingerprint.hpp"
 #include "sim_testing.hpp"
 
 namespace kvstore::sim {

@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "node/requests.hpp"
 
 namespace kvstore::node {

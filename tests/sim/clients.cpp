@@ -5,9 +5,9 @@
 
 #include <fmt/format.h>
 
-#include "kv/command_codec.hpp"
-#include "kv/fingerprint.hpp"
-#include "kv/validate.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/fingerprint.hpp"
+#include "kv/commands/validate.hpp"
 
 namespace kvstore::sim {
 namespace {

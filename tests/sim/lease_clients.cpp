@@ -5,8 +5,8 @@
 
 #include <fmt/format.h>
 
-#include "kv/command_codec.hpp"
-#include "kv/lease_records.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/records/lease_records.hpp"
 
 namespace kvstore::sim {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 
 namespace kvstore::sim {
 namespace {

@@ -1,5 +1,5 @@
 // Goal: the dependency rule of the architecture holds: base <- raft <- node; base <- wire, kv <-
-// node; abi <- sdk <- plugins; abi <- plugin <- node/runtime <- host; what the simulator runs knows
+// node; abi <- sdk <- plugins; abi <- plugin <- runtime <- host; what the simulator runs knows
 // no thread, clock or Boost. Method: reads the #include lines of every source file and looks each
 // one up in a table by folder.
 #include <algorithm>
@@ -14,7 +14,7 @@ namespace {
 
 using Names = std::vector<std::string_view>;
 
-const Names kRooms = {"base", "raft", "wire", "kv", "node", "plugin", "host"};
+const Names kLayers = {"base", "raft", "kv", "wire", "node", "plugin", "runtime", "host"};
 
 // Headers that code for virtual time must not see: threads, clocks, I/O, Boost.
 const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_variable", "future",
@@ -25,7 +25,7 @@ const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_vari
 struct Rule {
   std::string_view folder;
   std::string_view except;  // a folder below with a rule of its own
-  Names rooms;              // whose headers may be included, as "room/file.hpp"
+  Names layers;             // whose headers may be included, as "layer/file.hpp"
   Names kvstore;            // what may be included as <kvstore/...>
   Names forbidden;          // other headers, or prefixes that end with "/"
 };
@@ -37,14 +37,14 @@ const Rule kRules[] = {
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {}, kImpure},
-    {"core/node/", "core/node/runtime/", {"base", "raft", "wire", "kv", "node"}, {}, kImpure},
-    {"core/node/runtime/",
+    {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {}, kImpure},
+    {"core/runtime/",
      "",
-     {"base", "raft", "wire", "kv", "node", "plugin"},
+     {"base", "raft", "kv", "wire", "node", "plugin", "runtime"},
      {"kvstore/abi/"},
      {}},
-    {"core/plugin/", "", {"base", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
-    {"host/", "", kRooms, {"kvstore/abi/"}, {}},
+    {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
+    {"host/", "", kLayers, {"kvstore/abi/"}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"client/",
      "client/cli/",
@@ -82,10 +82,11 @@ bool matches(std::string_view name, const Names& patterns) {
 bool is_allowed(const Rule& rule, const Include& include) {
   if (starts_with(include.name, "kvstore/")) return matches(include.name, rule.kvstore);
   if (matches(include.name, rule.forbidden)) return false;
-  const std::string_view room = include.name.substr(0, include.name.find('/'));
-  const bool names_room = include.quoted && room.size() < include.name.size() &&
-                          std::find(kRooms.begin(), kRooms.end(), room) != kRooms.end();
-  return !names_room || std::find(rule.rooms.begin(), rule.rooms.end(), room) != rule.rooms.end();
+  const std::string_view layer = include.name.substr(0, include.name.find('/'));
+  const bool names_layer = include.quoted && layer.size() < include.name.size() &&
+                           std::find(kLayers.begin(), kLayers.end(), layer) != kLayers.end();
+  return !names_layer ||
+         std::find(rule.layers.begin(), rule.layers.end(), layer) != rule.layers.end();
 }
 
 const Rule* rule_of(std::string_view path) {
@@ -118,9 +119,9 @@ TEST_CASE("the rules catch what they are for") {
   CHECK(count("core/raft/a.cpp", "#include <chrono>\n") == 1);
   CHECK(count("core/kv/a.cpp", "  #  include <mutex>\n") == 1);
   CHECK(count("core/node/a.cpp", "#include <boost/asio.hpp>\n") == 1);
-  CHECK(count("core/node/a.cpp", "#include \"node/runtime/engine.hpp\"\n") == 0);
-  CHECK(count("core/node/runtime/a.cpp", "#include <boost/asio.hpp>\n#include <thread>\n") == 0);
-  CHECK(count("core/node/runtime/a.cpp", "#include \"host/config.hpp\"\n") == 1);
+  CHECK(count("core/node/a.cpp", "#include \"runtime/engine.hpp\"\n") == 1);
+  CHECK(count("core/runtime/a.cpp", "#include <boost/asio.hpp>\n#include <thread>\n") == 0);
+  CHECK(count("core/runtime/a.cpp", "#include \"host/config.hpp\"\n") == 1);
   CHECK(count("core/base/a.cpp", "#include <kvstore/abi/base.h>\n") == 1);
   CHECK(count("plugins/x/a.cpp", "#include \"base/status.hpp\"\n") == 1);
   CHECK(count("client/cli/a.cpp", "#include \"wire/snapshot_file.hpp\"\n") == 0);
@@ -130,19 +131,28 @@ TEST_CASE("the rules catch what they are for") {
               "#include \"text/percent.hpp\"\n#include <kvstore/sdk/guard.hpp>\n") == 0);
 }
 
-TEST_CASE("no file includes what its room must not know") {
+TEST_CASE("no file includes what its layer must not know") {
   for (const SourceFile& file : tree()) {
     for (const std::string& violation : violations(file)) FAIL_CHECK(violation);
   }
 }
 
-TEST_CASE("node's logic does not reach into its runtime") {
-  for (const SourceFile& file : tree()) {
-    if (!starts_with(file.path, "core/node/") || starts_with(file.path, "core/node/runtime/")) {
-      continue;
+TEST_CASE("the table in core/README.md matches the rules") {
+  const auto readme = std::ranges::find(tree(), "core/README.md", &SourceFile::path);
+  REQUIRE(readme != tree().end());
+  for (const Rule& rule : kRules) {
+    if (!starts_with(rule.folder, "core/")) continue;
+    const std::string folder(rule.folder.substr(5));
+    std::string allowed = rule.kvstore.empty() || folder == "abi/" ? "" : "`abi`";
+    for (const std::string_view layer : rule.layers) {
+      if (!starts_with(folder, layer))
+        allowed += (allowed.empty() ? "`" : ", `") + std::string(layer) + "`";
     }
-    CAPTURE(file.path);
-    CHECK(file.text.find("#include \"node/runtime/") == std::string::npos);
+    if (allowed.empty()) allowed = "no other module";
+    const bool listed = std::ranges::any_of(lines_of(readme->text), [&](std::string_view line) {
+      return starts_with(line, "| `" + folder) && ends_with(line, "| " + allowed + " |");
+    });
+    CHECK_MESSAGE(listed, folder << " may include " << allowed);
   }
 }
 

@@ -1,3 +1,3 @@
-foreach(room base raft wire kv runtime plugin host client sdk net http history)
-  add_subdirectory(${room})
+foreach(layer base raft wire kv runtime plugin host client sdk net http history)
+  add_subdirectory(${layer})
 endforeach()

@@ -85,7 +85,7 @@ void RaftNode::Impl::ship(Progress& peer, std::vector<Entry> entries) {
   peer.round_sent = read_round_;
   peer.commit_sent = std::max(peer.commit_sent, std::min(commit_, end));
   if (peer.state == State::kProbe) {
-    const uint32_t patience = std::max(peer.patience_ticks, options_.heartbeat_ticks);
+    const uint32_t patience = std::max(peer.retransmit_ticks, options_.heartbeat_ticks);
     peer.pause(append.entries.empty() ? 0 : patience);
   } else if (!append.entries.empty()) {
     uint64_t bytes = 0;

@@ -7,7 +7,7 @@ namespace kvstore::raft {
 
 void RaftNode::Impl::handle(Applied& event) {
   if (event.index <= applied_) return;  // late: an installed snapshot covers it
-  KVS_ASSERT(event.index <= given_out_ && given_out_ <= commit_);
+  KVS_ASSERT(event.index <= dispatched_ && dispatched_ <= commit_);
   applied_ = event.index;
   while (!applying_.empty() && applying_.front().first <= applied_) {
     applying_bytes_ -= applying_.front().second;
@@ -19,11 +19,11 @@ void RaftNode::Impl::handle(Applied& event) {
   }
 }
 
-void RaftNode::Impl::give_out_committed() {
+void RaftNode::Impl::dispatch_committed() {
   // A snapshot is replacing the state.  Later entries are applied once it is installed.
   if (installing_) return;
-  while (given_out_ < commit_ && !apply_load_ && applying_bytes_ < options_.apply_bytes_max) {
-    const Index first = given_out_ + 1;
+  while (dispatched_ < commit_ && !apply_load_ && applying_bytes_ < options_.apply_bytes_max) {
+    const Index first = dispatched_ + 1;
     const uint64_t room = options_.apply_bytes_max - applying_bytes_;
     std::vector<Entry> entries = log_.cached(first, commit_, room);
     if (entries.empty()) {
@@ -32,16 +32,16 @@ void RaftNode::Impl::give_out_committed() {
       out_->loads.push_back({kNoNode, first, std::min(commit_, log_.first_cached() - 1), room});
       return;
     }
-    give_out(std::move(entries));
+    dispatch_entries(std::move(entries));
   }
 }
 
-void RaftNode::Impl::give_out(std::vector<Entry> entries) {
-  KVS_ASSERT(entries.front().id.index == given_out_ + 1 && entries.back().id.index <= commit_);
+void RaftNode::Impl::dispatch_entries(std::vector<Entry> entries) {
+  KVS_ASSERT(entries.front().id.index == dispatched_ + 1 && entries.back().id.index <= commit_);
   uint64_t bytes = 0;
   for (const Entry& entry : entries) bytes += entry_bytes(entry);
-  given_out_ = entries.back().id.index;
-  applying_.emplace_back(given_out_, bytes);
+  dispatched_ = entries.back().id.index;
+  applying_.emplace_back(dispatched_, bytes);
   applying_bytes_ += bytes;
   if (out_->committed.empty()) {
     out_->committed = std::move(entries);
@@ -78,7 +78,7 @@ void RaftNode::Impl::take_loaded_for_apply(EntriesLoaded& event) {
     return;
   }
   while (event.entries.back().id.index > commit_) event.entries.pop_back();
-  give_out(std::move(event.entries));
+  dispatch_entries(std::move(event.entries));
 }
 
 }  // namespace kvstore::raft

@@ -32,7 +32,7 @@ inline constexpr uint32_t kWatchdogHeartbeats = 4;
 // A learner is promoted only if it responded within this many heartbeats.
 inline constexpr uint32_t kPromotionHeartbeats = 2;
 // A follower's read index request expires after this many election timeouts.
-inline constexpr uint32_t kReadQuestionTimeouts = 4;
+inline constexpr uint32_t kForwardedReadTimeouts = 4;
 
 struct RaftNode::Impl {
   Impl(const Options& options, Restored restored);
@@ -60,7 +60,7 @@ struct RaftNode::Impl {
   // term.
   void contradict(NodeId leader, LogId theirs);
   // Returns the reason why a message is invalid, or nullptr if it is valid.
-  const char* flaw_of(const Message& message) const;
+  const char* message_error(const Message& message) const;
   // Sends now, or once the term that it carries is durable.
   void send(Message message);
   void send_after(uint64_t sequence, Message message);
@@ -147,8 +147,8 @@ struct RaftNode::Impl {
   void maybe_commit();
   void advance_commit(Index index);
   void handle(Applied& event);
-  void give_out_committed();
-  void give_out(std::vector<Entry> entries);
+  void dispatch_committed();
+  void dispatch_entries(std::vector<Entry> entries);
   void take_loaded_for_apply(EntriesLoaded& event);
   bool is_intact_range(const std::vector<Entry>& entries, Index first) const;
 
@@ -162,7 +162,7 @@ struct RaftNode::Impl {
   void fail_reads();
   void handle_read_index(const Message& message);
   void handle_read_index_reply(const Message& message);
-  void expire_read_questions();
+  void expire_forwarded_reads();
   uint64_t confirmed_round();
   void note_freshness();
 
@@ -237,7 +237,7 @@ struct RaftNode::Impl {
   RaftLog log_;
   Index commit_;
   Index applied_;
-  Index given_out_;  // committed entries up to here were handed to the state machine
+  Index dispatched_;  // committed entries up to here were handed to the state machine
   // Every configuration that may still be needed, with the index of its entry, newest last.
   std::vector<std::pair<Index, Configuration>> configurations_;
 
@@ -269,11 +269,11 @@ struct RaftNode::Impl {
   uint64_t round_seen_ = 0;
   uint64_t round_echoed_ = 0;
   std::optional<SnapshotMeta> installing_;
-  struct ReadQuestion {
+  struct ForwardedRead {
     uint64_t token;
     uint64_t deadline_tick;
   };
-  std::deque<ReadQuestion> read_questions_;
+  std::deque<ForwardedRead> forwarded_reads_;
 
   // Candidate.
   std::vector<std::pair<NodeId, bool>> votes_;
@@ -290,7 +290,7 @@ struct RaftNode::Impl {
   uint64_t unapplied_bytes_ = 0;
   NodeId transfer_target_;
   uint32_t transfer_ticks_ = 0;
-  bool told_to_campaign_ = false;  // kTimeoutNow was sent in this term
+  bool timeout_now_sent_ = false;  // kTimeoutNow was sent in this term
   uint64_t fresh_round_ = 0;       // the round of the last freshness sample; see Progress
   Index fresh_commit_;
   std::vector<uint64_t> quorum_scratch_;

@@ -8,7 +8,7 @@ namespace kvstore::raft {
 
 LeaderLease RaftNode::Impl::lease() {
   if (!is_ready() || change_pending() || !configuration().is_voter(options_.id)) return {};
-  const bool handing_over = transfer_target_ || told_to_campaign_;
+  const bool handing_over = transfer_target_ || timeout_now_sent_;
   if (handing_over) return {};
   if (is_sole_voter()) return {read_round_, UINT64_MAX};
   // A peer that makes no promise does not count towards the lease.

@@ -10,7 +10,7 @@ namespace {
 // An index near 2^64 would wrap in arithmetic, and no log grows that long.
 constexpr uint64_t kIndexMax = uint64_t{1} << 62;
 
-const char* flaw_of_entries(const Message& message) {
+const char* entries_error(const Message& message) {
   LogId previous = message.log;
   for (const Entry& entry : message.entries) {
     if (entry.id.index != previous.index + 1) return "its entries are not contiguous";
@@ -24,7 +24,7 @@ const char* flaw_of_entries(const Message& message) {
 
 }  // namespace
 
-const char* RaftNode::Impl::flaw_of(const Message& message) const {
+const char* RaftNode::Impl::message_error(const Message& message) const {
   if (message.to != options_.id) return "it is addressed to another node";
   if (!message.from || message.from == options_.id) return "its sender is invalid";
   if (message.type < MessageType::kPreVote || message.type > MessageType::kTimeoutNow)
@@ -39,7 +39,7 @@ const char* RaftNode::Impl::flaw_of(const Message& message) const {
   if (highest.value > kIndexMax) return "an index is out of range";
   if ((message.log.index.value == 0) != (message.log.term.value == 0))
     return "its log position is invalid";
-  if (message.type == MessageType::kAppend) return flaw_of_entries(message);
+  if (message.type == MessageType::kAppend) return entries_error(message);
   if (!message.entries.empty()) return "only an append carries entries";
   return nullptr;
 }

@@ -28,7 +28,7 @@ void RaftNode::Impl::append_entry(Entry entry) {
 }
 
 void RaftNode::Impl::truncate_log(Index from) {
-  KVS_ASSERT(from > commit_ && from > given_out_);
+  KVS_ASSERT(from > commit_ && from > dispatched_);
   KVS_ASSERT(pending_.entries.empty() && !pending_.truncate_from);
   KVS_LOG(kInfo, "raft",
           "node {:016x}: truncating entries {}..{}, which conflict with the leader's log",

@@ -55,12 +55,12 @@ void Progress::pause(uint32_t ticks) {
 // The timeout grows immediately but shrinks slowly, because small and large appends alternate.
 void Progress::on_answer() {
   if (!paused && inflight.empty()) return;  // reply to an append already considered lost
-  patience_ticks = std::max(2 * wait_ticks, patience_ticks - patience_ticks / 8);
+  retransmit_ticks = std::max(2 * wait_ticks, retransmit_ticks - retransmit_ticks / 8);
   wait_ticks = 0;
 }
 
-void Progress::on_no_answer(uint32_t ticks) {
-  patience_ticks = std::max(patience_ticks, std::min(2 * ticks, kPatienceTicksMax));
+void Progress::on_reply_timeout(uint32_t ticks) {
+  retransmit_ticks = std::max(retransmit_ticks, std::min(2 * ticks, kRetransmitTicksMax));
 }
 
 }  // namespace kvstore::raft

@@ -32,7 +32,7 @@ class Inflight {
 };
 
 // Limit for the exponential backoff of the retransmission timeout.
-inline constexpr uint32_t kPatienceTicksMax = 4096;
+inline constexpr uint32_t kRetransmitTicksMax = 4096;
 
 // States:
 // - Probe: the match point is unknown, so one append is sent at a time.
@@ -57,7 +57,7 @@ struct Progress {
   uint32_t wait_ticks = 0;  // since the last append or reply, while a reply is due
   // Retransmission timeout.  It tracks the peer's actual response time, so that an append delayed
   // by a slow link or disk is not duplicated.  Duplicates would delay all later appends.
-  uint32_t patience_ticks = 0;
+  uint32_t retransmit_ticks = 0;
   Inflight inflight;
 
   Index commit_sent;        // the commit index last sent to the peer
@@ -98,7 +98,7 @@ struct Progress {
   // Records a reply to an append.
   void on_answer();
   // Records that no reply arrived within `ticks`.
-  void on_no_answer(uint32_t ticks);
+  void on_reply_timeout(uint32_t ticks);
 };
 
 }  // namespace kvstore::raft

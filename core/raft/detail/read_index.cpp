@@ -11,12 +11,12 @@ void RaftNode::Impl::handle(ReadIndexRequest& event) {
     out_->reads.push_back({event.token, Code::kNotLeader, {}});
     return;
   }
-  if (read_questions_.size() >= kPendingReadsMax) {
+  if (forwarded_reads_.size() >= kPendingReadsMax) {
     out_->reads.push_back({event.token, Code::kBusy, {}});
     return;
   }
-  read_questions_.push_back(
-      {event.token, ticks_ + uint64_t{kReadQuestionTimeouts} * options_.election_ticks});
+  forwarded_reads_.push_back(
+      {event.token, ticks_ + uint64_t{kForwardedReadTimeouts} * options_.election_ticks});
   Message question = make(MessageType::kReadIndex, leader_);
   question.token = event.token;
   send(std::move(question));
@@ -111,18 +111,18 @@ void RaftNode::Impl::handle_read_index(const Message& message) {
 }
 
 void RaftNode::Impl::handle_read_index_reply(const Message& message) {
-  auto asked = std::find_if(read_questions_.begin(), read_questions_.end(),
-                            [&](const ReadQuestion& q) { return q.token == message.token; });
-  if (asked == read_questions_.end()) return;  // already completed
-  read_questions_.erase(asked);
+  auto asked = std::find_if(forwarded_reads_.begin(), forwarded_reads_.end(),
+                            [&](const ForwardedRead& q) { return q.token == message.token; });
+  if (asked == forwarded_reads_.end()) return;  // already completed
+  forwarded_reads_.erase(asked);
   const Code code = message.reject ? Code::kNotLeader : Code::kOk;
   out_->reads.push_back({message.token, code, message.reject ? Index{} : message.commit});
 }
 
-void RaftNode::Impl::expire_read_questions() {
-  while (!read_questions_.empty() && read_questions_.front().deadline_tick <= ticks_) {
-    out_->reads.push_back({read_questions_.front().token, Code::kTimeout, {}});
-    read_questions_.pop_front();
+void RaftNode::Impl::expire_forwarded_reads() {
+  while (!forwarded_reads_.empty() && forwarded_reads_.front().deadline_tick <= ticks_) {
+    out_->reads.push_back({forwarded_reads_.front().token, Code::kTimeout, {}});
+    forwarded_reads_.pop_front();
   }
 }
 

@@ -23,7 +23,7 @@ Message RaftNode::Impl::make(MessageType type, NodeId to) const {
 
 void RaftNode::Impl::handle(MessageReceived& event) {
   Message& message = event.message;
-  if (const char* flaw = flaw_of(message)) {
+  if (const char* flaw = message_error(message)) {
     KVS_LOG(kError, "raft",
             "node {:016x}: ignored a message of type {} in term {} from {:016x}: {}",
             options_.id.value, static_cast<int>(message.type), message.term.value,

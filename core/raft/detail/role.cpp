@@ -34,9 +34,9 @@ void RaftNode::Impl::set_leader(NodeId leader) {
     KVS_ASSERT(!term_leader_ || term_leader_ == leader);
     term_leader_ = leader;
   }
-  for (const ReadQuestion& question : read_questions_)
+  for (const ForwardedRead& question : forwarded_reads_)
     out_->reads.push_back({question.token, Code::kNotLeader, {}});
-  read_questions_.clear();
+  forwarded_reads_.clear();
 }
 
 void RaftNode::Impl::become_follower(Term term, NodeId leader) {
@@ -79,7 +79,7 @@ void RaftNode::Impl::become_leader() {
   set_leader(options_.id);
   heartbeat_elapsed_ = 0;
   read_round_ = 0;
-  told_to_campaign_ = false;
+  timeout_now_sent_ = false;
   fresh_round_ = 0;
   // §8: committing a no-op establishes the commit index and enables reads and membership changes.
   term_start_ = log_.last().index + 1;

@@ -73,7 +73,7 @@ void RaftNode::Impl::handle(SnapshotInstalled& event) {
   installing_.reset();
   log_.reset(last);
   writes_.reset(last.index);
-  commit_ = applied_ = given_out_ = last.index;
+  commit_ = applied_ = dispatched_ = last.index;
   matched_ = last.index;
   applying_.clear();
   applying_bytes_ = 0;

@@ -31,7 +31,7 @@ RaftNode::Impl::Impl(const Options& options, Restored restored)
       voted_for_(restored.hard_state.voted_for),
       log_(std::move(restored.log)),
       applied_(restored.applied.index),
-      given_out_(restored.applied.index),
+      dispatched_(restored.applied.index),
       writes_(log_.base().index) {
   KVS_ASSERT(options_.heartbeat_ticks > 0 && options_.election_ticks > options_.heartbeat_ticks);
   KVS_ASSERT(options_.append_bytes_max > 0 && options_.inflight_messages_max > 0);

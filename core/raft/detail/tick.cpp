@@ -8,7 +8,7 @@ namespace kvstore::raft {
 void RaftNode::Impl::handle(Tick&) {
   ++ticks_;
   apply_load_failed_ = false;
-  expire_read_questions();
+  expire_forwarded_reads();
   if (ticks_ % options_.heartbeat_ticks == 0 &&
       std::min(commit_, writes_.durable()) > commit_written_)
     commit_hint_due_ = true;
@@ -62,15 +62,15 @@ void RaftNode::Impl::tick_peer(Progress& peer) {
   update_catch_up(peer);
   ++peer.wait_ticks;
   if (peer.paused && peer.wait_ticks >= std::max(peer.pause_ticks, options_.heartbeat_ticks)) {
-    peer.on_no_answer(peer.pause_ticks);
+    peer.on_reply_timeout(peer.pause_ticks);
     peer.paused = false;
   }
   // Watchdog: restart a stalled pipeline, whatever the cause.
   const uint32_t patience =
-      std::max(peer.patience_ticks, kWatchdogHeartbeats * options_.heartbeat_ticks);
+      std::max(peer.retransmit_ticks, kWatchdogHeartbeats * options_.heartbeat_ticks);
   if (peer.state == Progress::State::kReplicate && !peer.inflight.empty() &&
       peer.wait_ticks >= patience) {
-    peer.on_no_answer(patience);
+    peer.on_reply_timeout(patience);
     peer.become_probe();
   }
   replicate(peer);

@@ -36,7 +36,7 @@ void RaftNode::Impl::continue_transfer() {
 
 // The resulting election overrides vote promises.
 void RaftNode::Impl::send_timeout_now(NodeId target) {
-  told_to_campaign_ = true;
+  timeout_now_sent_ = true;
   send(make(MessageType::kTimeoutNow, target));
 }
 

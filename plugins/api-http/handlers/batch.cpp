@@ -168,7 +168,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Claims the Idempotency-Key before a batch of several transactions, so that a different batch
   // with the same key is rejected as a whole.
   void claim() {
-    const OnceRequest::Mark mark(*once_);
+    const IdempotentRequest::Mark mark(*once_);
     context_.engine->txn_any(
         exchange_, call_under(once_->key()), mark.get(),
         [self = shared_from_this()](const kvs_result& result) {
@@ -198,7 +198,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Cancels the piece, so that no current or future attempt executes it in this form.
   void give_up(PiecePtr piece, bool id_is_taken) {
     ++in_flight_;
-    const OnceRequest::Mark mark(*once_);
+    const IdempotentRequest::Mark mark(*once_);
     context_.engine->txn_any(
         exchange_, call_under(piece->id), mark.get(),
         [self = shared_from_this(), piece, id_is_taken](const kvs_result& result) {
@@ -267,7 +267,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         self->note(revision, term);
         if (replayed != 0) self->replayed_ += self->count_answered(*piece);
         self->shortened_ = self->shortened_ || replayed == KVS_REPLAYED_SHORTENED;
-        self->go_on_after(piece, next);
+        self->continue_after_piece(piece, next);
       });
     });
   }
@@ -278,7 +278,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                       [this](uint32_t i) { return !answers_[i].text.empty(); }));
   }
 
-  void go_on_after(const PiecePtr& piece, Next next) {
+  void continue_after_piece(const PiecePtr& piece, Next next) {
     switch (next) {
       case Next::kNothing:
         break;
@@ -427,7 +427,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   kvs_call call_;
   const std::string credential_, remote_address_;
   const std::vector<BatchOp> ops_;
-  std::optional<OnceRequest> once_;
+  std::optional<IdempotentRequest> once_;
   std::vector<Answer> answers_;  // one per operation, each written by a single thread
   ValueBudget budget_{kBatchValueBytesMax};
   std::vector<BatchWave> waves_;

@@ -4,7 +4,8 @@
 
 namespace kvstore::http {
 
-UnitTxn::UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit, const OnceRequest* once) {
+UnitTxn::UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit,
+                 const IdempotentRequest* once) {
   for (const uint32_t i : unit) {
     then_.push_back(ops[i].op.to_abi());
     if (ops[i].is_conditional()) add_condition(ops[i]);

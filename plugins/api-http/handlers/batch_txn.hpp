@@ -15,7 +15,7 @@ namespace kvstore::http {
 // Idempotency-Key.
 class UnitTxn {
  public:
-  UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit, const OnceRequest* once);
+  UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit, const IdempotentRequest* once);
   UnitTxn(const UnitTxn&) = delete;
   UnitTxn& operator=(const UnitTxn&) = delete;
   const kvs_txn& get() const { return txn_; }

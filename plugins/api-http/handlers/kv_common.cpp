@@ -64,7 +64,7 @@ void append_item(const kvs_item& item, bool with_value, std::string* out) {
 
 void append_item_members(const kvs_item& item, bool with_value, std::string* out) {
   append_key(sdk::view(item.key), out);
-  if (with_value && value_is_apart(item)) {
+  if (with_value && is_value_external(item)) {
     out->append(",\"value\":null,\"value_bytes\":");
     append_number(item.value_bytes, out);
   } else if (with_value) {

@@ -19,7 +19,7 @@ std::string request_id_of(const Request& request);
 kvs_range one_key(std::string_view key);
 
 // True when the value is not in the item and must be read with value_read().
-inline bool value_is_apart(const kvs_item& item) {
+inline bool is_value_external(const kvs_item& item) {
   return item.value.len == 0 && item.value_bytes != 0;
 }
 

@@ -75,7 +75,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     txn.then_count = 1;
     std::array<kvs_compare, 2> compares{};
     if (once_) {
-      compares = once_->compares(OnceRequest::kAnyKey);
+      compares = once_->compares(IdempotentRequest::kAnyKey);
       txn.compares = compares.data();
       txn.compare_count = static_cast<uint32_t>(compares.size());
     }
@@ -166,19 +166,20 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
 
   // Cancels the piece, so that no current or future attempt executes it at this size.
   void give_up(bool id_is_taken) {
-    const OnceRequest::Mark mark(*once_);
-    submit(mark.get(), id_is_taken ? &RangeDelete::go_on_smaller : &RangeDelete::go_on_given_up);
+    const IdempotentRequest::Mark mark(*once_);
+    submit(mark.get(),
+           id_is_taken ? &RangeDelete::shrink_or_fail : &RangeDelete::handle_cancel_result);
   }
 
-  void go_on_given_up(const Piece& mark) {
+  void handle_cancel_result(const Piece& mark) {
     if (mark.status == KVS_E_CONFLICT) {
       start_piece();  // another attempt executed it; get the stored result
     } else {
-      go_on_smaller(mark);
+      shrink_or_fail(mark);
     }
   }
 
-  void go_on_smaller(const Piece& mark) {
+  void shrink_or_fail(const Piece& mark) {
     if (mark.error) {
       fail(*mark.error);
     } else {
@@ -225,7 +226,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   kvs_call call_;
   const std::string credential_, remote_address_;
   const RangePlan plan_;
-  std::optional<OnceRequest> once_;
+  std::optional<IdempotentRequest> once_;
   uint64_t piece_keys_;
   uint64_t number_ = 0, shrunk_ = 0;  // these identify the current piece
   bool all_replayed_ = true;

@@ -91,7 +91,7 @@ void answer_get(const ExchangePtr& exchange, const GetPlan& plan, Reader reader)
   const bool found = reader.get(plan.key, [&](const kvs_item& item) {
     response = item_response(plan, item, &tail);
     response.set_header("ETag", etag_of(item.mod_revision));
-    apart = value_is_apart(item) && response.status == 200;
+    apart = is_value_external(item) && response.status == 200;
     value_bytes = item.value_bytes;
   });
   if (!found) {

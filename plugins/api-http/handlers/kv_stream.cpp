@@ -45,7 +45,7 @@ class LineSource final : public BodySource {
   void search(std::string* out) {
     const uint64_t until_ns = context_.host().now_ns() + search_ns_;
     do {
-      read_with_patience([&] { next_items(out); });
+      read_or_reopen([&] { next_items(out); });
     } while (!ended_ && out->empty() && context_.host().now_ns() <= until_ns);
     if (ended_ || !out->empty()) return;
     throw error_from_status(KVS_E_TIMEOUT, "the next item was not found within the timeout");
@@ -75,7 +75,7 @@ class LineSource final : public BodySource {
 
   // Returns false if the item's value must be streamed before the scan continues.
   bool append(const kvs_item& item, std::string* out) {
-    if (plan_.keys_only || !value_is_apart(item)) {
+    if (plan_.keys_only || !is_value_external(item)) {
       append_item(item, !plan_.keys_only, out);
       out->push_back('\n');
       return true;
@@ -91,7 +91,7 @@ class LineSource final : public BodySource {
   }
 
   kvs_status next_of_value(std::string* out) {
-    read_with_patience([&] { value_->next(reader_, out); });
+    read_or_reopen([&] { value_->next(reader_, out); });
     if (!value_->at_end()) return KVS_OK;
     out->append(tail_);
     value_.reset();
@@ -100,7 +100,7 @@ class LineSource final : public BodySource {
 
   // If the engine has expired the reader, retries once. A new reader lasts for at least one read.
   template <typename Fn>
-  void read_with_patience(Fn read) {
+  void read_or_reopen(Fn read) {
     try {
       read();
     } catch (const ApiError& e) {

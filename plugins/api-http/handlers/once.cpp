@@ -10,10 +10,10 @@ constexpr uint64_t kNeverReached = uint64_t{1} << 63;
 
 }  // namespace
 
-OnceRequest::OnceRequest(std::string key, const RequestDigest& digest)
+IdempotentRequest::IdempotentRequest(std::string key, const RequestDigest& digest)
     : key_(std::move(key)), digest_(digest) {}
 
-std::array<kvs_compare, 2> OnceRequest::compares(std::string_view of_key) const {
+std::array<kvs_compare, 2> IdempotentRequest::compares(std::string_view of_key) const {
   kvs_compare compare{};
   compare.target = KVS_CMP_MOD_REVISION;
   compare.op = KVS_CMP_NE;
@@ -24,7 +24,7 @@ std::array<kvs_compare, 2> OnceRequest::compares(std::string_view of_key) const 
   return out;
 }
 
-OnceRequest::Mark::Mark(const OnceRequest& once) : compares_(once.compares(kAnyKey)) {
+IdempotentRequest::Mark::Mark(const IdempotentRequest& once) : compares_(once.compares(kAnyKey)) {
   txn_.struct_size = sizeof txn_;
   txn_.compares = compares_.data();
   txn_.compare_count = static_cast<uint32_t>(compares_.size());

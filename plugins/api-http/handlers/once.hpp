@@ -24,9 +24,9 @@
 
 namespace kvstore::http {
 
-class OnceRequest {
+class IdempotentRequest {
  public:
-  OnceRequest(std::string key, const RequestDigest& digest);
+  IdempotentRequest(std::string key, const RequestDigest& digest);
 
   const std::string& key() const { return key_; }
   std::string piece(char kind, uint64_t number, uint64_t part = 0) const {
@@ -42,7 +42,7 @@ class OnceRequest {
   // An empty transaction that claims the key or cancels a piece. get() points into this object.
   class Mark {
    public:
-    explicit Mark(const OnceRequest& once);
+    explicit Mark(const IdempotentRequest& once);
     Mark(const Mark&) = delete;
     Mark& operator=(const Mark&) = delete;
     const kvs_txn& get() const { return txn_; }

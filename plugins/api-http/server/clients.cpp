@@ -15,7 +15,7 @@ void Clients::leave(const std::string& address, bool apart) {
   if (--count->second == 0) by_address_.erase(count);
 }
 
-void Clients::set_apart(bool apart) {
+void Clients::set_streaming(bool apart) {
   std::lock_guard lock(mutex_);
   open_ += apart ? uint64_t{0} - 1 : 1;
   shown_->set(open_);

@@ -23,7 +23,7 @@ class Clients {
   Counts enter(const std::string& address);
   void leave(const std::string& address, bool apart);
   // Excludes a connection from the total while it carries a watch. max_watches limits those.
-  void set_apart(bool apart);
+  void set_streaming(bool apart);
 
  private:
   mutable std::mutex mutex_;

@@ -248,25 +248,25 @@ bool Connection::wait() {
   }
   uint64_t due_ns = net::kNever;
   if (socket_.unsent() != 0) {
-    due_ns = socket_.send_patience.wait(now_ns);
+    due_ns = socket_.send_timeout.wait(now_ns);
   } else if (state_ == State::kHead) {
     due_ns = head_due_ns_;
   } else if (state_ == State::kStream) {
     due_ns = std::max(stream_due_ns_, now_ns + 1);
   }
   if (state_ != State::kHead && wants_input()) {
-    due_ns = std::min(due_ns, socket_.receive_patience.wait(now_ns));
+    due_ns = std::min(due_ns, socket_.receive_timeout.wait(now_ns));
   }
   if (due_ns <= now_ns) {
-    give_up_waiting(now_ns);
+    handle_client_timeout(now_ns);
     return false;
   }
   set_due(due_ns);
   return true;
 }
 
-void Connection::give_up_waiting(uint64_t now_ns) {
-  if (socket_.unsent() != 0 && socket_.send_patience.wait(now_ns) <= now_ns) return end();
+void Connection::handle_client_timeout(uint64_t now_ns) {
+  if (socket_.unsent() != 0 && socket_.send_timeout.wait(now_ns) <= now_ns) return end();
   switch (state_) {
     case State::kHead:
       return head_begun_ ? refuse(too_late("the header")) : end();
@@ -328,8 +328,8 @@ bool Connection::read_head() {
 void Connection::start_call() {
   set_idle(false);
   Call& call = call_.emplace(head_, address_and_port_);
-  socket_.receive_patience = net::Patience(config().body_timeout_ms, config().min_bytes_per_second);
-  set_send_patience(true);
+  socket_.receive_timeout = net::Patience(config().body_timeout_ms, config().min_bytes_per_second);
+  set_send_timeout(true);
   state_ = State::kBody;
   call.admission = home_->service->admit(&call.request);
   if (call.admission.answer) respond(std::move(*call.admission.answer));
@@ -421,9 +421,9 @@ void Connection::describe(Response* response, ResponseContext* context) const {
   response->revision = home_->service->newest_revision(response->revision);
 }
 
-void Connection::set_send_patience(bool limited) {
+void Connection::set_send_timeout(bool limited) {
   const uint64_t timeout_ms = config().send_timeout_ms;
-  socket_.send_patience = net::Patience(
+  socket_.send_timeout = net::Patience(
       limited ? timeout_ms : std::min(timeout_ms, kUnlimitedSendMs), config().min_bytes_per_second);
 }
 
@@ -437,7 +437,7 @@ void Connection::refuse(const ApiError& error) {
   describe(&response, &context);
   append_response(response, context, socket_.output());
   home_->service->count(none, error.http_status, error.code);
-  set_send_patience(false);
+  set_send_timeout(false);
   linger();
 }
 
@@ -445,7 +445,7 @@ void Connection::respond(Response response) {
   Call& call = *call_;
   const Service::Admission& admission = call.admission;
   home_->service->bound_response(call.request, &call.admission, &response);
-  set_send_patience(!admission.answer && admission.route->route_class != RouteClass::kProbe);
+  set_send_timeout(!admission.answer && admission.route->route_class != RouteClass::kProbe);
   call.describe_response(config(), /*may_stay=*/!stopping_ && !response.close);
   ResponseContext& context = call.context;
   describe(&response, &context);
@@ -460,7 +460,7 @@ void Connection::respond(Response response) {
     call.status = 0;
     stream_ = std::move(response.stream);
     stream_->start([self = shared_from_this()] { self->wake(); });
-    home_->clients->set_apart(apart_ = true);
+    home_->clients->set_streaming(apart_ = true);
     state_ = State::kStream;
   } else if (response.source != nullptr && !context.head_only) {
     if (is_open_ended(response) && !context.http_1_1) context.keep_alive = false;
@@ -499,7 +499,7 @@ bool Connection::follow_stream() {
   StreamPiece piece = stream_->take(loop().now_ns());
   stream_due_ns_ = piece.due_ns;
   // Restart the send timeout for each piece. A client that stops reading is disconnected.
-  set_send_patience(true);
+  set_send_timeout(true);
   if (piece.answer) {
     Response& answer = *piece.answer;
     if (answer.close) call.context.keep_alive = false;
@@ -515,7 +515,7 @@ bool Connection::follow_stream() {
   if (!piece.end && !(stopping_ && nothing)) return !nothing;
   if (!piece.answer) call.context.keep_alive = false;
   stream_.reset();
-  home_->clients->set_apart(apart_ = false);
+  home_->clients->set_streaming(apart_ = false);
   state_ = State::kResponse;
   return true;
 }
@@ -546,7 +546,7 @@ void Connection::linger() {
   call_.reset();
   state_ = State::kLinger;
   set_idle(true);
-  socket_.receive_patience = net::Patience(kLingerMs, UINT64_MAX);
+  socket_.receive_timeout = net::Patience(kLingerMs, UINT64_MAX);
   if (socket_.unsent() == 0) socket_.end_sending();
 }
 

@@ -72,7 +72,7 @@ class Connection final : public net::Channel {
   bool input_ended();
   bool is_over();
   bool wait();
-  void give_up_waiting(uint64_t now_ns);
+  void handle_client_timeout(uint64_t now_ns);
 
   bool read_head();
   void start_call();
@@ -90,7 +90,7 @@ class Connection final : public net::Channel {
   void describe(Response* response, ResponseContext* context) const;
   void finish_call();
   void count_call();
-  void set_send_patience(bool limited);
+  void set_send_timeout(bool limited);
   void set_idle(bool idle);
   void linger();
   void end();
@@ -106,7 +106,7 @@ class Connection final : public net::Channel {
   uint64_t head_due_ns_ = 0;  // deadline in state kHead
 
   bool entered_ = false, idle_ = false;
-  bool apart_ = false;  // see Clients::set_apart()
+  bool apart_ = false;  // see Clients::set_streaming()
   bool stopping_ = false;
   bool head_begun_ = false;
   size_t head_checked_ = 0;

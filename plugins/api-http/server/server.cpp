@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kLoopsMax = 4;
 // How long stop() waits for responses in progress before it closes their connections.
-constexpr std::chrono::milliseconds kStopPatience{1000};
+constexpr std::chrono::milliseconds kStopGracePeriod{1000};
 
 size_t loop_count(const Config& config) {
   if (config.event_loops != 0) return config.event_loops;
@@ -59,7 +59,7 @@ void Server::accept(net::Socket socket, const Poco::Net::SocketAddress& client) 
 }
 
 void Server::stop() {
-  for (const auto& home : loops_) home->loop.begin_stop(kStopPatience);
+  for (const auto& home : loops_) home->loop.begin_stop(kStopGracePeriod);
   for (const auto& home : loops_) home->loop.join();
   pool_.stop();
 }

@@ -3,7 +3,7 @@
 // and snapshots.
 #include <fmt/format.h>
 
-#include "kv/command_codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "sim/invariants.hpp"
 
 namespace kvstore::sim {

@@ -4,8 +4,8 @@
 
 #include <fmt/format.h>
 
-#include "kv/change_reader.hpp"
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "sim/invariants.hpp"
 
 namespace kvstore::sim {

@@ -6,7 +6,7 @@
 
 #include <fmt/format.h>
 
-#include "kv/watch_hub.hpp"
+#include "kv/watch/watch_hub.hpp"
 #include "sim/invariants.hpp"
 
 namespace kvstore::sim {

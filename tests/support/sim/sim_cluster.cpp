@@ -3,8 +3,8 @@
 #include <map>
 #include <utility>
 
-#include "kv/command_codec.hpp"
-#include "kv/validate.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 
 namespace kvstore::sim {
 

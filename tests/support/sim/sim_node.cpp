@@ -5,8 +5,8 @@
 #include <iterator>
 #include <utility>
 
-#include "kv/command_codec.hpp"
-#include "kv/state_hash.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/read/state_hash.hpp"
 #include "wire/snapshot_stream.hpp"
 
 namespace kvstore::sim {

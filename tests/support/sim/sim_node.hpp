@@ -10,8 +10,8 @@
 #include <variant>
 #include <vector>
 
-#include "kv/reader.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/read/reader.hpp"
 #include "node/node.hpp"
 #include "support/memory_store.hpp"
 #include "support/raft/test_disk.hpp"

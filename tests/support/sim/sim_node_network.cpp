@@ -36,9 +36,9 @@ wire::Hello SimNode::hello() const {
 }
 
 Status SimNode::meet(const wire::Hello& remote, raft::NodeId dialed) {
-  Status judged = node::judge_hello(view_.identity, view_.membership, remote,
-                                    node::is_provisional(dialed) ? raft::kNoNode : dialed,
-                                    config.options.membership);
+  Status judged = node::validate_hello(view_.identity, view_.membership, remote,
+                                       node::is_provisional(dialed) ? raft::kNoNode : dialed,
+                                       config.options.membership);
   if (node::claims_us(view_.identity, remote)) {
     enter_later(0, [remote](node::Node& n) { n.on_foreign_hello(remote); });
   }

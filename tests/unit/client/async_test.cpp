@@ -175,13 +175,13 @@ TEST_CASE("a token ends a read that waits for its answer, and a write with an un
     limits.cancel.emplace();
     const CancelToken other;
     auto call = client.submit(
-        [&](Client& c) -> Result<AnswerInfo> {
+        [&](Client& c) -> Result<ResponseInfo> {
           if (write) {
             const auto put = c.put("k", "v");
-            return put ? Result<AnswerInfo>(put->info) : put.error();
+            return put ? Result<ResponseInfo>(put->info) : put.error();
           }
           const auto get = c.get("k");
-          return get ? Result<AnswerInfo>(get->info) : get.error();
+          return get ? Result<ResponseInfo>(get->info) : get.error();
         },
         limits);
     asked.wait();
@@ -297,7 +297,7 @@ TEST_CASE("limits are of the call, not of the thread that ran it") {
 
 TEST_CASE("an exception of a submitted function comes out of its future") {
   AsyncClient client = make(options_of("127.0.0.1:1", 1, 10));
-  auto call = client.submit([](Client&) -> Result<AnswerInfo> { throw 42; });
+  auto call = client.submit([](Client&) -> Result<ResponseInfo> { throw 42; });
   CHECK_THROWS_AS(call.get(), int);
 }
 

@@ -7,7 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "cli_fixture.hpp"
-#include "kv/system_records.hpp"
+#include "kv/records/system_records.hpp"
 #include "support/memory_store.hpp"
 #include "support/temp_dir.hpp"
 #include "wire/frame.hpp"

@@ -92,7 +92,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse is refused") {
 
 TEST_CASE_FIXTURE(Fixture, "figures of the process") {
   CHECK(metrics.expose().find("\nprocess_resident_memory_bytes ") != std::string::npos);
-  host::ProcessFigures f = host::read_process_figures();
+  host::ProcessStats f = host::read_process_stats();
   CHECK(f.resident_bytes > 100'000);
   CHECK(f.virtual_bytes >= f.resident_bytes);
   CHECK(f.threads >= 1);

@@ -6,7 +6,7 @@
 
 #include <functional>
 
-#include "kv/lease_records.hpp"
+#include "kv/records/lease_records.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {
@@ -62,7 +62,7 @@ std::vector<std::string> sample_commands() {
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
         Command(Compact{123456, 1000}), Command(LeaseGrant{300, 5000}),
-        Command(LeaseEnd{{{300, 7}, {own_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
+        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
         Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
         Command(revision_txn())})
     out.push_back(encode_command(command));
@@ -100,7 +100,7 @@ TEST_CASE("commands survive their encoding") {
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
         Command(Compact{123456, 1000}), Command(LeaseGrant{300, 5000}),
-        Command(LeaseEnd{{{300, 7}, {own_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
+        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
         Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
         Command(revision_txn())}) {
     auto decoded = decode_command(encode_command(command));
@@ -141,7 +141,7 @@ TEST_CASE("damaged results never crash and are never taken for others") {
 TEST_CASE("damaged records never crash and are never taken for others") {
   std::string good;
   for (const Record& in_parts : {Record{3, 9, 4, 1, 5 << 20, 77, {}},
-                                 Record{3, 9, 4, own_lease_id(9, 3), 5 << 20, 77, {}, 500}}) {
+                                 Record{3, 9, 4, private_lease_id(9, 3), 5 << 20, 77, {}, 500}}) {
     good = encode_record(in_parts);
     mutate(good, [](Bytes bytes) {
       auto decoded = decode_record(bytes);
@@ -160,7 +160,7 @@ TEST_CASE("records survive their encoding") {
   for (const Record& record : {Record{1, 1, 1, 0, 0, 0, ""}, Record{5, 900, 32, 7, 3, 0, "abc"},
                                Record{1, 2, 2, 0, kPartBytes, 0, large},
                                Record{1, UINT64_MAX, 2, kLeaseIdMax, 64 << 20, UINT64_MAX, ""},
-                               Record{1, 7, 2, own_lease_id(7, 0), 3, 0, "abc", 5000}}) {
+                               Record{1, 7, 2, private_lease_id(7, 0), 3, 0, "abc", 5000}}) {
     std::string encoded = encode_record(record);
     auto decoded = decode_record(encoded);
     REQUIRE(decoded.is_ok());
@@ -189,7 +189,7 @@ TEST_CASE("impossible records are CORRUPT") {
   };
   CHECK(refusal("") == "stored record: empty");
   CHECK(refusal(with(0, 1)) == "stored record: unknown format");
-  CHECK(refusal(encode_record({3, 9, 4, own_lease_id(9, 1), 1, 0, "v"})) ==
+  CHECK(refusal(encode_record({3, 9, 4, private_lease_id(9, 1), 1, 0, "v"})) ==
         "stored record: lease and TTL do not agree");
   CHECK(refusal(encode_record({3, 9, 4, 7, 1, 0, "v", 500})) ==
         "stored record: lease and TTL do not agree");
@@ -253,7 +253,7 @@ TEST_CASE("keys of the machine's own data") {
   CHECK_FALSE(parse_upload_key(upload_key(0)).is_ok());
   CHECK_FALSE(parse_upload_key("Upload/12345678").is_ok());
   CHECK(*parse_lease_key(lease_key(kLeaseIdMax)) == kLeaseIdMax);
-  CHECK(*parse_lease_key(lease_key(own_lease_id(5, 6))) == own_lease_id(5, 6));
+  CHECK(*parse_lease_key(lease_key(private_lease_id(5, 6))) == private_lease_id(5, 6));
   for (const std::string& bad : {std::string("lease/"), lease_key(0), lease_key(kLeaseIdMax + 1)})
     CHECK_FALSE(parse_lease_key(bad).is_ok());
   CHECK(key_of_lease_index(lease_index_key(7, "the key")) == "the key");

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "kv/command_codec.hpp"
-#include "kv/lease_records.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/records/lease_records.hpp"
 #include "unit/kv/kv_testing.hpp"
 
 namespace kvstore::kv::test {
@@ -84,7 +84,7 @@ class Generator {
     if (below(3) != 0) return end;
     const uint64_t first = 1 + below(1 + transactions_ / 2);
     for (uint64_t r = first; r < first + 40; r++)
-      end.leases.push_back({own_lease_id(r, below(2)), below(4) == 0 ? r + 1 : below(2) * r});
+      end.leases.push_back({private_lease_id(r, below(2)), below(4) == 0 ? r + 1 : below(2) * r});
     return end;
   }
   uint64_t sweep() { return time_ms_ - std::min<uint64_t>(time_ms_, below(200)); }

@@ -1,7 +1,7 @@
 // Goal: what is known to be empty is empty, and transactions use it: a queue is not read from its
 // first deleted key on each time.
 // Method: random scans and puts against a set of keys; a store that notes where scans begin.
-#include "kv/empty_ranges.hpp"
+#include "kv/apply/empty_ranges.hpp"
 
 #include <random>
 #include <set>

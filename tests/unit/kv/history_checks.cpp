@@ -1,7 +1,7 @@
 #include "history_checks.hpp"
 
-#include "kv/change_reader.hpp"
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
+#include "kv/watch/change_reader.hpp"
 
 namespace kvstore::kv::test {
 namespace {

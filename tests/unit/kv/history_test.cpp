@@ -2,16 +2,16 @@
 // and memory.
 // Method: one case per rule, looking at the bytes in the store, at reads of old revisions and at
 // the changes; the random logs of model_test.cpp compare all of it with a model.
-#include "kv/history.hpp"
+#include "kv/records/history.hpp"
 
 #include <algorithm>
 #include <random>
 
-#include "kv/batch.hpp"
-#include "kv/change_reader.hpp"
-#include "kv/reader.hpp"
-#include "kv/txn_executor.hpp"
-#include "kv/versions.hpp"
+#include "kv/apply/batch.hpp"
+#include "kv/apply/txn_executor.hpp"
+#include "kv/read/reader.hpp"
+#include "kv/read/versions.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {
@@ -272,7 +272,7 @@ TEST_CASE(
     }
     auto view = m.store.open_view();
     VersionFinder finder(view->get());
-    VersionFinder::Way way;
+    VersionFinder::SearchPath way;
     for (uint64_t at = 1; at < expected.size(); at += random() % 3) {
       std::string value = "not_found";
       const Status s = finder.find(

@@ -9,10 +9,10 @@
 
 #include <doctest/doctest.h>
 
-#include "kv/command_codec.hpp"
-#include "kv/record.hpp"
-#include "kv/state_machine.hpp"
-#include "kv/system_records.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/records/record.hpp"
+#include "kv/records/system_records.hpp"
 #include "support/memory_store.hpp"
 #include "wire/frame.hpp"
 

@@ -1,9 +1,9 @@
 // Goal: a lease takes its keys with it through the ordinary history, at the right generation and in
 // bounded pieces; a TTL belongs to one value of one key; what is refused changes nothing.
 // Method: one case per rule; the records in the system space are counted after each step.
-#include "kv/change_reader.hpp"
-#include "kv/leases.hpp"
-#include "kv/reader.hpp"
+#include "kv/apply/leases.hpp"
+#include "kv/read/reader.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {
@@ -158,7 +158,7 @@ TEST_CASE("a TTL belongs to the value it came with") {
   CHECK(m.item("a") == Item{"a", "1", 1, 1, 1, 0, 1, kTtlMs});
   CHECK(lease_pairs(m) == 4);
   SUBCASE("it expires alone") {
-    CHECK(m.apply(LeaseEnd{{{own_lease_id(1, 0), 1}}}).ops[0].count == 1);
+    CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).ops[0].count == 1);
     CHECK_FALSE(m.has("a"));
     CHECK(m.has("b"));
     CHECK(lease_pairs(m) == 2);
@@ -166,14 +166,14 @@ TEST_CASE("a TTL belongs to the value it came with") {
   SUBCASE("an overwrite without one ends it") {
     m.apply({put("a", "3")});
     CHECK(m.item("a").ttl_ms == 0);
-    CHECK(m.apply(LeaseEnd{{{own_lease_id(1, 0), 1}}}).code == Code::kNotFound);
+    CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).code == Code::kNotFound);
     CHECK(m.has("a"));
     CHECK(lease_pairs(m) == 2);
   }
   SUBCASE("an overwrite with one begins it anew") {
     m.apply({put_ttl("a", "3", kTtlMs)});
-    CHECK(m.apply(LeaseEnd{{{own_lease_id(1, 0), 1}}}).code == Code::kNotFound);
-    CHECK(m.apply(LeaseEnd{{{own_lease_id(2, 0), 2}}}).ops[0].count == 1);
+    CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).code == Code::kNotFound);
+    CHECK(m.apply(LeaseEnd{{{private_lease_id(2, 0), 2}}}).ops[0].count == 1);
     CHECK_FALSE(m.has("a"));
   }
   SUBCASE("a delete ends it, of a key or of a range") {
@@ -185,7 +185,7 @@ TEST_CASE("a TTL belongs to the value it came with") {
   SUBCASE("a transaction that is refused leaves it alone") {
     CHECK(m.apply({put("a", "3"), put_leased("b", "", 9)}).code == Code::kNotFound);
     CHECK(m.item("a").ttl_ms == kTtlMs);
-    CHECK(m.apply(LeaseEnd{{{own_lease_id(1, 0), 1}}}).ops[0].count == 1);
+    CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).ops[0].count == 1);
   }
   SUBCASE("it is no lease to clients") {
     using T = Compare::Target;
@@ -259,8 +259,8 @@ TEST_CASE("what changed is told in order, and everything after a reload") {
   LeaseChanges changes = m.machine->take_lease_changes();
   CHECK_FALSE(changes.reset);
   CHECK(changes.changes == std::vector<LeaseChange>{{7, generation, kTtlMs, false},
-                                                    {own_lease_id(1, 0), 1, kTtlMs, false},
-                                                    {own_lease_id(1, 0), 0, 0, false}});
+                                                    {private_lease_id(1, 0), 1, kTtlMs, false},
+                                                    {private_lease_id(1, 0), 0, 0, false}});
   CHECK(m.machine->take_lease_changes().changes.empty());
   REQUIRE(m.machine->reload());
   changes = m.machine->take_lease_changes();

@@ -8,10 +8,10 @@
 #include <optional>
 #include <set>
 
-#include "kv/history.hpp"
-#include "kv/lease_records.hpp"
-#include "kv/requests.hpp"
-#include "kv/validate.hpp"
+#include "kv/apply/requests.hpp"
+#include "kv/commands/validate.hpp"
+#include "kv/records/history.hpp"
+#include "kv/records/lease_records.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {
@@ -363,7 +363,7 @@ class Model {
     value.version = it == values.end() ? 1 : it->second.version + 1;
     value.mod_revision = next;
     if (it != values.end() && it->second.ttl_ms != 0) leases.erase(it->second.lease);
-    value.lease = op.ttl_ms != 0 ? own_lease_id(next, ttls_++) : op.lease;
+    value.lease = op.ttl_ms != 0 ? private_lease_id(next, ttls_++) : op.lease;
     value.ttl_ms = op.ttl_ms;
     if (op.ttl_ms != 0) leases[value.lease] = {op.ttl_ms, next, false};
     std::string bytes = op.value;

@@ -1,6 +1,6 @@
 // Goal: items, pages and value downloads are read from a view as promised.
 // Method: a small store filled through the machine; each case reads it in one way.
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
 
 #include "kv/range.hpp"
 #include "kv_testing.hpp"

@@ -2,11 +2,11 @@
 // request under the id is refused, and what is kept for this stays within its bounds.
 // Method: one case per rule; machines are opened again and their stores replaced between a request
 // and its repetition; limits are small but where the real ones are reached.
-#include "kv/requests.hpp"
+#include "kv/apply/requests.hpp"
 
 #include <algorithm>
 
-#include "kv/fingerprint.hpp"
+#include "kv/commands/fingerprint.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {

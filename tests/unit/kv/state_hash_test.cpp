@@ -1,6 +1,6 @@
 // Goal: the hash is a function of the pairs and their order alone, and nothing goes unnoticed.
 // Method: small stores that differ in one place, or only in how they came to be.
-#include "kv/state_hash.hpp"
+#include "kv/read/state_hash.hpp"
 
 #include <doctest/doctest.h>
 

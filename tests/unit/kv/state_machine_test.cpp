@@ -2,7 +2,7 @@
 // what it cannot understand or trust.
 // Method: entries of every kind into a machine over a store in memory, damaged where a case says
 // so.
-#include "kv/validate.hpp"
+#include "kv/commands/validate.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {

@@ -6,7 +6,7 @@
 #include <random>
 #include <set>
 
-#include "kv/watch_hub.hpp"
+#include "kv/watch/watch_hub.hpp"
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test {

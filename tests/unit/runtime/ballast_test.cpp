@@ -1,7 +1,7 @@
 // Goal: space is held back while there is plenty, and given back when the disk is full or the node
 // starts.
 // Method: a small ballast in the temporary directory; the free space is told.
-#include "node/runtime/ballast.hpp"
+#include "runtime/ballast.hpp"
 
 #include <filesystem>
 

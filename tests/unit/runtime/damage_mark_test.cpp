@@ -1,6 +1,6 @@
 // Goal: a directory that was found damaged says so, why, and what to do.
 // Method: a temporary directory, marked and not.
-#include "node/runtime/damage_mark.hpp"
+#include "runtime/damage_mark.hpp"
 
 #include <doctest/doctest.h>
 

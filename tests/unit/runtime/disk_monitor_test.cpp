@@ -1,7 +1,7 @@
 // Goal: the free space of the fullest disk is reported, a path that is gone does not count, and
 // what the files below a path take is known.
 // Method: the temporary directory's own file system.
-#include "node/runtime/disk_monitor.hpp"
+#include "runtime/disk_monitor.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -1,6 +1,6 @@
 // Goal: who a data directory belongs to is written whole, read with care, and one process has it.
 // Method: round trips and damaged files in a temporary directory; the lock taken twice.
-#include "node/runtime/identity_file.hpp"
+#include "runtime/identity_file.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -10,7 +10,7 @@
 
 #include <dlfcn.h>
 
-#include "node/runtime/clock.hpp"
+#include "runtime/clock.hpp"
 #include "support/quiet_host.hpp"
 
 namespace kvstore::test {

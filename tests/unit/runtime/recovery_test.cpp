@@ -1,6 +1,6 @@
 // Goal: at start, log and state fit together, are brought together, or are refused with a reason.
 // Method: real stores in memory, filled as crashes leave them.
-#include "node/runtime/recovery.hpp"
+#include "runtime/recovery.hpp"
 
 #include <doctest/doctest.h>
 

@@ -8,12 +8,12 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
 #include "node/membership.hpp"
-#include "node/runtime/recovery.hpp"
-#include "node/runtime/restore_file.hpp"
 #include "plugin/slice.hpp"
 #include "plugin_set.hpp"
+#include "runtime/recovery.hpp"
+#include "runtime/restore_file.hpp"
 #include "server_fixture.hpp"
 
 namespace kvstore::node::runtime {

@@ -7,9 +7,9 @@
 #include <mutex>
 
 #include "base/assert.hpp"
-#include "node/runtime/clock.hpp"
 #include "plugin/slice.hpp"
 #include "plugin_set.hpp"
+#include "runtime/clock.hpp"
 
 namespace kvstore::test {
 namespace {

@@ -11,7 +11,7 @@
 
 #include <kvstore/abi/api.h>
 
-#include "node/runtime/server.hpp"
+#include "runtime/server.hpp"
 #include "support/temp_dir.hpp"
 
 namespace kvstore::test {

@@ -6,7 +6,7 @@
 
 #include <doctest/doctest.h>
 
-#include "kv/reader.hpp"
+#include "kv/read/reader.hpp"
 #include "server_fixture.hpp"
 #include "support/memory_store.hpp"
 #include "wire/snapshot_file.hpp"

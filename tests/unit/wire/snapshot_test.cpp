@@ -6,7 +6,7 @@
 
 #include "base/codec.hpp"
 #include "base/crc32c.hpp"
-#include "kv/history.hpp"
+#include "kv/records/history.hpp"
 #include "mutations.hpp"
 #include "support/memory_store.hpp"
 #include "wire/snapshot_format.hpp"

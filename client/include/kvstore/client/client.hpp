@@ -124,12 +124,12 @@ class Client {
 
   // Streams a point-in-time snapshot of one node's state to `sink`, using bounded memory.
   // "kvstore-client snapshot restore" can create a new cluster from the resulting file.  The
-  // snapshot includes at least the revision in the returned AnswerInfo.
+  // snapshot includes at least the revision in the returned ResponseInfo.
   //
   // After a failover, the sink is called with offset 0 again and must start a new file.  A
   // truncated download fails with kUnreachable, code "connection_lost".  This call does not verify
   // the file's checksums.
-  Result<AnswerInfo> save_snapshot(const ReadOptions& options, const ValueSink& sink);
+  Result<ResponseInfo> save_snapshot(const ReadOptions& options, const ValueSink& sink);
 
   // Makes the contacted node's state durable and compacts its log.  Safe to retry.
   Result<TakenSnapshot> take_snapshot();
@@ -144,10 +144,10 @@ class Client {
   Result<AddResult> promote_member(const std::string& name);
 
   // Removes a member, or returns kNotFound.  `force` skips the check that protects the quorum.
-  Result<AnswerInfo> remove_member(const std::string& name, bool force);
+  Result<ResponseInfo> remove_member(const std::string& name, bool force);
 
   // Transfers leadership to `name` and waits until it is the leader.
-  Result<AnswerInfo> transfer_leader(const std::string& name);
+  Result<ResponseInfo> transfer_leader(const std::string& name);
 
   // Returns the health of the first server that responds.  An unhealthy server is not an error.
   Result<Health> health();

@@ -130,7 +130,7 @@ struct TxnResult {
   uint64_t revision = 0;
   std::vector<OperationResult> results;  // one per operation of the branch that ran
   std::string json;                      // the raw response body
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct BatchResult {
@@ -138,7 +138,7 @@ struct BatchResult {
   uint64_t failed = 0;                   // number of results with an error
   uint64_t revision = 0;
   std::string json;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct DeleteRangeOptions {
@@ -152,13 +152,13 @@ struct DeleteRangeOptions {
 
 struct DeleteRangeResult {
   uint64_t deleted = 0;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct CompactResult {
   uint64_t compacted_revision = 0;  // the oldest readable revision
   std::string json;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 }  // namespace kvstore::client

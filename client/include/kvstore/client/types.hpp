@@ -31,7 +31,7 @@ struct ClientOptions {
 };
 
 // Response metadata.
-struct AnswerInfo {
+struct ResponseInfo {
   std::string server;     // URL of the server that responded
   std::string node;       // its node name; empty if not reported
   uint64_t revision = 0;  // the store's revision; 0 if not reported
@@ -91,12 +91,12 @@ using ValueSink = std::function<bool(uint64_t offset, std::string_view bytes)>;
 
 struct PutResult {
   uint64_t revision = 0;  // of the write
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct DeleteResult {
   uint64_t deleted = 0;  // 0 or 1
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 // A key and its value.  Revisions that the response does not include are 0.
@@ -115,7 +115,7 @@ struct Item {
 
 struct GetResult {
   Item item;  // without the value after a read into a sink
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct ListOptions {
@@ -132,7 +132,7 @@ using ItemSink = std::function<bool(const Item& item)>;
 struct ListResult {
   uint64_t count = 0;  // items delivered
   bool more = false;   // the listing was truncated by the limit
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct PluginUse {
@@ -158,7 +158,7 @@ struct Member {
 struct TakenSnapshot {
   uint64_t index = 0, term = 0, revision = 0;
   uint64_t first_index = 0;  // first index in the node's log
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct ClusterStatus {
@@ -172,7 +172,7 @@ struct ClusterStatus {
   std::string source;   // "leader", or "local" if the leader did not report member progress
   std::string problem;  // why there is no leader, and what to do; empty if there is one
   std::string json;     // the raw response body
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct AddResult {
@@ -182,7 +182,7 @@ struct AddResult {
   std::string reason;
   bool blocked = false;
   std::string json;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 // A lease lasts for `ttl` from the time its last grant or keep-alive request was sent.  A leader
@@ -193,17 +193,17 @@ struct Lease {
   std::chrono::milliseconds remaining{0};  // by the leader's clock; 0 after grant, keep-alive
   std::vector<std::string> keys;           // set only by get_lease(); at most 1,000
   bool more_keys = false;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct LeaseList {
   std::vector<Lease> leases;  // sorted by id
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct RevokeResult {
   uint64_t deleted = 0;  // keys
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 struct HealthCheck {
@@ -218,7 +218,7 @@ struct Health {
   std::string node_id, role;
   std::vector<HealthCheck> checks;
   std::string json;
-  AnswerInfo info;
+  ResponseInfo info;
 };
 
 }  // namespace kvstore::client

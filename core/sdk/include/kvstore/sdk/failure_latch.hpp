@@ -16,7 +16,7 @@ inline bool is_environment_failure(kvs_status status) {
 }
 
 // True for a temporary resource shortage.  In a read, this does not imply a damaged instance.
-inline bool is_scarcity(kvs_status status) {
+inline bool is_resource_shortage(kvs_status status) {
   return status == KVS_E_NO_MEMORY || status == KVS_E_NO_SPACE;
 }
 
@@ -62,7 +62,7 @@ class FailureLatch {
         return result;
       }
     });
-    if (threw && is_environment_failure(status) && !(reads && is_scarcity(status)))
+    if (threw && is_environment_failure(status) && !(reads && is_resource_shortage(status)))
       set(status, err);
     return status;
   }

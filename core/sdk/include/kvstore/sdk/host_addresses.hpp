@@ -117,7 +117,7 @@ class NameLookup {
 class HostAddresses {
  public:
   // How long find() waits for the name server when it has cached addresses.
-  static constexpr std::chrono::milliseconds kRefreshPatience{200};
+  static constexpr std::chrono::milliseconds kRefreshTimeout{200};
 
   HostAddresses(std::string host, uint16_t port) : host_(std::move(host)), port_(port) {}
 
@@ -134,7 +134,7 @@ class HostAddresses {
       if (lookup_ != nullptr) take_result();
       if (lookup_ == nullptr) lookup_ = NameLookup::start(host_, port_);
       lookup = lookup_;
-      if (!known_.empty()) limit = std::min(limit, kRefreshPatience);
+      if (!known_.empty()) limit = std::min(limit, kRefreshTimeout);
     }
     lookup->wait(limit, wake_fd);
     std::lock_guard lock(mutex_);

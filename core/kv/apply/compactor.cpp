@@ -1,0 +1,102 @@
+#include "kv/apply/compactor.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "kv/records/history.hpp"
+
+namespace kvstore::kv {
+namespace {
+
+// Byte limit for one Compact, including previous versions.  Removing a change requires reading it.
+constexpr uint64_t kRemovedBytesMax = 16 << 20;
+
+}  // namespace
+
+Status Compactor::run(const Compact& compact, CommandResult* result) {
+  const uint64_t current = batch_.machine().revision;
+  if (compact.revision > current) {
+    result->code = Code::kInvalid;
+    result->message =
+        fmt::format("revision {} is in the future: the newest is {}", compact.revision, current);
+    return Status();
+  }
+  if (compact.changes_max == 0 || compact.changes_max > kCompactChangesMax) {
+    result->code = Code::kInvalid;
+    result->message = fmt::format("changes_max is {}, but must be in 1..{}", compact.changes_max,
+                                  kCompactChangesMax);
+    return Status();
+  }
+  // Write the changes of earlier entries with their own mark, so that the view includes them.
+  if (Status s = batch_.flush(); !s) return s;
+  MachineRecord& machine = batch_.machine();
+  machine.compacted_revision = std::max(machine.compacted_revision, compact.revision);
+  OpResult& out = result->ops.emplace_back();
+  out.kind = Op::Kind::kDelete;
+  result->succeeded = true;
+  if (machine.oldest_change > machine.compacted_revision) return Status();
+  return remove(compact.changes_max, &out);
+}
+
+Status Compactor::remove(uint64_t changes_max, OpResult* out) {
+  auto view = batch_.view();
+  if (!view) return view.status();
+  MachineRecord& machine = batch_.machine();
+  std::vector<WriteOp>& ops = batch_.ops();
+  ScanOptions options;
+  options.space = kSpaceChanges;
+  options.lower = change_key({machine.oldest_change, 0});
+  options.upper = change_key({machine.compacted_revision + 1, 0});
+  std::string end = options.upper;
+  uint64_t next_oldest = machine.compacted_revision + 1;
+  uint64_t bytes = 0;
+  Status bad;
+  Status scanned = (*view)->scan(options, [&](Bytes key, Bytes value) {
+    auto position = parse_change_key(key);
+    auto change = decode_change(value);
+    if (!position || !change) {
+      bad = position ? change.status() : position.status();
+      return false;
+    }
+    if (out->count == changes_max || bytes >= kRemovedBytesMax) {
+      out->more = true;
+      end.assign(key);
+      next_oldest = position->revision;
+      return false;
+    }
+    out->count++;
+    bytes += value.size();
+    bad = forget(*position, *change);
+    return bad.is_ok();
+  });
+  if (!scanned) return scanned;
+  if (!bad.is_ok()) return bad;
+  if (out->count != 0)
+    ops.push_back({WriteOp::Kind::kDeleteRange, kSpaceChanges, options.lower, std::move(end)});
+  machine.oldest_change = next_oldest;
+  return Status();
+}
+
+// Removes the parts and the deletion record that belong to this change.
+Status Compactor::forget(ChangePosition position, const Change& change) {
+  std::vector<WriteOp>& ops = batch_.ops();
+  uint64_t value_bytes = 0;
+  if (!change.before.empty()) {
+    auto before = decode_record_of(change.key, change.before);
+    if (!before) return before.status();
+    value_bytes = before->value_bytes;
+    if (before->in_parts()) {
+      remove_parts(before->upload_id, &ops);
+      uploads_.set_in_use(before->upload_id, false);
+    }
+  }
+  if (change.deleted)
+    ops.push_back(
+        {WriteOp::Kind::kDelete, kSpaceDeletions, deletion_key(change.key, position.revision), {}});
+  uint64_t& history_bytes = batch_.machine().history_bytes;
+  history_bytes -= std::min(history_bytes, change_cost(change.key, value_bytes));
+  return Status();
+}
+
+}  // namespace kvstore::kv

@@ -1,0 +1,106 @@
+#include "kv/apply/lease_revoker.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+namespace kvstore::kv {
+
+Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
+  if (end.leases.empty() || end.leases.size() > kLeaseEndMax) {
+    result->code = Code::kInvalid;
+    result->message = fmt::format("the number of leases is {}, but must be in 1..{}",
+                                  end.leases.size(), kLeaseEndMax);
+    return Status();
+  }
+  const std::vector<uint64_t> ids = living(end);
+  if (ids.empty()) {
+    const Status none = lease_not_found(end.leases.front().id);
+    result->code = none.code();
+    result->message = none.message();
+    return Status();
+  }
+  // Write the changes of earlier entries with their own mark, so that the view includes them.
+  if (Status s = batch_.flush(); !s) return s;
+  Piece piece;
+  size_t ended = 0;
+  bool all = true;
+  for (; all && ended < ids.size(); ended += all ? 1 : 0) {
+    if (Status s = take_keys(ids[ended], &piece, &all); !s) return s;
+  }
+  OpResult out;
+  out.kind = Op::Kind::kDelete;
+  out.count = piece.deletes.size();
+  out.more = !all;
+  if (!piece.deletes.empty()) {
+    Txn txn;
+    txn.then_ops = std::move(piece.deletes);
+    if (Status s = txns_.run(txn, piece.slots.data(), result); !s) return s;
+    KVS_ASSERT(result->code == Code::kOk);
+  }
+  for (size_t i = 0; i < ended; i++) leases_.remove(ids[i], &batch_.ops());
+  for (size_t i = ended; i < ids.size(); i++) leases_.mark_ending(ids[i], &batch_.ops());
+  result->succeeded = true;
+  result->ops = {out};
+  return Status();
+}
+
+// Returns the ids of the listed leases that exist, without duplicates.
+std::vector<uint64_t> LeaseRevoker::living(const LeaseEnd& end) const {
+  std::vector<uint64_t> ids;
+  for (const LeaseRef& ref : end.leases) {
+    const LeaseRecord* lease = leases_.find(ref.id);
+    if (lease == nullptr) continue;
+    const bool meant = ref.generation == 0 || ref.generation == lease->generation;
+    if (!meant) continue;
+    if (std::find(ids.begin(), ids.end(), ref.id) == ids.end()) ids.push_back(ref.id);
+  }
+  return ids;
+}
+
+// Adds a lease's keys until the piece is full.  Clears *all if keys remain.
+Status LeaseRevoker::take_keys(uint64_t id, Piece* piece, bool* all) {
+  auto view = batch_.view();
+  if (!view) return view.status();
+  ScanOptions options;
+  options.space = kSpaceSystem;
+  options.lower = lease_keys_begin(id);
+  options.upper = lease_keys_end(id);
+  options.keys_only = true;
+  const uint64_t keys_max = limits_.lease_end_keys_max;
+  const uint64_t wanted = keys_max - std::min<uint64_t>(piece->deletes.size(), keys_max) + 1;
+  std::vector<std::string> found;
+  Status scanned = (*view)->scan(options, [&](Bytes key, Bytes) {
+    found.emplace_back(key_of_lease_index(key));
+    return found.size() < wanted;
+  });
+  if (!scanned) return scanned;
+  for (std::string& key : found) {
+    *all = !is_full(*piece);
+    if (!*all) return Status();
+    if (Status s = take_key(id, keys_.emplace_back(std::move(key)), piece); !s) return s;
+  }
+  return Status();
+}
+
+Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Piece* piece) {
+  auto view = batch_.view();
+  if (!view) return view.status();
+  Result<uint32_t> slot = Status(Code::kCorrupt, "a key attached to a lease does not exist");
+  Status read = (*view)->get(kSpaceUser, key, [&](Bytes stored) {
+    slot = batch_.adopt(key, stored);
+    piece->bytes += key.size() + stored.size();
+  });
+  if (!read && read.code() != Code::kNotFound) return read;
+  if (!slot) return slot.status();
+  if (batch_.slot(*slot).record.lease != id)
+    return Status(Code::kCorrupt,
+                  fmt::format("a key of lease {} belongs to a different lease", id));
+  Op& op = piece->deletes.emplace_back();
+  op.kind = Op::Kind::kDelete;
+  op.range.key = key;
+  piece->slots.push_back(*slot);
+  return Status();
+}
+
+}  // namespace kvstore::kv

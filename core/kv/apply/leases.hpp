@@ -1,0 +1,78 @@
+// The active leases, and the commands and operations that change them.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "kv/records/lease_records.hpp"
+#include "kv/records/record.hpp"
+#include "kv/store.hpp"
+#include "kv/types.hpp"
+
+namespace kvstore::kv {
+
+// The lease changes since the last take_changes(), in order.
+struct LeaseChanges {
+  bool reset = false;  // `changes` lists all leases and replaces earlier information
+  std::vector<LeaseChange> changes;
+};
+
+// Mirrors the "lease/" records of the store.  Every function that changes leases appends its store
+// writes to `ops`.  Memory: about 64 bytes for each of at most `leases_max` leases, and as much
+// again for unconsumed changes.
+class Leases {
+ public:
+  explicit Leases(uint64_t leases_max = kLeasesMax) : leases_max_(leases_max) {}
+
+  // Reloads the table from the view.
+  Status load(View& view);
+
+  const LeaseRecord* find(uint64_t id) const;
+  size_t count() const { return leases_.size(); }
+
+  // Creates a lease.  Fails without effect with INVALID, CONFLICT or BUSY.
+  Status grant(const LeaseGrant& grant, uint64_t generation, std::vector<WriteOp>* ops);
+  // Removes a lease that has no keys left.
+  void remove(uint64_t id, std::vector<WriteOp>* ops);
+  // Marks a lease that still has keys as ending, so that it accepts no new ones.
+  void mark_ending(uint64_t id, std::vector<WriteOp>* ops);
+
+  // ---- transactional changes: applied by commit(), discarded by roll_back() Attaches the key to
+  // the lease or TTL given in `op`, and sets both fields in *record.  Returns NOT_FOUND if the
+  // lease is missing or ending, and BUSY at `leases_max`.
+  Status attach(const Op& op, uint64_t revision, Record* record, std::vector<WriteOp>* ops);
+  // Detaches a key that is being overwritten or deleted.  `record` is its old version.
+  void detach(Bytes key, const Record& record, std::vector<WriteOp>* ops);
+  void commit();
+  void roll_back();
+
+  LeaseChanges take_changes();
+
+ private:
+  void note(const LeaseChange& change);
+
+  const uint64_t leases_max_;
+  std::unordered_map<uint64_t, LeaseRecord> leases_;
+  LeaseChanges changes_;
+  // Private leases created and removed by the current transaction.
+  std::vector<LeaseChange> pending_;
+  uint64_t made_ = 0;
+  uint64_t gone_ = 0;
+};
+
+// Creates and recognises the error for a lease that does not exist.
+Status lease_not_found(uint64_t id);
+bool is_lease_not_found(Code code, Bytes message);
+// True if the error means that kLeasesMax was reached.
+bool is_too_many_leases(Code code, Bytes message);
+
+// The keys of a lease, in order.
+struct LeaseKeys {
+  std::vector<std::string> keys;
+  bool more = false;  // truncated at `limit` keys or 1 MiB
+};
+Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit);
+
+}  // namespace kvstore::kv

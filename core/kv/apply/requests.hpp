@@ -1,0 +1,93 @@
+// Request deduplication: stores results by request id, so that a retry is not executed again.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "kv/records/system_records.hpp"
+#include "kv/store.hpp"
+#include "kv/types.hpp"
+
+namespace kvstore::kv {
+
+// Maximum number of results that one command removes.  A command adds at most one, so a backlog of
+// expired results shrinks.
+inline constexpr uint64_t kRequestsRemovedMax = 4;
+
+// The feature level from which the highest revision of any dropped result is recorded.
+inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
+
+// Lifecycle: one per state machine.  For each batch, call begin_batch(), name() for every id, and
+// fetch().  For each command, call answer(), or execute it and call remove_old() and keep().
+//
+// After a result is dropped, only RequestId::revision distinguishes a retry from a new request: a
+// retry's revision is not above that of its result.  The highest revision of any dropped result is
+// therefore recorded, and requests at or below it are rejected.
+//
+// Results are stored in arrival order, so they are added at one end of a key range and removed at
+// the other.  The newest is always kept, so the store determines the next number.  Memory holds
+// each result's id hash, time and revision (approximately 72 bytes), plus the results that the
+// current batch refers to.
+class Requests {
+ public:
+  Requests(Store* store, const RequestLimits& limits);
+
+  // Reloads the index from the view.
+  Status load(View& view);
+
+  void begin_batch();
+  void name(const RequestId& request);
+  // Reads the stored results for the named ids, in at most one store call.
+  Status fetch();
+
+  // Returns true and sets *result if the transaction must not be executed.  The result is the
+  // stored one, CONFLICT if the id was used for a different request, or COMPACTED if the record may
+  // have been dropped.  Requires an earlier name() for the id.
+  Result<bool> answer(const Txn& txn, CommandResult* result) const;
+
+  // Removes up to kRequestsRemovedMax results that have expired or must make way for `room` new
+  // ones.
+  void remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level,
+                  std::vector<WriteOp>* ops);
+
+  // Stores the result of an executed transaction.  If it exceeds kRequestResultBytesMax, values and
+  // then items are omitted, and replays are marked as shortened.
+  void keep(const Txn& txn, const CommandResult& result, uint64_t now_ms,
+            std::vector<WriteOp>* ops);
+
+  uint64_t count() const { return kept_.size(); }
+  // The highest revision among the dropped results.
+  uint64_t dropped_revision() const { return dropped_revision_; }
+
+ private:
+  struct Kept {
+    uint64_t hash;
+    uint64_t time_ms;
+    uint64_t revision;
+  };
+  struct Named {
+    uint64_t number = 0;  // 0: no stored result
+    std::string stored;
+  };
+
+  Status load_dropped(View& view);
+  bool may_be_dropped(const RequestId& request) const;
+  Status add(uint64_t number, const RequestRecord& record);
+  void remove_oldest(std::vector<WriteOp>* ops);
+  void take(uint64_t number, Bytes stored, Status* failed);
+
+  Store& store_;
+  const RequestLimits limits_;
+  uint64_t dropped_revision_ = 0;
+  uint64_t first_ = 1;     // number of the oldest result
+  std::deque<Kept> kept_;  // from first_ on
+  // Numbers by the hash of the id.  Different ids may share one.
+  std::unordered_multimap<uint64_t, uint64_t> numbers_;
+  std::unordered_map<std::string, Named> named_;  // by name_of() principal and id
+  std::unordered_map<uint64_t, Named*> found_;    // entries of named_ with a result, by number
+};
+
+}  // namespace kvstore::kv

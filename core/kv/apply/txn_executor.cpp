@@ -1,0 +1,353 @@
+#include "kv/apply/txn_executor.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "kv/commands/validate.hpp"
+#include "kv/records/history.hpp"
+#include "kv/records/version_links.hpp"
+
+namespace kvstore::kv {
+namespace {
+
+// Overhead per item, in addition to its key and value.
+constexpr uint64_t kItemBytes = 64;
+
+bool is_single(const Range& range) {
+  return range.kind == Range::Kind::kKey;
+}
+
+bool has_ranges(const std::vector<Op>& ops) {
+  return std::any_of(ops.begin(), ops.end(), [](const Op& op) { return !is_single(op.range); });
+}
+
+// Puts and deletes move the stored version into the history.
+bool wants_value(const Op& op) {
+  return op.kind != Op::Kind::kGet || (op.flags & (kOpKeysOnly | kOpCountOnly)) == 0;
+}
+
+}  // namespace
+
+void TxnExecutor::plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slots) {
+  for (const Compare& c : txn.compares) {
+    bool value = c.target == Compare::Target::kValue;
+    slots->push_back(is_single(c.range) ? batch->add_key(c.range.key, value) : kNoSlot);
+  }
+  for (const std::vector<Op>* ops : {&txn.then_ops, &txn.else_ops}) {
+    for (const Op& op : *ops)
+      slots->push_back(is_single(op.range) ? batch->add_key(op.range.key, wants_value(op))
+                                           : kNoSlot);
+  }
+}
+
+Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* result) {
+  begin(txn);
+  bool done = rejected_.is_ok() && execute(txn, slots, result);
+  if (!failed_.is_ok()) return failed_;
+  if (done) {
+    commit();
+  } else {
+    roll_back();
+    result->code = rejected_.code();
+    result->message = rejected_.message();
+    result->succeeded = false;
+    result->ops.clear();
+  }
+  batch_.drop_loaded();
+  // Uploads that the transaction referred to but did not use are no longer needed.
+  drop_uploads(txn);
+  result->revision = batch_.machine().revision;
+  return Status();
+}
+
+void TxnExecutor::drop_uploads(const Txn& txn) {
+  for (const std::vector<Op>* ops : {&txn.then_ops, &txn.else_ops}) {
+    for (const Op& op : *ops) {
+      if (op.upload_id != 0) uploads_.remove(op.upload_id, &batch_.ops());
+    }
+  }
+}
+
+void TxnExecutor::begin(const Txn& txn) {
+  revision_ = batch_.machine().revision + 1;
+  changed_ = false;
+  result_bytes_ = 0;
+  visits_ = 0;
+  read_bytes_ = 0;
+  history_bytes_ = 0;
+  serial_++;
+  undo_.clear();
+  superseded_.clear();
+  deleted_.clear();
+  consumed_.clear();
+  released_.clear();
+  failed_ = Status();
+  rejected_ = validate_txn(txn);
+  ops_begin_ = batch_.ops().size();
+}
+
+bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* result) {
+  if (!compare_all(txn.compares, slots, &result->succeeded)) return false;
+  const std::vector<Op>& ops = result->succeeded ? txn.then_ops : txn.else_ops;
+  slots += txn.compares.size() + (result->succeeded ? 0 : txn.then_ops.size());
+  if (!check_uploads(ops)) return false;
+  if (has_ranges(ops)) {
+    if (Status s = batch_.flush(); !s) return fail(s);
+  }
+  ops_begin_ = batch_.ops().size();
+  result->ops.resize(ops.size());
+  for (size_t i = 0; i < ops.size(); i++) {
+    if (!run_op(ops[i], slots[i], &result->ops[i])) return false;
+  }
+  return true;
+}
+
+bool TxnExecutor::fail(Status status) {
+  failed_ = std::move(status);
+  return false;
+}
+
+bool TxnExecutor::reject(Code code, std::string message) {
+  rejected_ = Status(code, std::move(message));
+  return false;
+}
+
+bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
+  for (const Op& op : ops) {
+    if (op.upload_id == 0) continue;
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s)
+      return reject(s.code(), s.message());
+  }
+  return true;
+}
+
+bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
+  out->kind = op.kind;
+  out->flags = op.flags;
+  switch (op.kind) {
+    case Op::Kind::kPut:
+      return put(op, slot, out);
+    case Op::Kind::kDelete:
+      return slot == kNoSlot ? delete_range(op, out) : delete_key(op, slot, out);
+    case Op::Kind::kGet:
+      return get(op, slot, out);
+  }
+  return false;
+}
+
+bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
+  Slot& slot = batch_.slot(number);
+  if (!change(number)) return false;
+  if (slot.present && (op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out))
+    return false;
+  Record record;
+  record.create_revision = slot.present ? slot.record.create_revision : revision_;
+  record.mod_revision = revision_;
+  record.version = slot.present ? slot.record.version + 1 : 1;
+  record.upload_id = op.upload_id;
+  record.value = op.value;
+  record.value_bytes = op.upload_id != 0 ? op.upload_bytes : op.value.size();
+  record.change = slot.change;
+  if (slot.present) {
+    record.links = batch_.keep(links_after(slot.record));
+    leases_.detach(slot.key, slot.record, &batch_.ops());
+  }
+  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s)
+    return reject(s.code(), s.message());
+  if (op.upload_id != 0) consumed_.push_back(op.upload_id);
+  slot.present = true;
+  slot.record = record;
+  batch_.ops().push_back(
+      {WriteOp::Kind::kPut, kSpaceUser, std::string(slot.key), encode_record(record)});
+  out->count = 1;
+  changed_ = true;
+  return true;
+}
+
+bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
+  Slot& slot = batch_.slot(number);
+  if (!slot.present) return true;
+  if (!change(number)) return false;
+  if ((op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out)) return false;
+  release(slot.record);
+  leases_.detach(slot.key, slot.record, &batch_.ops());
+  slot.present = false;
+  batch_.ops().push_back({WriteOp::Kind::kDelete, kSpaceUser, std::string(slot.key), {}});
+  out->count = 1;
+  changed_ = true;
+  return true;
+}
+
+bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
+  KeyInterval interval(op.range);
+  std::string first;
+  std::string rest;  // the first key beyond the limit
+  bool done = walk(interval, false, false, [&](Bytes key, const Record& record) {
+    if (out->count == 0) first.assign(key);
+    if (op.limit != 0 && out->count == op.limit) {
+      out->more = true;
+      rest.assign(key);
+      return false;
+    }
+    out->count++;
+    return supersede_deleted(key, record) &&
+           ((op.flags & kOpPrev) == 0 || add_item(key, record, op.flags, out));
+  });
+  if (!done) return false;
+  if (out->count == 0) return true;
+  if (out->more) interval.upper = std::move(rest);
+  for (uint32_t i = 0; i < batch_.slot_count(); i++) {
+    Slot& slot = batch_.slot(i);
+    if (!slot.present || !interval.contains(slot.key)) continue;
+    if (!change(i)) return false;
+    slot.present = false;
+  }
+  // Start at the first existing key, so that the engine need not skip earlier tombstones.
+  batch_.ops().push_back(
+      {WriteOp::Kind::kDeleteRange, kSpaceUser, std::move(first), interval.upper});
+  deleted_.push_back(std::move(interval));
+  changed_ = true;
+  return true;
+}
+
+bool TxnExecutor::get(const Op& op, uint32_t number, OpResult* out) {
+  bool count_only = (op.flags & kOpCountOnly) != 0;
+  if (number != kNoSlot) {
+    const Slot& slot = batch_.slot(number);
+    if (!slot.present) return true;
+    out->count = 1;
+    if (count_only) return true;
+    if (Status s = batch_.load(number); !s) return fail(s);
+    return add_item(slot.key, slot.record, op.flags, out);
+  }
+  bool reverse = (op.flags & kOpReverse) != 0;
+  return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
+    if (!count_only && op.limit != 0 && out->count == op.limit) {
+      out->more = true;
+      return false;
+    }
+    out->count++;
+    return count_only || add_item(key, record, op.flags, out);
+  });
+}
+
+bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpResult* out) {
+  Bytes value = (flags & kOpKeysOnly) != 0 ? Bytes() : record.value;
+  result_bytes_ += key.size() + value.size() + kItemBytes;
+  if (result_bytes_ > limits_.result_bytes_max)
+    return reject(Code::kInvalid,
+                  fmt::format("the results would exceed {} bytes", limits_.result_bytes_max));
+  out->items.push_back({std::string(key), std::string(value), record.create_revision,
+                        record.mod_revision, record.version, record.granted_lease(),
+                        record.value_bytes, record.ttl_ms});
+  return true;
+}
+
+// Call before modifying a slot.  Saves undo information and, on the transaction's first change to
+// the slot, records the superseded version.
+bool TxnExecutor::change(uint32_t number) {
+  Slot& slot = batch_.slot(number);
+  const bool first = slot.changed_by != serial_;
+  if (first) {
+    if (Status s = batch_.load(number); !s) return fail(s);
+  }
+  undo_.push_back({number, slot.present, slot.pristine, slot.deferred, slot.record});
+  if (first) {
+    if (superseded_.size() == limits_.txn_changes_max) return reject_changes();
+    slot.change = static_cast<uint32_t>(superseded_.size());
+    Superseded& s = superseded_.emplace_back();
+    s.slot = number;
+    s.present = slot.present;
+    s.from_slot = slot.present && slot.pristine;
+    if (s.present && !s.from_slot) s.record = encode_record(slot.record);
+    s.value_bytes = slot.present ? slot.record.value_bytes : 0;
+  }
+  slot.changed_by = serial_;
+  slot.pristine = slot.deferred = false;
+  return true;
+}
+
+// Records the deletion of a key by a range delete.
+bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
+  release(record);
+  leases_.detach(key, record, &batch_.ops());
+  if (record.mod_revision == revision_) return true;  // change() recorded the old version
+  if (superseded_.size() == limits_.txn_changes_max) return reject_changes();
+  const auto number = static_cast<uint32_t>(superseded_.size());
+  Superseded& s = superseded_.emplace_back();
+  s.slot = batch_.find_key(key);
+  if (s.slot == kNoSlot) {
+    s.key.assign(key);
+  } else {
+    batch_.slot(s.slot).changed_by = serial_;
+    batch_.slot(s.slot).change = number;
+  }
+  s.present = true;
+  s.record = encode_record(record);
+  s.value_bytes = record.value_bytes;
+  history_bytes_ += key.size() + s.record.size();
+  if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
+  return reject(Code::kInvalid,
+                fmt::format("the keys and values of the deleted range exceed {} bytes: "
+                            "use a limit to delete it in steps",
+                            limits_.txn_history_bytes_max));
+}
+
+bool TxnExecutor::reject_changes() {
+  return reject(Code::kInvalid,
+                fmt::format("the transaction would change more than {} keys: use a limit to "
+                            "delete a range in steps",
+                            limits_.txn_changes_max));
+}
+
+// Removes the parts of a value that this transaction both put and deleted.  No version needs them.
+void TxnExecutor::release(const Record& record) {
+  if (!record.in_parts() || record.mod_revision != revision_) return;
+  remove_parts(record.upload_id, &batch_.ops());
+  released_.push_back(record.upload_id);
+}
+
+void TxnExecutor::commit() {
+  if (changed_) batch_.machine().revision = revision_;
+  for (uint32_t number = 0; number < superseded_.size(); number++)
+    write_change(number, &superseded_[number]);
+  for (uint64_t id : consumed_) uploads_.consume(id, &batch_.ops());
+  leases_.commit();
+  for (uint64_t id : released_) uploads_.set_in_use(id, false);
+}
+
+void TxnExecutor::write_change(uint32_t number, Superseded* s) {
+  Slot* const slot = s->slot != kNoSlot ? &batch_.slot(s->slot) : nullptr;
+  Change change;
+  change.key = slot != nullptr ? slot->key : Bytes(s->key);
+  std::string& before = s->from_slot ? slot->stored : s->record;
+  change.before = before;
+  change.has_after = slot != nullptr && slot->present;
+  if (!s->present && !change.has_after) return;  // created and deleted in this transaction
+  change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
+  std::vector<WriteOp>& ops = batch_.ops();
+  ops.push_back(
+      {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
+  before = std::string();  // the change has a copy, and a batch may replace many large values
+  batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
+  if (change.deleted)
+    ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),
+                   encode_deletion(number)});
+}
+
+void TxnExecutor::roll_back() {
+  leases_.roll_back();
+  for (size_t i = undo_.size(); i-- > 0;) {
+    Slot& slot = batch_.slot(undo_[i].slot);
+    slot.present = undo_[i].present;
+    slot.pristine = undo_[i].pristine;
+    slot.deferred = undo_[i].deferred;
+    slot.record = undo_[i].record;
+  }
+  std::vector<WriteOp>& ops = batch_.ops();
+  if (ops.size() > ops_begin_)
+    ops.erase(ops.begin() + static_cast<ptrdiff_t>(ops_begin_), ops.end());
+}
+
+}  // namespace kvstore::kv

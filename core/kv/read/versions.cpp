@@ -1,0 +1,196 @@
+#include "kv/read/versions.hpp"
+
+#include <fmt/format.h>
+
+#include "kv/records/history.hpp"
+#include "kv/records/version_links.hpp"
+
+namespace kvstore::kv {
+namespace {
+
+// Number of deletions of one key to step over before seeking to the next key.
+constexpr int kStepsBeforeJump = 4;
+
+// Iterates over the distinct deleted keys.
+class DeletedKeys {
+ public:
+  Status open(View& view, const KeyInterval& interval, bool reverse) {
+    ScanOptions options;
+    options.space = kSpaceDeletions;
+    if (!interval.lower.empty()) options.lower = deletions_begin(interval.lower);
+    if (!interval.upper.empty()) options.upper = deletions_begin(interval.upper);
+    options.reverse = reverse_ = reverse;
+    options.keys_only = true;
+    auto cursor = view.cursor(options);
+    if (!cursor) return cursor.status();
+    cursor_ = std::move(*cursor);
+    return next();
+  }
+
+  bool at_end() const { return end_; }
+  Bytes key() const { return key_; }
+
+  Status next() {
+    for (int steps = 0;; steps++) {
+      if (steps == kStepsBeforeJump && !key_.empty()) {
+        Status s = cursor_->seek(reverse_ ? deletions_begin(key_) : deletions_end(key_));
+        if (!s) return s;
+      }
+      Result<bool> moved = cursor_->next();
+      if (!moved) return moved.status();
+      end_ = !*moved;
+      if (end_) return Status();
+      if (!prefix_.empty() && deletion_prefix(cursor_->key()) == prefix_) continue;
+      prefix_.assign(deletion_prefix(cursor_->key()));
+      auto parsed = parse_deletion_key(cursor_->key());
+      if (!parsed) return parsed.status();
+      key_ = std::move(parsed->key);
+      return Status();
+    }
+  }
+
+ private:
+  std::unique_ptr<Cursor> cursor_;
+  std::string prefix_;
+  std::string key_;
+  bool reverse_ = false;
+  bool end_ = false;
+};
+
+}  // namespace
+
+Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* way) {
+  if (way != nullptr) {
+    while (!way->empty() && way->back().revision <= at) way->pop_back();
+    if (!way->empty()) {
+      Status found = follow(key, way->back(), at, visit, way);
+      if (found.code() != Code::kNotFound) return found;
+      way->clear();  // the key may have been deleted above `at`, and created again
+    }
+  }
+  bool settled = false;
+  std::optional<ChangePosition> older;
+  Status bad;
+  Status newest = view_.get(kSpaceUser, key, [&](Bytes bytes) {
+    read_bytes_ += key.size() + bytes.size();
+    auto record = decode_record_of(key, bytes);
+    if (!record) {
+      bad = record.status();
+    } else if (record->mod_revision <= at) {
+      settled = true;
+      visit(*record);
+    } else if (record->create_revision <= at) {
+      older = change_towards(*record, at);
+    }
+  });
+  if (!newest && newest.code() != Code::kNotFound) return newest;
+  if (settled || !bad.is_ok()) return bad;
+  return older ? follow(key, *older, at, visit, way) : find_deleted(key, at, visit, way);
+}
+
+Status VersionFinder::find_older(Bytes key, const Record& newest, uint64_t at, Visit visit) {
+  return follow(key, change_towards(newest, at), at, visit);
+}
+
+Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* way) {
+  if (deletions_ == nullptr) {
+    ScanOptions options;
+    options.space = kSpaceDeletions;
+    auto cursor = view_.cursor(options);
+    if (!cursor) return cursor.status();
+    deletions_ = std::move(*cursor);
+  }
+  const std::string first = deletion_key(key, at + 1);
+  if (Status s = deletions_->seek(first); !s) return s;
+  Result<bool> moved = deletions_->next();
+  if (!moved) return moved.status();
+  if (!*moved || deletion_prefix(deletions_->key()) != deletion_prefix(first))
+    return Status(Code::kNotFound);
+  auto deletion = parse_deletion_key(deletions_->key());
+  if (!deletion) return deletion.status();
+  auto change = decode_deletion(deletions_->value());
+  if (!change) return change.status();
+  return follow(key, {deletion->revision, *change}, at, visit, way);
+}
+
+// Searches backwards, starting at the version that the change `from` replaced.
+Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit visit,
+                             SearchPath* way) {
+  for (;;) {
+    if (way != nullptr && (way->empty() || way->back() != from)) way->push_back(from);
+    std::optional<ChangePosition> older;
+    Status found;
+    Status read = view_.get(kSpaceChanges, change_key(from), [&](Bytes bytes) {
+      read_bytes_ += bytes.size();
+      auto change = decode_change(bytes);
+      auto before = change ? decode_record_of(key, change->before) : change.status();
+      if (!before) {
+        found = before.status();
+      } else if (change->key != key || before->mod_revision >= from.revision) {
+        found = Status(Code::kCorrupt,
+                       fmt::format("a link to revision {} leads to another key", from.revision));
+      } else if (before->mod_revision <= at) {
+        visit(*before);
+      } else if (before->create_revision <= at) {
+        older = change_towards(*before, at);
+      } else {
+        found = Status(Code::kNotFound);
+      }
+    });
+    if (read.code() == Code::kNotFound)
+      return Status(Code::kCorrupt,
+                    fmt::format("a change of revision {} is missing", from.revision));
+    if (!read) return read;
+    if (!older) return found;
+    from = *older;
+  }
+}
+
+Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
+                     FunctionRef<bool(const WalkedKey&)> visit) {
+  if (interval.empty()) return Status();
+  DeletedKeys deleted;
+  if (Status s = deleted.open(view, interval, reverse); !s) return s;
+  VersionFinder versions(&view);
+  bool wanted = true;
+  // `newest`: null for a key that does not exist now.
+  const auto take = [&](Bytes key, const Record* newest) {
+    const uint64_t read_before = versions.read_bytes();
+    const uint64_t newest_bytes = key.size() + (newest != nullptr ? newest->value.size() : 0);
+    const auto deliver = [&](const Record& version) {
+      wanted = visit({key, &version, newest_bytes + versions.read_bytes() - read_before});
+    };
+    const bool was_deleted = !deleted.at_end() && deleted.key() == key;
+    Status found(Code::kNotFound);
+    if (newest != nullptr && newest->mod_revision <= at) {
+      deliver(*newest);
+      found = Status();
+    } else if (newest != nullptr && newest->create_revision <= at) {
+      found = versions.find_older(key, *newest, at, deliver);
+    } else if (was_deleted) {
+      found = versions.find_deleted(key, at, deliver);
+    }
+    if (found.code() == Code::kNotFound)
+      wanted = visit({key, nullptr, newest_bytes + versions.read_bytes() - read_before});
+    else if (!found)
+      return found;
+    return was_deleted && wanted ? deleted.next() : Status();
+  };
+  const auto comes_first = [&](Bytes key) {
+    return !deleted.at_end() && (reverse ? deleted.key() > key : deleted.key() < key);
+  };
+  Status bad;
+  ScanOptions options{kSpaceUser, interval.lower, interval.upper, reverse, false};
+  Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
+    while (wanted && bad.is_ok() && comes_first(key)) bad = take(deleted.key(), nullptr);
+    if (!wanted || !bad.is_ok()) return false;
+    auto newest = decode_record_of(key, value);
+    bad = newest ? take(key, &*newest) : newest.status();
+    return wanted && bad.is_ok();
+  });
+  if (!scanned) return scanned;
+  while (wanted && bad.is_ok() && !deleted.at_end()) bad = take(deleted.key(), nullptr);
+  return bad;
+}
+
+}  // namespace kvstore::kv

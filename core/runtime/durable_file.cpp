@@ -1,0 +1,79 @@
+#include "runtime/durable_file.hpp"
+
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+namespace kvstore::node::runtime {
+
+File::~File() {
+  if (fd >= 0) ::close(fd);
+}
+
+Status io_error(const std::string& doing, const std::string& path) {
+  const bool is_full = errno == ENOSPC || errno == EDQUOT;
+  const bool is_scarce = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
+  return {is_full     ? Code::kNoSpace
+          : is_scarce ? Code::kNoMemory
+                      : Code::kIo,
+          fmt::format("{} {}: {}", doing, path, std::strerror(errno))};
+}
+
+namespace {
+
+Status sync_directory(const std::string& dir) {
+  File d(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (d.fd < 0 || ::fsync(d.fd) != 0) return io_error("cannot sync directory", dir);
+  return Status::ok();
+}
+
+}  // namespace
+
+Status make_durable_directory(const std::string& path) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  fs::create_directories(path, error);
+  if (error) {
+    return {Code::kIo, fmt::format("cannot create the directory {}: {}", path, error.message())};
+  }
+  for (fs::path dir = fs::absolute(path).lexically_normal();; dir = dir.parent_path()) {
+    // If a directory cannot be read or synced, only an administrator can have changed it.
+    File d(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (d.fd >= 0 && ::fsync(d.fd) != 0 && errno == EIO) {
+      return io_error("cannot sync directory", dir.string());
+    }
+    if (!dir.has_relative_path()) return Status::ok();
+  }
+}
+
+Status write_durable_file(const std::string& directory, const std::string& name,
+                          const std::string& text) {
+  const std::string path = directory + "/" + name;
+  std::string temporary = path + ".tmp";
+  {
+    File f(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
+    if (f.fd < 0) return io_error("cannot create", temporary);
+    size_t done = 0;
+    while (done < text.size()) {
+      ssize_t n = ::write(f.fd, text.data() + done, text.size() - done);
+      if (n < 0 && errno == EINTR) continue;
+      if (n < 0) return io_error("cannot write", temporary);
+      done += static_cast<size_t>(n);
+    }
+    if (::fsync(f.fd) != 0) return io_error("cannot sync", temporary);
+  }
+  if (::rename(temporary.c_str(), path.c_str()) != 0) return io_error("cannot rename", temporary);
+  return sync_directory(directory);
+}
+
+Status remove_durable_file(const std::string& directory, const std::string& name) {
+  const std::string path = directory + "/" + name;
+  if (::unlink(path.c_str()) != 0 && errno != ENOENT) return io_error("cannot remove", path);
+  return sync_directory(directory);
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,269 @@
+#include <chrono>
+#include <mutex>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "kv/read/reader.hpp"
+#include "plugin/slice.hpp"
+#include "plugin/status.hpp"
+#include "runtime/engine.hpp"
+#include "runtime/engine_convert.hpp"
+
+// A read that the applied state may serve. The view is opened on first use, on the reader's thread,
+// so that the raft and apply threads never wait for the store. A view opened later is newer, so the
+// read is still linearizable.
+struct kvs_reader {
+  kvstore::node::runtime::Engine* engine = nullptr;
+  uint64_t wanted = 0;  // the requested revision; 0: the newest
+
+  std::mutex mutex;  // held while using the view; another thread may release an idle view
+  std::unique_ptr<kvstore::kv::View> view;
+  std::list<kvs_reader*>::iterator holder;  // valid while there is a view
+  uint64_t at = 0;                          // the revision argument for kv's read functions
+  uint64_t revision = 0;                    // the revision being read
+  uint64_t end_ms = 0;                      // when the reader expires; 0: not used yet
+};
+
+namespace kvstore::node::runtime {
+
+bool release_oldest_view(Engine::ViewHolders* holders) {
+  {
+    std::unique_ptr<kv::View> view;
+    std::lock_guard lock(holders->mutex);
+    if (holders->readers.empty()) return false;
+    for (auto it = holders->readers.begin(); it != holders->readers.end(); ++it) {
+      std::unique_lock unused((*it)->mutex, std::try_to_lock);
+      if (!unused) continue;
+      view = std::move((*it)->view);
+      holders->readers.erase(it);
+      return true;
+    }
+  }
+  // All views are in use, but each use is short.
+  std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  return true;
+}
+
+void release_idle_views(Engine::ViewHolders* holders) {
+  std::vector<std::unique_ptr<kv::View>> views;  // closed without the lock
+  std::lock_guard lock(holders->mutex);
+  std::erase_if(holders->readers, [&views](kvs_reader* reader) {
+    std::unique_lock unused(reader->mutex, std::try_to_lock);
+    if (unused) views.push_back(std::move(reader->view));
+    return unused.owns_lock();
+  });
+}
+
+namespace {
+
+void close_view(kvs_reader* r) {
+  Engine::ViewHolders& holders = r->engine->view_holders();
+  std::unique_ptr<kv::View> view;
+  std::lock_guard lock(holders.mutex);
+  if (!r->view) return;
+  holders.readers.erase(r->holder);
+  view = std::move(r->view);
+}
+
+// Requires the reader's mutex.
+Status open_view(kvs_reader* r) {
+  const uint64_t now_ms = r->engine->parts().clock->now_ms();
+  const bool is_first = r->end_ms == 0;
+  if (!is_first && now_ms >= r->end_ms) {
+    close_view(r);
+    return {Code::kCancelled, "the read took too long (limits.reader_age_ms_max)"};
+  }
+  if (r->view) return Status::ok();
+  Result<std::unique_ptr<kv::View>> view = r->engine->parts().adapter->open_view();
+  if (!view) return view.status();
+  Result<kv::Revisions> revisions = kv::read_revisions(**view);
+  if (!revisions) return revisions.status();
+  // Revision 0 is the empty state, which cannot be requested from the history.
+  if (!is_first && r->revision == 0 && revisions->current != 0) {
+    return {Code::kBusy, "the state changed before the read could resume"};
+  }
+  Result<uint64_t> at = kv::resolve_revision(*revisions, is_first ? r->wanted : r->revision);
+  if (!at) return at.status();
+  if (is_first) {
+    r->revision = r->wanted != 0 ? r->wanted : revisions->current;
+    r->end_ms = now_ms + r->engine->limits().reader_age_ms_max;
+  }
+  r->at = *at;
+  Engine::ViewHolders& holders = r->engine->view_holders();
+  std::lock_guard lock(holders.mutex);
+  r->view = std::move(*view);
+  r->holder = holders.readers.insert(holders.readers.end(), r);
+  return Status::ok();
+}
+
+// Reports a failed read. An unreadable or damaged state stops the node, because the next read might
+// silently return wrong data.
+kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
+  if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
+  return plugin::fill_error(err, status);
+}
+
+// Keeps the status of a C sink that is called from a callback that can only return a bool.
+struct SinkState {
+  kvs_status status = KVS_OK;
+};
+
+// Checks that the applied state has this revision. It may still be compacted before the read; the
+// reader detects that when it opens its view.
+Status check_revision(const Engine& engine, uint64_t wanted) {
+  const kv::StateMachine& machine = *engine.parts().machine;
+  return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
+}
+
+kvs_reader* make_reader(Engine* engine, uint64_t wanted) {
+  auto* reader = new kvs_reader;
+  reader->engine = engine;
+  reader->wanted = wanted;
+  return reader;
+}
+
+void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
+                   kvs_read_done done, void* user) {
+  Engine& engine = frontend->engine();
+  std::shared_ptr<const NodeView> view = engine.view();
+  Code code = outcome.code;
+  std::string message = outcome.message;
+  kvs_reader* reader = nullptr;
+  if (code == Code::kOk) {
+    Status readable = check_revision(engine, wanted);
+    code = readable.code();
+    message = readable.message();
+  }
+  if (code == Code::kOk && !engine.readers().take(0)) {
+    code = Code::kBusy;
+    message = "too many reads are open";
+  } else if (code == Code::kOk) {
+    reader = make_reader(&engine, wanted);
+  }
+  kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
+  r.revision = engine.parts().machine->revision();
+  std::string reason;
+  if (outcome.reason != nullptr) reason = fmt::format(R"({{"code":"{}"}})", outcome.reason);
+  r.json = plugin::to_slice(reason);
+  if (code == Code::kCompacted) {
+    r.compacted_revision = engine.parts().machine->compacted_revision();
+  }
+  done(user, &r, reader);
+}
+
+}  // namespace
+
+kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options* o,
+                            kvs_read_done done, void* user, kvs_reader** now,
+                            kvs_error* err) noexcept {
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
+  *now = nullptr;
+  if (o->consistency > KVS_READ_STALE) {
+    return plugin::fill_error(err, Status(Code::kUnsupported, "unknown consistency level"));
+  }
+  if (engine.may_read_here(*o)) {
+    if (Status s = check_revision(engine, o->revision); !s) return plugin::fill_error(err, s);
+    if (!engine.readers().take(0)) {
+      return plugin::fill_error(err, Status(Code::kBusy, "too many reads are open"));
+    }
+    *now = make_reader(&engine, o->revision);
+    return KVS_OK;
+  }
+  if (!engine.reads().take(0)) {
+    return plugin::fill_error(err, Status(Code::kBusy, "too many reads are waiting"));
+  }
+  auto read = std::make_unique<Read>();
+  read->consistency = static_cast<Consistency>(o->consistency);
+  read->max_staleness_ms = o->max_staleness_ms;
+  read->min_revision = o->min_revision;
+  read->deadline_ms = engine.deadline_ms(c);
+  read->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
+  read->done =
+      Completion<ReadOutcome>([frontend, done, user, wanted = o->revision](ReadOutcome&& outcome) {
+        frontend->engine().reads().give_back(0);
+        complete_read(frontend, outcome, wanted, done, user);
+      });
+  engine.parts().raft_thread->read(std::move(read), (c->flags & KVS_CALL_MORE) != 0);
+  return KVS_OK;
+}
+
+kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  if (r->end_ms == 0) {
+    if (Status s = open_view(r); !s) return fail_read(r, s, err);
+  }
+  *revision = r->revision;
+  return KVS_OK;
+}
+
+kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
+                      kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  Status status = open_view(r);
+  SinkState state;
+  if (status) {
+    status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
+      kvs_item out = item_to_abi(item);
+      state.status = sink(sctx, &out);
+      return state.status == KVS_OK;
+    });
+  }
+  if (!status) return fail_read(r, status, err);
+  return state.status;
+}
+
+kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
+                       uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
+                       kvs_error* err) noexcept {
+  if ((flags & ~(KVS_OP_KEYS_ONLY | KVS_OP_REVERSE)) != 0) {
+    return plugin::fill_error(
+        err, Status(Code::kUnsupported, "a scan supports only the flags KEYS_ONLY and REVERSE"));
+  }
+  Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
+  if (!bounds) return plugin::fill_error(err, bounds.status());
+  std::lock_guard lock(r->mutex);
+  if (Status s = open_view(r); !s) return fail_read(r, s, err);
+  SinkState state;
+  Result<kv::ScanResult> result = kv::scan_items(*r->view, r->at, *bounds, flags, limit, bytes_max,
+                                                 [&](const kv::ItemView& item) {
+                                                   kvs_item out = item_to_abi(item);
+                                                   state.status = sink(sctx, &out);
+                                                   return state.status == KVS_OK;
+                                                 });
+  if (!result) return fail_read(r, result.status(), err);
+  if (state.status != KVS_OK) return state.status;
+  if (result->more && cursor != nullptr) {
+    kvs_slice next = plugin::to_slice(result->cursor);
+    return cursor(sctx, &next);
+  }
+  return KVS_OK;
+}
+
+kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
+                             kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  Status status = open_view(r);
+  SinkState state;
+  if (status) {
+    status =
+        kv::read_value(*r->view, r->at, plugin::to_bytes(*key), offset, bytes, [&](Bytes piece) {
+          if (state.status != KVS_OK) return;
+          kvs_slice out = plugin::to_slice(piece);
+          state.status = sink(sctx, &out);
+        });
+  }
+  if (!status) return fail_read(r, status, err);
+  return state.status;
+}
+
+void engine_read_close(kvs_reader* r) noexcept {
+  close_view(r);
+  r->engine->readers().give_back(0);
+  delete r;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,319 @@
+#include <algorithm>
+#include <map>
+#include <mutex>
+#include <string_view>
+#include <utility>
+
+#include "kv/apply/leases.hpp"
+#include "kv/apply/requests.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/fingerprint.hpp"
+#include "kv/commands/validate.hpp"
+#include "plugin/slice.hpp"
+#include "plugin/status.hpp"
+#include "runtime/engine.hpp"
+#include "runtime/engine_convert.hpp"
+
+// An upload of a large value. Used by one caller at a time. Freed by engine_upload_close(); the
+// completions of its parts do not refer to it.
+struct kvs_upload {
+  kvstore::node::runtime::Engine::Frontend* frontend = nullptr;
+  uint64_t id = 0;
+  uint64_t total_bytes = 0;  // 0: unknown; a chunk shorter than a part is the last
+  bool ended = false;        // the last chunk has arrived
+  uint64_t deadline_ns = 0;
+  uint32_t call_flags = 0;
+  uint64_t received_bytes = 0;
+  uint32_t next_part = 0;
+  std::string buffer;
+  kvstore::kv::ContentHash content;  // hash of the bytes received
+  bool used = false;  // a transaction refers to it, so the state machine owns the parts
+
+  // Guarded by the mutex of Engine::open_uploads().
+  std::string client;        // its address without the port
+  bool was_evicted = false;  // evicted by another upload
+  uint64_t used_ms = 0;      // when the last chunk arrived
+};
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr Bytes kLeaseNotFound = R"({"code":"lease_not_found"})";
+
+void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_done done,
+             void* user) {
+  std::shared_ptr<const NodeView> view = frontend->engine().view();
+  ResultArrays arrays(outcome.result);
+  kvs_result r =
+      make_result(outcome.code, outcome.message, outcome.at, view.get(), frontend->name());
+  r.revision = outcome.result.revision != 0 ? outcome.result.revision
+                                            : frontend->engine().parts().machine->revision();
+  r.committed = static_cast<uint32_t>(outcome.committed);
+  // This attempt was not executed, but an earlier one may have been.
+  if (outcome.code == Code::kCompacted) r.committed = KVS_COMMITTED_UNKNOWN;
+  r.succeeded = outcome.result.succeeded ? 1 : 0;
+  if (outcome.result.replayed)
+    r.replayed = outcome.result.shortened ? KVS_REPLAYED_SHORTENED : KVS_REPLAYED;
+  r.ops = arrays.ops();
+  r.op_count = arrays.count();
+  if (kv::is_lease_not_found(outcome.code, outcome.message)) {
+    r.json = plugin::to_slice(kLeaseNotFound);
+    ++frontend->engine().puts_without_lease();
+  } else if (kv::is_too_many_leases(outcome.code, outcome.message)) {
+    ++frontend->engine().puts_above_leases();
+  }
+  done(user, &r);
+}
+
+ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command,
+                          uint64_t deadline_ms, uint32_t call_flags,
+                          std::function<void(const ProposalOutcome&)> done) {
+  auto proposal = std::make_unique<Proposal>();
+  proposal->command = kv::encode_command(command);
+  proposal->level = kv::required_level(command);
+  proposal->deadline_ms = deadline_ms;
+  proposal->may_forward = (call_flags & KVS_CALL_NO_FORWARD) == 0;
+  uint64_t bytes = proposal->command.size();
+  proposal->done = Completion<ProposalOutcome>(
+      [frontend, bytes, done = std::move(done)](ProposalOutcome&& outcome) {
+        frontend->engine().proposals().give_back(bytes);
+        done(outcome);
+      });
+  return proposal;
+}
+
+// Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
+Status reserve(Engine& engine, Proposal* proposal) {
+  if (engine.proposals().take(proposal->command.size())) return Status::ok();
+  proposal->done.drop();
+  return {Code::kBusy, "too many writes are waiting"};
+}
+
+Status attach_uploads(const kvs_op* ops, uint32_t count, std::vector<kv::Op>* out,
+                      std::vector<kv::Fingerprint>* contents) {
+  for (uint32_t i = 0; i < count; ++i) {
+    const kvs_upload* upload = ops[i].upload;
+    if (upload == nullptr) continue;
+    bool complete = upload->total_bytes == 0 ? upload->buffer.empty() && upload->received_bytes > 0
+                                             : upload->received_bytes == upload->total_bytes;
+    if (!complete) {
+      return {Code::kInvalid, "the upload is not complete"};
+    }
+    (*out)[i].upload_id = upload->id;
+    (*out)[i].upload_bytes = upload->received_bytes;
+    contents->push_back(upload->content.sum());
+  }
+  return Status::ok();
+}
+
+// Builds and validates the transaction to propose.
+Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits& limits) {
+  Result<kv::Txn> txn = txn_from_abi(t, limits);
+  if (!txn) return txn;
+  std::vector<kv::Fingerprint> contents;
+  Status valid = attach_uploads(t.then_ops, t.then_count, &txn->then_ops, &contents);
+  if (valid) valid = attach_uploads(t.else_ops, t.else_count, &txn->else_ops, &contents);
+  if (!valid) return valid;
+  if (c.request_id.len != 0) {
+    kv::RequestId request;
+    request.principal = plugin::to_bytes(c.principal);
+    request.id = plugin::to_bytes(c.request_id);
+    request.fingerprint = kv::fingerprint_of(*txn, contents);
+    request.revision = c.request_revision;
+    txn->request = std::move(request);
+  }
+  if (Status s = kv::validate_txn(*txn); !s) return s;
+  return txn;
+}
+
+void mark_used(const kvs_op* ops, uint32_t count) {
+  for (uint32_t i = 0; i < count; ++i) {
+    if (ops[i].upload != nullptr) ops[i].upload->used = true;
+  }
+}
+
+Status check_chunk(const kvs_upload& upload, size_t bytes, const EngineLimits& limits) {
+  if (bytes > kv::kPartBytes) return {Code::kInvalid, "a chunk must be at most 1 MiB"};
+  if (upload.ended) return {Code::kInvalid, "the upload has already received its last chunk"};
+  uint64_t bytes_max = upload.total_bytes == 0 ? limits.value_bytes_max : upload.total_bytes;
+  if (bytes > bytes_max - upload.received_bytes) {
+    return {Code::kInvalid, "the value is larger than " + std::to_string(bytes_max) + " bytes"};
+  }
+  return Status::ok();
+}
+
+// Records that a chunk has arrived. Returns false if the upload was evicted.
+bool touch(kvs_upload* upload) {
+  Engine& engine = upload->frontend->engine();
+  std::lock_guard lock(engine.open_uploads().mutex);
+  upload->used_ms = engine.parts().clock->now_ms();
+  return !upload->was_evicted;
+}
+
+// The upload expects no more chunks.
+void leave(kvs_upload* upload) {
+  Engine::OpenUploads& open = upload->frontend->engine().open_uploads();
+  std::lock_guard lock(open.mutex);
+  open.uploads.remove(upload);
+}
+
+// "10.0.0.1:4711" -> "10.0.0.1"
+std::string host_of(const kvs_slice& address) {
+  const std::string_view text = plugin::to_bytes(address);
+  return std::string(text.substr(0, text.rfind(':')));
+}
+
+// Evicts an upload and takes its slot, so that slow or greedy clients cannot block others. An
+// upload qualifies if it has been idle for too long, or if its client has more uploads than
+// `client` will have. The one that has been idle longest is evicted.
+bool evict_upload(Engine* engine, const std::string& client) {
+  Engine::OpenUploads& open = engine->open_uploads();
+  std::lock_guard lock(open.mutex);
+  std::map<std::string_view, size_t> count;
+  for (const kvs_upload* upload : open.uploads) ++count[upload->client];
+  const size_t wanted = count[client] + 1;
+  const uint64_t now_ms = engine->parts().clock->now_ms();
+  auto found = open.uploads.end();
+  for (auto at = open.uploads.begin(); at != open.uploads.end(); ++at) {
+    const bool is_slow = now_ms - (*at)->used_ms >= engine->limits().slow_upload_ms;
+    if (!is_slow && count[(*at)->client] <= wanted) continue;
+    if (found == open.uploads.end() || (*at)->used_ms < (*found)->used_ms) found = at;
+  }
+  if (found == open.uploads.end()) return false;
+  (*found)->was_evicted = true;
+  open.uploads.erase(found);
+  return true;
+}
+
+// Waits for `parts` proposals, so that `done` is called once, with the first error if any.
+struct ChunkWait {
+  std::mutex mutex;
+  size_t parts = 0;
+  ProposalOutcome outcome;
+};
+
+}  // namespace
+
+kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
+                      kvs_error* err) noexcept {
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
+  Result<kv::Txn> txn = make_txn(*c, *t, engine.limits());
+  if (!txn) return plugin::fill_error(err, txn.status());
+  // A cluster with an older member cannot check it.
+  if (txn->request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
+    txn->request->revision = 0;
+  ProposalPtr proposal =
+      make_proposal(frontend, kv::Command(std::move(*txn)), engine.deadline_ms(c), c->flags,
+                    [frontend, done, user](const ProposalOutcome& outcome) {
+                      deliver(frontend, outcome, done, user);
+                    });
+  if (Status s = reserve(engine, proposal.get()); !s) return plugin::fill_error(err, s);
+  // Do this first: the completion may run before submit() returns.
+  mark_used(t->then_ops, t->then_count);
+  mark_used(t->else_ops, t->else_count);
+  engine.parts().raft_thread->submit(std::move(proposal), (c->flags & KVS_CALL_MORE) != 0);
+  return KVS_OK;
+}
+
+kvs_status engine_upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes, kvs_upload** out,
+                              kvs_error* err) noexcept {
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
+  if (total_bytes > engine.limits().value_bytes_max) {
+    return plugin::fill_error(
+        err,
+        Status(Code::kInvalid, "a value must be at most " +
+                                   std::to_string(engine.limits().value_bytes_max) + " bytes"));
+  }
+  std::string client = host_of(c->remote_address);
+  if (!engine.uploads().take(0) && !evict_upload(&engine, client)) {
+    return plugin::fill_error(err, Status(Code::kBusy, "too many large values are being uploaded"));
+  }
+  auto* upload = new kvs_upload;
+  upload->frontend = frontend;
+  upload->id = engine.next_upload_id();
+  upload->total_bytes = total_bytes;
+  upload->client = std::move(client);
+  upload->deadline_ns = c->deadline_ns;
+  upload->call_flags = c->flags;
+  upload->used_ms = engine.parts().clock->now_ms();
+  {
+    std::lock_guard lock(engine.open_uploads().mutex);
+    engine.open_uploads().uploads.push_back(upload);
+  }
+  *out = upload;
+  return KVS_OK;
+}
+
+kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done done, void* user,
+                               kvs_error* err) noexcept {
+  Engine::Frontend* frontend = u->frontend;
+  Engine& engine = frontend->engine();
+  if (Status s = check_chunk(*u, chunk->len, engine.limits()); !s)
+    return plugin::fill_error(err, s);
+  if (!touch(u)) {
+    return plugin::fill_error(
+        err, Status(Code::kBusy, "the upload was evicted by another upload (limits.uploads_max)"));
+  }
+  u->buffer.append(plugin::to_bytes(*chunk));
+  u->content.add(plugin::to_bytes(*chunk));
+  u->received_bytes += chunk->len;
+  std::vector<kv::UploadPart> parts;
+  u->ended =
+      u->total_bytes == 0 ? chunk->len < kv::kPartBytes : u->received_bytes == u->total_bytes;
+  if (u->ended) leave(u);
+  while (u->buffer.size() >= kv::kPartBytes || (u->ended && !u->buffer.empty())) {
+    size_t n = std::min<size_t>(u->buffer.size(), kv::kPartBytes);
+    parts.push_back({u->id, u->next_part++, u->buffer.substr(0, n)});
+    u->buffer.erase(0, n);
+  }
+  kvs_call call{};
+  call.deadline_ns = 0;  // each part gets the default timeout; the total time depends on the size
+  uint64_t deadline_ms = engine.deadline_ms(&call);
+  auto wait = std::make_shared<ChunkWait>();
+  wait->parts = std::max<size_t>(parts.size(), 1);
+  auto part_done = [frontend, wait, done, user](const ProposalOutcome& outcome) {
+    {
+      std::lock_guard lock(wait->mutex);
+      if (wait->outcome.code == Code::kOk) wait->outcome = outcome;
+      if (--wait->parts != 0) return;
+    }
+    deliver(frontend, wait->outcome, done, user);
+  };
+  if (parts.empty()) {  // buffered until the part is full
+    engine.parts().raft_thread->post([part_done] { part_done(ProposalOutcome{}); });
+    return KVS_OK;
+  }
+  for (kv::UploadPart& part : parts) {
+    ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), deadline_ms,
+                                         u->call_flags, part_done);
+    Status room = reserve(engine, proposal.get());
+    if (room) {
+      engine.parts().raft_thread->submit(std::move(proposal));
+      continue;
+    }
+    // The chunk is partly consumed, so report the error through the completion.
+    ProposalOutcome busy;
+    busy.code = room.code();
+    busy.message = room.message();
+    engine.parts().raft_thread->post([part_done, busy] { part_done(busy); });
+  }
+  return KVS_OK;
+}
+
+void engine_upload_close(kvs_upload* u) noexcept {
+  std::unique_ptr<kvs_upload> upload(u);
+  Engine& engine = upload->frontend->engine();
+  leave(u);
+  if (!upload->was_evicted) engine.uploads().give_back(0);
+  if (upload->used || upload->next_part == 0) return;
+  // Delete the unused parts. If this command is lost, the periodic sweep deletes them.
+  kvs_call call{};
+  ProposalPtr abort =
+      make_proposal(upload->frontend, kv::Command(kv::UploadAbort{upload->id}),
+                    engine.deadline_ms(&call), upload->call_flags, [](const ProposalOutcome&) {});
+  if (reserve(engine, abort.get())) engine.parts().raft_thread->submit(std::move(abort));
+}
+
+}  // namespace kvstore::node::runtime

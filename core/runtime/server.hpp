@@ -1,0 +1,88 @@
+// A complete node. Opens the data directory with the given plugins, runs all threads, and stops
+// them in order.
+//
+// Lifecycle: call start() and then stop() from the same thread. Call stop() even if start() failed.
+// Concurrency: on_fatal may be called from any of the node's threads.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <kvstore/abi/api.h>
+#include <kvstore/abi/log.h>
+#include <kvstore/abi/state.h>
+#include <kvstore/abi/transport.h>
+
+#include "base/status.hpp"
+#include "node/options.hpp"
+#include "runtime/engine_limits.hpp"
+
+namespace kvstore::node::runtime {
+
+// One plugin in one role.
+struct PluginUse {
+  const void* table = nullptr;  // function table of the role's interface
+  const kvs_host* host = nullptr;
+  std::string id;       // the plugin's manifest id
+  std::string version;  // the plugin's version
+  std::string path;
+  std::string config_json = "{}";
+};
+
+struct ApiUse {
+  PluginUse plugin;
+  std::string name;  // instance name
+  std::string listen_address;
+  std::string advertise_address;  // empty: the bound address
+};
+
+struct ServerOptions {
+  std::string version;  // program version, for status reports
+  std::string name;     // node_id
+  std::string data_dir;
+  std::string bind_address;
+  std::string advertise_address;  // empty: bind_address with the bound port
+  bool checked = false;           // plugins behind the checking proxy
+  uint64_t tick_ms = 25;
+  uint64_t lane_queue_bytes_max = 64 << 20;
+  uint32_t snapshot_chunk_timeout_ms = 30'000;
+  uint32_t snapshot_finish_timeout_ms = 120'000;  // time for the receiver to install
+  uint64_t drain_ms = 2'500;                      // stop(): leadership transfer and open requests
+  Options node;                                   // raft.id is filled in
+  EngineLimits limits;
+  PluginUse log;
+  PluginUse state;
+  PluginUse transport;
+  std::vector<ApiUse> apis;
+  const kvs_metrics* metrics = nullptr;  // may be null
+  std::function<std::string()> metrics_text;
+  // Called on a fatal error. The program should call stop() and exit with an error.
+  std::function<void(const Status&)> on_fatal;
+};
+
+class Server {
+ public:
+  explicit Server(ServerOptions options);
+  ~Server();
+
+  // Starts the node and begins serving clients. On failure, describes the problem and leaves the
+  // directory unchanged.
+  Status start();
+  void stop();
+  // Returns a static string that names the current step of stop(). Thread-safe and
+  // async-signal-safe.
+  const char* stop_step() const noexcept;
+
+  // Returns the address of each API instance, by name. Valid after start().
+  std::vector<std::pair<std::string, std::string>> api_addresses() const;
+  std::string raft_address() const;
+
+ private:
+  struct Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,202 @@
+#include "runtime/transport_host.hpp"
+
+#include <numeric>
+#include <utility>
+
+#include "base/log.hpp"
+#include "plugin/slice.hpp"
+#include "plugin/status.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+// A gather list that lives as long as the transport needs it.
+struct OwnedMessage {
+  std::vector<SharedBytes> parts;
+  std::vector<kvs_slice> slices;
+};
+
+void release_owned(void* owner) noexcept {
+  delete static_cast<OwnedMessage*>(owner);
+}
+
+}  // namespace
+
+void TransportHost::set_identity(const Identity& identity, const Membership& membership) {
+  std::string hello;
+  {
+    std::lock_guard lock(mutex_);
+    identity_ = identity;
+    membership_ = membership;
+  }
+  if (transport_ == nullptr) return;
+  Result<std::string> encoded = wire::encode_hello(make_hello(identity, membership));
+  Status set = encoded ? transport_->set_hello(*encoded) : encoded.status();
+  if (!set) KVS_LOG(kError, "transport", "cannot update the handshake: {}", set.to_string());
+}
+
+void TransportHost::open_for_peers(Node* node, StreamFn on_stream) {
+  std::lock_guard lock(mutex_);
+  node_ = node;
+  on_stream_ = std::move(on_stream);
+}
+
+Status TransportHost::send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) {
+  std::vector<kvs_tx_message> raw;
+  std::vector<uint64_t> bytes;
+  raw.reserve(messages.size());
+  bytes.reserve(messages.size());
+  for (wire::EncodedMessage& m : messages) {
+    bytes.push_back(m.bytes);
+    auto* owned = new OwnedMessage{std::move(m.parts), {}};
+    owned->slices.reserve(owned->parts.size());
+    for (const SharedBytes& part : owned->parts)
+      owned->slices.push_back(plugin::to_slice(part.view()));
+    kvs_tx_message tx{};
+    tx.parts = owned->slices.data();
+    tx.part_count = static_cast<uint32_t>(owned->slices.size());
+    tx.owner = owned;
+    tx.release = release_owned;
+    raw.push_back(tx);
+  }
+  uint32_t accepted = 0;
+  Status status = transport_->send_raw(to.value, static_cast<uint32_t>(lane), raw, &accepted);
+  for (size_t i = accepted; i < raw.size(); ++i) release_owned(raw[i].owner);
+  metrics_->on_sent(to, lane, accepted,
+                    std::accumulate(bytes.begin(), bytes.begin() + accepted, uint64_t{0}),
+                    raw.size() - accepted);
+  return status;
+}
+
+Status TransportHost::set_peer(raft::NodeId id, const std::string& address) {
+  sessions_.dialed(id.value);
+  return transport_->peer_set(id.value, address);
+}
+
+void TransportHost::remove_peer(raft::NodeId id) {
+  metrics_->set_connected(id, false);
+  sessions_.forget(id.value);
+  if (Status s = transport_->peer_remove(id.value); !s) {
+    KVS_LOG(kError, "transport", "removing peer {:016x}: {}", id.value, s.to_string());
+  }
+}
+
+void TransportHost::on_messages(std::span<plugin::RxMessage> messages) {
+  std::vector<IncomingMessage> batch;
+  batch.reserve(messages.size());
+  for (plugin::RxMessage& m : messages) {
+    metrics_->on_received({m.from}, m.payload.size());
+    batch.push_back({{m.from}, std::move(m.payload)});
+  }
+  raft_thread_->post_messages(std::move(batch));
+}
+
+void TransportHost::post_to_node(std::function<void(Node&)> event) {
+  raft_thread_->post([this, event = std::move(event)] {
+    Node* node = nullptr;
+    {
+      std::lock_guard lock(mutex_);
+      node = node_;
+    }
+    if (node != nullptr) event(*node);
+  });
+}
+
+void TransportHost::on_peer(const kvs_peer_event& event) {
+  raft::NodeId peer{event.peer};
+  if (event.kind != KVS_PEER_REJECTED && !sessions_.is_current(event.peer, event.session)) return;
+  switch (event.kind) {
+    case KVS_PEER_CONNECTED:
+      sessions_.set_connected(event.peer, true);
+      metrics_->set_connected(peer, true);
+      post_to_node([peer](Node& node) { node.on_connected(peer); });
+      break;
+    case KVS_PEER_DISCONNECTED:
+      sessions_.set_connected(event.peer, false);
+      metrics_->set_connected(peer, false);
+      post_to_node([peer](Node& node) { node.on_disconnected(peer); });
+      break;
+    case KVS_PEER_WRITABLE:
+      post_to_node([peer, lane = static_cast<Lane>(event.lane)](Node& node) {
+        node.on_peer_writable(peer, lane);
+      });
+      break;
+    case KVS_PEER_REJECTED: {
+      const bool by_peer = !sessions_.is_own_refusal(event.peer, plugin::to_bytes(event.message));
+      post_to_node(
+          [peer, by_peer,
+           why = Status(plugin::to_code(event.why), std::string(plugin::to_bytes(event.message)))](
+              Node& node) { node.on_rejected(why, peer, by_peer); });
+      break;
+    }
+    default:
+      break;
+  }
+}
+
+// Detects two processes with the same node id, which means that a data directory was copied.
+Status TransportHost::check_duplicate_node(const wire::Hello& remote) const {
+  const std::string reached = sessions_.address_of(remote.node);
+  if (reached.empty() || reached == remote.raft_address) return Status::ok();
+  return {Code::kConflict,
+          fmt::format("{} is already running at {}, and {} has a copy of its data directory: stop "
+                      "one of them; to add a member, use an empty directory and a new name",
+                      remote.name, reached, remote.raft_address)};
+}
+
+// CONFLICT when a node with another name responds at the address of an admitted node.
+Status TransportHost::check_admitted_name(const Membership& membership, raft::NodeId dialed,
+                                          const wire::Hello& remote) {
+  for (const Admission& admission : membership.admissions()) {
+    if (provisional_id(admission.address) != dialed || admission.name == remote.name) continue;
+    return {Code::kConflict, fmt::format("the node at {} is called '{}', not '{}'",
+                                         admission.address, remote.name, admission.name)};
+  }
+  return Status::ok();
+}
+
+Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
+  Result<wire::Hello> remote = wire::decode_hello(plugin::to_bytes(hello.remote));
+  if (!remote) return remote.status();
+  Identity identity;
+  Membership membership;
+  Node* node = nullptr;
+  {
+    std::lock_guard lock(mutex_);
+    identity = identity_;
+    membership = membership_;
+    node = node_;
+  }
+  if (node == nullptr && hello.incoming != 0) return Status(Code::kBusy, "this node is starting");
+  raft::NodeId dialed{hello.dialed};
+  Status judged = check_admitted_name(membership, dialed, *remote);
+  if (judged) {
+    judged = validate_hello(identity, membership, *remote,
+                            is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
+  }
+  if (node != nullptr && claims_us(identity, *remote)) {
+    post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
+  }
+  if (judged && hello.incoming != 0) judged = check_duplicate_node(*remote);
+  if (!judged) {
+    if (hello.incoming == 0) sessions_.refuse(hello.dialed, judged.message());
+    return judged;
+  }
+  if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
+  kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;
+  post_to_node(
+      [hello_copy = std::move(*remote), dialed](Node& n) { n.on_hello(hello_copy, dialed); });
+  return peer;
+}
+
+Result<std::unique_ptr<plugin::RxStream>> TransportHost::on_stream(const kvs_stream_info& info) {
+  StreamFn accept;
+  {
+    std::lock_guard lock(mutex_);
+    accept = on_stream_;
+  }
+  if (!accept) return Status(Code::kBusy, "this node is starting");
+  return accept(info);
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,99 @@
+// The watch thread. It runs a kv::WatchHub fed by the apply thread, and manages the watch handles
+// of the front ends.
+//
+// Lifecycle: start(), cancel_all(), stop(). Handles may be closed until the service is destroyed.
+// Concurrency: [any-thread], except start() and stop(). All callbacks run on the thread
+// `kvs-watch`. The cost to the apply thread is an atomic store, plus a wakeup if there are watches
+// and the watch thread is idle.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include <kvstore/abi/api.h>
+
+#include "base/status.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/watch/watch_hub.hpp"
+#include "runtime/fatal.hpp"
+
+namespace kvstore::node::runtime {
+
+class WatchService {
+ public:
+  // Interval between progress notifications for idle watches that requested them.
+  static constexpr uint64_t kProgressMs = 1'000;
+
+  // `store` and `machine` must outlive the service.
+  WatchService(kv::Store* store, kv::StateMachine* machine, uint64_t watches_max,
+               const kv::WatchLimits& limits, FatalFn fatal);
+  ~WatchService();
+
+  void start();
+  void stop();
+
+  // [apply-thread] Reports that `revision` is visible to new views.
+  void advanced(uint64_t revision);
+
+  // Opens a watch and sets *out before the first callback. A from_revision of 0 selects the changes
+  // after this call. Errors: BUSY at watches_max, COMPACTED, or CLOSED after cancel_all().
+  Status open(kv::WatchOptions options, kvs_watch_fn fn, void* user, kvs_watch** out);
+  void credit(kvs_watch* watch, uint32_t batches);
+  void close(kvs_watch* watch);
+
+  // Ends every watch with CANCELLED and waits until all are notified. Later calls of open() fail.
+  void cancel_all();
+
+  uint64_t watches() const { return watches_.load(std::memory_order_relaxed); }
+
+ private:
+  friend struct ::kvs_watch;
+  struct Command {
+    enum class Kind : uint8_t { kOpen, kCredit, kClose, kCancelAll };
+    Kind kind;
+    kvs_watch* watch = nullptr;
+    uint64_t batches = 0;
+  };
+
+  void run();
+  // Waits for work. Returns false when the thread should exit.
+  bool wait(bool more, std::vector<Command>* commands);
+  void execute(const Command& command);
+  bool step();
+  void push(Command command);
+  // Calls `fn` of the watch unless it is closed.
+  void call(kvs_watch* watch, Code code, const std::vector<kvs_event>& events, uint64_t revision);
+
+  kv::StateMachine* const machine_;
+  const uint64_t watches_max_;
+  const FatalFn fatal_;
+  std::atomic<uint64_t> watches_{0};
+  std::atomic<uint64_t> revision_{0};
+  std::atomic<bool> sleeping_{false};  // the thread waits for a new revision or a command
+
+  std::mutex mutex_;
+  std::condition_variable wake_;
+  std::condition_variable called_;  // a callback returned, or all watches were cancelled
+  std::vector<Command> commands_;
+  kvs_watch* in_call_ = nullptr;
+  uint64_t waiting_ = 0;  // threads waiting on called_
+  bool running_ = false;
+  bool stopping_ = false;
+  bool cancelled_ = false;
+  bool all_notified_ = false;
+  std::thread thread_;
+  std::thread::id thread_id_;
+
+  kv::WatchHub hub_;  // this and the following: watch thread only
+  uint64_t seen_ = 0;
+  bool failed_ = false;
+  uint64_t progress_due_ms_ = 0;
+  std::vector<kvs_item> items_;
+  std::vector<kvs_event> events_;
+};
+
+}  // namespace kvstore::node::runtime
