@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(nlohmann_json REQUIRED)
 find_package(CLI11 REQUIRED)
 
 add_library(kvstore_client STATIC
@@ -42,6 +41,7 @@ target_link_libraries(kvstore_client_cli
 # Needed to verify snapshot files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire)
 kvs_warnings(kvstore_client_cli)
+kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)
 
 add_executable(kvstore-client cli/main.cpp)

@@ -19,6 +19,7 @@ set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 
 find_package(Threads REQUIRED)
+find_package(nlohmann_json REQUIRED)
 
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
@@ -68,18 +69,23 @@ function(kvs_unchecked_enums target)
   endif()
 endfunction()
 
+# kvs_optimise_lightly(TARGET): -O1, which compiles a third faster than -O2.
+function(kvs_optimise_lightly target)
+  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>)
+endfunction()
+
 # kvs_warnings(TARGET): the project's warnings, as errors.  Not for generated code.
 function(kvs_warnings target)
   target_compile_options(${target} PRIVATE
     $<$<COMPILE_LANGUAGE:CXX>:${KVS_CXX_WARNINGS}> $<$<COMPILE_LANGUAGE:C>:${KVS_WARNINGS}>)
 endfunction()
 
-# Off: every file is compiled with its own includes alone, which shows a missing one.
-option(KVS_PRECOMPILE "Use precompiled headers" ON)
+# A unity build parses each header only once for each target, and gains nothing by precompiling it.
+include(CMakeDependentOption)
+cmake_dependent_option(KVS_PRECOMPILE "Use precompiled headers" ON "NOT CMAKE_UNITY_BUILD" OFF)
 if(KVS_PRECOMPILE)
   # Programs are compiled like libraries, so that both can use the same precompiled headers.
   set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)
-  find_package(nlohmann_json REQUIRED)
   foreach(kind std json test)
     file(CONFIGURE OUTPUT pch/${kind}.cpp CONTENT "" @ONLY)
     add_library(kvs_pch_${kind} OBJECT ${CMAKE_CURRENT_BINARY_DIR}/pch/${kind}.cpp)
@@ -103,9 +109,6 @@ function(kvs_precompile target kind)
   get_target_property(libraries ${target} LINK_LIBRARIES)
   if(NOT KVS_PRECOMPILE OR sources MATCHES "\\.c(;|$)")
     return()
-  endif()
-  if(kind STREQUAL test)
-    target_compile_options(${target} PRIVATE ${KVS_TEST_OPTIMISATION})
   endif()
   if(libraries MATCHES "Poco|api_http|kvstore_net")
     target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake)

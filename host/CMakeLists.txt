@@ -1,4 +1,3 @@
-find_package(nlohmann_json REQUIRED)
 find_package(valijson REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
@@ -25,4 +24,5 @@ target_link_libraries(kvstore_host PRIVATE nlohmann_json::nlohmann_json valijson
   prometheus-cpp::core Boost::headers ${CMAKE_DL_LIBS})
 add_subdirectory(daemon)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.
-set_source_files_properties(json_check.cpp PROPERTIES COMPILE_OPTIONS -Wno-maybe-uninitialized)
+target_compile_options(kvstore_host PRIVATE -Wno-maybe-uninitialized)
+kvs_optimise_lightly(kvstore_host)

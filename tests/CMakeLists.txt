@@ -1,5 +1,5 @@
-# Files with test cases have names of their own, and many of them repeat.
-set(CMAKE_UNITY_BUILD OFF)
+add_compile_definitions(DOCTEST_CONFIG_SUPER_FAST_ASSERTS) # much less code for each assertion
+add_compile_options(${KVS_TEST_OPTIMISATION})
 add_library(kvs_test_main STATIC support/main.cpp)
 target_include_directories(kvs_test_main PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/core)
 

@@ -11,7 +11,7 @@ namespace {
 
 // Size limit for one plugin call; a single write may exceed it. The limit lets a slow disk with a
 // large backlog report progress, so that it is not mistaken for a stalled disk.
-constexpr uint64_t kGroupBytesMax = 4 << 20;
+constexpr uint64_t kLogWriteBytesMax = 4 << 20;
 
 uint64_t bytes_of(const raft::LogWrite& write) {
   uint64_t bytes = 0;
@@ -82,7 +82,7 @@ void LogThread::run(std::vector<Task>* tasks) {
     if (write != nullptr) {
       group.push_back(write);
       group_bytes += bytes_of(*write);
-      if (group_bytes < kGroupBytesMax) continue;
+      if (group_bytes < kLogWriteBytesMax) continue;
     }
     status = flush_group(&group);
     group_bytes = 0;

@@ -1,5 +1,4 @@
 find_package(Boost REQUIRED)
-find_package(nlohmann_json REQUIRED)
 
 kvs_library(kvstore_daemon SOURCES daemon.cpp server_options.cpp
   LINK kvstore_host kvstore_runtime PCH json)

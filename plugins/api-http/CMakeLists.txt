@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(nlohmann_json REQUIRED)
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 # The OpenAPI document is compiled in, with one fragment for each group of handlers.

@@ -1,4 +1,3 @@
-find_package(nlohmann_json REQUIRED)
 find_package(Threads REQUIRED)
 
 kvs_add_plugin(NAME log-file SOURCES plugin.cpp options.cpp log.cpp segment.cpp block_file.cpp contents.cpp

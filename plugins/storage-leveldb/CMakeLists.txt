@@ -1,7 +1,6 @@
 # Debian's leveldbConfig.cmake requires libsnappy-dev, which is otherwise not needed, so find the library by name.
 find_library(LEVELDB_LIBRARY leveldb REQUIRED)
 find_package(Threads REQUIRED)
-find_package(nlohmann_json REQUIRED)
 
 kvs_add_plugin(NAME storage-leveldb
   SOURCES plugin.cpp options.cpp env.cpp torn_tail.cpp files.cpp reclaimer.cpp write_batch.cpp database.cpp log.cpp state.cpp state_batch.cpp

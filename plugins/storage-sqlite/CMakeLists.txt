@@ -1,5 +1,4 @@
 find_package(SQLite3 REQUIRED)
-find_package(nlohmann_json REQUIRED)
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 kvs_add_plugin(NAME storage-sqlite

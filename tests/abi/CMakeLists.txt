@@ -14,6 +14,7 @@ int kvs_abi_${name}_${language} = 1;
 endforeach()
 add_library(abi_headers_alone OBJECT ${alone})
 target_link_libraries(abi_headers_alone PRIVATE kvstore::abi)
+set_target_properties(abi_headers_alone PROPERTIES UNITY_BUILD OFF)
 kvs_warnings(abi_headers_alone)
 
 # The same layout in both languages, and the one written down.

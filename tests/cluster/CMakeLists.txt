@@ -98,7 +98,6 @@ if(KVS_ETCD)
 endif()
 
 # What a server shows of itself.
-find_package(nlohmann_json REQUIRED)
 add_executable(surface_test
   cluster.cpp node.cpp surface/golden.cpp surface/golden_test.cpp surface/schema.cpp
   surface/metrics_test.cpp surface/openapi_test.cpp surface/reads_test.cpp surface/stream_test.cpp)

@@ -12,7 +12,7 @@
 #include "support/cluster.hpp"
 #include "support/io_faults/io_faults.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::backup_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -256,4 +256,4 @@ TEST_CASE("a-crash-at-any-step-of-a-restoring-start") {
   CHECK(kills >= 8);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::backup_test

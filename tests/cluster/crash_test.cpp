@@ -5,7 +5,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::crash_test {
 namespace {
 
 void wait_for_writes(Cluster& cluster, const Load& load, uint64_t more) {
@@ -207,4 +207,4 @@ TEST_CASE("move-from-leveldb-to-sqlite-node-by-node") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::crash_test

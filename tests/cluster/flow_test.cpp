@@ -8,7 +8,7 @@
 #include "client_program.hpp"
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::flow_test {
 namespace {
 
 std::string add_document(const Node& node) {
@@ -267,4 +267,4 @@ TEST_CASE("a-learner-stays-a-learner") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::flow_test

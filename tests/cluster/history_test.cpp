@@ -5,7 +5,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::history_test {
 namespace {
 
 std::string body_of(Node& node, const std::string& target) {
@@ -94,4 +94,4 @@ TEST_CASE("old-revisions-on-every-engine") {
   CHECK(contains(hashes.body, R"("agree":true)"));
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::history_test

@@ -11,7 +11,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::hostile_test {
 namespace {
 
 // What the server may grow by: stacks that its threads have touched, and its allocator's slack.
@@ -172,4 +172,4 @@ TEST_CASE("strangers-on-the-raft-port") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::hostile_test

@@ -8,7 +8,7 @@
 
 #include "client_program.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::import_test {
 namespace {
 
 // Runs a shell command; must succeed.
@@ -97,4 +97,4 @@ TEST_CASE("an-export-of-etcd") {
   CHECK(cluster.read_all(cluster[0], "") == expected);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::import_test

@@ -10,7 +10,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::lease_test {
 namespace {
 
 using Clock = std::chrono::steady_clock;
@@ -154,4 +154,4 @@ TEST_CASE("leases-survive-failover-restart-and-snapshot") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::lease_test

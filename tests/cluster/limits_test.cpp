@@ -7,7 +7,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::limits_test {
 namespace {
 
 constexpr size_t kValueBytes = 900'000;
@@ -72,4 +72,4 @@ TEST_CASE("large-messages") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::limits_test

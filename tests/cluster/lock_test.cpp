@@ -11,7 +11,7 @@
 
 #include "client_program.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::lock_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -179,4 +179,4 @@ TEST_CASE("a-lease-is-kept-alive-until-interrupted") {
   CHECK(run_client(url, "lease keepalive 7").code == 1);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::lock_test

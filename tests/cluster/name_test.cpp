@@ -6,7 +6,7 @@
 #include "support/cluster.hpp"
 #include "support/io_faults/io_faults.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::name_test {
 
 TEST_CASE("a-slow-name-server") {
   Cluster cluster("a-slow-name-server");
@@ -32,4 +32,4 @@ TEST_CASE("a-slow-name-server") {
   CHECK(cluster[1].stop() == 0);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::name_test

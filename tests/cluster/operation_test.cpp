@@ -13,7 +13,7 @@
 #include "client_program.hpp"
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::operation_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -115,4 +115,4 @@ TEST_CASE("no-other-user-can-read-the-data") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::operation_test

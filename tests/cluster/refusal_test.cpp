@@ -7,7 +7,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::refusal_test {
 namespace {
 
 TEST_CASE("wrong-requests") {
@@ -337,4 +337,4 @@ TEST_CASE("wrong-flags") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::refusal_test

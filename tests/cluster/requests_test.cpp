@@ -9,7 +9,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::requests_test {
 namespace {
 
 HttpAnswer put_once(Node& node, const std::string& id, const std::string& key,
@@ -379,4 +379,4 @@ TEST_CASE("batches-and-ranges-apply-once") {
   CHECK(contains(hashes.body, R"("agree":true)"));
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::requests_test

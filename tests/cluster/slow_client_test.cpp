@@ -8,7 +8,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::slow_client_test {
 namespace {
 
 constexpr size_t kMiB = 1 << 20;
@@ -94,4 +94,4 @@ TEST_CASE("slow-clients-keep-nobody-out-sqlite") {
   check_slow_clients("sqlite");
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::slow_client_test

@@ -4,7 +4,7 @@
 
 #include "client_program.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::two_clusters_test {
 namespace {
 
 std::string cluster_id(Node& node) {
@@ -50,4 +50,4 @@ TEST_CASE("servers-of-two-clusters") {
   CHECK(first.get(first[0], "k") == "5");
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::two_clusters_test

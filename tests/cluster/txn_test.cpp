@@ -5,7 +5,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::txn_test {
 namespace {
 
 Node& follower_of(Cluster& cluster) {
@@ -146,4 +146,4 @@ TEST_CASE("a-range-of-more-than-one-transaction") {
   CHECK(contains(answer.body, R"("deleted":66,"more":false)"));
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::txn_test

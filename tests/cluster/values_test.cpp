@@ -5,7 +5,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::values_test {
 namespace {
 
 constexpr size_t kLimit = size_t{64} << 20;
@@ -92,4 +92,4 @@ TEST_CASE("a-large-value-does-not-stop-small-writes") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::values_test

@@ -9,7 +9,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::waiting_test {
 namespace {
 
 constexpr size_t kWriters = 250, kReaders = 250, kLater = 50, kLeases = 50;
@@ -157,4 +157,4 @@ TEST_CASE("waiting-requests-keep-nobody-out") {
   CHECK(metric(last, kUnderWay) == 0);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::waiting_test

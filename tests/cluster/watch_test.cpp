@@ -9,7 +9,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::watch_test {
 namespace {
 
 uint64_t wanted_changes() {
@@ -181,4 +181,4 @@ TEST_CASE("watches-over-reconnects-and-a-failover") {
                               << late.connections() << " late");
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::watch_test

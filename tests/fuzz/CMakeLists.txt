@@ -1,7 +1,6 @@
 # Fuzz targets: one program with all of them, driven by stored inputs and seeded mutations (fuzz_replay,
 # any compiler) or by libFuzzer (kvs_fuzz, with KVS_FUZZ; see scripts/fuzz).
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(nlohmann_json REQUIRED)
 find_package(Boost REQUIRED)
 
 # fuzz_part(NAME SOURCES ... LINK ... [INCLUDE ...]): the targets of one library, with its include paths.

@@ -19,7 +19,7 @@
 #include "unit/kv/command_generator.hpp"
 #include "unit/runtime/plugin_set.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::grouping_test {
 namespace {
 
 constexpr uint64_t kDefaultSeeds = 60;
@@ -204,4 +204,4 @@ TEST_CASE("neither results nor the state depend on how the log is cut into group
   }
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::grouping_test

@@ -1,5 +1,3 @@
-find_package(nlohmann_json REQUIRED)
-
 # A node's logic: its parts by themselves, and whole clusters in virtual time.
 kvs_test(node_test LABEL unit
   SOURCES apply_delay_test.cpp bootstrap_test.cpp compaction_test.cpp forward_table_test.cpp freshness_test.cpp hello_test.cpp history_retention_test.cpp leadership_clock_test.cpp lease_clock_test.cpp log_clock_test.cpp membership_manager_test.cpp

@@ -2,7 +2,7 @@
 // part is not reported as added. Method: simulated clusters.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::address_test {
 namespace {
 
 TEST_CASE("a member that moved to another address is reached there") {
@@ -93,4 +93,4 @@ TEST_CASE("a member that is dead or wiped is not added with OK") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::address_test

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::apply_delay_test {
 namespace {
 
 TEST_CASE("the oldest entry that is not applied counts") {
@@ -31,4 +31,4 @@ TEST_CASE("a steady delay is known within a few percent") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::apply_delay_test

@@ -5,7 +5,7 @@
 
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::bootstrap_cluster_test {
 namespace {
 
 struct Trio {
@@ -242,4 +242,4 @@ TEST_CASE("a node that was never added says what to do, also to refused requests
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::bootstrap_cluster_test

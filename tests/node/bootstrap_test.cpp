@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::bootstrap_test {
 namespace {
 
 const std::vector<ListedNode> kList{{"n1", "h1:1"}, {"n2", "h2:1"}, {"n3", "h3:1"}};
@@ -244,4 +244,4 @@ TEST_CASE("lists are equal when names, addresses and their order are") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::bootstrap_test

@@ -2,7 +2,7 @@
 // Method: whole nodes on the simulated ports, one seed per case, states compared pair by pair.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::cluster_test {
 namespace {
 
 TEST_CASE("a sole bootstrapped node leads and serves") {
@@ -344,4 +344,4 @@ TEST_CASE("uploads that nobody finishes are swept") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::cluster_test

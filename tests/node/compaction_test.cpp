@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::compaction_test {
 namespace {
 
 raft::RaftLog log_of(uint64_t entries) {
@@ -98,4 +98,4 @@ TEST_CASE("a truncated log does not confuse the count of bytes") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::compaction_test

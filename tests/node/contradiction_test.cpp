@@ -8,7 +8,7 @@
 #include "sim_testing.hpp"
 #include "wire/raft_codec.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::contradiction_test {
 namespace {
 
 struct Ends : Probe {
@@ -133,4 +133,4 @@ TEST_CASE("a malformed membership from a peer does not reach the log") {
   CHECK(cluster.wait(cluster.put(follower, "k", "v")) == Code::kOk);
 }
 
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::contradiction_test

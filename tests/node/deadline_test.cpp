@@ -2,7 +2,7 @@
 // Method: simulated nodes whose state applies nothing for a while.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::deadline_test {
 namespace {
 
 void stall_state(SimCluster& cluster, size_t node, uint64_t duration_us) {
@@ -57,4 +57,4 @@ TEST_CASE("the keys of a lease are asked for until the deadline") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::deadline_test

@@ -4,7 +4,7 @@
 
 #include "table_testing.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::forward_table_test {
 namespace {
 
 constexpr raft::NodeId kLeader{5};
@@ -140,4 +140,4 @@ TEST_CASE_FIXTURE(Fixture, "what was not sent after all is taken back whole") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::forward_table_test

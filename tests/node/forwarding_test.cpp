@@ -6,7 +6,7 @@
 #include "sim_testing.hpp"
 #include "wire/peer_codec.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::forwarding_test {
 namespace {
 
 // How long core/node waits after a refusal before it asks again.
@@ -131,4 +131,4 @@ TEST_CASE("a leader serves so many requests of others at a time, and so many byt
   }
 }
 
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::forwarding_test

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::freshness_test {
 namespace {
 
 constexpr uint64_t kBase = 1'000'000;
@@ -47,4 +47,4 @@ TEST_CASE("a node that lags remembers a bounded number of claims and catches up 
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::freshness_test

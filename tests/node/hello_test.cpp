@@ -4,7 +4,7 @@
 
 #include "node/identity.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::hello_test {
 namespace {
 
 wire::ClusterId cluster_of(uint8_t byte) {
@@ -177,4 +177,4 @@ TEST_CASE("provisional ids are stable and apart from real ones") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::hello_test

@@ -7,7 +7,7 @@
 #include "kv/watch/change_reader.hpp"
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::history_cluster_test {
 namespace {
 
 constexpr uint64_t kKeys = 10;
@@ -180,4 +180,4 @@ TEST_CASE("admin.bump-revision works from any node, and waits for older members"
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::history_cluster_test

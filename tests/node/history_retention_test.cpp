@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::history_retention_test {
 namespace {
 
 constexpr uint64_t kStartMs = 1'000'000;
@@ -137,4 +137,4 @@ TEST_CASE("a few revisions wait for more, but not for long") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::history_retention_test

@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::leadership_clock_test {
 namespace {
 
 LeadershipState sight(uint64_t round, uint64_t lease_round, uint64_t confirmed = 0) {
@@ -82,4 +82,4 @@ TEST_CASE("many rounds without an answer are not remembered without bound") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::leadership_clock_test

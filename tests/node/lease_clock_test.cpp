@@ -11,7 +11,7 @@
 
 #include "kv/records/lease_records.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::lease_clock_test {
 namespace {
 
 constexpr uint64_t kTtlMs = 1000;
@@ -259,4 +259,4 @@ TEST_CASE("random lives end when they should") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::lease_clock_test

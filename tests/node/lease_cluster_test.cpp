@@ -6,7 +6,7 @@
 
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::lease_cluster_test {
 namespace {
 
 constexpr uint64_t kTtlMs = 2'000;
@@ -361,4 +361,4 @@ TEST_CASE("thousands of leases that end together end in time") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::lease_cluster_test

@@ -3,7 +3,7 @@
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::level_cluster_test {
 namespace {
 
 // A cluster whose nodes run the old version.
@@ -130,4 +130,4 @@ TEST_CASE("an old node is not let into a cluster of a higher level") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::level_cluster_test

@@ -3,7 +3,7 @@
 // sight of it.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::local_reads_test {
 namespace {
 
 struct Local {
@@ -164,4 +164,4 @@ TEST_CASE("a follower's read is served when the leader's answer takes longer tha
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::local_reads_test

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::log_clock_test {
 namespace {
 
 TEST_CASE("the time of the log begins with the first command and passes with elapsed time") {
@@ -36,4 +36,4 @@ TEST_CASE("a later time in the log moves the clock forward") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::log_clock_test

@@ -2,7 +2,7 @@
 // Method: simulated clusters; refusals are read from what the refused node reports.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::member_test {
 namespace {
 
 void compact_early(SimCluster& cluster, size_t count) {
@@ -570,4 +570,4 @@ TEST_CASE("leadership moves to the voter that was named") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::member_test

@@ -6,7 +6,7 @@
 
 #include "table_testing.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::membership_manager_test {
 namespace {
 
 constexpr raft::NodeId kSelf{11};
@@ -200,4 +200,4 @@ TEST_CASE_FIXTURE(Fixture, "callers wait for a role until it is there, gone, or 
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::membership_manager_test

@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::membership_policy_test {
 namespace {
 
 TEST_CASE("names are admitted by pattern") {
@@ -56,4 +56,4 @@ TEST_CASE("time in which the leader was suspended is no silence of others") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::membership_policy_test

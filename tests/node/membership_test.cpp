@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::membership_test {
 namespace {
 
 constexpr raft::NodeId kA{11};
@@ -144,4 +144,4 @@ TEST_CASE("the oldest removed id is forgotten at the bound") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::membership_test

@@ -4,7 +4,7 @@
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::message_limits_test {
 namespace {
 
 constexpr uint64_t kOldMax = 1'600;
@@ -106,4 +106,4 @@ TEST_CASE("a follower delivers a large result, and says so when it cannot") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::message_limits_test

@@ -7,7 +7,7 @@
 #include "node/membership.hpp"
 #include "support/memory_store.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::outgoing_snapshot_test {
 namespace {
 
 constexpr raft::NodeId kSelf{11};
@@ -109,4 +109,4 @@ TEST_CASE("a file's header names the node, the state and the members of that mom
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::outgoing_snapshot_test

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::node {
+namespace kvstore::node::peer_directory_test {
 namespace {
 
 struct SmallTransport final : TransportPort {
@@ -52,4 +52,4 @@ TEST_CASE("a contact that opens a connection to this node is known to do so") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::peer_directory_test

@@ -4,7 +4,7 @@
 
 #include "table_testing.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::proposal_table_test {
 namespace {
 
 raft::LogId at(uint64_t term, uint64_t index) {
@@ -129,4 +129,4 @@ TEST_CASE("the end of the table ends what is in it as unknown") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::proposal_table_test

@@ -8,7 +8,7 @@
 
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::random_test {
 namespace {
 
 uint64_t number_from(const char* variable, uint64_t fallback) {
@@ -169,4 +169,4 @@ TEST_CASE("random faults lose nothing that was acknowledged") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::random_test

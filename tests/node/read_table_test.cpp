@@ -4,7 +4,7 @@
 
 #include "table_testing.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::read_table_test {
 namespace {
 
 raft::ReadResult answer(uint64_t token, uint64_t index) {
@@ -151,4 +151,4 @@ TEST_CASE("so many reads wait for a revision at a time") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::read_table_test

@@ -5,7 +5,7 @@
 #include "kv/commands/fingerprint.hpp"
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::requests_cluster_test {
 namespace {
 
 kv::Txn put_once(const std::string& id, const std::string& key, const std::string& value) {
@@ -179,4 +179,4 @@ TEST_CASE("a malformed request id of another node never reaches the log") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::requests_cluster_test

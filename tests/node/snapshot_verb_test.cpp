@@ -4,7 +4,7 @@
 
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::snapshot_verb_test {
 namespace {
 
 // Syncs come by themselves only after the test.
@@ -85,4 +85,4 @@ TEST_CASE("a wrong document and a node without a state are told") {
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::snapshot_verb_test

@@ -3,7 +3,7 @@
 // Method: simulated nodes are told how much is free.
 #include "sim_testing.hpp"
 
-namespace kvstore::sim {
+namespace kvstore::sim::space_test {
 namespace {
 
 constexpr uint64_t kReserve = 256 << 20;
@@ -136,4 +136,4 @@ TEST_CASE("a range is deleted in pieces that fit into the reserve while a disk i
 }
 
 }  // namespace
-}  // namespace kvstore::sim
+}  // namespace kvstore::sim::space_test

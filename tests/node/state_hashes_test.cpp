@@ -4,7 +4,7 @@
 
 #include "table_testing.hpp"
 
-namespace kvstore::node {
+namespace kvstore::node::state_hashes_test {
 namespace {
 
 kv::StateHash hash_at(uint64_t index) {
@@ -62,4 +62,4 @@ TEST_CASE("waiting ends at the deadline, at the bound and with the node") {
 }
 
 }  // namespace
-}  // namespace kvstore::node
+}  // namespace kvstore::node::state_hashes_test

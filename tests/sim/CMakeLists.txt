@@ -1,4 +1,3 @@
-# Many small files that include the same headers: compiled together, which takes a tenth of the time.
 kvs_library(kvs_sim
   SOURCES checker.cpp clients.cpp faults.cpp formation.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp range_writes.cpp revision_bumps.cpp run.cpp stale_reads.cpp state_comparisons.cpp
           invariants/acknowledged_is_committed.cpp invariants/all.cpp invariants/bounded_queues.cpp
@@ -13,7 +12,7 @@ kvs_library(kvs_sim
           invariants/one_change_at_a_time.cpp invariants/one_vote_per_term.cpp
           invariants/state_machine_safety.cpp invariants/watchers_miss_nothing.cpp
   LINK kvs_sim_support kvs_history)
-set_target_properties(kvs_sim PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+kvs_optimise_lightly(kvs_sim)
 
 add_executable(sim_test main.cpp)
 target_link_libraries(sim_test PRIVATE kvs_sim)
@@ -46,6 +45,7 @@ set_target_properties(sim_mutants PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GRO
 target_include_directories(sim_mutants PRIVATE ${planted})
 target_link_libraries(sim_mutants PRIVATE kvs_sim)
 kvs_warnings(sim_mutants)
+kvs_optimise_lightly(sim_mutants)
 target_compile_options(sim_mutants PRIVATE -Wno-misleading-indentation) # a replacement is one line
 kvs_precompile(sim_mutants test)
 

@@ -1,4 +1,3 @@
-find_package(nlohmann_json REQUIRED)
 kvs_test(tidy_test LABEL tidy SOURCES deploy_test.cpp layering_test.cpp documents_test.cpp tree.cpp
   LINK nlohmann_json::nlohmann_json)
 target_compile_definitions(tidy_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}")

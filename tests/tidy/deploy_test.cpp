@@ -9,7 +9,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-namespace kvstore::tidy {
+namespace kvstore::tidy::deploy_test {
 namespace {
 
 std::string read(const std::string& path) {
@@ -78,4 +78,4 @@ TEST_CASE("counters end in _total, nothing else does, and units are base units")
 }
 
 }  // namespace
-}  // namespace kvstore::tidy
+}  // namespace kvstore::tidy::deploy_test

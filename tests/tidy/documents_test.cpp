@@ -8,7 +8,7 @@
 
 #include "tree.hpp"
 
-namespace kvstore::tidy {
+namespace kvstore::tidy::documents_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -146,4 +146,4 @@ TEST_CASE("code files stay of a size that can be read") {
 }
 
 }  // namespace
-}  // namespace kvstore::tidy
+}  // namespace kvstore::tidy::documents_test

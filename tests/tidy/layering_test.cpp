@@ -9,7 +9,7 @@
 
 #include "tree.hpp"
 
-namespace kvstore::tidy {
+namespace kvstore::tidy::layering_test {
 namespace {
 
 using Names = std::vector<std::string_view>;
@@ -168,4 +168,4 @@ TEST_CASE("every header says once that it is included once") {
 }
 
 }  // namespace
-}  // namespace kvstore::tidy
+}  // namespace kvstore::tidy::layering_test

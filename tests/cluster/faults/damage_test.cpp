@@ -13,7 +13,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::damage_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -433,4 +433,4 @@ TEST_CASE("removed-and-wiped-nodes-disturb-nobody") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::damage_test

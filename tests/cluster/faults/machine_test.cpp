@@ -18,7 +18,7 @@
 #include "faults/proxy_network.hpp"
 #include "support/io_faults/io_faults.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::machine_test {
 namespace {
 
 void write_file(const std::filesystem::path& path, const std::string& text, bool sync) {
@@ -207,4 +207,4 @@ TEST_CASE("links-of-a-proxy-network") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::machine_test

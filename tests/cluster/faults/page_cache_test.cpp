@@ -9,7 +9,7 @@
 #include "faults/fault_cluster.hpp"
 #include "faults/machine.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::page_cache_test {
 namespace {
 
 using std::chrono::seconds;
@@ -125,4 +125,4 @@ TEST_CASE("all-nodes-start-after-a-power-cut-between-writes-sqlite") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::page_cache_test

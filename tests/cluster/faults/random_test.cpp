@@ -15,7 +15,7 @@
 #include "faults/nemesis.hpp"
 #include "support/history/json_lines.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::random_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -259,4 +259,4 @@ TEST_CASE("disks-that-lie-are-caught") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::random_test

@@ -10,7 +10,7 @@
 #include "faults/fault_cluster.hpp"
 #include "faults/machine.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::service_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -253,4 +253,4 @@ TEST_CASE("a-woken-leader-answers-nothing-old") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::service_test

@@ -11,7 +11,7 @@
 #include "faults/fault_cluster.hpp"
 #include "faults/machine.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::space_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -147,4 +147,4 @@ TEST_CASE("a-reader-that-stands-still-stops-no-writes") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::space_test

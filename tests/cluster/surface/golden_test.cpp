@@ -22,7 +22,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::golden_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -300,4 +300,4 @@ TEST_CASE("golden-requests-cover-the-api") {
   MESSAGE(exchanges << " exchanges of " << recorded.size() << " operations");
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::golden_test

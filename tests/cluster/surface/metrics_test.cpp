@@ -11,7 +11,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::metrics_test {
 namespace {
 
 std::set<std::string> matches(const std::string& text, const char* pattern) {
@@ -92,4 +92,4 @@ TEST_CASE("metrics-are-documented") {
   });
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::metrics_test

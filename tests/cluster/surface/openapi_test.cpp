@@ -12,7 +12,7 @@
 #include "support/cluster.hpp"
 #include "surface/schema.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::openapi_test {
 namespace {
 
 using nlohmann::json;
@@ -296,4 +296,4 @@ TEST_CASE("openapi") {
   CHECK(cluster[0].http("GET", "/health").status == 200);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::openapi_test

@@ -4,7 +4,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::reads_test {
 namespace {
 
 std::string get(const Node& node, const std::string& query) {
@@ -56,4 +56,4 @@ TEST_CASE("reads-by-name") {
   CHECK(get(follower, "consistency=lease&timeout=300ms").rfind("503", 0) == 0);
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::reads_test

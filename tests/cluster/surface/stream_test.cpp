@@ -9,7 +9,7 @@
 
 #include "support/cluster.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::stream_test {
 namespace {
 
 constexpr size_t kGrowthMax = size_t{64} << 20;
@@ -85,4 +85,4 @@ TEST_CASE("a-long-list-is-a-stream") {
   CHECK(contains(count.body, "\"count\":" + std::to_string(keys)));
 }
 
-}  // namespace kvstore::test
+}  // namespace kvstore::test::stream_test

@@ -1,5 +1,4 @@
 # Contract tests of an API plugin through the ABI, over real HTTP.
-find_package(nlohmann_json REQUIRED)
 
 kvs_test(api_conformance_test LABEL conformance TIMEOUT 600
   SOURCES fake_engine.cpp fake_txn.cpp fake_watches.cpp http_client.cpp lifecycle_test.cpp completion_test.cpp

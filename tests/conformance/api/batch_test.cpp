@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::batch_test {
 using nlohmann::json;
 
 namespace {
@@ -235,3 +234,5 @@ TEST_CASE("a bad batch never reaches the engine") {
   CHECK(f.fetch("POST", "/api/v1/batch", "{}", "Content-Type: text/plain\r\n").status == 415);
   CHECK(f.engine.data_calls() == 0);
 }
+
+}  // namespace kvstore::conformance::batch_test

@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::cluster_test {
 using nlohmann::json;
 
 namespace {
@@ -236,3 +235,5 @@ TEST_CASE("administrative requests are limited apart from data") {
   CHECK(b.receive().status == 200);
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v").status == 200);
 }
+
+}  // namespace kvstore::conformance::cluster_test

@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::completion_test {
 using nlohmann::json;
 
 namespace {
@@ -278,3 +277,5 @@ TEST_CASE("answers carry revision, term and node, and are counted") {
   });
   CHECK(f.host.metric("kvstore_http_request_seconds{api=\"http-test\",route=\"kv_put\"}") == 1);
 }
+
+}  // namespace kvstore::conformance::completion_test

@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::delete_range_test {
 using nlohmann::json;
 
 namespace {
@@ -175,3 +174,5 @@ TEST_CASE("nothing is deleted by mistake") {
   CHECK(wrong.status == 405);
   CHECK(wrong.header("allow") == "GET, HEAD, DELETE");
 }
+
+}  // namespace kvstore::conformance::delete_range_test

@@ -11,8 +11,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::error_table_test {
 using nlohmann::json;
 
 namespace fs = std::filesystem;
@@ -251,3 +250,5 @@ TEST_CASE("every row of the table, over HTTP") {
     CHECK(seen[code] == row.statuses);
   }
 }
+
+}  // namespace kvstore::conformance::error_table_test

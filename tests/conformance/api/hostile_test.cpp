@@ -11,9 +11,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
-
+namespace kvstore::conformance::hostile_test {
 namespace {
 
 using Clients = std::vector<std::unique_ptr<HttpClient>>;
@@ -393,3 +391,5 @@ TEST_CASE("chunk extensions, trailers and a chunk of any announced size") {
   // The answer may be there before the handler is gone.
   ApiFixture::eventually([&] { return f.engine.open_uploads() == 0; });
 }
+
+}  // namespace kvstore::conformance::hostile_test

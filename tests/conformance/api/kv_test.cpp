@@ -6,8 +6,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::kv_test {
 using nlohmann::json;
 
 namespace {
@@ -402,3 +401,5 @@ TEST_CASE("bad input never reaches the engine") {
   }
   CHECK(f.engine.data_calls() == 0);
 }
+
+}  // namespace kvstore::conformance::kv_test

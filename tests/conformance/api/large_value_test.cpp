@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::large_value_test {
 using nlohmann::json;
 
 namespace {
@@ -268,3 +267,5 @@ TEST_CASE("HEAD of a large value tells its length without reading it") {
         std::to_string(3 * kMiB));
   CHECK(client.request("GET", "/livez").status == 200);
 }
+
+}  // namespace kvstore::conformance::large_value_test

@@ -5,8 +5,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::lease_test {
 using nlohmann::json;
 
 namespace {
@@ -155,3 +154,5 @@ TEST_CASE("malformed requests for leases name what is wrong and reach nobody") {
   }
   CHECK(lease_calls(f) == 0);
 }
+
+}  // namespace kvstore::conformance::lease_test

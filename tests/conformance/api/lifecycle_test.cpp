@@ -6,9 +6,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
-
+namespace kvstore::conformance::lifecycle_test {
 namespace {
 
 size_t entries_of(const char* directory) {
@@ -240,3 +238,5 @@ TEST_CASE("late completion after client disconnect") {
   CHECK(f.fetch("GET", "/api/v1/kv/k?raw=true").body == "v");
   ApiFixture::eventually([&] { return f.engine.open_readers() == 0; });
 }
+
+}  // namespace kvstore::conformance::lifecycle_test

@@ -7,8 +7,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::list_test {
 using nlohmann::json;
 
 namespace {
@@ -275,3 +274,5 @@ TEST_CASE("NDJSON: what goes wrong later is the last line") {
   CHECK(last["error"]["code"] == "compacted");
   CHECK(last["error"]["retryable"] == false);
 }
+
+}  // namespace kvstore::conformance::list_test

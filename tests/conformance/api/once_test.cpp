@@ -7,8 +7,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::once_test {
 using nlohmann::json;
 
 namespace {
@@ -377,3 +376,5 @@ TEST_CASE("reads alone leave the key to others") {
   CHECK(f.engine.txn_calls() == 0);
   CHECK(post(f, put("a")).status == 200);
 }
+
+}  // namespace kvstore::conformance::once_test

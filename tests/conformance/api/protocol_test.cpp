@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::protocol_test {
 using nlohmann::json;
 
 namespace {
@@ -287,3 +286,5 @@ TEST_CASE("one address cannot take every connection") {
   HttpClient c(f.port);
   CHECK(c.receive().status == 503);
 }
+
+}  // namespace kvstore::conformance::protocol_test

@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::snapshot_test {
 using nlohmann::json;
 
 namespace {
@@ -114,3 +113,5 @@ TEST_CASE("taking a snapshot is a verb of the asked node") {
   CHECK(f.fetch("POST", std::string(kPath) + "?timeout=1s").status == 503);
   CHECK(f.fetch("POST", std::string(kPath) + "?timeout=0").status == 400);
 }
+
+}  // namespace kvstore::conformance::snapshot_test

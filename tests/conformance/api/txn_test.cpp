@@ -4,8 +4,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::txn_test {
 using nlohmann::json;
 
 namespace {
@@ -220,3 +219,5 @@ TEST_CASE("a body of exactly the limit is taken, also in chunks") {
   CHECK(client.exchange(head + "200000\r\n" + body + "\r\n0\r\n\r\n").status == 200);
   CHECK(client.exchange(head + "200001\r\n" + body + " \r\n0\r\n\r\n").status == 413);
 }
+
+}  // namespace kvstore::conformance::txn_test

@@ -11,8 +11,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::waiting_test {
 using nlohmann::json;
 
 namespace {
@@ -382,3 +381,5 @@ TEST_CASE("a thousand waiting requests take little memory and no thread") {
   f.engine.release();
   for (auto& client : writers) CHECK(client->receive().status == 200);
 }
+
+}  // namespace kvstore::conformance::waiting_test

@@ -9,9 +9,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
-
+namespace kvstore::conformance::watch_test {
 namespace {
 
 constexpr const char* kLines = "Accept: application/x-ndjson\r\n";
@@ -391,3 +389,5 @@ TEST_CASE("HTTP/1.0 clients read a stream up to the connection's end") {
 }
 
 }  // namespace
+
+}  // namespace kvstore::conformance::watch_test

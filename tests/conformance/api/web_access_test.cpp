@@ -5,8 +5,7 @@
 
 #include "fixture.hpp"
 
-using namespace kvstore;
-using namespace kvstore::conformance;
+namespace kvstore::conformance::web_access_test {
 using nlohmann::json;
 
 namespace {
@@ -157,3 +156,5 @@ TEST_CASE("no answer is taken for another type than its own") {
     CHECK(answer.header("x-content-type-options") == "nosniff");
   }
 }
+
+}  // namespace kvstore::conformance::web_access_test

@@ -4,7 +4,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::hello_test {
 
 TEST_CASE("both hosts see the other side's hello and how the connection came about") {
   Pair pair;
@@ -133,4 +133,4 @@ TEST_CASE("a provisional peer learns who answers, and makes way for the real one
   CHECK(b.wait([&] { return b.received_count(1, KVS_LANE_CONTROL) == 1; }));
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::hello_test

@@ -9,7 +9,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::lifecycle_test {
 namespace {
 
 size_t entries(const char* directory) {
@@ -175,4 +175,4 @@ TEST_CASE("two instances in one process do not see each other's peers") {
   CHECK(pair.b.received_count(1, KVS_LANE_LOG) == 0);
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::lifecycle_test

@@ -8,7 +8,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::message_test {
 namespace {
 
 std::string pattern(size_t size) {
@@ -166,4 +166,4 @@ TEST_CASE("three nodes, everybody to everybody") {
   }
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::message_test

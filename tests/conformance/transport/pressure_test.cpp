@@ -9,7 +9,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::pressure_test {
 namespace {
 
 NodeOptions small_queue() {
@@ -131,4 +131,4 @@ TEST_CASE(
   }
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::pressure_test

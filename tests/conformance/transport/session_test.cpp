@@ -8,7 +8,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::session_test {
 namespace {
 
 // Keeps sending on all lanes until told to stop.
@@ -158,4 +158,4 @@ TEST_CASE("events of a session come in order: CONNECTED, WRITABLE within, DISCON
   }
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::session_test

@@ -9,7 +9,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::conformance::stream_test {
 namespace {
 
 constexpr uint32_t kLong = 60'000;
@@ -269,4 +269,4 @@ TEST_CASE("streams in both directions at once") {
   CHECK(pair.b.streams().at(0)->bytes == 5'000'000);
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::conformance::stream_test

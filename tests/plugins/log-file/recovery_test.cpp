@@ -12,7 +12,7 @@
 #include "support/quiet_host.hpp"
 #include "support/temp_dir.hpp"
 
-namespace kvstore::log_file {
+namespace kvstore::log_file::recovery_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -172,4 +172,4 @@ TEST_CASE("many starts take no more space") {
   CHECK_FALSE(fs::exists(Fixture::segment(f.dir, 2)));
 }
 
-}  // namespace kvstore::log_file
+}  // namespace kvstore::log_file::recovery_test

@@ -12,7 +12,7 @@
 #include "support/quiet_host.hpp"
 #include "support/temp_dir.hpp"
 
-namespace kvstore::storage_leveldb {
+namespace kvstore::storage_leveldb::reclaimer_test {
 namespace {
 
 constexpr uint64_t kPairs = Reclaimer::kDeletionsMax + 1000;
@@ -67,4 +67,4 @@ TEST_CASE("many small deletions are dropped") {
   }
 }
 
-}  // namespace kvstore::storage_leveldb
+}  // namespace kvstore::storage_leveldb::reclaimer_test

@@ -10,7 +10,7 @@
 #include "node.hpp"
 #include "stock_peer.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::limit_test {
 
 using conformance::api;
 using conformance::Node;
@@ -143,4 +143,4 @@ TEST_CASE("peers are bounded in number") {
   CHECK(node.wait([&] { return set(4) == KVS_OK; }));
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::limit_test

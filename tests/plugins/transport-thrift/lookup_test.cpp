@@ -9,7 +9,7 @@
 #include "socket.hpp"
 #include "support/fake_names.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::lookup_test {
 
 using conformance::Node;
 using std::chrono::milliseconds;
@@ -99,4 +99,4 @@ TEST_CASE("a node that comes back under another id needs no look-up") {
   CHECK(a.connected(2));
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::lookup_test

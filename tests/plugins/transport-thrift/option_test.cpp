@@ -7,7 +7,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::option_test {
 
 using conformance::api;
 using conformance::NodeOptions;
@@ -98,4 +98,4 @@ TEST_CASE("a listen address that is none is refused at open, by its text") {
   }
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::option_test

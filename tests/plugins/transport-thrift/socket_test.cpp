@@ -13,7 +13,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::socket_test {
 
 using namespace transport_thrift;
 using conformance::Node;
@@ -88,4 +88,4 @@ TEST_CASE("a woken connect ends") {
   CHECK_THROWS_AS(connect_to(found.addresses[0], 60'000, wake.fd()), sdk::Error);
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::socket_test

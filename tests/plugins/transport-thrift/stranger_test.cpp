@@ -12,7 +12,7 @@
 #include "node.hpp"
 #include "stock_peer.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::stranger_test {
 
 using conformance::Node;
 using conformance::NodeOptions;
@@ -210,4 +210,4 @@ TEST_CASE("a crowd of strangers that say nothing keeps no peer out") {
   CHECK(node.wait([&] { return node.received_count(7, KVS_LANE_LOG) == 1; }));
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::stranger_test

@@ -5,7 +5,7 @@
 #include "node.hpp"
 #include "stock_peer.hpp"
 
-namespace kvstore::transport_thrift_test {
+namespace kvstore::transport_thrift_test::wire_test {
 
 using conformance::Node;
 
@@ -101,4 +101,4 @@ TEST_CASE("a stock client's stream arrives, and the calls have an order") {
   CHECK(node.streams().size() == 1);
 }
 
-}  // namespace kvstore::transport_thrift_test
+}  // namespace kvstore::transport_thrift_test::wire_test

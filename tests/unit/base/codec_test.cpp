@@ -11,8 +11,7 @@
 #include "base/crc32c.hpp"
 #include "base/status.hpp"
 
-using namespace kvstore;
-
+namespace kvstore::codec_test {
 TEST_CASE("crc32c agrees with RFC 3720, B.4") {
   CHECK(crc32c(0, std::string(32, '\0')) == 0x8a9136aau);
   CHECK(crc32c(0, std::string(32, '\xff')) == 0x62a8ab43u);
@@ -102,3 +101,5 @@ TEST_CASE("a status names its code") {
   CHECK_FALSE(r.is_ok());
   CHECK(r.status().code() == Code::kNotFound);
 }
+
+}  // namespace kvstore::codec_test

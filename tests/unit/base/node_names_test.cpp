@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore {
+namespace kvstore::node_names_test {
 
 TEST_CASE("a line names the nodes whose ids it has") {
   name_node(0xab, "node1");
@@ -18,4 +18,4 @@ TEST_CASE("a line names the nodes whose ids it has") {
   CHECK(with_node_names("0000000000000500") == "0000000000000500");  // beyond the bound
 }
 
-}  // namespace kvstore
+}  // namespace kvstore::node_names_test

@@ -8,6 +8,7 @@
 
 #include "base/bounded_queue.hpp"
 
+namespace kvstore::queue_test {
 using kvstore::BoundedQueue;
 
 TEST_CASE("items and bytes are bounded; one large item passes alone") {
@@ -65,3 +66,5 @@ TEST_CASE("four producers, one consumer: everything arrives, each producer's ite
   CHECK(total == 4 * kEach);
   CHECK(ordered);
 }
+
+}  // namespace kvstore::queue_test

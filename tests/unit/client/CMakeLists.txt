@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(nlohmann_json REQUIRED)
 
 kvs_test(client_test LABEL unit
   SOURCES async_test.cpp cluster_test.cpp failover_test.cpp request_id_test.cpp requests_test.cpp answers_test.cpp txn_test.cpp

@@ -6,7 +6,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::answers_test {
 namespace {
 
 using test::error_reply;
@@ -146,4 +146,4 @@ TEST_CASE("an unhealthy node answers; it is no error and nothing is repeated") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::answers_test

@@ -11,7 +11,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::async_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -313,4 +313,4 @@ TEST_CASE("options out of range are refused") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::async_test

@@ -12,7 +12,7 @@
 #include "cli_fixture.hpp"
 #include "support/fake_names.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::bench_run_test {
 namespace {
 
 using test::error_reply;
@@ -230,4 +230,4 @@ TEST_CASE("the table has a row per operation and one for all") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::bench_run_test

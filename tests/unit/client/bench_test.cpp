@@ -16,7 +16,7 @@
 #include "bench/pacer.hpp"
 #include "bench/workload.hpp"
 
-namespace kvstore::bench {
+namespace kvstore::bench::bench_test {
 namespace {
 
 constexpr uint64_t kMs = 1'000'000;
@@ -384,4 +384,4 @@ TEST_CASE("answers that are none are told apart") {
 }
 
 }  // namespace
-}  // namespace kvstore::bench
+}  // namespace kvstore::bench::bench_test

@@ -7,7 +7,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::cluster_test {
 namespace {
 
 using test::dead_url;
@@ -146,4 +146,4 @@ TEST_CASE("a cluster's id has its form") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::cluster_test

@@ -4,7 +4,7 @@
 
 #include "cli_fixture.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::commands_test {
 namespace {
 
 using test::CliResult;
@@ -437,4 +437,4 @@ TEST_CASE("compact gives up what is older than the revision, or than the newest"
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::commands_test

@@ -12,7 +12,7 @@
 #include "cli_fixture.hpp"
 #include "support/temp_dir.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::completion_test {
 namespace {
 
 using test::run_cli;
@@ -168,4 +168,4 @@ TEST_CASE("the zsh script defines the same") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::completion_test

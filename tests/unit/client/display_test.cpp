@@ -6,7 +6,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::cli {
+namespace kvstore::cli::display_test {
 namespace {
 
 using namespace std::string_literals;
@@ -54,4 +54,4 @@ TEST_CASE("table") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::display_test

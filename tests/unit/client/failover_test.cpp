@@ -11,7 +11,7 @@
 #include "scripted_server.hpp"
 #include "support/fake_names.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::failover_test {
 namespace {
 
 using test::dead_url;
@@ -351,4 +351,4 @@ TEST_CASE("a connection that the server has closed in between is replaced, also 
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::failover_test

@@ -5,7 +5,7 @@
 #include "cli_fixture.hpp"
 #include "import_reader.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::import_test {
 namespace {
 
 struct Reading {
@@ -160,4 +160,4 @@ TEST_CASE("keys of leases are left out and counted") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::import_test

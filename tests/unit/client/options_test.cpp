@@ -9,7 +9,7 @@
 
 #include "cli_fixture.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::options_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -322,4 +322,4 @@ TEST_CASE("wrong server URLs are usage errors") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::options_test

@@ -6,7 +6,7 @@
 
 #include "cli_fixture.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::progress_test {
 namespace {
 
 struct Screen {
@@ -100,4 +100,4 @@ TEST_CASE("sizes") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::progress_test

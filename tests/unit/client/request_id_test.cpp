@@ -11,7 +11,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::request_id_test {
 namespace {
 
 using test::dead_url;
@@ -340,4 +340,4 @@ TEST_CASE("ids are checked and quoted") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::request_id_test

@@ -6,7 +6,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::requests_test {
 namespace {
 
 using namespace std::string_literals;
@@ -462,4 +462,4 @@ TEST_CASE("arguments that no server needs to see are refused here") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::requests_test

@@ -13,7 +13,7 @@
 #include "wire/frame.hpp"
 #include "wire/snapshot_file.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::snapshot_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -264,4 +264,4 @@ TEST_CASE("restore says with which revision the new cluster begins") {
   CHECK(restore({"--revision-gap", "-5"}).code == 2);
 }
 
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::snapshot_test

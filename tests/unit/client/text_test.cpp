@@ -6,7 +6,7 @@
 
 #include "endpoint.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::text_test {
 namespace {
 
 TEST_CASE("percent_encode leaves only unreserved characters") {
@@ -61,4 +61,4 @@ TEST_CASE("header names are compared without regard to case") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::text_test

@@ -9,7 +9,7 @@
 
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::txn_test {
 namespace {
 
 using nlohmann::json;
@@ -246,4 +246,4 @@ TEST_CASE("answers that are none of this API") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::txn_test

@@ -9,7 +9,7 @@
 #include "cli_fixture.hpp"
 #include "support/temp_dir.hpp"
 
-namespace kvstore::cli {
+namespace kvstore::cli::value_io_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -139,4 +139,4 @@ TEST_CASE("a missing key leaves no file") {
 }
 
 }  // namespace
-}  // namespace kvstore::cli
+}  // namespace kvstore::cli::value_io_test

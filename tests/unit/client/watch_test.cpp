@@ -11,7 +11,7 @@
 #include "cli_fixture.hpp"
 #include "scripted_server.hpp"
 
-namespace kvstore::client {
+namespace kvstore::client::watch_test {
 namespace {
 
 using test::dead_url;
@@ -206,4 +206,4 @@ TEST_CASE("the command prints changes as lines") {
 }
 
 }  // namespace
-}  // namespace kvstore::client
+}  // namespace kvstore::client::watch_test

@@ -10,7 +10,7 @@
 #include "history_testing.hpp"
 #include "support/history/recorder.hpp"
 
-namespace kvstore::history {
+namespace kvstore::history::json_lines_test {
 namespace {
 
 TEST_CASE("a history is read as it was written") {
@@ -57,4 +57,4 @@ TEST_CASE("a recorder keeps what was called and what was answered") {
 }
 
 }  // namespace
-}  // namespace kvstore::history
+}  // namespace kvstore::history::json_lines_test

@@ -6,7 +6,7 @@
 
 #include "history_testing.hpp"
 
-namespace kvstore::history {
+namespace kvstore::history::linearizability_test {
 namespace {
 
 bool good(const History& history) {
@@ -153,4 +153,4 @@ TEST_CASE("giving up is neither good nor bad") {
 }
 
 }  // namespace
-}  // namespace kvstore::history
+}  // namespace kvstore::history::linearizability_test

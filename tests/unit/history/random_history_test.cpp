@@ -11,7 +11,7 @@
 
 #include "history_testing.hpp"
 
-namespace kvstore::history {
+namespace kvstore::history::random_history_test {
 namespace {
 
 struct Stored {
@@ -141,4 +141,4 @@ TEST_CASE("one stale read among thousands is found and shown") {
 }
 
 }  // namespace
-}  // namespace kvstore::history
+}  // namespace kvstore::history::random_history_test

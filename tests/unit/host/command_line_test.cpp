@@ -12,7 +12,7 @@
 
 #include "support/temp_dir.hpp"
 
-using namespace kvstore;
+namespace kvstore::command_line_test {
 using host::Action;
 using host::CommandLine;
 
@@ -160,3 +160,5 @@ TEST_CASE_FIXTURE(Fixture, "mistakes") {
   environment["KVSTORE_HTTP_PORT"] = "http";
   CHECK(fault({"--node-id", "n"}).find("KVSTORE_HTTP_PORT: must be a port") == 0);
 }
+
+}  // namespace kvstore::command_line_test

@@ -13,7 +13,7 @@
 #include "kv/types.hpp"
 #include "wire/message_limits.hpp"
 
-using namespace kvstore;
+namespace kvstore::config_files_test {
 using Json = nlohmann::json;
 
 namespace {
@@ -169,3 +169,5 @@ TEST_CASE("the examples are valid") {
     CHECK(config->warnings.empty());
   }
 }
+
+}  // namespace kvstore::config_files_test

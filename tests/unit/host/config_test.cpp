@@ -6,7 +6,8 @@
 #include <string>
 
 #include <doctest/doctest.h>
-using namespace kvstore;
+
+namespace kvstore::config_test {
 using host::Config;
 using host::ConfigBuilder;
 
@@ -239,3 +240,5 @@ TEST_CASE("changed keys are named") {
   CHECK(host::changed_keys(before, after) ==
         std::vector<std::string>{"log_file", "peers", "raft.heartbeat_ms"});
 }
+
+}  // namespace kvstore::config_test

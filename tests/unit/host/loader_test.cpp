@@ -15,7 +15,7 @@
 #include "host/services.hpp"
 #include "support/temp_dir.hpp"
 
-using namespace kvstore;
+namespace kvstore::loader_test {
 using host::Loader;
 
 namespace {
@@ -175,3 +175,5 @@ TEST_CASE_FIXTURE(Fixture, "load and options") {
   check_message(load_log("schema"), Code::kInvalid, "schema.so", "config_schema is unusable",
                 "rebuild");
 }
+
+}  // namespace kvstore::loader_test

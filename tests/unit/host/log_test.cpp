@@ -16,7 +16,7 @@
 #include "host/log_output.hpp"
 #include "support/temp_dir.hpp"
 
-using namespace kvstore;
+namespace kvstore::log_test {
 using host::parse_log_levels;
 
 namespace {
@@ -159,3 +159,5 @@ TEST_CASE("logfmt values are quoted when they must be") {
   CHECK(host::logfmt_value("a b") == "\"a b\"");
   CHECK(host::logfmt_value("a=b") == "\"a=b\"");
 }
+
+}  // namespace kvstore::log_test

@@ -9,8 +9,7 @@
 
 #include "host/process_metrics.hpp"
 
-using namespace kvstore;
-
+namespace kvstore::metrics_test {
 namespace {
 
 struct Fixture {
@@ -100,3 +99,5 @@ TEST_CASE_FIXTURE(Fixture, "figures of the process") {
   CHECK(f.max_fds >= f.open_fds);
   CHECK(f.start_time_seconds > 1.6e9);
 }
+
+}  // namespace kvstore::metrics_test

@@ -6,7 +6,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-using namespace kvstore;
+namespace kvstore::plugin_options_test {
 using host::PluginOptions;
 using Json = nlohmann::json;
 
@@ -70,3 +70,5 @@ TEST_CASE_FIXTURE(Fixture, "a limit below the least values is refused") {
   CHECK(status.message().find("the open file limit is 300, but at least 393 are needed") == 0);
   CHECK(host::fit_descriptors(393, all));
 }
+
+}  // namespace kvstore::plugin_options_test

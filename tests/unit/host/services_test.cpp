@@ -12,8 +12,7 @@
 #include "base/log.hpp"
 #include "host/metrics.hpp"
 
-using namespace kvstore;
-
+namespace kvstore::services_test {
 namespace {
 
 struct CatchingSink : LogSink {
@@ -74,3 +73,5 @@ TEST_CASE("clock, randomness, version and extensions") {
   CHECK(h->get_extension(h, "kvstore.host.metrics/10") == nullptr);
   CHECK(h->get_extension(h, nullptr) == nullptr);
 }
+
+}  // namespace kvstore::services_test

@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(nlohmann_json REQUIRED)
 
 kvs_test(http_unit_test LABEL unit
   SOURCES base64_test.cpp text_test.cpp put_body_test.cpp key_range_test.cpp error_test.cpp

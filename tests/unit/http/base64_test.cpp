@@ -6,8 +6,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore::http;
-
+namespace kvstore::http::base64_test {
 namespace {
 
 std::string encode(std::string_view in) {
@@ -114,3 +113,5 @@ TEST_CASE("the URL alphabet") {
   CHECK(!base64url_decode("a", &out));
   CHECK(!base64url_decode("+/+/", &out));
 }
+
+}  // namespace kvstore::http::base64_test

@@ -8,9 +8,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore;
-using namespace kvstore::http;
-
+namespace kvstore::http::batch_plan_test {
 namespace {
 
 BatchOp op_of(OpName name, const std::string& key, size_t value_bytes = 0) {
@@ -112,3 +110,5 @@ TEST_CASE(
     CHECK(seen.size() == ops.size());
   }
 }
+
+}  // namespace kvstore::http::batch_plan_test

@@ -4,8 +4,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore::http;
-
+namespace kvstore::http::body_decoder_test {
 namespace {
 
 RequestHead head_of(const std::string& fields) {
@@ -86,3 +85,5 @@ TEST_CASE("a short rest is told from a long or unknown one") {
   CHECK_FALSE(BodyDecoder(head_of("Content-Length: 1000000\r\n")).rest_is_short());
   CHECK_FALSE(BodyDecoder(head_of(kChunked)).rest_is_short());
 }
+
+}  // namespace kvstore::http::body_decoder_test

@@ -11,9 +11,7 @@
 
 #include "support/quiet_host.hpp"
 
-using namespace kvstore;
-using namespace kvstore::http;
-
+namespace kvstore::http::call_exchange_test {
 namespace {
 
 using Next = CallExchange::Next;
@@ -173,3 +171,5 @@ TEST_CASE("an exchange whose connection is gone keeps nothing") {
   CHECK(itself.use_count() == 1);
   CHECK(f.connection.use_count() == 1);
 }
+
+}  // namespace kvstore::http::call_exchange_test

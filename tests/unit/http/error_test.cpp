@@ -8,8 +8,7 @@
 #include "api_error.hpp"
 #include "exchange.hpp"
 
-using namespace kvstore;
-using namespace kvstore::http;
+namespace kvstore::http::error_test {
 using nlohmann::json;
 
 namespace {
@@ -75,3 +74,5 @@ TEST_CASE("not committed and unknown differ in status and in what a client may d
     CHECK(body_of(error)["error"]["committed"] == "unknown");
   }
 }
+
+}  // namespace kvstore::http::error_test

@@ -8,9 +8,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore;
-using namespace kvstore::http;
-
+namespace kvstore::http::key_range_test {
 namespace {
 
 bool contains(const KeyRange& range, std::string_view key) {
@@ -72,3 +70,5 @@ TEST_CASE("cursors") {
   for (const char* bad : {"", "A", "AAAA", "====", "AQ"}) CHECK(!decode_cursor(range, bad));
   CHECK(!decode_cursor(range, cursor.substr(0, 12)));
 }
+
+}  // namespace kvstore::http::key_range_test

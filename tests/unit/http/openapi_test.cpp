@@ -12,7 +12,7 @@
 
 #include "handlers/routes.hpp"
 
-namespace kvstore::http {
+namespace kvstore::http::openapi_test {
 namespace {
 
 using nlohmann::json;
@@ -87,4 +87,4 @@ TEST_CASE("every operation has its own id, a summary, answers and known referenc
 }
 
 }  // namespace
-}  // namespace kvstore::http
+}  // namespace kvstore::http::openapi_test

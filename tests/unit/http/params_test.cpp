@@ -11,9 +11,7 @@
 #include "api_error.hpp"
 #include "options.hpp"
 
-using namespace kvstore;
-using namespace kvstore::http;
-
+namespace kvstore::http::params_test {
 namespace {
 
 std::string refusal_of(std::string_view query) {
@@ -103,3 +101,5 @@ TEST_CASE("listen addresses") {
     CHECK_THROWS_AS(parse_listen_address(bad), sdk::Error);
   }
 }
+
+}  // namespace kvstore::http::params_test

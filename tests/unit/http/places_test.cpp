@@ -7,8 +7,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore::http;
-
+namespace kvstore::http::places_test {
 TEST_CASE("as many as there are, and given back by their owner") {
   Places places(2);
   REQUIRE(places.enter());
@@ -62,3 +61,5 @@ TEST_CASE("never more than there are places, whatever many threads do") {
   CHECK_FALSE(too_many.load());
   CHECK(places.used() == 0);
 }
+
+}  // namespace kvstore::http::places_test

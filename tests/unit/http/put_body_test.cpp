@@ -9,7 +9,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-using namespace kvstore::http;
+namespace kvstore::http::put_body_test {
 using nlohmann::json;
 
 namespace {
@@ -205,3 +205,5 @@ TEST_CASE("errors name the problem and the place") {
   CHECK(error_of("{}").find("value: missing") == 0);
   CHECK(error_of("").find("the body is empty") == 0);
 }
+
+}  // namespace kvstore::http::put_body_test

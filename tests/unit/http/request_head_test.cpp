@@ -6,8 +6,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore::http;
-
+namespace kvstore::http::request_head_test {
 namespace {
 
 int refusal_of(const std::string& head) {
@@ -122,3 +121,5 @@ TEST_CASE("mutated heads are parsed or refused, never worse") {
     }
   }
 }
+
+}  // namespace kvstore::http::request_head_test

@@ -6,8 +6,7 @@
 
 #include "handlers/routes.hpp"
 
-using namespace kvstore::http;
-
+namespace kvstore::http::router_test {
 TEST_CASE("routes of the API") {
   const Router router = all_routes();
   const auto name = [&](Method method, std::string_view path) -> std::string {
@@ -47,3 +46,5 @@ TEST_CASE("a known path with another method is told which ones it has") {
   CHECK(router.match(Method::kDelete, "/health").allow == "GET, HEAD");
   CHECK(router.match(Method::kGet, "/nothing").allow.empty());
 }
+
+}  // namespace kvstore::http::router_test

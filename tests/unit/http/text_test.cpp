@@ -12,8 +12,7 @@
 #include "text/request_digest.hpp"
 #include "text/scalar.hpp"
 
-using namespace kvstore::http;
-
+namespace kvstore::http::text_test {
 TEST_CASE("percent_decode decodes once and every byte") {
   std::string out;
   CHECK(percent_decode("a%2Fb%2fc//d/../e", &out));
@@ -175,3 +174,5 @@ TEST_CASE("digests tell requests apart, ids of pieces their places") {
   CHECK(fixed.low == 0x1388c69e4d7eafba);
   CHECK(fixed.high == 0x8ddc422d2e4d0196);
 }
+
+}  // namespace kvstore::http::text_test

@@ -8,9 +8,7 @@
 
 #include "api_error.hpp"
 
-using namespace kvstore;
-using namespace kvstore::http;
-
+namespace kvstore::http::txn_document_test {
 namespace {
 
 const Config& config() {
@@ -302,3 +300,5 @@ TEST_CASE("every mistake in a batch is named by its place") {
     CHECK(batch_refusal(body).substr(0, refusal.size()) == refusal);
   }
 }
+
+}  // namespace kvstore::http::txn_document_test

@@ -9,7 +9,7 @@
 #include "kv/records/lease_records.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::codec_test {
 namespace {
 
 Txn sample_txn() {
@@ -285,4 +285,4 @@ TEST_CASE("keys of the machine's own data") {
     CHECK(decode_machine(encode_machine(impossible)).status().code() == Code::kCorrupt);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::codec_test

@@ -2,7 +2,7 @@
 // ranges. Method: a table of compares against a fixed store; each asks which branch ran.
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::compare_test {
 namespace {
 
 using Target = Compare::Target;
@@ -141,4 +141,4 @@ TEST_CASE("a missing part of a compared value stops the machine") {
   CHECK(s.message() == "part 0 of upload 0000000000000009 is missing or truncated");
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::compare_test

@@ -8,7 +8,7 @@
 
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::empty_ranges_test {
 namespace {
 
 // Forwards to a store in memory.
@@ -124,4 +124,4 @@ TEST_CASE("the first key of a queue is found behind those that were taken") {
   CHECK(apply({take}).ops[0].items[0].key == "q0");
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::empty_ranges_test

@@ -14,7 +14,7 @@
 #include "kv/watch/change_reader.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::history_test {
 namespace {
 
 std::string value_at(Machine& m, const std::string& key, uint64_t revision) {
@@ -579,4 +579,4 @@ TEST_CASE("a revision bump leaves nothing before it") {
   CHECK(m.machine->revision() == kBumpRevisionMax + 1);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::history_test

@@ -6,7 +6,7 @@
 #include "kv/watch/change_reader.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::lease_test {
 namespace {
 
 constexpr uint64_t kTtlMs = 5000;
@@ -298,4 +298,4 @@ TEST_CASE("leases and TTLs are bounded together") {
   CHECK(m.apply({put_ttl("b", "1", kTtlMs)}).code == Code::kBusy);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::lease_test

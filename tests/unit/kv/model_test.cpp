@@ -9,7 +9,7 @@
 #include "command_generator.hpp"
 #include "history_checks.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::model_test {
 namespace {
 
 // Applies the log in batches of 1..batch_max entries.
@@ -200,4 +200,4 @@ TEST_CASE("random logs give the model's results, however they are cut into batch
   CHECK(outcomes.past.refused > 100);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::model_test

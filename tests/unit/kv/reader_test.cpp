@@ -5,7 +5,7 @@
 #include "kv/range.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::reader_test {
 namespace {
 
 struct Page {
@@ -275,4 +275,4 @@ TEST_CASE("a damaged record is CORRUPT for every reader") {
   CHECK(download(m, "a", 0, 1).status.code() == Code::kCorrupt);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::reader_test

@@ -9,7 +9,7 @@
 #include "kv/commands/fingerprint.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::requests_test {
 namespace {
 
 // As the engine makes it; contents: of the uploads, one each.
@@ -369,4 +369,4 @@ TEST_CASE("fingerprints: everything that is asked counts, and nothing of the att
   CHECK(pieces.sum() == hash_of(bytes));
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::requests_test

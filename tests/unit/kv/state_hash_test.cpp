@@ -6,7 +6,7 @@
 
 #include "support/memory_store.hpp"
 
-namespace kvstore::kv {
+namespace kvstore::kv::state_hash_test {
 namespace {
 
 using test::MemoryStore;
@@ -69,4 +69,4 @@ TEST_CASE("a long hash stops when told") {
 }
 
 }  // namespace
-}  // namespace kvstore::kv
+}  // namespace kvstore::kv::state_hash_test

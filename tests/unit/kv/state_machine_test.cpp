@@ -5,7 +5,7 @@
 #include "kv/commands/validate.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::state_machine_test {
 namespace {
 
 LogEntry noop(uint64_t term, uint64_t index) {
@@ -233,4 +233,4 @@ TEST_CASE("a version that is too old stops at a higher feature level and does no
   CHECK(StateMachine::open(&m.store, wire::kVersionMax).status().code() == Code::kCorrupt);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::state_machine_test

@@ -2,7 +2,7 @@
 // Method: one case per rule, on a machine over a store in memory, looking at results and content.
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::txn_test {
 
 TEST_CASE("a put creates a key with version 1 and the transaction's revision") {
   Machine m;
@@ -373,4 +373,4 @@ TEST_CASE("the longest key and the largest inline value are taken") {
   CHECK(m.item(key).value_bytes == kPartBytes);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::txn_test

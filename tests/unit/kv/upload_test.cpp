@@ -3,7 +3,7 @@
 // Method: one case per rule; the store's spaces are counted after each step.
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::upload_test {
 namespace {
 
 constexpr uint64_t kTwoParts = kPartBytes + 7;
@@ -244,4 +244,4 @@ TEST_CASE("open uploads are bounded") {
   CHECK(m.apply(upload_part(1u << 20, 0, 1)).code == Code::kOk);
 }
 
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::upload_test

@@ -9,7 +9,7 @@
 #include "kv/watch/watch_hub.hpp"
 #include "kv_testing.hpp"
 
-namespace kvstore::kv::test {
+namespace kvstore::kv::test::watch_test {
 namespace {
 
 struct Seen {
@@ -539,4 +539,4 @@ TEST_CASE("random watchers of random changes miss nothing and get nothing twice"
 }
 
 }  // namespace
-}  // namespace kvstore::kv::test
+}  // namespace kvstore::kv::test::watch_test

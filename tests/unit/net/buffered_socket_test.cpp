@@ -9,8 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-using namespace kvstore::net;
-
+namespace kvstore::net::buffered_socket_test {
 TEST_CASE("what was sent is released although something is always unsent") {
   int fds[2];
   REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) == 0);
@@ -37,3 +36,5 @@ TEST_CASE("what was sent is released although something is always unsent") {
   socket.close();
   ::close(fds[1]);
 }
+
+}  // namespace kvstore::net::buffered_socket_test

@@ -17,9 +17,7 @@
 #include "net/socket.hpp"
 #include "support/quiet_host.hpp"
 
-using namespace kvstore;
-using namespace kvstore::net;
-
+namespace kvstore::net::event_loop_test {
 namespace {
 
 const sdk::Host& host() {
@@ -194,3 +192,5 @@ TEST_CASE("a listener accepts, and says why it cannot listen") {
   CHECK(accepted.reaches(100));
   CHECK_THROWS_WITH_AS(listen(address.port()), doctest::Contains("in use"), sdk::Error);
 }
+
+}  // namespace kvstore::net::event_loop_test

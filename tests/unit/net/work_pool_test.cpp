@@ -7,8 +7,7 @@
 
 #include <doctest/doctest.h>
 
-using namespace kvstore::net;
-
+namespace kvstore::net::work_pool_test {
 namespace {
 
 class Task final : public Work {
@@ -80,3 +79,5 @@ TEST_CASE("stop() waits for what runs and drops the rest") {
   pool.submit(task([&] { ended.store(false); }));
   CHECK(ended.load());
 }
+
+}  // namespace kvstore::net::work_pool_test

@@ -13,7 +13,7 @@
 #include "unit/plugin/fake_engine.hpp"
 #include "unit/plugin/fake_host.hpp"
 
-using namespace kvstore;
+namespace kvstore::api_test {
 using plugin::Api;
 using plugin::ProxyOptions;
 using test::aborts;
@@ -343,3 +343,5 @@ TEST_CASE_FIXTURE(Fixture, "an engine that breaks its promises aborts") {
     engine.complete();
   }));
 }
+
+}  // namespace kvstore::api_test

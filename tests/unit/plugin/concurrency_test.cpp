@@ -15,8 +15,7 @@
 #include "unit/plugin/fake_log.hpp"
 #include "unit/plugin/fake_state.hpp"
 
-using namespace kvstore;
-
+namespace kvstore::concurrency_test {
 namespace {
 
 std::mutex g_mutex;
@@ -157,3 +156,5 @@ TEST_CASE("a state viewed and synced while it is written") {
   }
   test::g_fake_state = nullptr;
 }
+
+}  // namespace kvstore::concurrency_test

@@ -11,7 +11,7 @@
 #include "unit/plugin/fake_host.hpp"
 #include "unit/plugin/fake_log.hpp"
 
-using namespace kvstore;
+namespace kvstore::log_store_test {
 using plugin::LogStore;
 using plugin::ProxyOptions;
 using test::aborts;
@@ -229,3 +229,5 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured on the host's clock when it has m
   REQUIRE(seen.size() == 2);
   CHECK(seen[0] == doctest::Approx(1e-6));
 }
+
+}  // namespace kvstore::log_store_test

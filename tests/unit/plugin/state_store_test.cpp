@@ -12,7 +12,7 @@
 #include "unit/plugin/fake_host.hpp"
 #include "unit/plugin/fake_state.hpp"
 
-using namespace kvstore;
+namespace kvstore::state_store_test {
 using plugin::Iterator;
 using plugin::ProxyOptions;
 using plugin::Restore;
@@ -263,3 +263,5 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured when the host has metrics") {
                 R"(kvstore_plugin_call_seconds{interface="state",plugin="fake",call="view_get"})")
             .size() == 1);
 }
+
+}  // namespace kvstore::state_store_test

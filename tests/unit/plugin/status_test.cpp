@@ -8,8 +8,7 @@
 
 #include "plugin/slice.hpp"
 
-using namespace kvstore;
-
+namespace kvstore::status_test {
 TEST_CASE("a number that is no status is an internal error and is named") {
   CHECK(plugin::to_code(KVS_E_BUSY) == Code::kBusy);
   CHECK(plugin::to_code(7) == Code::kInternal);
@@ -56,3 +55,5 @@ TEST_CASE("an adopted buffer is released once, with its last copy") {
   buf.release = nullptr;
   CHECK(plugin::adopt(buf).view() == "ab");
 }
+
+}  // namespace kvstore::status_test

@@ -15,7 +15,7 @@
 #include "unit/plugin/fake_host.hpp"
 #include "unit/plugin/fake_transport.hpp"
 
-using namespace kvstore;
+namespace kvstore::transport_test {
 using plugin::ProxyOptions;
 using plugin::Transport;
 using plugin::TxMessage;
@@ -360,3 +360,5 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the host aborts") {
   }));
   CHECK(!aborts([&] { (void)t.send(2, KVS_LANE_LOG, two_messages(), &accepted); }));
 }
+
+}  // namespace kvstore::transport_test

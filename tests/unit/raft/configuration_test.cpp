@@ -4,7 +4,7 @@
 
 #include "node_fixture.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::configuration_test {
 
 namespace {
 
@@ -128,4 +128,4 @@ TEST_CASE("entry: the checksum covers term, index, kind and data") {
   CHECK_FALSE(changed([](Entry& e) { e.data = SharedBytes(std::string("dat")); }));
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::configuration_test

@@ -4,7 +4,7 @@
 
 #include "node_fixture.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::figure_2_test {
 
 using Type = MessageType;
 using Terms = std::vector<uint64_t>;
@@ -329,4 +329,4 @@ TEST_CASE("Figure 2, leaders: commits what a majority holds durably, of its own 
   CHECK(node.out.committed.size() == 3);
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::figure_2_test

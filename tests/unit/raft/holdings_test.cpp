@@ -4,7 +4,7 @@
 
 #include "node_fixture.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::holdings_test {
 
 using Type = MessageType;
 
@@ -185,4 +185,4 @@ TEST_CASE("a node knows for the leader's term that it is not counted") {
   CHECK_FALSE(node.node().reverted());
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::holdings_test

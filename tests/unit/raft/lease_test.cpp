@@ -6,7 +6,7 @@
 
 #include "node_fixture.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::lease_test {
 
 using Type = MessageType;
 
@@ -180,4 +180,4 @@ TEST_CASE("heartbeats bring back the token of an answer from before a confirmed 
   CHECK(node.sent(Type::kHeartbeat, 3)->token == 0);
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::lease_test

@@ -7,7 +7,7 @@
 #include "node_fixture.hpp"
 #include "raft/detail/random.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::raft_log_test {
 
 namespace {
 
@@ -175,4 +175,4 @@ TEST_CASE("raft log: random operations agree with a plain vector") {
   }
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::raft_log_test

@@ -10,7 +10,7 @@
 
 #include <doctest/doctest.h>
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::random_cluster_test {
 
 namespace {
 
@@ -35,4 +35,4 @@ TEST_CASE("random clusters stay safe and converge") {
   }
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::random_cluster_test

@@ -16,7 +16,7 @@
 #include "raft/detail/random.hpp"
 #include "raft/detail/write_tracker.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::robustness_test {
 
 using Type = MessageType;
 
@@ -496,4 +496,4 @@ TEST_CASE("inflight: counts, bytes and cumulative release") {
   CHECK(inflight.bytes() == 0);
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::robustness_test

@@ -5,7 +5,7 @@
 
 #include "node_fixture.hpp"
 
-namespace kvstore::raft::testing {
+namespace kvstore::raft::testing::thesis_test {
 
 using Type = MessageType;
 
@@ -352,4 +352,4 @@ TEST_CASE("thesis 10.2.1: appends leave before the leader's own write is durable
   CHECK(node.node().commit_index() == Index{2});
 }
 
-}  // namespace kvstore::raft::testing
+}  // namespace kvstore::raft::testing::thesis_test

@@ -10,9 +10,7 @@
 
 #include "support/temp_dir.hpp"
 
-using namespace kvstore;
-using namespace kvstore::node::runtime;
-
+namespace kvstore::node::runtime::ballast_test {
 namespace {
 
 constexpr uint64_t kReserve = 2 << 20;
@@ -50,3 +48,5 @@ TEST_CASE("there is no ballast without a reserve") {
   ballast.on_free_space(UINT64_MAX);
   CHECK(std::filesystem::is_empty(dir.path()));
 }
+
+}  // namespace kvstore::node::runtime::ballast_test

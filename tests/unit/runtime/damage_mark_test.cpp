@@ -6,7 +6,7 @@
 
 #include "server_fixture.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore::node::runtime::damage_mark_test {
 
 TEST_CASE("a marked directory is not trusted") {
   test::TempDir dir;
@@ -23,4 +23,4 @@ TEST_CASE("a disk that is gone cannot be marked, and nothing else happens") {
   CHECK(check_not_damaged("/nowhere/at/all").is_ok());
 }
 
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore::node::runtime::damage_mark_test

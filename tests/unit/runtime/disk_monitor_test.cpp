@@ -11,9 +11,7 @@
 
 #include "support/temp_dir.hpp"
 
-using namespace kvstore;
-using namespace kvstore::node::runtime;
-
+namespace kvstore::node::runtime::disk_monitor_test {
 TEST_CASE("a path that does not exist is named") {
   Result<uint64_t> none = free_bytes_of("/nowhere/at/all");
   REQUIRE_FALSE(none);
@@ -42,3 +40,5 @@ TEST_CASE("files count with their size, in folders too, and links do not") {
   std::ofstream(dir.path() + "/another") << "more";
   CHECK(used_bytes_of(dir.path()) == 100'004);
 }
+
+}  // namespace kvstore::node::runtime::disk_monitor_test

@@ -8,7 +8,7 @@
 #include "plugin/slice.hpp"
 #include "server_fixture.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::engine_test {
 namespace {
 
 constexpr size_t kMiB = 1 << 20;
@@ -567,4 +567,4 @@ TEST_CASE_FIXTURE(Fixture, "stop ends everything that is pending") {
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::engine_test

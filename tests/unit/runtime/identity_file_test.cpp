@@ -11,7 +11,7 @@
 
 #include "server_fixture.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore::node::runtime::identity_file_test {
 namespace {
 
 struct Fixture {
@@ -106,4 +106,4 @@ TEST_CASE("ids are random, not zero, and never provisional") {
 }
 
 }  // namespace
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore::node::runtime::identity_file_test

@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+namespace kvstore::peer_sessions_test {
 using kvstore::node::runtime::PeerSessions;
 
 TEST_CASE("events of an older session do not count") {
@@ -50,3 +51,5 @@ TEST_CASE("a peer has an address while a connection to it stands") {
   sessions.forget(7);
   CHECK(sessions.address_of(7).empty());
 }
+
+}  // namespace kvstore::peer_sessions_test

@@ -8,7 +8,7 @@
 #include "plugin/slice.hpp"
 #include "plugin_set.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore::node::runtime::recovery_test {
 namespace {
 
 struct Fixture {
@@ -131,4 +131,4 @@ TEST_CASE_FIXTURE(Fixture, "an emptied log under a state forgot its votes and is
 }
 
 }  // namespace
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore::node::runtime::recovery_test

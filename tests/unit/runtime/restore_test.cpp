@@ -16,7 +16,7 @@
 #include "runtime/restore_file.hpp"
 #include "server_fixture.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore::node::runtime::restore_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -267,4 +267,4 @@ TEST_CASE("stores with other data are not overwritten") {
   CHECK(s.message().find("the log already contains data") != std::string::npos);
 }
 
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore::node::runtime::restore_test

@@ -6,7 +6,7 @@
 
 #include "server_fixture.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::server_test {
 namespace {
 
 struct Trio {
@@ -153,4 +153,4 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::server_test

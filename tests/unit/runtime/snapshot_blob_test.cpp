@@ -11,7 +11,7 @@
 #include "support/memory_store.hpp"
 #include "wire/snapshot_file.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::snapshot_blob_test {
 namespace {
 
 struct File {
@@ -181,4 +181,4 @@ TEST_CASE_FIXTURE(Fixture, "the verb makes the state durable and the log short")
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::snapshot_blob_test

@@ -11,7 +11,7 @@
 #include "plugin/slice.hpp"
 #include "server_fixture.hpp"
 
-namespace kvstore::test {
+namespace kvstore::test::watch_test {
 namespace {
 
 // "3+k=v,4-k;" is a batch, "end -20 7" the end.
@@ -294,4 +294,4 @@ TEST_CASE("a watch on an empty joiner goes on through the snapshot that it insta
 }
 
 }  // namespace
-}  // namespace kvstore::test
+}  // namespace kvstore::test::watch_test

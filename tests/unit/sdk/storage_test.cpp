@@ -19,8 +19,8 @@
 
 #include "support/temp_dir.hpp"
 
+namespace kvstore::sdk::storage_test {
 namespace fs = std::filesystem;
-using namespace kvstore::sdk;  // NOLINT: a test of that namespace
 
 namespace {
 
@@ -281,3 +281,5 @@ TEST_CASE("an applied mark follows in index and never goes back in term") {
   CHECK(status({2, 5}, {1, 6}) == KVS_E_INVALID);
   CHECK(status({2, 5}, {2, 4}) == KVS_E_INVALID);
 }
+
+}  // namespace kvstore::sdk::storage_test

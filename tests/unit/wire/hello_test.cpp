@@ -9,7 +9,7 @@
 #include "wire/checked_frame.hpp"
 #include "wire/frame.hpp"
 
-namespace kvstore::wire::test {
+namespace kvstore::wire::test::hello_test {
 namespace {
 
 Hello sample() {
@@ -125,4 +125,4 @@ TEST_CASE("what is wrong is named") {
   CHECK(message(*encode_hello(nobody)) == "handshake: node id 0");
 }
 
-}  // namespace kvstore::wire::test
+}  // namespace kvstore::wire::test::hello_test

@@ -8,7 +8,7 @@
 #include "mutations.hpp"
 #include "wire/checked_frame.hpp"
 
-namespace kvstore::wire::test {
+namespace kvstore::wire::test::peer_codec_test {
 namespace {
 
 SharedBytes shared(const std::string& bytes) {
@@ -91,4 +91,4 @@ TEST_CASE("what is wrong is named") {
         "forwarded request: malformed or truncated");
 }
 
-}  // namespace kvstore::wire::test
+}  // namespace kvstore::wire::test::peer_codec_test

@@ -12,7 +12,7 @@
 #include "raft/configuration.hpp"
 #include "wire/frame.hpp"
 
-namespace kvstore::wire::test {
+namespace kvstore::wire::test::raft_codec_test {
 namespace {
 
 using namespace raft;  // NOLINT: the vocabulary of the messages
@@ -213,4 +213,4 @@ TEST_CASE("another kind of frame and unknown flags are refused") {
   CHECK(decode(bytes).status().message() == "raft message: flags 0x10 are unknown");
 }
 
-}  // namespace kvstore::wire::test
+}  // namespace kvstore::wire::test::raft_codec_test

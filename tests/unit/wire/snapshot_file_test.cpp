@@ -10,7 +10,7 @@
 #include "support/memory_store.hpp"
 #include "wire/snapshot_format.hpp"
 
-namespace kvstore::wire::test {
+namespace kvstore::wire::test::snapshot_file_test {
 namespace {
 
 using kvstore::test::MemoryData;
@@ -184,4 +184,4 @@ TEST_CASE("a reader's sink can end it") {
   CHECK(reader.finish().code() == Code::kNoSpace);
 }
 
-}  // namespace kvstore::wire::test
+}  // namespace kvstore::wire::test::snapshot_file_test

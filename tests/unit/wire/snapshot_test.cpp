@@ -12,7 +12,7 @@
 #include "wire/snapshot_format.hpp"
 #include "wire/snapshot_stream.hpp"
 
-namespace kvstore::wire::test {
+namespace kvstore::wire::test::snapshot_test {
 namespace {
 
 using kvstore::test::MemoryData;
@@ -358,4 +358,4 @@ TEST_CASE("an impossible snapshot header is refused by name") {
         "snapshot header: its last entry's term is above the sender's");
 }
 
-}  // namespace kvstore::wire::test
+}  // namespace kvstore::wire::test::snapshot_test
