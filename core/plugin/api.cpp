@@ -3,15 +3,14 @@
 #include <utility>
 
 #include "base/assert.hpp"
-#include "plugin/checked_api.hpp"
-#include "plugin/sinks.hpp"
+#include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 
 namespace kvstore::plugin {
 
 Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiOptions& options,
-                      const kvs_engine* engine, const ProxyOptions& proxy) {
+                      const kvs_engine* engine, const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr && engine != nullptr);
   kvs_api_options raw{};
   raw.struct_size = sizeof raw;
@@ -21,10 +20,12 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
   raw.config_json = to_slice(options.config_json);
   raw.engine = engine;
   CallError error;
-  OpenedApi opened;
-  kvs_status status = open_api(table, host, raw, proxy, &opened, error.raw());
+  kvs_api* api = nullptr;
+  const Contract contract(host, instance.plugin, "api");
+  kvs_status status =
+      open_instance(&table, host, raw, instance.checked, contract, &api, error.raw());
   if (status != KVS_OK) return error.status(status, "api.open");
-  return Api(opened.table, opened.api);
+  return Api(table, api);
 }
 
 Api::Api(Api&& other) noexcept

@@ -26,7 +26,7 @@ class Api {
  public:
   // `engine` must stay valid until stop() returns.
   static Result<Api> open(const kvs_api_api* table, const kvs_host* host, const ApiOptions& options,
-                          const kvs_engine* engine, const ProxyOptions& proxy);
+                          const kvs_engine* engine, const InstanceOptions& instance);
   Api() = default;
   Api(Api&& other) noexcept;
   Api& operator=(Api&& other) noexcept;

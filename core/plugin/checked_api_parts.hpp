@@ -9,12 +9,9 @@
 
 #include <kvstore/abi/api.h>
 
-#include "plugin/probe.hpp"
+#include "plugin/contract.hpp"
 
 namespace kvstore::plugin::checked_api {
-
-enum Call : size_t { kOpen, kStart, kStop, kBoundAddress, kCallCount };
-inline constexpr const char* kCallNames[kCallCount] = {"open", "start", "stop", "bound_address"};
 
 // The open handles of one type that were given to the plugin. [any-thread]
 template <typename T>
@@ -79,17 +76,11 @@ struct Blob {
 };
 
 struct CheckedApi {
-  CheckedApi(const kvs_api_api* t, const kvs_host* host, const ProxyOptions& options)
-      : table(t), probe(host, options, "api", kCallNames) {}
-
-  // Reports an engine call that violates the contract.
-  kvs_status misuse(kvs_error* err, const char* call, const std::string& what) const {
-    return probe.plugin_bug(err, call, what);
-  }
+  CheckedApi(const kvs_api_api* t, const Contract& c) : table(t), contract(c) {}
 
   const kvs_api_api* const table;
   kvs_api* inner = nullptr;
-  const Probe probe;
+  const Contract contract;
   const kvs_engine* host_engine = nullptr;
   kvs_engine engine{};               // the proxy's table, given to the plugin
   std::atomic<bool> running{false};  // between start() and the return of stop()

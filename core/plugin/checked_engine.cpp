@@ -17,7 +17,7 @@ const kvs_engine& host_of(const CheckedApi& api) {
   return *api.host_engine;
 }
 
-std::string call_form(const CheckedApi& api, const kvs_call* c) {
+std::string call_violation(const CheckedApi& api, const kvs_call* c) {
   if (!api.running) return "called before start() or after stop()";
   if (c == nullptr || c->struct_size < sizeof *c) return "without a complete kvs_call";
   for (const kvs_slice* s : {&c->request_id, &c->principal, &c->credential, &c->remote_address}) {
@@ -26,7 +26,7 @@ std::string call_form(const CheckedApi& api, const kvs_call* c) {
   return c->request_id.len > kRequestIdBytesMax ? "with a request_id above 128 bytes" : "";
 }
 
-std::string range_form(const kvs_range& r) {
+std::string range_violation(const kvs_range& r) {
   return valid_slice(&r.key) && valid_slice(&r.end) ? "" : "with a range that has a NULL slice";
 }
 
@@ -42,7 +42,7 @@ std::unique_ptr<Pending> take_completed(void* user, const kvs_result* r) {
 }
 
 // Forgets a call that will not complete.
-void take_back(Pending* call) {
+void cancel_pending(Pending* call) {
   KVS_ASSERT(pending_calls().remove(call));
   --call->api->pending;
   delete call;
@@ -63,16 +63,16 @@ kvs_status submit(CheckedApi& api, Pending made, Fn fn) {
   kvs_status status = fn(call);
   t_submitting = outer;
   KVS_ASSERT(known_status(status));
-  if (status != KVS_OK) take_back(call);
+  if (status != KVS_OK) cancel_pending(call);
   return status;
 }
 
 // ---- transactions
 
-std::string ops_form(const CheckedApi& api, const kvs_op* ops, uint32_t count) {
+std::string ops_violation(const CheckedApi& api, const kvs_op* ops, uint32_t count) {
   if (count > 0 && ops == nullptr) return "with operations that are NULL";
   for (uint32_t i = 0; i < count; ++i) {
-    if (std::string wrong = range_form(ops[i].range); !wrong.empty()) return wrong;
+    if (std::string violation = range_violation(ops[i].range); !violation.empty()) return violation;
     if (!valid_slice(&ops[i].value)) return "with a value that is NULL";
     if (ops[i].upload != nullptr && !api.uploads.has(ops[i].upload)) {
       return "with an upload that is not open";
@@ -81,15 +81,16 @@ std::string ops_form(const CheckedApi& api, const kvs_op* ops, uint32_t count) {
   return "";
 }
 
-std::string txn_form(const CheckedApi& api, const kvs_txn* t) {
+std::string txn_violation(const CheckedApi& api, const kvs_txn* t) {
   if (t == nullptr || t->struct_size < sizeof *t) return "without a complete kvs_txn";
   if (t->compare_count > 0 && t->compares == nullptr) return "with compares that are NULL";
   for (uint32_t i = 0; i < t->compare_count; ++i) {
-    if (std::string wrong = range_form(t->compares[i].range); !wrong.empty()) return wrong;
+    if (std::string violation = range_violation(t->compares[i].range); !violation.empty())
+      return violation;
     if (!valid_slice(&t->compares[i].value)) return "with a compare whose value is NULL";
   }
-  std::string wrong = ops_form(api, t->then_ops, t->then_count);
-  return wrong.empty() ? ops_form(api, t->else_ops, t->else_count) : wrong;
+  std::string violation = ops_violation(api, t->then_ops, t->then_count);
+  return violation.empty() ? ops_violation(api, t->else_ops, t->else_count) : violation;
 }
 
 // Returns a copy of the operations with the upload handles unwrapped.
@@ -104,17 +105,17 @@ std::vector<kvs_op> host_ops(const kvs_op* ops, uint32_t count) {
 kvs_status txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
                kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty()) wrong = txn_form(api, t);
-  if (wrong.empty() && done == nullptr) wrong = "without a completion";
-  if (!wrong.empty()) return api.misuse(err, "engine.txn", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty()) violation = txn_violation(api, t);
+  if (violation.empty() && done == nullptr) violation = "without a completion";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.txn", violation);
   std::vector<kvs_op> then_ops = host_ops(t->then_ops, t->then_count);
   std::vector<kvs_op> else_ops = host_ops(t->else_ops, t->else_count);
-  kvs_txn ours = *t;
-  ours.then_ops = then_ops.data();
-  ours.else_ops = else_ops.data();
+  kvs_txn proxied = *t;
+  proxied.then_ops = then_ops.data();
+  proxied.else_ops = else_ops.data();
   return submit(api, {&api, user, done, nullptr}, [&](Pending* call) {
-    return host_of(api).txn(host_of(api).ctx, c, &ours, complete, call, err);
+    return host_of(api).txn(host_of(api).ctx, c, &proxied, complete, call, err);
   });
 }
 
@@ -134,17 +135,18 @@ void complete_read(void* user, const kvs_result* r, kvs_reader* rd) noexcept {
 kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* o, kvs_read_done done,
                      void* user, kvs_reader** now, kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty() && (o == nullptr || o->struct_size < sizeof *o)) wrong = "without options";
-  if (wrong.empty() && (done == nullptr || now == nullptr))
-    wrong = "without a callback or an output pointer";
-  if (!wrong.empty()) return api.misuse(err, "engine.read_open", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && (o == nullptr || o->struct_size < sizeof *o))
+    violation = "without options";
+  if (violation.empty() && (done == nullptr || now == nullptr))
+    violation = "without a callback or an output pointer";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.read_open", violation);
   kvs_reader* ready = nullptr;
   *now = nullptr;
   kvs_status status = submit(api, {&api, user, nullptr, done}, [&](Pending* call) {
     kvs_status opened =
         host_of(api).read_open(host_of(api).ctx, c, o, complete_read, call, &ready, err);
-    if (opened == KVS_OK && ready != nullptr) take_back(call);
+    if (opened == KVS_OK && ready != nullptr) cancel_pending(call);
     return opened;
   });
   if (status == KVS_OK && ready != nullptr) *now = wrap_reader(api, ready);
@@ -159,8 +161,8 @@ Reader& reader_of(kvs_reader* r) {
 kvs_status read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
   Reader& reader = reader_of(r);
   if (revision == nullptr || reader.user.busy()) {
-    return reader.api->misuse(err, "engine.read_revision",
-                              "with NULL arguments, or on two threads at once");
+    return reader.api->contract.plugin_bug(err, "engine.read_revision",
+                                           "with NULL arguments, or on two threads at once");
   }
   Exclusive::Scope exclusive(reader.user);
   return host_of(*reader.api).read_revision(reader.inner, revision, err);
@@ -170,7 +172,8 @@ kvs_status get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sc
                kvs_error* err) noexcept {
   Reader& reader = reader_of(r);
   if (!valid_slice(key) || sink == nullptr || reader.user.busy()) {
-    return reader.api->misuse(err, "engine.get", "with NULL arguments, or on two threads at once");
+    return reader.api->contract.plugin_bug(err, "engine.get",
+                                           "with NULL arguments, or on two threads at once");
   }
   Exclusive::Scope exclusive(reader.user);
   return host_of(*reader.api).get(reader.inner, key, sink, sctx, err);
@@ -180,8 +183,10 @@ kvs_status scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t 
                 uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                 kvs_error* err) noexcept {
   Reader& reader = reader_of(r);
-  if (range == nullptr || !range_form(*range).empty() || sink == nullptr || reader.user.busy()) {
-    return reader.api->misuse(err, "engine.scan", "with NULL arguments, or on two threads at once");
+  if (range == nullptr || !range_violation(*range).empty() || sink == nullptr ||
+      reader.user.busy()) {
+    return reader.api->contract.plugin_bug(err, "engine.scan",
+                                           "with NULL arguments, or on two threads at once");
   }
   Exclusive::Scope exclusive(reader.user);
   return host_of(*reader.api)
@@ -192,8 +197,8 @@ kvs_status value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint
                       kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
   Reader& reader = reader_of(r);
   if (!valid_slice(key) || sink == nullptr || reader.user.busy()) {
-    return reader.api->misuse(err, "engine.value_read",
-                              "with NULL arguments, or on two threads at once");
+    return reader.api->contract.plugin_bug(err, "engine.value_read",
+                                           "with NULL arguments, or on two threads at once");
   }
   Exclusive::Scope exclusive(reader.user);
   return host_of(*reader.api).value_read(reader.inner, key, offset, bytes, sink, sctx, err);
@@ -210,9 +215,9 @@ void read_close(kvs_reader* r) noexcept {
 kvs_status upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes, kvs_upload** out,
                        kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty() && out == nullptr) wrong = "without an output pointer";
-  if (!wrong.empty()) return api.misuse(err, "engine.upload_open", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && out == nullptr) violation = "without an output pointer";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.upload_open", violation);
   kvs_upload* inner = nullptr;
   kvs_status status = host_of(api).upload_open(host_of(api).ctx, c, total_bytes, &inner, err);
   if (status != KVS_OK) return status;
@@ -226,7 +231,8 @@ kvs_status upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done done, vo
   Upload& upload = *reinterpret_cast<Upload*>(u);
   CheckedApi& api = *upload.api;
   if (!valid_slice(chunk) || done == nullptr || !api.running) {
-    return api.misuse(err, "engine.upload_write", "with NULL arguments, or after stop()");
+    return api.contract.plugin_bug(err, "engine.upload_write",
+                                   "with NULL arguments, or after stop()");
   }
   return submit(api, {&api, user, done, nullptr}, [&](Pending* call) {
     return host_of(api).upload_write(upload.inner, chunk, complete, call, err);
@@ -270,12 +276,13 @@ void deliver(void* user, kvs_status status, const kvs_event* e, uint32_t n,
 kvs_status watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o, kvs_watch_fn fn,
                       void* user, kvs_watch** out, kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty() && (o == nullptr || o->struct_size < sizeof *o)) wrong = "without options";
-  if (wrong.empty()) wrong = range_form(o->range);
-  if (wrong.empty() && (fn == nullptr || out == nullptr))
-    wrong = "without a callback or an output pointer";
-  if (!wrong.empty()) return api.misuse(err, "engine.watch_open", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && (o == nullptr || o->struct_size < sizeof *o))
+    violation = "without options";
+  if (violation.empty()) violation = range_violation(o->range);
+  if (violation.empty() && (fn == nullptr || out == nullptr))
+    violation = "without a callback or an output pointer";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.watch_open", violation);
   auto* watch = new Watch;
   watch->api = &api;
   watch->fn = fn;
@@ -316,10 +323,11 @@ void watch_close(kvs_watch* w) noexcept {
 kvs_status control(void* ctx, const kvs_call* c, const char* verb, const kvs_slice* json,
                    kvs_done done, void* user, kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty() && (verb == nullptr || !valid_slice(json))) wrong = "without verb or document";
-  if (wrong.empty() && done == nullptr) wrong = "without a completion";
-  if (!wrong.empty()) return api.misuse(err, "engine.control", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && (verb == nullptr || !valid_slice(json)))
+    violation = "without verb or document";
+  if (violation.empty() && done == nullptr) violation = "without a completion";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.control", violation);
   return submit(api, {&api, user, done, nullptr}, [&](Pending* call) {
     return host_of(api).control(host_of(api).ctx, c, verb, json, complete, call, err);
   });
@@ -328,9 +336,9 @@ kvs_status control(void* ctx, const kvs_call* c, const char* verb, const kvs_sli
 kvs_status blob_open(void* ctx, const kvs_call* c, const char* what, kvs_blob** out,
                      kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  std::string wrong = call_form(api, c);
-  if (wrong.empty() && (what == nullptr || out == nullptr)) wrong = "with NULL arguments";
-  if (!wrong.empty()) return api.misuse(err, "engine.blob_open", wrong);
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && (what == nullptr || out == nullptr)) violation = "with NULL arguments";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.blob_open", violation);
   kvs_blob* inner = nullptr;
   kvs_status status = host_of(api).blob_open(host_of(api).ctx, c, what, &inner, err);
   if (status != KVS_OK) return status;
@@ -343,7 +351,8 @@ kvs_status blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink, void*
                      kvs_error* err) noexcept {
   Blob& blob = *reinterpret_cast<Blob*>(b);
   if (sink == nullptr || blob.user.busy()) {
-    return blob.api->misuse(err, "engine.blob_read", "without a sink, or on two threads at once");
+    return blob.api->contract.plugin_bug(err, "engine.blob_read",
+                                         "without a sink, or on two threads at once");
   }
   Exclusive::Scope exclusive(blob.user);
   return host_of(*blob.api).blob_read(blob.inner, bytes_max, sink, sctx, err);
@@ -358,8 +367,8 @@ void blob_close(kvs_blob* b) noexcept {
 kvs_status metrics(void* ctx, kvs_slice_sink text, void* sctx) noexcept {
   CheckedApi& api = api_of(ctx);
   if (text == nullptr || !api.running) {
-    return api.misuse(nullptr, "engine.metrics",
-                      "without a sink, or before start() or after stop()");
+    return api.contract.plugin_bug(nullptr, "engine.metrics",
+                                   "without a sink, or before start() or after stop()");
   }
   return host_of(api).metrics(host_of(api).ctx, text, sctx);
 }
@@ -372,7 +381,7 @@ const void* get_extension(void* ctx, const char* id) noexcept {
 void calls_end(void* ctx) noexcept {
   CheckedApi& api = api_of(ctx);
   if (!api.running) {
-    api.misuse(nullptr, "engine.calls_end", "called before start() or after stop()");
+    api.contract.plugin_bug(nullptr, "engine.calls_end", "called before start() or after stop()");
   } else {
     host_of(api).calls_end(host_of(api).ctx);
   }

@@ -15,7 +15,7 @@ namespace {
 struct Directory {
   std::mutex mutex;
   uint64_t next = 1;
-  std::map<uint64_t, Tickets*> living;
+  std::map<uint64_t, Tickets*> open;
 };
 
 Directory& directory() {
@@ -30,8 +30,8 @@ template <typename Fn>
 void with_tickets(void* ticket, const char* call, Fn fn) {
   Directory& all = directory();
   std::lock_guard lock(all.mutex);
-  auto it = all.living.find(reinterpret_cast<uint64_t>(ticket) >> kNumberShift);
-  if (it == all.living.end()) {
+  auto it = all.open.find(reinterpret_cast<uint64_t>(ticket) >> kNumberShift);
+  if (it == all.open.end()) {
     KVS_LOG(kError, "plugin", "PLUGIN_BUG: transport.{} called for an object of a closed transport",
             call);
     return;
@@ -47,13 +47,13 @@ Tickets::Tickets(CheckedTransport* transport)
     : transport_(transport), number_([this] {
         std::lock_guard lock(directory().mutex);
         uint64_t number = directory().next++;
-        directory().living[number] = this;
+        directory().open[number] = this;
         return number;
       }()) {}
 
 Tickets::~Tickets() {
   std::lock_guard lock(directory().mutex);
-  directory().living.erase(number_);
+  directory().open.erase(number_);
 }
 
 void* Tickets::next_ticket() {
@@ -61,7 +61,7 @@ void* Tickets::next_ticket() {
 }
 
 void Tickets::report(const char* call, const char* what) {
-  (void)transport_->probe.plugin_bug(nullptr, call, what);
+  (void)transport_->contract.plugin_bug(nullptr, call, what);
 }
 
 void* Tickets::issue_message(void* owner, void (*release)(void*) KVS_NOEXCEPT) {
@@ -145,15 +145,15 @@ CheckedTransport& transport_of(void* ctx) {
 
 // Reports a plugin bug and returns false if events are not allowed now.
 bool event_is_legal(const CheckedTransport& t, const char* event) {
-  std::string wrong;
-  if (!t.running) wrong = "called before start() or after stop()";
-  if (t_sending == &t) wrong = "called inside send()";
-  if (wrong.empty()) return true;
-  (void)t.probe.plugin_bug(nullptr, event, wrong);
+  std::string violation;
+  if (!t.running) violation = "called before start() or after stop()";
+  if (t_sending == &t) violation = "called inside send()";
+  if (violation.empty()) return true;
+  (void)t.contract.plugin_bug(nullptr, event, violation);
   return false;
 }
 
-std::string message_form(const CheckedTransport& t, const kvs_rx_message& m) {
+std::string message_violation(const CheckedTransport& t, const kvs_rx_message& m) {
   if (m.from == 0) return "delivered a message from node 0";
   if (m.lane >= KVS_LANE_COUNT) return "delivered a message on an unknown lane";
   if (m.payload.data == nullptr && m.payload.len != 0)
@@ -169,15 +169,15 @@ void drop(const kvs_rx_message& m) {
 void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
   CheckedTransport& t = transport_of(ctx);
   if (n == 0 || m == nullptr) {
-    (void)t.probe.plugin_bug(nullptr, "on_messages", "delivered no message");
+    (void)t.contract.plugin_bug(nullptr, "on_messages", "delivered no message");
     return;
   }
   const bool legal = event_is_legal(t, "on_messages");
   std::vector<kvs_rx_message> good;
   for (const kvs_rx_message& one : std::span(m, n)) {
-    std::string wrong = message_form(t, one);
-    if (!wrong.empty()) (void)t.probe.plugin_bug(nullptr, "on_messages", wrong);
-    if (legal && wrong.empty()) {
+    std::string violation = message_violation(t, one);
+    if (!violation.empty()) (void)t.contract.plugin_bug(nullptr, "on_messages", violation);
+    if (legal && violation.empty()) {
       good.push_back(one);
     } else {
       drop(one);
@@ -192,14 +192,15 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   if (!event_is_legal(t, "on_peer")) return;
   bool known = e != nullptr && e->kind >= KVS_PEER_CONNECTED && e->kind <= KVS_PEER_REJECTED;
   if (!known || e->peer == 0 || !valid_slice(&e->message) || e->lane >= KVS_LANE_COUNT) {
-    (void)t.probe.plugin_bug(nullptr, "on_peer", "reported a malformed event");
+    (void)t.contract.plugin_bug(nullptr, "on_peer", "reported a malformed event");
     return;
   }
   if (e->kind == KVS_PEER_CONNECTED) {
     std::lock_guard lock(t.mutex);
     uint64_t& newest = t.sessions[e->peer];
     if (e->session <= newest) {
-      (void)t.probe.plugin_bug(nullptr, "on_peer", "a new session does not have a higher number");
+      (void)t.contract.plugin_bug(nullptr, "on_peer",
+                                  "a new session does not have a higher number");
     }
     newest = std::max(newest, e->session);
   }
@@ -210,13 +211,13 @@ kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer, kvs_error*
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_hello")) return KVS_E_CLOSED;
   if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1) {
-    return t.probe.plugin_bug(err, "on_hello", "called with malformed arguments");
+    return t.contract.plugin_bug(err, "on_hello", "called with malformed arguments");
   }
   if (h->remote.len > kHelloBytesMax) {
-    return t.probe.plugin_bug(err, "on_hello", "delivered a handshake above 4 KiB");
+    return t.contract.plugin_bug(err, "on_hello", "delivered a handshake above 4 KiB");
   }
   if (h->incoming == 0 && (h->dialed == 0 || *peer != h->dialed)) {
-    return t.probe.plugin_bug(err, "on_hello", "does not say which peer was dialled");
+    return t.contract.plugin_bug(err, "on_hello", "does not say which peer was dialled");
   }
   kvs_status status = t.host_events->on_hello(t.host_events->ctx, h, peer, err);
   if (status == KVS_OK) KVS_ASSERT(*peer != 0 && (h->incoming == 1 || *peer == h->dialed));
@@ -227,7 +228,7 @@ kvs_status rx_write(void* ctx, const kvs_slice* chunk) noexcept {
   std::shared_ptr<RxTicket> stream = Tickets::stream(ctx, "rx_stream.write", false);
   if (stream == nullptr) return KVS_E_INTERNAL;
   if (!valid_slice(chunk)) {
-    return stream->transport->probe.plugin_bug(nullptr, "rx_stream.write", "wrote a NULL chunk");
+    return stream->transport->contract.plugin_bug(nullptr, "rx_stream.write", "wrote a NULL chunk");
   }
   return stream->host.write(stream->host.ctx, chunk);
 }
@@ -246,7 +247,7 @@ kvs_status on_stream(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out)
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_stream")) return KVS_E_CLOSED;
   if (info == nullptr || out == nullptr || info->from == 0 || !valid_slice(&info->header)) {
-    return t.probe.plugin_bug(nullptr, "on_stream", "offered a malformed stream");
+    return t.contract.plugin_bug(nullptr, "on_stream", "offered a malformed stream");
   }
   kvs_rx_stream host{};
   kvs_status status = t.host_events->on_stream(t.host_events->ctx, info, &host);

@@ -1,19 +1,14 @@
-#include "plugin/checked_log.hpp"
-
+// The checking proxy for kvstore.log/1.
 #include <algorithm>
 #include <memory>
 #include <mutex>
 #include <string>
 
-#include "plugin/probe.hpp"
+#include "plugin/open.hpp"
 
 namespace kvstore::plugin {
 namespace checked_log {
 namespace {
-
-enum Call : size_t { kOpen, kWrite, kCompact, kReset, kState, kRead, kTerm, kStats, kCallCount };
-constexpr const char* kCallNames[kCallCount] = {"open",  "write", "compact", "reset",
-                                                "state", "read",  "term",    "stats"};
 
 // The expected state of the log, maintained by the writers. `changes` is odd while a writer is
 // inside the plugin. A reader uses it to detect an overlapping write, the only case in which it may
@@ -27,17 +22,15 @@ struct Mirror {
 };
 
 struct CheckedLog {
-  CheckedLog(const kvs_log_api* t, const kvs_host* host, const ProxyOptions& options)
-      : table(t), probe(host, options, "log", kCallNames) {}
+  CheckedLog(const kvs_log_api* t, const Contract& c) : table(t), contract(c) {}
 
   const kvs_log_api* const table;
   kvs_log* inner = nullptr;
-  const Probe probe;
-  Exclusive writer;
+  const Contract contract;
   std::mutex mutex;  // guards mirror; a leaf lock, never held across a plugin call
   Mirror mirror;
 
-  Mirror picture() {
+  Mirror expected() {
     std::lock_guard lock(mutex);
     return mirror;
   }
@@ -52,30 +45,12 @@ bool same(const kvs_log_id& a, const kvs_log_id& b) {
   return a.term == b.term && a.index == b.index;
 }
 
-// Checks common to all calls.
-kvs_status outcome(const CheckedLog& log, Call call, kvs_status status, kvs_error* err) {
-  if (!log.probe.checked()) return status;
-  const char* name = kCallNames[call];
-  if (!known_status(status)) {
-    return log.probe.plugin_bug(
-        err, name, "returned status " + std::to_string(status) + ", which is not in the ABI");
-  }
-  if (std::string wrong = error_form(err); !wrong.empty()) {
-    return log.probe.plugin_bug(nullptr, name, wrong);
-  }
-  return status;
-}
-
-std::string id_text(const kvs_log_id& id) {
-  return '(' + std::to_string(id.term) + ", " + std::to_string(id.index) + ')';
-}
-
 // ---- writers
 
 // Brackets a writer's call into the plugin and checks its result.
 class WriterCall {
  public:
-  WriterCall(CheckedLog& log, Call call) : log_(log), call_(call), exclusive_(log.writer) {
+  WriterCall(CheckedLog& log, const char* call) : log_(log), call_(call) {
     std::lock_guard lock(log_.mutex);
     ++log_.mirror.changes;
   }
@@ -87,14 +62,13 @@ class WriterCall {
   // On success, `update` applies the write to the mirror.
   template <typename Update>
   kvs_status finish(kvs_status status, kvs_error* err, Update update) {
-    status = outcome(log_, call_, status, err);
-    if (!log_.probe.checked()) return status;
-    if (status == KVS_OK && !log_.picture().known) {
-      return log_.probe.plugin_bug(err, kCallNames[call_],
-                                   "succeeded after an environment error: the failure must latch");
+    status = log_.contract.check_status(call_, status, err);
+    if (status == KVS_OK && !log_.expected().known) {
+      return log_.contract.plugin_bug(
+          err, call_, "succeeded after an environment error: the failure must latch");
     }
     if (status == KVS_E_INVALID) {
-      return log_.probe.plugin_bug(err, kCallNames[call_], "refused a valid request as INVALID");
+      return log_.contract.plugin_bug(err, call_, "refused a valid request as INVALID");
     }
     std::lock_guard lock(log_.mutex);
     if (status == KVS_OK) update(log_.mirror);
@@ -104,8 +78,7 @@ class WriterCall {
 
  private:
   CheckedLog& log_;
-  const Call call_;
-  Exclusive::Scope exclusive_;
+  const char* const call_;
 };
 
 // Asserts the preconditions of log.write, which the host must meet.
@@ -137,23 +110,18 @@ void assert_valid_write(const Mirror& now, const kvs_log_write& w) {
 
 kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
-  WriterCall call(log, kWrite);
+  WriterCall call(log, "write");
   KVS_ASSERT(w != nullptr);
-  if (log.probe.checked()) assert_valid_write(log.picture(), *w);
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kWrite);
-    status = log.table->write(log.inner, w, err);
-  }
+  assert_valid_write(log.expected(), *w);
+  kvs_status status = log.table->write(log.inner, w, err);
   kvs_log_id truncated{};
-  if (status == KVS_OK && log.probe.checked() && (w->flags & KVS_LOG_TRUNCATE) != 0 &&
-      w->entry_count == 0) {
+  if (status == KVS_OK && (w->flags & KVS_LOG_TRUNCATE) != 0 && w->entry_count == 0) {
     // The mirror does not know the term of an older entry: ask for it.
     truncated.index = w->truncate_from - 1;
     status = log.table->term(log.inner, truncated.index, &truncated.term, err);
     if (status != KVS_OK) {
-      return log.probe.plugin_bug(err, "write",
-                                  "the new last entry after a truncation has no term");
+      return log.contract.plugin_bug(err, "write",
+                                     "the new last entry after a truncation has no term");
     }
   }
   return call.finish(status, err, [&](Mirror& m) {
@@ -167,17 +135,11 @@ kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexce
 
 kvs_status compact(kvs_log* handle, const kvs_log_id* upto, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
-  WriterCall call(log, kCompact);
+  WriterCall call(log, "compact");
   KVS_ASSERT(upto != nullptr);
-  if (log.probe.checked()) {
-    const Mirror now = log.picture();
-    KVS_ASSERT(!now.known || upto->index <= now.last.index);
-  }
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kCompact);
-    status = log.table->compact(log.inner, upto, err);
-  }
+  const Mirror now = log.expected();
+  KVS_ASSERT(!now.known || upto->index <= now.last.index);
+  kvs_status status = log.table->compact(log.inner, upto, err);
   return call.finish(status, err, [&](Mirror& m) {
     if (upto->index > m.base.index) m.base = *upto;
   });
@@ -185,58 +147,39 @@ kvs_status compact(kvs_log* handle, const kvs_log_id* upto, kvs_error* err) noex
 
 kvs_status reset(kvs_log* handle, const kvs_log_id* base, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
-  WriterCall call(log, kReset);
+  WriterCall call(log, "reset");
   KVS_ASSERT(base != nullptr);
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kReset);
-    status = log.table->reset(log.inner, base, err);
-  }
+  kvs_status status = log.table->reset(log.inner, base, err);
   return call.finish(status, err, [&](Mirror& m) { m.base = m.last = *base; });
 }
 
 // ---- readers
 
 // True when no writer was inside the plugin at any time since `before` was taken.
-bool undisturbed(CheckedLog& log, const Mirror& before) {
-  return before.known && before.changes % 2 == 0 && log.picture().changes == before.changes;
-}
-
-std::string state_form(const kvs_log_state& s) {
-  if (s.struct_size != sizeof s) return "changed struct_size of the caller's state";
-  if (s.last.index < s.base.index || s.last.term < s.base.term) {
-    return "last " + id_text(s.last) + " lies before base " + id_text(s.base);
-  }
-  if (s.last.index == s.base.index && s.last.term != s.base.term) {
-    return "the log is empty but last " + id_text(s.last) + " is not base " + id_text(s.base);
-  }
-  return "";
+bool no_write_since(CheckedLog& log, const Mirror& before) {
+  return before.known && before.changes % 2 == 0 && log.expected().changes == before.changes;
 }
 
 kvs_status state(kvs_log* handle, kvs_log_state* out, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
   KVS_ASSERT(out != nullptr && out->struct_size == sizeof *out);
-  const Mirror before = log.picture();
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kState);
-    status = log.table->state(log.inner, out, err);
+  const Mirror before = log.expected();
+  kvs_status status = log.table->state(log.inner, out, err);
+  status = log.contract.check_status("state", status, err);
+  if (status != KVS_OK) return status;
+  if (std::string violation = log_state_violation(*out); !violation.empty()) {
+    return log.contract.plugin_bug(err, "state", violation);
   }
-  status = outcome(log, kState, status, err);
-  if (status != KVS_OK || !log.probe.checked()) return status;
-  if (std::string wrong = state_form(*out); !wrong.empty()) {
-    return log.probe.plugin_bug(err, "state", wrong);
-  }
-  if (!undisturbed(log, before)) return status;
+  if (!no_write_since(log, before)) return status;
   if (!same(out->base, before.base) || !same(out->last, before.last)) {
-    return log.probe.plugin_bug(err, "state",
-                                "reports " + id_text(out->base) + ".." + id_text(out->last) +
-                                    ", expected " + id_text(before.base) + ".." +
-                                    id_text(before.last));
+    return log.contract.plugin_bug(err, "state",
+                                   "reports " + id_text(out->base) + ".." + id_text(out->last) +
+                                       ", expected " + id_text(before.base) + ".." +
+                                       id_text(before.last));
   }
   if (out->hard.term != before.hard.term || out->hard.voted_for != before.hard.voted_for) {
-    return log.probe.plugin_bug(err, "state",
-                                "reports a hard state that differs from the one written");
+    return log.contract.plugin_bug(err, "state",
+                                   "reports a hard state that differs from the one written");
   }
   return status;
 }
@@ -252,10 +195,10 @@ struct ReadCheck {
   uint64_t bytes = 0;
   uint64_t term = 0;
   kvs_status stopped = KVS_OK;
-  std::string wrong;
+  std::string violation;
 };
 
-std::string entry_form(const ReadCheck& check, const kvs_entry* e) {
+std::string entry_violation(const ReadCheck& check, const kvs_entry* e) {
   if (check.stopped != KVS_OK) return "called the sink again after it had stopped the read";
   if (e == nullptr || !valid_slice(&e->data)) return "delivered an entry without data";
   if (e->id.index != check.first + check.count) {
@@ -272,8 +215,8 @@ std::string entry_form(const ReadCheck& check, const kvs_entry* e) {
 
 kvs_status check_entry(void* ctx, const kvs_entry* e) noexcept {
   ReadCheck& check = *static_cast<ReadCheck*>(ctx);
-  if (check.wrong.empty()) check.wrong = entry_form(check, e);
-  if (!check.wrong.empty()) return KVS_E_INTERNAL;
+  if (check.violation.empty()) check.violation = entry_violation(check, e);
+  if (!check.violation.empty()) return KVS_E_INTERNAL;
   ++check.count;
   check.bytes += e->data.len;
   check.term = e->id.term;
@@ -281,8 +224,8 @@ kvs_status check_entry(void* ctx, const kvs_entry* e) noexcept {
   return check.stopped;
 }
 
-std::string read_outcome(const ReadCheck& check, kvs_status status, const Mirror* exact) {
-  if (!check.wrong.empty()) return check.wrong;
+std::string read_violation(const ReadCheck& check, kvs_status status, const Mirror* exact) {
+  if (!check.violation.empty()) return check.violation;
   if (check.stopped != KVS_OK) {
     return status == check.stopped ? "" : "did not return the status with which the sink stopped";
   }
@@ -306,23 +249,17 @@ kvs_status read(kvs_log* handle, uint64_t first, uint64_t max_count, uint64_t ma
                 kvs_entry_sink sink, void* ctx, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
   KVS_ASSERT(sink != nullptr && max_count > 0);
-  if (!log.probe.checked()) {
-    Probe::Timer timer(log.probe, kRead);
-    return log.table->read(log.inner, first, max_count, max_bytes, sink, ctx, err);
-  }
-  const Mirror before = log.picture();
+  const Mirror before = log.expected();
   ReadCheck check{sink, ctx, first, max_count, max_bytes, 0, 0, 0, KVS_OK, ""};
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kRead);
-    status = log.table->read(log.inner, first, max_count, max_bytes, check_entry, &check, err);
-  }
-  if (check.stopped == KVS_OK) status = outcome(log, kRead, status, err);
-  std::string wrong = read_outcome(check, status, undisturbed(log, before) ? &before : nullptr);
-  return wrong.empty() ? status : log.probe.plugin_bug(err, "read", wrong);
+  kvs_status status =
+      log.table->read(log.inner, first, max_count, max_bytes, check_entry, &check, err);
+  if (check.stopped == KVS_OK) status = log.contract.check_status("read", status, err);
+  std::string violation =
+      read_violation(check, status, no_write_since(log, before) ? &before : nullptr);
+  return violation.empty() ? status : log.contract.plugin_bug(err, "read", violation);
 }
 
-std::string term_outcome(const Mirror& exact, uint64_t index, kvs_status status, uint64_t term) {
+std::string term_violation(const Mirror& exact, uint64_t index, kvs_status status, uint64_t term) {
   bool inside = index >= exact.base.index && index <= exact.last.index;
   if (status == KVS_OK && !inside) return "returned a term for an entry that is not in the log";
   if (status == KVS_E_COMPACTED && index >= exact.base.index)
@@ -337,30 +274,24 @@ std::string term_outcome(const Mirror& exact, uint64_t index, kvs_status status,
 kvs_status term(kvs_log* handle, uint64_t index, uint64_t* out, kvs_error* err) noexcept {
   CheckedLog& log = *self(handle);
   KVS_ASSERT(out != nullptr);
-  const Mirror before = log.picture();
-  kvs_status status;
-  {
-    Probe::Timer timer(log.probe, kTerm);
-    status = log.table->term(log.inner, index, out, err);
-  }
-  status = outcome(log, kTerm, status, err);
-  if (!log.probe.checked() || !undisturbed(log, before)) return status;
-  std::string wrong = term_outcome(before, index, status, *out);
-  return wrong.empty() ? status : log.probe.plugin_bug(err, "term", wrong);
+  const Mirror before = log.expected();
+  kvs_status status = log.table->term(log.inner, index, out, err);
+  status = log.contract.check_status("term", status, err);
+  if (!no_write_since(log, before)) return status;
+  std::string violation = term_violation(before, index, status, *out);
+  return violation.empty() ? status : log.contract.plugin_bug(err, "term", violation);
 }
 
 kvs_status stats(kvs_log* handle, kvs_slice_sink sink, void* ctx) noexcept {
   CheckedLog& log = *self(handle);
   KVS_ASSERT(sink != nullptr);
-  Probe::Timer timer(log.probe, kStats);
-  return outcome(log, kStats, log.table->stats(log.inner, sink, ctx), nullptr);
+  return log.contract.check_status("stats", log.table->stats(log.inner, sink, ctx), nullptr);
 }
 
 // ---- instance
 
 void close(kvs_log* handle) noexcept {
   std::unique_ptr<CheckedLog> log(self(handle));
-  KVS_ASSERT(!log->writer.busy());
   log->table->close(log->inner);
 }
 
@@ -370,33 +301,19 @@ const void* get_extension(kvs_log* handle, const char* id) noexcept {
   return log.table->get_extension(log.inner, id);
 }
 
-// Use open_log() instead: this function cannot know which plugin to open.
-kvs_status refuse_open(const kvs_host*, const kvs_storage_options*, kvs_log**,
-                       kvs_error*) noexcept {
-  return KVS_E_UNSUPPORTED;
-}
-
-constexpr kvs_log_api kLogTable = {sizeof(kvs_log_api),
-                                   0,
-                                   refuse_open,
-                                   close,
-                                   get_extension,
-                                   write,
-                                   compact,
-                                   reset,
-                                   state,
-                                   read,
-                                   term,
-                                   stats};
+constexpr kvs_log_api kLogTable = {
+    sizeof(kvs_log_api), 0,
+    /*open=*/nullptr,    close, get_extension, write, compact, reset, state, read, term, stats};
 
 kvs_status check_opened(CheckedLog& log, kvs_error* err) {
-  if (log.inner == nullptr) return log.probe.plugin_bug(err, "open", "succeeded without a handle");
+  if (log.inner == nullptr)
+    return log.contract.plugin_bug(err, "open", "succeeded without a handle");
   kvs_log_state found{};
   found.struct_size = sizeof found;
   kvs_status status = log.table->state(log.inner, &found, err);
   if (status == KVS_OK) {
-    if (std::string wrong = state_form(found); !wrong.empty()) {
-      status = log.probe.plugin_bug(err, "state", wrong);
+    if (std::string violation = log_state_violation(found); !violation.empty()) {
+      status = log.contract.plugin_bug(err, "state", violation);
     }
   }
   if (status != KVS_OK) {
@@ -410,22 +327,17 @@ kvs_status check_opened(CheckedLog& log, kvs_error* err) {
 }  // namespace
 }  // namespace checked_log
 
-kvs_status open_log(const kvs_log_api* table, const kvs_host* host,
-                    const kvs_storage_options& options, const ProxyOptions& proxy, OpenedLog* out,
-                    kvs_error* err) {
+kvs_status open_checked(const kvs_log_api** table, const kvs_host* host,
+                        const kvs_storage_options& options, const Contract& contract, kvs_log** out,
+                        kvs_error* err) {
   using namespace checked_log;
-  *out = {table, nullptr};
-  if (!Probe::wanted(host, proxy)) return table->open(host, &options, &out->log, err);
-  auto log = std::make_unique<CheckedLog>(table, host, proxy);
-  kvs_status status;
-  {
-    Probe::Timer timer(log->probe, kOpen);
-    status = table->open(host, &options, &log->inner, err);
-  }
-  status = outcome(*log, kOpen, status, err);
+  auto log = std::make_unique<CheckedLog>(*table, contract);
+  kvs_status status = (*table)->open(host, &options, &log->inner, err);
+  status = contract.check_status("open", status, err);
   if (status == KVS_OK) status = check_opened(*log, err);
   if (status != KVS_OK) return status;
-  *out = {&kLogTable, reinterpret_cast<kvs_log*>(log.release())};
+  *table = &kLogTable;
+  *out = reinterpret_cast<kvs_log*>(log.release());
   return KVS_OK;
 }
 

@@ -1,35 +1,22 @@
-#include "plugin/checked_state.hpp"
-
+// The checking proxy for kvstore.state/1.
 #include <memory>
 #include <mutex>
 #include <string>
 
 #include "plugin/checked_state_parts.hpp"
-#include "plugin/probe.hpp"
+#include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 
 namespace kvstore::plugin {
 namespace checked_state {
 
-// Checks common to all calls.
-kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err) {
-  if (!probe.checked()) return status;
-  if (!known_status(status)) {
-    return probe.plugin_bug(
-        err, kCallNames[call],
-        "returned status " + std::to_string(status) + ", which is not in the ABI");
-  }
-  if (std::string wrong = error_form(err); !wrong.empty()) {
-    return probe.plugin_bug(nullptr, kCallNames[call], wrong);
-  }
+kvs_status check_result(const Contract& contract, const char* call, kvs_status status,
+                        kvs_error* err) {
+  status = contract.check_status(call, status, err);
   if (status == KVS_E_INVALID) {
-    return probe.plugin_bug(err, kCallNames[call], "refused a valid request as INVALID");
+    return contract.plugin_bug(err, call, "refused a valid request as INVALID");
   }
   return status;
-}
-
-std::string id_text(const kvs_log_id& id) {
-  return '(' + std::to_string(id.term) + ", " + std::to_string(id.index) + ')';
 }
 
 kvs_status ignore_slice(void*, const kvs_slice*) noexcept {
@@ -55,22 +42,19 @@ void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
 
 // Runs one write and tracks the applied marks. `at` is the mark after success.
 template <typename Fn>
-kvs_status run_writer(CheckedState& state, Call call, const kvs_log_id& at, kvs_error* err, Fn fn) {
+kvs_status run_writer(CheckedState& state, const char* call, const kvs_log_id& at, kvs_error* err,
+                      Fn fn) {
   bool was_known;
   {
     std::lock_guard lock(state.mutex);
     was_known = state.known;
     state.pending = at;
   }
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, call);
-    status = fn();
-  }
-  status = outcome(state.probe, call, status, err);
-  if (state.probe.checked() && status == KVS_OK && !was_known) {
-    status = state.probe.plugin_bug(err, kCallNames[call],
-                                    "succeeded after an environment error: the failure must latch");
+  kvs_status status = fn();
+  status = check_result(state.contract, call, status, err);
+  if (status == KVS_OK && !was_known) {
+    status = state.contract.plugin_bug(
+        err, call, "succeeded after an environment error: the failure must latch");
   }
   std::lock_guard lock(state.mutex);
   if (status == KVS_OK) state.applied = at;
@@ -84,10 +68,9 @@ kvs_status run_writer(CheckedState& state, Call call, const kvs_log_id& at, kvs_
 
 kvs_status write(kvs_state* handle, const kvs_kv_batch* b, kvs_error* err) noexcept {
   CheckedState& state = *self(handle);
-  Exclusive::Scope exclusive(state.writer);
   KVS_ASSERT(b != nullptr && b->applied != nullptr);
-  if (state.probe.checked()) assert_valid_batch(state.applied_now(), *b);
-  return run_writer(state, kWrite, b->applied->at, err,
+  assert_valid_batch(state.applied_now(), *b);
+  return run_writer(state, "write", b->applied->at, err,
                     [&] { return state.table->write(state.inner, b, err); });
 }
 
@@ -96,22 +79,18 @@ kvs_status sync(kvs_state* handle, kvs_log_id* durable, kvs_error* err) noexcept
   Exclusive::Scope exclusive(state.syncer);
   KVS_ASSERT(durable != nullptr);
   const kvs_log_id before = state.applied_now();
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, kSync);
-    status = state.table->sync(state.inner, durable, err);
-  }
-  status = outcome(state.probe, kSync, status, err);
-  if (status != KVS_OK || !state.probe.checked()) return status;
+  kvs_status status = state.table->sync(state.inner, durable, err);
+  status = check_result(state.contract, "sync", status, err);
+  if (status != KVS_OK) return status;
   if (durable->index < before.index) {
-    return state.probe.plugin_bug(err, "sync",
-                                  "left " + id_text(before) +
-                                      " unsynced, which was written before the call; "
-                                      "durable is " +
-                                      id_text(*durable));
+    return state.contract.plugin_bug(err, "sync",
+                                     "left " + id_text(before) +
+                                         " unsynced, which was written before the call; "
+                                         "durable is " +
+                                         id_text(*durable));
   }
   if (const kvs_log_id newest = state.newest_possible(); durable->index > newest.index) {
-    return state.probe.plugin_bug(
+    return state.contract.plugin_bug(
         err, "sync", "reports " + id_text(*durable) + " durable, newest is " + id_text(newest));
   }
   return status;
@@ -121,24 +100,24 @@ kvs_status sync(kvs_state* handle, kvs_log_id* durable, kvs_error* err) noexcept
 struct FoundCheck {
   kvs_found_sink sink;
   void* ctx;
-  uint32_t due = 0;
+  uint32_t next = 0;
   uint32_t count;
   kvs_status stopped = KVS_OK;
-  std::string wrong;
+  std::string violation;
 };
 
 kvs_status check_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* value) noexcept {
   FoundCheck& check = *static_cast<FoundCheck*>(ctx);
   if (check.stopped != KVS_OK) {
-    check.wrong = "called the sink again after it had stopped the call";
-  } else if (i != check.due || i >= check.count) {
-    check.wrong = "answered key " + std::to_string(i) + " where " + std::to_string(check.due) +
-                  " was expected";
+    check.violation = "called the sink again after it had stopped the call";
+  } else if (i != check.next || i >= check.count) {
+    check.violation = "answered key " + std::to_string(i) + " where " + std::to_string(check.next) +
+                      " was expected";
   } else if (found != 0 && !valid_slice(value)) {
-    check.wrong = "found a key without a value";
+    check.violation = "found a key without a value";
   }
-  if (!check.wrong.empty()) return KVS_E_INTERNAL;
-  ++check.due;
+  if (!check.violation.empty()) return KVS_E_INTERNAL;
+  ++check.next;
   check.stopped = check.sink(check.ctx, i, found, value);
   return check.stopped;
 }
@@ -148,23 +127,18 @@ kvs_status get_many(kvs_state* handle, uint32_t space, const kvs_slice* keys, ui
   CheckedState& state = *self(handle);
   KVS_ASSERT(space < kSpaces && (n == 0 || keys != nullptr) && sink != nullptr);
   FoundCheck check{sink, ctx, 0, n, KVS_OK, ""};
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, kGetMany);
-    status = state.table->get_many(state.inner, space, keys, n,
-                                   state.probe.checked() ? check_found : sink,
-                                   state.probe.checked() ? &check : ctx, err);
-  }
-  if (!state.probe.checked()) return status;
-  if (check.wrong.empty() && check.stopped != KVS_OK) {
+  kvs_status status = state.table->get_many(state.inner, space, keys, n, check_found, &check, err);
+  if (check.violation.empty() && check.stopped != KVS_OK) {
     if (status == check.stopped) return status;
-    check.wrong = "did not return the status with which the sink stopped";
+    check.violation = "did not return the status with which the sink stopped";
   }
-  if (check.wrong.empty()) status = outcome(state.probe, kGetMany, status, err);
-  if (check.wrong.empty() && status == KVS_OK && check.due != n) {
-    check.wrong = "answered " + std::to_string(check.due) + " of " + std::to_string(n) + " keys";
+  if (check.violation.empty()) status = check_result(state.contract, "get_many", status, err);
+  if (check.violation.empty() && status == KVS_OK && check.next != n) {
+    check.violation =
+        "answered " + std::to_string(check.next) + " of " + std::to_string(n) + " keys";
   }
-  return check.wrong.empty() ? status : state.probe.plugin_bug(err, "get_many", check.wrong);
+  return check.violation.empty() ? status
+                                 : state.contract.plugin_bug(err, "get_many", check.violation);
 }
 
 // ---- restore
@@ -175,17 +149,10 @@ kvs_status restore_begin(kvs_state* handle, kvs_restore** out, kvs_error* err) n
   auto restore = std::make_unique<CheckedRestore>();
   restore->state = &state;
   restore->inner = nullptr;
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, kRestoreBegin);
-    status = state.table->restore_begin(state.inner, &restore->inner, err);
-  }
-  status = outcome(state.probe, kRestoreBegin, status, err);
+  kvs_status status = state.table->restore_begin(state.inner, &restore->inner, err);
+  status = check_result(state.contract, "restore_begin", status, err);
+  status = state.contract.check_handle("restore_begin", status, restore->inner, err);
   if (status != KVS_OK) return status;
-  if (restore->inner == nullptr) {
-    return state.probe.plugin_bug(err, "restore_begin", "succeeded without a handle");
-  }
-  ++state.children;
   *out = reinterpret_cast<kvs_restore*>(restore.release());
   return KVS_OK;
 }
@@ -199,37 +166,31 @@ kvs_status restore_put(kvs_restore* handle, uint32_t space, const kvs_pair* pair
     KVS_ASSERT(valid_slice(&pairs[i].key) && valid_slice(&pairs[i].value));
   }
   const CheckedState& state = *restore.state;
-  Probe::Timer timer(state.probe, kRestorePut);
-  return outcome(state.probe, kRestorePut,
-                 state.table->restore_put(restore.inner, space, pairs, n, err), err);
+  return check_result(state.contract, "restore_put",
+                      state.table->restore_put(restore.inner, space, pairs, n, err), err);
 }
 
 kvs_status restore_commit(kvs_restore* handle, const kvs_applied* applied,
                           kvs_error* err) noexcept {
   std::unique_ptr<CheckedRestore> restore(self(handle));
   CheckedState& state = *restore->state;
-  Exclusive::Scope exclusive(state.writer);
   KVS_ASSERT(applied != nullptr && applied->struct_size >= sizeof *applied);
   KVS_ASSERT(valid_slice(&applied->meta) && !restore->user.busy());
-  kvs_status status = run_writer(state, kRestoreCommit, applied->at, err, [&] {
-    return state.table->restore_commit(restore->inner, applied, err);
-  });
-  --state.children;
-  return status;
+  return run_writer(state, "restore_commit", applied->at, err,
+                    [&] { return state.table->restore_commit(restore->inner, applied, err); });
 }
 
 void restore_abort(kvs_restore* handle) noexcept {
   std::unique_ptr<CheckedRestore> restore(self(handle));
   KVS_ASSERT(!restore->user.busy());
   restore->state->table->restore_abort(restore->inner);
-  --restore->state->children;
 }
 
 // ---- instance
 
 void close(kvs_state* handle) noexcept {
   std::unique_ptr<CheckedState> state(self(handle));
-  KVS_ASSERT(state->children == 0 && !state->writer.busy() && !state->syncer.busy());
+  KVS_ASSERT(!state->syncer.busy());
   state->table->close(state->inner);
 }
 
@@ -247,20 +208,12 @@ const void* get_extension(kvs_state* handle, const char* id) noexcept {
 kvs_status stats(kvs_state* handle, kvs_slice_sink sink, void* ctx) noexcept {
   CheckedState& state = *self(handle);
   KVS_ASSERT(sink != nullptr);
-  Probe::Timer timer(state.probe, kStats);
-  return outcome(state.probe, kStats, state.table->stats(state.inner, sink, ctx), nullptr);
-}
-
-// Use open_state() instead: this function cannot know which plugin to open.
-kvs_status refuse_open(const kvs_host*, const kvs_storage_options*, kvs_state**,
-                       kvs_error*) noexcept {
-  return KVS_E_UNSUPPORTED;
+  return check_result(state.contract, "stats", state.table->stats(state.inner, sink, ctx), nullptr);
 }
 
 constexpr kvs_state_api make_table() {
   kvs_state_api t{};
   t.struct_size = sizeof t;
-  t.open = refuse_open;
   t.close = close;
   t.capabilities = capabilities;
   t.get_extension = get_extension;
@@ -288,7 +241,7 @@ constexpr kvs_state_api kStateTable = make_table();
 // Reads the recovered mark, from which every later check starts.
 kvs_status check_opened(CheckedState& state, kvs_error* err) {
   if (state.inner == nullptr) {
-    return state.probe.plugin_bug(err, "open", "succeeded without a handle");
+    return state.contract.plugin_bug(err, "open", "succeeded without a handle");
   }
   kvs_view* view = nullptr;
   kvs_status status = state.table->view_open(state.inner, &view, err);
@@ -304,23 +257,17 @@ kvs_status check_opened(CheckedState& state, kvs_error* err) {
 }  // namespace
 }  // namespace checked_state
 
-kvs_status open_state(const kvs_state_api* table, const kvs_host* host,
-                      const kvs_storage_options& options, const ProxyOptions& proxy,
-                      OpenedState* out, kvs_error* err) {
+kvs_status open_checked(const kvs_state_api** table, const kvs_host* host,
+                        const kvs_storage_options& options, const Contract& contract,
+                        kvs_state** out, kvs_error* err) {
   using namespace checked_state;
-  *out = {table, nullptr};
-  if (!Probe::wanted(host, proxy)) return table->open(host, &options, &out->state, err);
-  auto state = std::make_unique<CheckedState>(table, host, proxy);
-  kvs_status status;
-  {
-    Probe::Timer timer(state->probe, kOpen);
-    status = table->open(host, &options, &state->inner, err);
-  }
-  // Rejecting a config or directory does not violate the contract.
-  if (status != KVS_E_INVALID) status = outcome(state->probe, kOpen, status, err);
+  auto state = std::make_unique<CheckedState>(*table, contract);
+  kvs_status status = (*table)->open(host, &options, &state->inner, err);
+  status = contract.check_status("open", status, err);
   if (status == KVS_OK) status = check_opened(*state, err);
   if (status != KVS_OK) return status;
-  *out = {&kStateTable, reinterpret_cast<kvs_state*>(state.release())};
+  *table = &kStateTable;
+  *out = reinterpret_cast<kvs_state*>(state.release());
   return KVS_OK;
 }
 

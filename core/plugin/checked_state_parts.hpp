@@ -8,44 +8,19 @@
 
 #include <kvstore/abi/state.h>
 
-#include "plugin/probe.hpp"
+#include "plugin/contract.hpp"
 
 namespace kvstore::plugin::checked_state {
-
-enum Call : size_t {
-  kOpen,
-  kWrite,
-  kSync,
-  kGetMany,
-  kViewOpen,
-  kViewApplied,
-  kViewGet,
-  kIterOpen,
-  kIterNext,
-  kIterSeek,
-  kRestoreBegin,
-  kRestorePut,
-  kRestoreCommit,
-  kStats,
-  kCallCount
-};
-inline constexpr const char* kCallNames[kCallCount] = {
-    "open",          "write",       "sync",           "get_many",  "view_open",
-    "view_applied",  "view_get",    "iter_open",      "iter_next", "iter_seek",
-    "restore_begin", "restore_put", "restore_commit", "stats"};
 
 constexpr uint32_t kSpaces = 16;
 
 struct CheckedState {
-  CheckedState(const kvs_state_api* t, const kvs_host* host, const ProxyOptions& options)
-      : table(t), probe(host, options, "state", kCallNames) {}
+  CheckedState(const kvs_state_api* t, const Contract& c) : table(t), contract(c) {}
 
   const kvs_state_api* const table;
   kvs_state* inner = nullptr;
-  const Probe probe;
-  Exclusive writer;
+  const Contract contract;
   Exclusive syncer;
-  std::atomic<int> children{0};  // views and restores
   std::mutex mutex;      // guards the fields below; a leaf lock, never held across a plugin call
   kvs_log_id applied{};  // the mark of the newest write that returned OK
   kvs_log_id pending{};  // the mark of the write in progress, or `applied`
@@ -65,7 +40,6 @@ struct CheckedView {
   CheckedState* state;
   kvs_view* inner;
   kvs_log_id at{};
-  std::atomic<int> iterators{0};
   Exclusive user;
 };
 
@@ -105,11 +79,9 @@ inline CheckedRestore* self(kvs_restore* r) {
   return reinterpret_cast<CheckedRestore*>(r);
 }
 
-// Checks common to all calls of a checked instance. Returns the status to pass on.
-kvs_status outcome(const Probe& probe, Call call, kvs_status status, kvs_error* err);
-
-// "(term, index)", for reports.
-std::string id_text(const kvs_log_id& id);
+// Like Contract::check_status(), but INVALID is also a bug: the proxy has validated the request.
+kvs_status check_result(const Contract& contract, const char* call, kvs_status status,
+                        kvs_error* err);
 
 // A kvs_slice_sink that discards its input.
 kvs_status ignore_slice(void* ctx, const kvs_slice* s) noexcept;

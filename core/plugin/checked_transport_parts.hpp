@@ -10,31 +10,12 @@
 
 #include <kvstore/abi/transport.h>
 
-#include "plugin/probe.hpp"
+#include "plugin/contract.hpp"
 
 namespace kvstore::plugin::checked_transport {
 
 inline constexpr uint64_t kHelloBytesMax = 4096;
 inline constexpr uint64_t kChunkBytesMax = (1 << 20) + (64 << 10);
-
-enum Call : size_t {
-  kOpen,
-  kStart,
-  kStop,
-  kSetHello,
-  kBoundAddress,
-  kStats,
-  kPeerSet,
-  kPeerRemove,
-  kSend,
-  kStreamOpen,
-  kStreamWrite,
-  kStreamFinish,
-  kCallCount
-};
-inline constexpr const char* kCallNames[kCallCount] = {
-    "open",     "start",       "stop", "set_hello",   "bound_address", "stats",
-    "peer_set", "peer_remove", "send", "stream_open", "stream_write",  "stream_finish"};
 
 struct CheckedTransport;
 
@@ -90,17 +71,16 @@ class Tickets {
 };
 
 struct CheckedTransport {
-  CheckedTransport(const kvs_transport_api* t, const kvs_host* host, const ProxyOptions& options)
-      : table(t), probe(host, options, "transport", kCallNames), tickets(this) {}
+  CheckedTransport(const kvs_transport_api* t, const Contract& c)
+      : table(t), contract(c), tickets(this) {}
 
   const kvs_transport_api* const table;
   kvs_transport* inner = nullptr;
-  const Probe probe;
+  const Contract contract;
   const kvs_transport_events* host_events = nullptr;
   kvs_transport_events events{};  // the proxy's table, given to the plugin
   uint64_t message_bytes_max = 0;
   std::atomic<bool> running{false};  // events are legal
-  std::atomic<int> streams{0};       // outgoing
   Tickets tickets;
   std::mutex mutex;                          // guards sessions
   std::map<kvs_node_id, uint64_t> sessions;  // the newest session of each peer

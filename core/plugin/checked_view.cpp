@@ -11,9 +11,8 @@ namespace kvstore::plugin::checked_state {
 
 void view_close(kvs_view* handle) noexcept {
   std::unique_ptr<CheckedView> view(self(handle));
-  KVS_ASSERT(view->iterators == 0 && !view->user.busy());
+  KVS_ASSERT(!view->user.busy());
   view->state->table->view_close(view->inner);
-  --view->state->children;
 }
 
 namespace {
@@ -25,7 +24,7 @@ kvs_status check_view(CheckedView& view, const kvs_log_id& before, kvs_error* er
   if (status != KVS_OK) return status;
   const kvs_log_id newest = state.newest_possible();
   if (view.at.index < before.index || view.at.index > newest.index) {
-    return state.probe.plugin_bug(
+    return state.contract.plugin_bug(
         err, "view_open",
         "shows " + id_text(view.at) + ", expected " + id_text(before) + ".." + id_text(newest));
   }
@@ -41,24 +40,15 @@ kvs_status view_open(kvs_state* handle, kvs_view** out, kvs_error* err) noexcept
   auto view = std::make_unique<CheckedView>();
   view->state = &state;
   view->inner = nullptr;
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, kViewOpen);
-    status = state.table->view_open(state.inner, &view->inner, err);
-  }
-  status = outcome(state.probe, kViewOpen, status, err);
+  kvs_status status = state.table->view_open(state.inner, &view->inner, err);
+  status = check_result(state.contract, "view_open", status, err);
+  status = state.contract.check_handle("view_open", status, view->inner, err);
   if (status != KVS_OK) return status;
-  if (view->inner == nullptr) {
-    return state.probe.plugin_bug(err, "view_open", "succeeded without a handle");
+  status = check_view(*view, before, err);
+  if (status != KVS_OK) {
+    state.table->view_close(view->inner);
+    return status;
   }
-  if (state.probe.checked()) {
-    status = check_view(*view, before, err);
-    if (status != KVS_OK) {
-      state.table->view_close(view->inner);
-      return status;
-    }
-  }
-  ++state.children;
   *out = reinterpret_cast<kvs_view*>(view.release());
   return KVS_OK;
 }
@@ -68,15 +58,11 @@ kvs_status view_applied(kvs_view* handle, kvs_log_id* at, kvs_slice_sink meta, v
   CheckedView& view = *self(handle);
   Exclusive::Scope exclusive(view.user);
   KVS_ASSERT(at != nullptr && meta != nullptr);
-  const Probe& probe = view.state->probe;
-  kvs_status status;
-  {
-    Probe::Timer timer(probe, kViewApplied);
-    status = view.state->table->view_applied(view.inner, at, meta, ctx, err);
-  }
-  status = outcome(probe, kViewApplied, status, err);
-  if (status == KVS_OK && probe.checked() && at->index != view.at.index) {
-    return probe.plugin_bug(err, "view_applied", "the mark of an open view changed");
+  const Contract& contract = view.state->contract;
+  kvs_status status = view.state->table->view_applied(view.inner, at, meta, ctx, err);
+  status = check_result(contract, "view_applied", status, err);
+  if (status == KVS_OK && at->index != view.at.index) {
+    return contract.plugin_bug(err, "view_applied", "the mark of an open view changed");
   }
   return status;
 }
@@ -106,27 +92,21 @@ kvs_status view_get(kvs_view* handle, uint32_t space, const kvs_slice* key, kvs_
   CheckedView& view = *self(handle);
   Exclusive::Scope exclusive(view.user);
   KVS_ASSERT(space < kSpaces && valid_slice(key) && sink != nullptr);
-  const Probe& probe = view.state->probe;
+  const Contract& contract = view.state->contract;
   ValueCheck check{sink, ctx};
-  kvs_status status;
-  {
-    Probe::Timer timer(probe, kViewGet);
-    status =
-        view.state->table->view_get(view.inner, space, key, probe.checked() ? check_value : sink,
-                                    probe.checked() ? &check : ctx, err);
-  }
-  if (!probe.checked()) return status;
+  kvs_status status = view.state->table->view_get(view.inner, space, key, check_value, &check, err);
   if (!check.valid || check.calls > 1) {
-    return probe.plugin_bug(err, "view_get", "delivered a value in more than one piece or as NULL");
+    return contract.plugin_bug(err, "view_get",
+                               "delivered a value in more than one piece or as NULL");
   }
   if (check.stopped != KVS_OK) {
     if (status == check.stopped) return status;
-    return probe.plugin_bug(err, "view_get", "did not return the status of the sink");
+    return contract.plugin_bug(err, "view_get", "did not return the status of the sink");
   }
-  status = outcome(probe, kViewGet, status, err);
+  status = check_result(contract, "view_get", status, err);
   if ((status == KVS_OK) != (check.calls == 1)) {
-    return probe.plugin_bug(err, "view_get",
-                            "its status does not match whether it called the sink");
+    return contract.plugin_bug(err, "view_get",
+                               "its status does not match whether it called the sink");
   }
   return status;
 }
@@ -141,31 +121,24 @@ kvs_status iter_open(kvs_view* handle, const kvs_iter_options* opt, kvs_iter** o
   KVS_ASSERT(opt != nullptr && opt->struct_size >= sizeof *opt && (opt->flags & ~kKnown) == 0);
   KVS_ASSERT(opt->space < kSpaces && valid_slice(&opt->lower) && valid_slice(&opt->upper));
   KVS_ASSERT(out != nullptr);
-  const Probe& probe = view.state->probe;
+  const Contract& contract = view.state->contract;
   auto iter = std::make_unique<CheckedIter>();
   iter->view = &view;
   iter->inner = nullptr;
   iter->flags = opt->flags;
   iter->lower = to_bytes(opt->lower);
   iter->upper = to_bytes(opt->upper);
-  kvs_status status;
-  {
-    Probe::Timer timer(probe, kIterOpen);
-    status = view.state->table->iter_open(view.inner, opt, &iter->inner, err);
-  }
-  status = outcome(probe, kIterOpen, status, err);
+  kvs_status status = view.state->table->iter_open(view.inner, opt, &iter->inner, err);
+  status = check_result(contract, "iter_open", status, err);
+  status = contract.check_handle("iter_open", status, iter->inner, err);
   if (status != KVS_OK) return status;
-  if (iter->inner == nullptr) {
-    return probe.plugin_bug(err, "iter_open", "succeeded without a handle");
-  }
-  ++view.iterators;
   *out = reinterpret_cast<kvs_iter*>(iter.release());
   return KVS_OK;
 }
 
 namespace {
 
-std::string pair_form(CheckedIter& iter, const kvs_pair& pair) {
+std::string pair_violation(CheckedIter& iter, const kvs_pair& pair) {
   if (!valid_slice(&pair.key) || !valid_slice(&pair.value)) return "delivered a NULL key or value";
   const Bytes key = to_bytes(pair.key);
   const bool reverse = (iter.flags & KVS_ITER_REVERSE) != 0;
@@ -186,8 +159,8 @@ std::string pair_form(CheckedIter& iter, const kvs_pair& pair) {
   return "";
 }
 
-std::string next_outcome(CheckedIter& iter, kvs_status status, const kvs_pair* out, uint32_t cap,
-                         uint64_t bytes_max, uint32_t n) {
+std::string next_violation(CheckedIter& iter, kvs_status status, const kvs_pair* out, uint32_t cap,
+                           uint64_t bytes_max, uint32_t n) {
   if (status == KVS_E_END) {
     iter.ended = true;
     return n == 0 ? "" : "reported the end together with pairs";
@@ -197,7 +170,7 @@ std::string next_outcome(CheckedIter& iter, kvs_status status, const kvs_pair* o
   if (n == 0 || n > cap) return "delivered " + std::to_string(n) + " of " + std::to_string(cap);
   uint64_t bytes = 0;
   for (uint32_t i = 0; i < n; ++i) {
-    if (std::string wrong = pair_form(iter, out[i]); !wrong.empty()) return wrong;
+    if (std::string violation = pair_violation(iter, out[i]); !violation.empty()) return violation;
     bytes += out[i].key.len + out[i].value.len;
   }
   return n > 1 && bytes > bytes_max ? "delivered more than bytes_max" : "";
@@ -211,15 +184,10 @@ kvs_status iter_next(kvs_iter* handle, kvs_pair* out, uint32_t cap, uint64_t byt
   Exclusive::Scope exclusive(iter.view->user);
   KVS_ASSERT(out != nullptr && cap > 0 && n != nullptr);
   const CheckedState& state = *iter.view->state;
-  kvs_status status;
-  {
-    Probe::Timer timer(state.probe, kIterNext);
-    status = state.table->iter_next(iter.inner, out, cap, bytes_max, n, err);
-  }
-  status = outcome(state.probe, kIterNext, status, err);
-  if (!state.probe.checked()) return status;
-  std::string wrong = next_outcome(iter, status, out, cap, bytes_max, *n);
-  return wrong.empty() ? status : state.probe.plugin_bug(err, "iter_next", wrong);
+  kvs_status status = state.table->iter_next(iter.inner, out, cap, bytes_max, n, err);
+  status = check_result(state.contract, "iter_next", status, err);
+  std::string violation = next_violation(iter, status, out, cap, bytes_max, *n);
+  return violation.empty() ? status : state.contract.plugin_bug(err, "iter_next", violation);
 }
 
 kvs_status iter_seek(kvs_iter* handle, const kvs_slice* key, kvs_error* err) noexcept {
@@ -231,14 +199,13 @@ kvs_status iter_seek(kvs_iter* handle, const kvs_slice* key, kvs_error* err) noe
   iter.has_sought = true;
   iter.has_previous = false;
   iter.ended = false;
-  Probe::Timer timer(state.probe, kIterSeek);
-  return outcome(state.probe, kIterSeek, state.table->iter_seek(iter.inner, key, err), err);
+  return check_result(state.contract, "iter_seek", state.table->iter_seek(iter.inner, key, err),
+                      err);
 }
 
 void iter_close(kvs_iter* handle) noexcept {
   std::unique_ptr<CheckedIter> iter(self(handle));
   iter->view->state->table->iter_close(iter->inner);
-  --iter->view->iterators;
 }
 
 }  // namespace kvstore::plugin::checked_state

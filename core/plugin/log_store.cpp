@@ -3,53 +3,77 @@
 #include <utility>
 
 #include "base/assert.hpp"
-#include "plugin/checked_log.hpp"
-#include "plugin/sinks.hpp"
+#include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
-#include "plugin/storage_options.hpp"
 
 namespace kvstore::plugin {
 namespace {
 
-using EntryCall = SinkCall<const kvs_entry&>;
+struct EntryCall {
+  LogStore::EntrySink sink;
+  Status status;  // the sink's error, if it stopped the read
+};
 
-kvs_status deliver_entry(void* ctx, const kvs_entry* e) noexcept {
-  return (*static_cast<EntryCall*>(ctx))(*e);
+kvs_status deliver_entry(void* ctx, const kvs_entry* entry) noexcept {
+  EntryCall& call = *static_cast<EntryCall*>(ctx);
+  if (call.status.is_ok()) call.status = call.sink(*entry);
+  return to_abi(call.status.code());
 }
 
 }  // namespace
 
+struct LogStore::Handle {
+  Handle(const kvs_log_api* t, const kvs_host* host, const std::string& plugin)
+      : table(t),
+        contract(host, plugin, "log"),
+        write_latency(host, plugin, "log", "write"),
+        read_latency(host, plugin, "log", "read") {}
+
+  const kvs_log_api* table;
+  kvs_log* log = nullptr;
+  const Contract contract;
+  const CallLatency write_latency, read_latency;
+  Exclusive writer;
+};
+
 Result<LogStore> LogStore::open(const kvs_log_api* table, const kvs_host* host,
-                                const StorageOptions& options, const ProxyOptions& proxy) {
+                                const StorageOptions& options, const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr);
-  kvs_storage_options raw = raw_storage_options(options);
+  auto handle = std::make_unique<Handle>(table, host, instance.plugin);
   CallError error;
-  OpenedLog opened;
-  kvs_status status = open_log(table, host, raw, proxy, &opened, error.raw());
+  kvs_status status = open_instance(&handle->table, host, raw_storage_options(options),
+                                    instance.checked, handle->contract, &handle->log, error.raw());
   if (status != KVS_OK) return error.status(status, "log.open");
-  return LogStore(opened.table, opened.log);
+  LogStore store;
+  store.handle_ = std::move(handle);
+  return store;
 }
 
-LogStore::LogStore(LogStore&& other) noexcept
-    : table_(other.table_), log_(std::exchange(other.log_, nullptr)) {}
-
+LogStore::LogStore() = default;
+LogStore::LogStore(LogStore&& other) noexcept = default;
 LogStore& LogStore::operator=(LogStore&& other) noexcept {
   if (this != &other) {
     close();
-    table_ = other.table_;
-    log_ = std::exchange(other.log_, nullptr);
+    handle_ = std::move(other.handle_);
   }
   return *this;
 }
+LogStore::~LogStore() {
+  close();
+}
 
 void LogStore::close() {
-  if (log_ != nullptr) table_->close(std::exchange(log_, nullptr));
+  if (handle_ == nullptr) return;
+  KVS_ASSERT(!handle_->writer.busy());
+  handle_->table->close(handle_->log);
+  handle_.reset();
 }
 
 Status LogStore::write(uint32_t flags, const kvs_hard_state& hard, uint64_t truncate_from,
                        std::span<const kvs_entry> entries) {
   KVS_ASSERT(is_open());
+  Exclusive::Scope exclusive(handle_->writer);
   kvs_log_write write{};
   write.struct_size = sizeof write;
   write.flags = flags;
@@ -58,19 +82,23 @@ Status LogStore::write(uint32_t flags, const kvs_hard_state& hard, uint64_t trun
   write.entries = entries.data();
   write.entry_count = entries.size();
   CallError error;
-  return error.status(table_->write(log_, &write, error.raw()), "log.write");
+  kvs_status status =
+      handle_->write_latency.measure(handle_->table->write, handle_->log, &write, error.raw());
+  return error.status(status, "log.write");
 }
 
 Status LogStore::compact(kvs_log_id upto) {
   KVS_ASSERT(is_open());
+  Exclusive::Scope exclusive(handle_->writer);
   CallError error;
-  return error.status(table_->compact(log_, &upto, error.raw()), "log.compact");
+  return error.status(handle_->table->compact(handle_->log, &upto, error.raw()), "log.compact");
 }
 
 Status LogStore::reset(kvs_log_id base) {
   KVS_ASSERT(is_open());
+  Exclusive::Scope exclusive(handle_->writer);
   CallError error;
-  return error.status(table_->reset(log_, &base, error.raw()), "log.reset");
+  return error.status(handle_->table->reset(handle_->log, &base, error.raw()), "log.reset");
 }
 
 Result<kvs_log_state> LogStore::state() const {
@@ -78,8 +106,12 @@ Result<kvs_log_state> LogStore::state() const {
   kvs_log_state state{};
   state.struct_size = sizeof state;
   CallError error;
-  kvs_status status = table_->state(log_, &state, error.raw());
+  kvs_status status = handle_->table->state(handle_->log, &state, error.raw());
   if (status != KVS_OK) return error.status(status, "log.state");
+  // Recovery truncates the log based on this state, so validate it even without the proxy.
+  if (std::string violation = log_state_violation(state); !violation.empty()) {
+    return error.status(handle_->contract.plugin_bug(error.raw(), "state", violation), "log.state");
+  }
   return state;
 }
 
@@ -89,15 +121,16 @@ Status LogStore::read(uint64_t first, uint64_t max_count, uint64_t max_bytes,
   EntryCall call{sink, {}};
   CallError error;
   kvs_status status =
-      table_->read(log_, first, max_count, max_bytes, deliver_entry, &call, error.raw());
-  return call.result(status, error, "log.read");
+      handle_->read_latency.measure(handle_->table->read, handle_->log, first, max_count, max_bytes,
+                                    deliver_entry, &call, error.raw());
+  return call.status.is_ok() ? error.status(status, "log.read") : call.status;
 }
 
 Result<uint64_t> LogStore::term(uint64_t index) const {
   KVS_ASSERT(is_open());
   uint64_t term = 0;
   CallError error;
-  kvs_status status = table_->term(log_, index, &term, error.raw());
+  kvs_status status = handle_->table->term(handle_->log, index, &term, error.raw());
   if (status != KVS_OK) return error.status(status, "log.term");
   return term;
 }
@@ -105,14 +138,9 @@ Result<uint64_t> LogStore::term(uint64_t index) const {
 Result<std::string> LogStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;
-  kvs_status status = table_->stats(log_, append_sink, &json);
+  kvs_status status = handle_->table->stats(handle_->log, append_sink, &json);
   if (status != KVS_OK) return CallError().status(status, "log.stats");
   return json;
-}
-
-const void* LogStore::get_extension(const char* id) const {
-  KVS_ASSERT(is_open());
-  return table_->get_extension(log_, id);
 }
 
 }  // namespace kvstore::plugin

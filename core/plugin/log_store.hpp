@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 
@@ -21,20 +22,20 @@ namespace kvstore::plugin {
 // Concurrency: every call may block on the disk, so never call from the raft thread.
 // * open, close: main thread.
 // * write, compact, reset: log thread, one at a time.
-// * state, read, term, stats, get_extension: any thread, concurrently with the writer.
+// * state, read, term, stats: any thread, concurrently with the writer.
 //
 // Errors: see log.h. After an environment error (kIo, kNoSpace, kCorrupt, kNoMemory, kInternal),
 // the instance is poisoned and must be closed.
 class LogStore {
  public:
   static Result<LogStore> open(const kvs_log_api* table, const kvs_host* host,
-                               const StorageOptions& options, const ProxyOptions& proxy);
-  LogStore() = default;
+                               const StorageOptions& options, const InstanceOptions& instance);
+  LogStore();
   LogStore(LogStore&& other) noexcept;
   LogStore& operator=(LogStore&& other) noexcept;
-  ~LogStore() { close(); }
+  ~LogStore();
 
-  bool is_open() const { return log_ != nullptr; }
+  bool is_open() const { return handle_ != nullptr; }
   void close();
 
   // One ordered, prefix-atomic step: hard state, then truncation, then entries.  `flags` is a set
@@ -57,14 +58,10 @@ class LogStore {
   Result<uint64_t> term(uint64_t index) const;
   // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
-  // Returns NULL if the plugin does not offer the extension.
-  const void* get_extension(const char* id) const;
 
  private:
-  LogStore(const kvs_log_api* table, kvs_log* log) : table_(table), log_(log) {}
-
-  const kvs_log_api* table_ = nullptr;
-  kvs_log* log_ = nullptr;
+  struct Handle;
+  std::unique_ptr<Handle> handle_;
 };
 
 }  // namespace kvstore::plugin

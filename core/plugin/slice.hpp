@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include <kvstore/abi/base.h>
 
@@ -14,6 +15,12 @@ inline kvs_slice to_slice(Bytes b) {
 }
 inline Bytes to_bytes(const kvs_slice& s) {
   return as_bytes(s.data, s.len);
+}
+
+// A kvs_slice_sink that appends to the std::string that ctx points at.
+inline kvs_status append_sink(void* ctx, const kvs_slice* s) noexcept {
+  static_cast<std::string*>(ctx)->append(to_bytes(*s));
+  return KVS_OK;
 }
 
 // Takes ownership of a received buffer. release() runs once, when the last copy of the result is

@@ -1,146 +1,188 @@
 #include "plugin/state_store.hpp"
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <utility>
+#include <vector>
 
 #include "base/assert.hpp"
-#include "plugin/checked_state.hpp"
-#include "plugin/sinks.hpp"
+#include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
-#include "plugin/storage_options.hpp"
 
 namespace kvstore::plugin {
 
 struct StateHandle {
-  const kvs_state_api* table = nullptr;
+  StateHandle(const kvs_state_api* t, const kvs_host* host, const std::string& plugin)
+      : table(t),
+        contract(host, plugin, "state"),
+        write_latency(host, plugin, "state", "write"),
+        sync_latency(host, plugin, "state", "sync"),
+        read_latency(host, plugin, "state", "read") {}
+
+  const kvs_state_api* table;
   kvs_state* state = nullptr;
-  // Open views, iterators and restores: all must be gone before close().
-  std::atomic<int> children{0};
+  const Contract contract;
+  const CallLatency write_latency, sync_latency, read_latency;
+  std::function<bool()> release_view;
+  std::atomic<int> children{0};  // open views and restores
+  Exclusive writer;
+
+  // [apply-thread]
+  uint64_t written_bytes = 0;
+  std::vector<kvs_slice> keys;  // reused by get_many()
+  std::vector<kvs_kv_op> ops;   // reused by write()
 };
 
 namespace {
 
-using SliceCall = SinkCall<Bytes>;
-using FoundCall = SinkCall<uint32_t, bool, Bytes>;
+// Limit on retries to open a view while all views are in use. Each retry waits a millisecond.
+constexpr int kViewRetriesMax = 5'000;
 
-kvs_status deliver_slice(void* ctx, const kvs_slice* s) noexcept {
-  return (*static_cast<SliceCall*>(ctx))(to_bytes(*s));
+static_assert(int(kv::WriteOp::Kind::kPut) == KVS_KV_PUT &&
+              int(kv::WriteOp::Kind::kDelete) == KVS_KV_DELETE &&
+              int(kv::WriteOp::Kind::kDeleteRange) == KVS_KV_DELETE_RANGE);
+
+kvs_status deliver_value(void* sink, const kvs_slice* value) noexcept {
+  (*static_cast<const kv::GetSink*>(sink))(to_bytes(*value));
+  return KVS_OK;
 }
 
-kvs_status deliver_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* value) noexcept {
+kvs_status deliver_found(void* sink, uint32_t i, uint32_t found, const kvs_slice* value) noexcept {
   Bytes bytes = found != 0 && value != nullptr ? to_bytes(*value) : Bytes();
-  return (*static_cast<FoundCall*>(ctx))(i, found != 0, bytes);
+  (*static_cast<const kv::GetManySink*>(sink))(i, found != 0, bytes);
+  return KVS_OK;
 }
 
-kvs_applied raw_applied(kvs_log_id at, Bytes meta) {
+kvs_applied raw_applied(const kv::AppliedMark& mark) {
   kvs_applied applied{};
   applied.struct_size = sizeof applied;
-  applied.at = at;
-  applied.meta = to_slice(meta);
+  applied.at = {mark.term, mark.index};
+  applied.meta = to_slice(mark.meta);
   return applied;
 }
 
-}  // namespace
+// The number of pairs to fetch per plugin call. It doubles during sequential reads.
+struct Prefetch {
+  size_t pairs_min;
+  size_t pairs_max;
+  uint64_t bytes_max;
+};
+constexpr Prefetch kScanPrefetch{128, 128, 256 << 10};
+constexpr Prefetch kCursorPrefetch{2, 64, 64 << 10};  // a caller that seeks often needs few pairs
 
-// ---- Iterator
-
-Iterator::Iterator(StateHandle* state, kvs_iter* iter) : state_(state), iter_(iter) {
-  ++state_->children;
-}
-
-Iterator::Iterator(Iterator&& other) noexcept
-    : state_(other.state_), iter_(std::exchange(other.iter_, nullptr)) {}
-
-Iterator& Iterator::operator=(Iterator&& other) noexcept {
-  if (this != &other) {
-    close();
-    state_ = other.state_;
-    iter_ = std::exchange(other.iter_, nullptr);
+class StateView final : public kv::View {
+ public:
+  StateView(StateHandle* state, kvs_view* view) : state_(state), view_(view) { ++state_->children; }
+  StateView(const StateView&) = delete;
+  ~StateView() override {
+    KVS_ASSERT(cursors_ == 0);
+    state_->table->view_close(view_);
+    --state_->children;
   }
-  return *this;
-}
 
-void Iterator::close() {
-  if (iter_ == nullptr) return;
-  state_->table->iter_close(std::exchange(iter_, nullptr));
-  --state_->children;
-}
+  Result<kv::AppliedMark> applied() override;
+  Status get(uint32_t space, Bytes key, const kv::GetSink& sink) override;
+  Status scan(const kv::ScanOptions& options, const kv::ScanSink& sink) override;
+  Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override;
 
-Result<size_t> Iterator::next(std::span<kvs_pair> out, uint64_t bytes_max) {
-  KVS_ASSERT(iter_ != nullptr && !out.empty());
-  uint32_t count = 0;
-  CallError error;
-  kvs_status status = state_->table->iter_next(iter_, out.data(), static_cast<uint32_t>(out.size()),
-                                               bytes_max, &count, error.raw());
-  if (status == KVS_E_END) return size_t{0};
-  if (status != KVS_OK) return error.status(status, "state.iter_next");
-  return size_t{count};
-}
+ private:
+  friend class StateCursor;
+  Result<kvs_iter*> open_iterator(const kv::ScanOptions& options);
 
-Status Iterator::seek(Bytes key) {
-  KVS_ASSERT(iter_ != nullptr);
-  kvs_slice raw = to_slice(key);
-  CallError error;
-  return error.status(state_->table->iter_seek(iter_, &raw, error.raw()), "state.iter_seek");
-}
+  StateHandle* const state_;
+  kvs_view* const view_;
+  int cursors_ = 0;
+};
 
-// ---- View
-
-View::View(StateHandle* state, kvs_view* view) : state_(state), view_(view) {
-  ++state_->children;
-}
-
-View::View(View&& other) noexcept
-    : state_(other.state_), view_(std::exchange(other.view_, nullptr)) {}
-
-View& View::operator=(View&& other) noexcept {
-  if (this != &other) {
-    close();
-    state_ = other.state_;
-    view_ = std::exchange(other.view_, nullptr);
+class StateCursor final : public kv::Cursor {
+ public:
+  StateCursor(StateView* view, kvs_iter* iter, const Prefetch& prefetch)
+      : view_(view), state_(view->state_), iter_(iter), prefetch_(prefetch) {
+    ++view_->cursors_;
   }
-  return *this;
-}
+  StateCursor(const StateCursor&) = delete;
+  ~StateCursor() override {
+    state_->table->iter_close(iter_);
+    --view_->cursors_;
+  }
 
-void View::close() {
-  if (view_ == nullptr) return;
-  state_->table->view_close(std::exchange(view_, nullptr));
-  --state_->children;
-}
+  Result<bool> next() override {
+    if (++position_ < count_) return true;
+    uint32_t count = 0;
+    CallError error;
+    kvs_status status = state_->read_latency.measure(state_->table->iter_next, iter_, pairs_.data(),
+                                                     static_cast<uint32_t>(batch_pairs_),
+                                                     prefetch_.bytes_max, &count, error.raw());
+    if (status == KVS_E_END) return false;
+    if (status != KVS_OK) return error.status(status, "state.iter_next");
+    position_ = 0;
+    count_ = count;
+    batch_pairs_ = std::min(batch_pairs_ * 2, prefetch_.pairs_max);
+    return count_ != 0;
+  }
 
-Result<AppliedMark> View::applied() const {
-  KVS_ASSERT(view_ != nullptr);
-  AppliedMark mark;
+  Bytes key() const override { return to_bytes(pairs_[position_].key); }
+  Bytes value() const override { return to_bytes(pairs_[position_].value); }
+
+  Status seek(Bytes key) override {
+    position_ = count_ = 0;
+    batch_pairs_ = prefetch_.pairs_min;
+    kvs_slice raw = to_slice(key);
+    CallError error;
+    kvs_status status =
+        state_->read_latency.measure(state_->table->iter_seek, iter_, &raw, error.raw());
+    return error.status(status, "state.iter_seek");
+  }
+
+ private:
+  StateView* const view_;
+  StateHandle* const state_;
+  kvs_iter* const iter_;
+  const Prefetch prefetch_;
+  size_t batch_pairs_ = prefetch_.pairs_min;
+  std::array<kvs_pair, kScanPrefetch.pairs_max> pairs_;  // the first count_ are valid
+  size_t count_ = 0;
+  size_t position_ = 0;
+};
+
+Result<kv::AppliedMark> StateView::applied() {
+  kvs_log_id at{};
+  std::string meta;
   CallError error;
-  kvs_status status =
-      state_->table->view_applied(view_, &mark.at, append_sink, &mark.meta, error.raw());
+  kvs_status status = state_->table->view_applied(view_, &at, append_sink, &meta, error.raw());
   if (status != KVS_OK) return error.status(status, "state.view_applied");
-  return mark;
+  return kv::AppliedMark{at.term, at.index, std::move(meta)};
 }
 
-Status View::get(uint32_t space, Bytes key, FunctionRef<Status(Bytes)> sink) const {
-  KVS_ASSERT(view_ != nullptr);
+Status StateView::get(uint32_t space, Bytes key, const kv::GetSink& sink) {
   kvs_slice raw = to_slice(key);
-  SliceCall call{sink, {}};
   CallError error;
   kvs_status status =
-      state_->table->view_get(view_, space, &raw, deliver_slice, &call, error.raw());
-  return call.result(status, error, "state.view_get");
+      state_->read_latency.measure(state_->table->view_get, view_, space, &raw, deliver_value,
+                                   const_cast<kv::GetSink*>(&sink), error.raw());
+  return error.status(status, "state.view_get");
 }
 
-Result<std::string> View::get(uint32_t space, Bytes key) const {
-  std::string value;
-  Status status = get(space, key, [&](Bytes bytes) {
-    value.assign(bytes);
-    return Status();
-  });
-  if (!status) return status;
-  return value;
+Status StateView::scan(const kv::ScanOptions& options, const kv::ScanSink& sink) {
+  Result<kvs_iter*> iter = open_iterator(options);
+  if (!iter) return iter.status();
+  StateCursor pairs(this, *iter, kScanPrefetch);
+  for (;;) {
+    Result<bool> more = pairs.next();
+    if (!more) return more.status();
+    if (!*more || !sink(pairs.key(), pairs.value())) return Status();
+  }
 }
 
-Result<Iterator> View::iterate(const IterateOptions& options) const {
-  KVS_ASSERT(view_ != nullptr);
+Result<std::unique_ptr<kv::Cursor>> StateView::cursor(const kv::ScanOptions& options) {
+  Result<kvs_iter*> iter = open_iterator(options);
+  if (!iter) return iter.status();
+  return std::unique_ptr<kv::Cursor>(std::make_unique<StateCursor>(this, *iter, kCursorPrefetch));
+}
+
+Result<kvs_iter*> StateView::open_iterator(const kv::ScanOptions& options) {
   kvs_iter_options raw{};
   raw.struct_size = sizeof raw;
   raw.flags = (options.reverse ? uint32_t{KVS_ITER_REVERSE} : 0) |
@@ -150,10 +192,14 @@ Result<Iterator> View::iterate(const IterateOptions& options) const {
   raw.upper = to_slice(options.upper);
   kvs_iter* iter = nullptr;
   CallError error;
-  kvs_status status = state_->table->iter_open(view_, &raw, &iter, error.raw());
+  kvs_status status =
+      state_->read_latency.measure(state_->table->iter_open, view_, &raw, &iter, error.raw());
+  status = state_->contract.check_handle("iter_open", status, iter, error.raw());
   if (status != KVS_OK) return error.status(status, "state.iter_open");
-  return Iterator(state_, iter);
+  return iter;
 }
+
+}  // namespace
 
 // ---- Restore
 
@@ -181,9 +227,10 @@ Status Restore::put(uint32_t space, std::span<const kvs_pair> pairs) {
                       "state.restore_put");
 }
 
-Status Restore::commit(kvs_log_id at, Bytes meta) {
+Status Restore::commit(const kv::AppliedMark& mark) {
   KVS_ASSERT(restore_ != nullptr);
-  kvs_applied applied = raw_applied(at, meta);
+  Exclusive::Scope exclusive(state_->writer);
+  kvs_applied applied = raw_applied(mark);
   CallError error;
   kvs_status status =
       state_->table->restore_commit(std::exchange(restore_, nullptr), &applied, error.raw());
@@ -213,72 +260,93 @@ StateStore::~StateStore() {
 }
 
 Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* host,
-                                    const StorageOptions& options, const ProxyOptions& proxy) {
+                                    const StorageOptions& options,
+                                    const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr);
-  kvs_storage_options raw = raw_storage_options(options);
+  auto handle = std::make_unique<StateHandle>(table, host, instance.plugin);
   CallError error;
-  OpenedState opened;
-  kvs_status status = open_state(table, host, raw, proxy, &opened, error.raw());
+  kvs_status status =
+      open_instance(&handle->table, host, raw_storage_options(options), instance.checked,
+                    handle->contract, &handle->state, error.raw());
   if (status != KVS_OK) return error.status(status, "state.open");
   StateStore store;
-  store.handle_ = std::make_unique<StateHandle>();
-  store.handle_->table = opened.table;
-  store.handle_->state = opened.state;
+  store.handle_ = std::move(handle);
   return store;
 }
 
 void StateStore::close() {
   if (handle_ == nullptr) return;
-  KVS_ASSERT(handle_->children == 0);
+  KVS_ASSERT(handle_->children == 0 && !handle_->writer.busy());
   handle_->table->close(handle_->state);
   handle_.reset();
 }
 
-uint64_t StateStore::capabilities() const {
+Status StateStore::get_many(uint32_t space, std::span<const Bytes> keys,
+                            const kv::GetManySink& sink) {
   KVS_ASSERT(is_open());
-  return handle_->table->capabilities(handle_->state);
+  handle_->keys.clear();
+  for (Bytes key : keys) handle_->keys.push_back(to_slice(key));
+  CallError error;
+  kvs_status status = handle_->read_latency.measure(
+      handle_->table->get_many, handle_->state, space, handle_->keys.data(),
+      static_cast<uint32_t>(keys.size()), deliver_found, const_cast<kv::GetManySink*>(&sink),
+      error.raw());
+  return error.status(status, "state.get_many");
 }
 
-Status StateStore::write(uint32_t flags, std::span<const kvs_kv_op> ops, kvs_log_id at,
-                         Bytes meta) {
+Status StateStore::write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) {
   KVS_ASSERT(is_open());
-  kvs_applied applied = raw_applied(at, meta);
+  Exclusive::Scope exclusive(handle_->writer);
+  handle_->ops.clear();
+  for (const kv::WriteOp& op : ops) {
+    handle_->ops.push_back(
+        {static_cast<uint32_t>(op.kind), op.space, to_slice(op.key), to_slice(op.value)});
+    handle_->written_bytes += op.key.size() + op.value.size();
+  }
+  kvs_applied applied = raw_applied(mark);
   kvs_kv_batch batch{};
   batch.struct_size = sizeof batch;
-  batch.flags = flags;
-  batch.ops = ops.data();
+  batch.ops = handle_->ops.data();
   batch.op_count = ops.size();
   batch.applied = &applied;
   CallError error;
-  return error.status(handle_->table->write(handle_->state, &batch, error.raw()), "state.write");
+  kvs_status status =
+      handle_->write_latency.measure(handle_->table->write, handle_->state, &batch, error.raw());
+  return error.status(status, "state.write");
+}
+
+uint64_t StateStore::take_written_bytes() {
+  return std::exchange(handle_->written_bytes, 0);
 }
 
 Result<kvs_log_id> StateStore::sync() {
   KVS_ASSERT(is_open());
   kvs_log_id durable{};
   CallError error;
-  kvs_status status = handle_->table->sync(handle_->state, &durable, error.raw());
+  kvs_status status =
+      handle_->sync_latency.measure(handle_->table->sync, handle_->state, &durable, error.raw());
   if (status != KVS_OK) return error.status(status, "state.sync");
   return durable;
 }
 
-Status StateStore::get_many(uint32_t space, std::span<const kvs_slice> keys, FoundSink sink) const {
+Result<std::unique_ptr<kv::View>> StateStore::open_view() {
   KVS_ASSERT(is_open());
-  FoundCall call{sink, {}};
-  CallError error;
-  kvs_status status = handle_->table->get_many(handle_->state, space, keys.data(),
-                                               static_cast<uint32_t>(keys.size()), deliver_found,
-                                               &call, error.raw());
-  return call.result(status, error, "state.get_many");
+  for (int retries = 0;; ++retries) {
+    kvs_view* view = nullptr;
+    CallError error;
+    kvs_status status = handle_->table->view_open(handle_->state, &view, error.raw());
+    status = handle_->contract.check_handle("view_open", status, view, error.raw());
+    if (status == KVS_OK) {
+      return std::unique_ptr<kv::View>(std::make_unique<StateView>(handle_.get(), view));
+    }
+    const bool may_retry =
+        status == KVS_E_BUSY && retries < kViewRetriesMax && handle_->release_view;
+    if (!may_retry || !handle_->release_view()) return error.status(status, "state.view_open");
+  }
 }
 
-Result<View> StateStore::view() const {
-  KVS_ASSERT(is_open());
-  kvs_view* view = nullptr;
-  CallError error;
-  kvs_status status = handle_->table->view_open(handle_->state, &view, error.raw());
-  if (status != KVS_OK) return error.status(status, "state.view_open");
-  return View(handle_.get(), view);
+void StateStore::set_release_view(std::function<bool()> release) {
+  handle_->release_view = std::move(release);
 }
 
 Result<Restore> StateStore::restore() {
@@ -286,6 +354,7 @@ Result<Restore> StateStore::restore() {
   kvs_restore* restore = nullptr;
   CallError error;
   kvs_status status = handle_->table->restore_begin(handle_->state, &restore, error.raw());
+  status = handle_->contract.check_handle("restore_begin", status, restore, error.raw());
   if (status != KVS_OK) return error.status(status, "state.restore_begin");
   return Restore(handle_.get(), restore);
 }
@@ -296,11 +365,6 @@ Result<std::string> StateStore::stats() const {
   kvs_status status = handle_->table->stats(handle_->state, append_sink, &json);
   if (status != KVS_OK) return CallError().status(status, "state.stats");
   return json;
-}
-
-const void* StateStore::get_extension(const char* id) const {
-  KVS_ASSERT(is_open());
-  return handle_->table->get_extension(handle_->state, id);
 }
 
 }  // namespace kvstore::plugin

@@ -1,20 +1,25 @@
 #include "plugin/transport.hpp"
 
-#include <array>
 #include <utility>
 #include <vector>
 
 #include "base/assert.hpp"
-#include "plugin/checked_transport.hpp"
-#include "plugin/sinks.hpp"
+#include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 
 namespace kvstore::plugin {
 
 struct TransportHandle {
-  const kvs_transport_api* table = nullptr;
+  TransportHandle(const kvs_transport_api* t, const kvs_host* host, const std::string& plugin)
+      : table(t),
+        contract(host, plugin, "transport"),
+        send_latency(host, plugin, "transport", "send") {}
+
+  const kvs_transport_api* table;
   kvs_transport* transport = nullptr;
+  const Contract contract;
+  const CallLatency send_latency;
   TransportEvents* events = nullptr;
   kvs_transport_events raw_events{};
   bool started = false;
@@ -38,9 +43,9 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
 }
 
 kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer, kvs_error* err) noexcept {
-  Result<kvs_node_id> judged = static_cast<TransportHandle*>(ctx)->events->on_hello(*h);
-  if (!judged) return fill_error(err, judged.status());
-  *peer = *judged;
+  Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_hello(*h);
+  if (!id) return fill_error(err, id.status());
+  *peer = *id;
   return KVS_OK;
 }
 
@@ -79,9 +84,8 @@ kvs_transport_events make_events(TransportHandle* handle) {
 
 // Keeps the bytes of one message alive until the transport has sent it.
 struct TxOwner {
-  SharedBytes head;
-  SharedBytes body;
-  std::array<kvs_slice, 2> parts;
+  TxMessage parts;
+  std::vector<kvs_slice> slices;
 };
 
 void release_tx(void* owner) noexcept {
@@ -149,13 +153,11 @@ Transport::~Transport() {
 
 Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host* host,
                                   const TransportOptions& options, TransportEvents* events,
-                                  const ProxyOptions& proxy) {
+                                  const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr && events != nullptr);
-  Transport transport;
-  transport.handle_ = std::make_unique<TransportHandle>();
-  TransportHandle* handle = transport.handle_.get();
+  auto handle = std::make_unique<TransportHandle>(table, host, instance.plugin);
   handle->events = events;
-  handle->raw_events = make_events(handle);
+  handle->raw_events = make_events(handle.get());
 
   kvs_transport_options raw{};
   raw.struct_size = sizeof raw;
@@ -167,14 +169,11 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
   raw.events = &handle->raw_events;
 
   CallError error;
-  OpenedTransport opened;
-  kvs_status status = open_transport(table, host, raw, proxy, &opened, error.raw());
-  if (status != KVS_OK) {
-    transport.handle_.reset();
-    return error.status(status, "transport.open");
-  }
-  handle->table = opened.table;
-  handle->transport = opened.transport;
+  kvs_status status = open_instance(&handle->table, host, raw, instance.checked, handle->contract,
+                                    &handle->transport, error.raw());
+  if (status != KVS_OK) return error.status(status, "transport.open");
+  Transport transport;
+  transport.handle_ = std::move(handle);
   return transport;
 }
 
@@ -222,11 +221,6 @@ Result<std::string> Transport::stats() const {
   return json;
 }
 
-const void* Transport::get_extension(const char* id) const {
-  KVS_ASSERT(is_open());
-  return handle_->table->get_extension(handle_->transport, id);
-}
-
 Status Transport::peer_set(kvs_node_id id, Bytes address) {
   KVS_ASSERT(is_open() && id != 0);
   kvs_peer peer{};
@@ -245,29 +239,26 @@ Status Transport::peer_remove(kvs_node_id id) {
                       "transport.peer_remove");
 }
 
-Status Transport::send(kvs_node_id to, uint32_t lane, std::span<const TxMessage> messages,
+Status Transport::send(kvs_node_id to, uint32_t lane, std::vector<TxMessage> messages,
                        uint32_t* accepted) {
-  std::vector<kvs_tx_message> raw;
-  raw.reserve(messages.size());
-  for (const TxMessage& m : messages) {
-    auto* owner = new TxOwner{m.head, m.body, {to_slice(m.head.view()), to_slice(m.body.view())}};
-    raw.push_back({owner->parts.data(), 2, 0, owner, release_tx});
-  }
-  Status status = send_raw(to, lane, raw, accepted);
-  for (size_t i = *accepted; i < raw.size(); ++i) release_tx(raw[i].owner);
-  return status;
-}
-
-Status Transport::send_raw(kvs_node_id to, uint32_t lane, std::span<const kvs_tx_message> messages,
-                           uint32_t* accepted) {
   KVS_ASSERT(is_open() && to != 0 && lane < KVS_LANE_COUNT);
   *accepted = 0;
   if (messages.empty()) return Status();
+  std::vector<kvs_tx_message> raw;
+  raw.reserve(messages.size());
+  for (TxMessage& message : messages) {
+    auto* owner = new TxOwner{std::move(message), {}};
+    owner->slices.reserve(owner->parts.size());
+    for (const SharedBytes& part : owner->parts) owner->slices.push_back(to_slice(part.view()));
+    raw.push_back(
+        {owner->slices.data(), static_cast<uint32_t>(owner->slices.size()), 0, owner, release_tx});
+  }
   CallError error;
   kvs_status status =
-      handle_->table->send(handle_->transport, to, lane, messages.data(),
-                           static_cast<uint32_t>(messages.size()), accepted, error.raw());
-  KVS_ASSERT(*accepted <= messages.size());
+      handle_->send_latency.measure(handle_->table->send, handle_->transport, to, lane, raw.data(),
+                                    static_cast<uint32_t>(raw.size()), accepted, error.raw());
+  KVS_ASSERT(*accepted <= raw.size());
+  for (size_t i = *accepted; i < raw.size(); ++i) release_tx(raw[i].owner);
   return error.status(status, "transport.send");
 }
 
@@ -279,6 +270,7 @@ Result<TxStream> Transport::stream_open(kvs_node_id to, Bytes header, uint64_t t
   CallError error;
   kvs_status status = handle_->table->stream_open(handle_->transport, to, &raw, total_bytes,
                                                   timeout_ms, &stream, error.raw());
+  status = handle_->contract.check_handle("stream_open", status, stream, error.raw());
   if (status != KVS_OK) return error.status(status, "transport.stream_open");
   return TxStream(handle_.get(), stream);
 }

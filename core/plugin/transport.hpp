@@ -6,6 +6,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <vector>
 
 #include <kvstore/abi/transport.h>
 
@@ -23,12 +24,9 @@ struct RxMessage {
   SharedBytes payload;
 };
 
-// One message to send: `head` then `body` on the wire; either may be empty.  Nothing is copied: an
-// accepted message keeps the owners of both alive until the transport is done with it.
-struct TxMessage {
-  SharedBytes head;
-  SharedBytes body;
-};
+// One message to send, as parts that are concatenated on the wire. Nothing is copied: an accepted
+// message keeps its parts alive until the transport is done with it.
+using TxMessage = std::vector<SharedBytes>;
 
 // Receives one incoming bulk stream on the transport's thread. write() may block to apply
 // back-pressure. Exactly one of finish() and abort() is called before the object is destroyed. The
@@ -101,7 +99,7 @@ class Transport {
   // `events` must outlive the transport.
   static Result<Transport> open(const kvs_transport_api* table, const kvs_host* host,
                                 const TransportOptions& options, TransportEvents* events,
-                                const ProxyOptions& proxy);
+                                const InstanceOptions& instance);
   Transport();
   Transport(Transport&& other) noexcept;
   Transport& operator=(Transport&& other) noexcept;
@@ -118,8 +116,6 @@ class Transport {
   Result<std::string> bound_address() const;
   // Returns statistics per peer and lane as a JSON object.
   Result<std::string> stats() const;
-  // Returns NULL if the plugin does not offer the extension.
-  const void* get_extension(const char* id) const;
 
   // Adds or updates a peer; idempotent; a new address reconnects.
   Status peer_set(kvs_node_id id, Bytes address);
@@ -129,11 +125,7 @@ class Transport {
   // Queues a prefix of `messages` and stores its length in *accepted. Returns OK if all were
   // accepted. Otherwise returns kBusy (a WRITABLE event follows), kUnreachable, kInvalid (too
   // large) or kClosed.
-  Status send(kvs_node_id to, uint32_t lane, std::span<const TxMessage> messages,
-              uint32_t* accepted);
-  // Like send(), but the caller manages the ownership of messages (kvs_tx_message in transport.h).
-  Status send_raw(kvs_node_id to, uint32_t lane, std::span<const kvs_tx_message> messages,
-                  uint32_t* accepted);
+  Status send(kvs_node_id to, uint32_t lane, std::vector<TxMessage> messages, uint32_t* accepted);
 
   // Opens a stream. `total_bytes` is 0 if unknown. `header` is opaque, at most 4 KiB, and passed to
   // on_stream() of the other host.

@@ -148,7 +148,7 @@ Status ApplyThread::apply_entries() {
     std::move(part_results_.begin(), part_results_.end(), std::back_inserter(results_));
     rest = rest.subspan(count);
     if (!found) continue;
-    Result<std::unique_ptr<kv::View>> view = adapter_->open_view();
+    Result<std::unique_ptr<kv::View>> view = store_->open_view();
     if (view) {
       callbacks_.checkpoint(std::move(*view));
     } else if (is_fatal_state_error(view.status().code())) {
@@ -161,8 +161,10 @@ Status ApplyThread::apply_entries() {
 }
 
 Status ApplyThread::run_install(Install* install) {
-  kvs_log_id at{install->meta.last.term.value, install->meta.last.index.value};
-  if (Status s = install->restore->commit(at, install->meta.configuration.encode()); !s) return s;
+  const raft::SnapshotMeta& meta = install->meta;
+  const kv::AppliedMark mark{meta.last.term.value, meta.last.index.value,
+                             meta.configuration.encode()};
+  if (Status s = install->restore->commit(mark); !s) return s;
   if (Status s = machine_->reload(); !s) return s;
   install->done(report());
   callbacks_.advanced(machine_->revision());
@@ -170,7 +172,7 @@ Status ApplyThread::run_install(Install* install) {
 }
 
 Status ApplyThread::run_read(const LeaseKeysRead& read) {
-  Result<std::unique_ptr<kv::View>> view = adapter_->open_view();
+  Result<std::unique_ptr<kv::View>> view = store_->open_view();
   Result<kv::LeaseKeys> keys = view ? kv::read_lease_keys(**view, read.lease, read.limit)
                                     : Result<kv::LeaseKeys>(view.status());
   const Status status = keys.status();
@@ -180,7 +182,7 @@ Status ApplyThread::run_read(const LeaseKeysRead& read) {
 
 AppliedReport ApplyThread::report() {
   AppliedReport r = AppliedReport::of(machine_);
-  r.bytes = adapter_->take_written_bytes();
+  r.bytes = store_->take_written_bytes();
   return r;
 }
 

@@ -12,7 +12,6 @@
 #include "node/ports.hpp"
 #include "plugin/state_store.hpp"
 #include "runtime/fatal.hpp"
-#include "runtime/state_adapter.hpp"
 #include "runtime/worker.hpp"
 
 namespace kvstore::node::runtime {
@@ -29,10 +28,9 @@ class ApplyThread : public StatePort {
     FatalFn fatal;
   };
 
-  // `store`, `adapter` and `machine` must outlive the thread.
-  ApplyThread(plugin::StateStore* store, StateAdapter* adapter, kv::StateMachine* machine,
-              Callbacks callbacks)
-      : store_(store), adapter_(adapter), machine_(machine), callbacks_(std::move(callbacks)) {}
+  // `store` and `machine` must outlive the thread.
+  ApplyThread(plugin::StateStore* store, kv::StateMachine* machine, Callbacks callbacks)
+      : store_(store), machine_(machine), callbacks_(std::move(callbacks)) {}
   ~ApplyThread() override { stop(); }
 
   void start();
@@ -68,7 +66,6 @@ class ApplyThread : public StatePort {
   AppliedReport report();
 
   plugin::StateStore* store_;
-  StateAdapter* adapter_;
   kv::StateMachine* machine_;
   Callbacks callbacks_;
   Worker<Task> worker_;

@@ -95,7 +95,7 @@ Engine::Engine(const Parts& parts, const EngineLimits& limits)
       uploads_(limits.uploads_max, UINT64_MAX),
       blobs_(limits.blobs_max, UINT64_MAX),
       upload_seed_(make_node_id().value) {
-  parts_.adapter->set_release_view([this] { return release_oldest_view(&view_holders_); });
+  parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
 }
 
 void Engine::publish(std::shared_ptr<const NodeView> view) {

@@ -24,10 +24,10 @@
 
 #include "kv/apply/state_machine.hpp"
 #include "node/ports.hpp"
+#include "plugin/state_store.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/raft_thread.hpp"
-#include "runtime/state_adapter.hpp"
 #include "runtime/watch_service.hpp"
 
 namespace kvstore::node::runtime {
@@ -36,7 +36,7 @@ class Engine {
  public:
   struct Parts {
     RaftThread* raft_thread = nullptr;
-    StateAdapter* adapter = nullptr;
+    plugin::StateStore* state = nullptr;
     kv::StateMachine* machine = nullptr;
     WatchService* watches = nullptr;
     Clock* clock = nullptr;

@@ -37,7 +37,7 @@ Status begin(kvs_blob* b) {
   const Engine::Parts& parts = b->engine->parts();
   const std::shared_ptr<const NodeView> node = b->engine->view();
   if (!node) return {Code::kUnreachable, "this node has not started yet"};
-  Result<std::unique_ptr<kv::View>> view = parts.adapter->open_view();
+  Result<std::unique_ptr<kv::View>> view = parts.state->open_view();
   if (!view) return view.status();
   Result<kv::AppliedMark> mark = (*view)->applied();
   if (!mark) return mark.status();

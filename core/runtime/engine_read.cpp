@@ -77,7 +77,7 @@ Status open_view(kvs_reader* r) {
     return {Code::kCancelled, "the read took too long (limits.reader_age_ms_max)"};
   }
   if (r->view) return Status::ok();
-  Result<std::unique_ptr<kv::View>> view = r->engine->parts().adapter->open_view();
+  Result<std::unique_ptr<kv::View>> view = r->engine->parts().state->open_view();
   if (!view) return view.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();

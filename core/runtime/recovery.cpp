@@ -60,7 +60,8 @@ Status read_log(const plugin::LogStore& log, const kvs_log_state& state, raft::R
 
 }  // namespace
 
-Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint64_t cache_bytes) {
+Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
+                               uint64_t cache_bytes) {
   Result<kvs_log_state> found = log->state();
   if (!found) return found.status();
   kvs_log_state log_state = *found;
@@ -96,7 +97,7 @@ Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint6
   if (!fits) return fits.status();
   if (!*fits) {
     // The state must be durable before the log drops the entries behind it.
-    if (Status s = state->sync(); !s) return s;
+    if (Status s = state->sync().status(); !s) return s;
     if (Status s = reset_to_applied(log, &log_state, out.applied); !s) return s;
   }
   out.hard_state = {{log_state.hard.term}, {log_state.hard.voted_for}, {log_state.hard.commit}};

@@ -4,14 +4,15 @@
 #include "base/status.hpp"
 #include "kv/apply/state_machine.hpp"
 #include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
 #include "raft/raft_node.hpp"
-#include "runtime/state_adapter.hpp"
 
 namespace kvstore::node::runtime {
 
 // Reads the whole log and the state's applied mark. If the log does not contain the last applied
 // entry, it is reset to that entry. Returns CORRUPT if the state ends before the log begins, if the
 // log was lost but the state was not, or on a checksum mismatch.
-Result<raft::Restored> recover(plugin::LogStore* log, StateAdapter* state, uint64_t cache_bytes);
+Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
+                               uint64_t cache_bytes);
 
 }  // namespace kvstore::node::runtime

@@ -129,7 +129,8 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   return std::optional<RestoreFile>(std::move(found));
 }
 
-Status check_restorable(const RestoreFile& file, const plugin::LogStore& log, StateAdapter* state) {
+Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
+                        plugin::StateStore* state) {
   const raft::LogId last = file.header.last;
   Result<std::unique_ptr<kv::View>> view = state->open_view();
   if (!view) return view.status();
@@ -159,7 +160,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
-  Status committed = restore->commit(at, configuration.encode());
+  Status committed = restore->commit({at.term, at.index, configuration.encode()});
   if (committed) {
     KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} raised to {}, keys={}",
             file.path, at.index, file.header.revision, file.revision, reader.keys());

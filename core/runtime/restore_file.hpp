@@ -22,9 +22,9 @@
 
 #include "base/status.hpp"
 #include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
 #include "raft/types.hpp"
 #include "runtime/identity_file.hpp"
-#include "runtime/state_adapter.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::node::runtime {
@@ -52,7 +52,8 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
 
 // Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
 // restore the same file.
-Status check_restorable(const RestoreFile& file, const plugin::LogStore& log, StateAdapter* state);
+Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
+                        plugin::StateStore* state);
 
 // Step 2. Requires that the state has no readers yet.
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,

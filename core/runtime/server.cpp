@@ -73,7 +73,7 @@ struct Server::Impl : ObserverPort {
   Status open_transport();
   Status open_stores();
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
-  Status check_stores_are_new() const;
+  Status check_stores_are_new();
   Status finish_first_start();
   Status restore_cluster();
   Status build_node();
@@ -102,9 +102,6 @@ struct Server::Impl : ObserverPort {
     holdings_writer.push(std::move(holdings));
   }
   void on_fatal(const Status& why) override { fatal(why); }
-  plugin::ProxyOptions proxy(const PluginUse& use) const {
-    return {options.checked, options.metrics != nullptr, use.id};
-  }
 
   ServerOptions options;
   SystemClock clock;
@@ -117,7 +114,6 @@ struct Server::Impl : ObserverPort {
 
   plugin::LogStore log_store;
   plugin::StateStore state_store;
-  std::unique_ptr<StateAdapter> adapter;
   std::unique_ptr<kv::StateMachine> machine;
   PeerMetrics peer_metrics;
   RaftThread raft_thread;
@@ -228,9 +224,9 @@ Status Server::Impl::open_transport() {
   o.config_json = options.transport.config_json;
   o.lane_queue_bytes_max = options.lane_queue_bytes_max;
   o.message_bytes_max = options.node.message_bytes_max;
-  Result<plugin::Transport> opened =
-      plugin::Transport::open(static_cast<const kvs_transport_api*>(options.transport.table),
-                              options.transport.host, o, &host, proxy(options.transport));
+  Result<plugin::Transport> opened = plugin::Transport::open(
+      static_cast<const kvs_transport_api*>(options.transport.table), options.transport.host, o,
+      &host, {options.checked, options.transport.id});
   if (!opened) return in_role("transport", options.transport, opened.status());
   transport = std::move(*opened);
   host.attach(&transport);
@@ -265,20 +261,19 @@ Status Server::Impl::open_stores() {
   };
   Result<plugin::LogStore> log =
       plugin::LogStore::open(static_cast<const kvs_log_api*>(options.log.table), options.log.host,
-                             storage("log", options.log), proxy(options.log));
+                             storage("log", options.log), {options.checked, options.log.id});
   if (!log) return store_failed("log", options.log, log.status());
   log_store = std::move(*log);
   Result<plugin::StateStore> state = plugin::StateStore::open(
       static_cast<const kvs_state_api*>(options.state.table), options.state.host,
-      storage("state", options.state), proxy(options.state));
+      storage("state", options.state), {options.checked, options.state.id});
   if (!state) return store_failed("state", options.state, state.status());
   state_store = std::move(*state);
-  adapter = std::make_unique<StateAdapter>(&state_store);
   return Status::ok();
 }
 
-Status Server::Impl::check_stores_are_new() const {
-  Result<std::unique_ptr<kv::View>> view = adapter->open_view();
+Status Server::Impl::check_stores_are_new() {
+  Result<std::unique_ptr<kv::View>> view = state_store.open_view();
   if (!view) return view.status();
   Result<kv::AppliedMark> mark = (*view)->applied();
   if (!mark) return mark.status();
@@ -301,7 +296,7 @@ Status Server::Impl::finish_first_start() {
 
 // See restore_file.hpp for the order of the steps.
 Status Server::Impl::restore_cluster() {
-  if (Status s = check_restorable(*restore, log_store, adapter.get()); !s) return s;
+  if (Status s = check_restorable(*restore, log_store, &state_store); !s) return s;
   identity.cluster = file.cluster = make_cluster_id();
   const raft::Configuration alone =
       Membership::bootstrap({identity.id, identity.name, identity.raft_address});
@@ -318,11 +313,11 @@ Status Server::Impl::build_node() {
   // Open the state machine first. It rejects data from a newer version before recover() can change
   // the log.
   Result<std::unique_ptr<kv::StateMachine>> opened =
-      kv::StateMachine::open(adapter.get(), options.node.feature_level_max);
+      kv::StateMachine::open(&state_store, options.node.feature_level_max);
   if (!opened) return opened.status();
   machine = std::move(*opened);
   Result<raft::Restored> restored =
-      recover(&log_store, adapter.get(), options.node.raft.entry_cache_bytes);
+      recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
   if (!restored) return restored.status();
   options.node.raft.id = identity.id;
   if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
@@ -331,10 +326,10 @@ Status Server::Impl::build_node() {
   auto on_fatal = [this](const Status& why) { fatal(why); };
   kv::WatchLimits watch_limits;
   watch_limits.lag_bytes_max = options.limits.watch_lag_bytes_max;
-  watches = std::make_unique<WatchService>(adapter.get(), machine.get(), options.limits.watches_max,
+  watches = std::make_unique<WatchService>(&state_store, machine.get(), options.limits.watches_max,
                                            watch_limits, on_fatal);
   engine =
-      std::make_unique<Engine>(Engine::Parts{&raft_thread, adapter.get(), machine.get(),
+      std::make_unique<Engine>(Engine::Parts{&raft_thread, &state_store, machine.get(),
                                              watches.get(), &clock, options.metrics_text, on_fatal},
                                options.limits);
   log_thread = std::make_unique<LogThread>(
@@ -349,7 +344,7 @@ Status Server::Impl::build_node() {
                            },
                            on_fatal});
   apply_thread = std::make_unique<ApplyThread>(
-      &state_store, adapter.get(), machine.get(),
+      &state_store, machine.get(),
       ApplyThread::Callbacks{
           [this](const AppliedReport& r) { raft_thread.post([this, r] { node->on_applied(r); }); },
           [this](uint64_t revision) { watches->advanced(revision); },
@@ -361,7 +356,6 @@ Status Server::Impl::build_node() {
   parts.raft_thread = &raft_thread;
   parts.transport = &transport;
   parts.state = &state_store;
-  parts.adapter = adapter.get();
   parts.apply = apply_thread.get();
   parts.log = log_thread.get();
   parts.self = identity.id;
@@ -439,7 +433,7 @@ Status Server::Impl::start_apis() {
     Result<plugin::Api> api =
         plugin::Api::open(static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
                           {use.name, use.listen_address, advertise, use.plugin.config_json},
-                          frontends.back()->table(), proxy(use.plugin));
+                          frontends.back()->table(), {options.checked, use.plugin.id});
     if (!api) return in_role("api", use.plugin, api.status());
     apis.push_back(std::move(*api));
     if (Status s = apis.back().start(); !s) return in_role("api", use.plugin, s);
@@ -547,7 +541,6 @@ void Server::Impl::release() {
   engine.reset();
   watches.reset();
   machine.reset();
-  adapter.reset();
   stop_step = "the closing of the transport plugin";
   if (transport.is_open()) transport.close();
   stop_step = "the closing of the state store";

@@ -109,7 +109,7 @@ Status SnapshotStreams::own_state_failed(const Status& why) {
 }
 
 Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
-  Result<std::unique_ptr<kv::View>> view = parts_.adapter->open_view();
+  Result<std::unique_ptr<kv::View>> view = parts_.state->open_view();
   if (!view) return own_state_failed(view.status());
   Result<kv::AppliedMark> mark = (*view)->applied();
   if (!mark) return own_state_failed(mark.status());

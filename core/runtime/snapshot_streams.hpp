@@ -24,7 +24,6 @@ class SnapshotStreams : public SnapshotPort {
     RaftThread* raft_thread = nullptr;
     plugin::Transport* transport = nullptr;
     plugin::StateStore* state = nullptr;
-    StateAdapter* adapter = nullptr;
     ApplyThread* apply = nullptr;
     LogThread* log = nullptr;
     std::function<wire::ClusterId()> cluster;

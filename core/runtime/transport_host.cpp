@@ -1,6 +1,5 @@
 #include "runtime/transport_host.hpp"
 
-#include <numeric>
 #include <utility>
 
 #include "base/log.hpp"
@@ -8,22 +7,8 @@
 #include "plugin/status.hpp"
 
 namespace kvstore::node::runtime {
-namespace {
-
-// A gather list that lives as long as the transport needs it.
-struct OwnedMessage {
-  std::vector<SharedBytes> parts;
-  std::vector<kvs_slice> slices;
-};
-
-void release_owned(void* owner) noexcept {
-  delete static_cast<OwnedMessage*>(owner);
-}
-
-}  // namespace
 
 void TransportHost::set_identity(const Identity& identity, const Membership& membership) {
-  std::string hello;
   {
     std::lock_guard lock(mutex_);
     identity_ = identity;
@@ -42,29 +27,15 @@ void TransportHost::open_for_peers(Node* node, StreamFn on_stream) {
 }
 
 Status TransportHost::send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) {
-  std::vector<kvs_tx_message> raw;
-  std::vector<uint64_t> bytes;
-  raw.reserve(messages.size());
-  bytes.reserve(messages.size());
-  for (wire::EncodedMessage& m : messages) {
-    bytes.push_back(m.bytes);
-    auto* owned = new OwnedMessage{std::move(m.parts), {}};
-    owned->slices.reserve(owned->parts.size());
-    for (const SharedBytes& part : owned->parts)
-      owned->slices.push_back(plugin::to_slice(part.view()));
-    kvs_tx_message tx{};
-    tx.parts = owned->slices.data();
-    tx.part_count = static_cast<uint32_t>(owned->slices.size());
-    tx.owner = owned;
-    tx.release = release_owned;
-    raw.push_back(tx);
-  }
+  std::vector<plugin::TxMessage> batch;
+  batch.reserve(messages.size());
+  for (wire::EncodedMessage& message : messages) batch.push_back(std::move(message.parts));
   uint32_t accepted = 0;
-  Status status = transport_->send_raw(to.value, static_cast<uint32_t>(lane), raw, &accepted);
-  for (size_t i = accepted; i < raw.size(); ++i) release_owned(raw[i].owner);
-  metrics_->on_sent(to, lane, accepted,
-                    std::accumulate(bytes.begin(), bytes.begin() + accepted, uint64_t{0}),
-                    raw.size() - accepted);
+  Status status =
+      transport_->send(to.value, static_cast<uint32_t>(lane), std::move(batch), &accepted);
+  uint64_t bytes = 0;
+  for (uint32_t i = 0; i < accepted; ++i) bytes += messages[i].bytes;
+  metrics_->on_sent(to, lane, accepted, bytes, messages.size() - accepted);
   return status;
 }
 

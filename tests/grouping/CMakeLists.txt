@@ -3,7 +3,6 @@
 kvs_test(grouping_test LABEL unit
   SOURCES grouping_test.cpp ../unit/runtime/plugin_set.cpp
           ${CMAKE_SOURCE_DIR}/core/runtime/clock.cpp
-          ${CMAKE_SOURCE_DIR}/core/runtime/state_adapter.cpp
   LINK kvstore_kv kvstore_plugin ${CMAKE_DL_LIBS}
   ENV KVS_LEVELDB_PLUGIN=$<TARGET_FILE:storage-leveldb>
       KVS_SQLITE_PLUGIN=$<TARGET_FILE:storage-sqlite>)

@@ -14,7 +14,6 @@
 
 #include "kv/read/state_hash.hpp"
 #include "plugin/state_store.hpp"
-#include "runtime/state_adapter.hpp"
 #include "support/temp_dir.hpp"
 #include "unit/kv/command_generator.hpp"
 #include "unit/runtime/plugin_set.hpp"
@@ -137,10 +136,9 @@ Outcome apply_on(const Engine& engine, const Log& log, const Limits& limits, siz
   std::filesystem::create_directories(options.data_dir);
   auto opened =
       plugin::StateStore::open(kvstore::test::state_plugin(engine.plugin),
-                               kvstore::test::runtime_host(), options, {true, false, engine.name});
+                               kvstore::test::runtime_host(), options, {true, engine.name});
   REQUIRE_MESSAGE(opened.is_ok(), opened.status().to_string());
-  node::runtime::StateAdapter store(&*opened);
-  return apply(&store, log, limits, group_max, random);
+  return apply(&*opened, log, limits, group_max, random);
 }
 
 // How often a limit refused something, by a part of the message.

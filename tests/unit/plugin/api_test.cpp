@@ -15,7 +15,7 @@
 
 namespace kvstore::api_test {
 using plugin::Api;
-using plugin::ProxyOptions;
+using plugin::InstanceOptions;
 using test::aborts;
 using test::FakeEngine;
 using test::FakeHost;
@@ -93,7 +93,7 @@ struct Fixture {
 
   Result<Api> open(bool checked = true) {
     return Api::open(&table, host.raw(), {"main", "h:0", "", "{}"}, &engine_table,
-                     ProxyOptions{checked, true, "fake"});
+                     InstanceOptions{checked, "fake"});
   }
   Api started(bool checked = true) {
     Api api = open(checked).value();

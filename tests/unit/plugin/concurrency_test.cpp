@@ -97,9 +97,8 @@ TEST_CASE("a log read while it is written, truncated and compacted") {
   test::FakeLog log;
   test::g_fake_log = &log;
   const kvs_log_api table = locked_log_table();
-  plugin::LogStore store = plugin::LogStore::open(&table, host.raw(), {"/nowhere", "", true, false},
-                                                  {true, true, "fake"})
-                               .value();
+  plugin::LogStore store =
+      plugin::LogStore::open(&table, host.raw(), {"/nowhere", "", true}, {true, "fake"}).value();
   std::atomic<int> failures{0};
   race(
       300,
@@ -134,20 +133,19 @@ TEST_CASE("a state viewed and synced while it is written") {
   const kvs_state_api table = locked_state_table();
   {
     plugin::StateStore store =
-        plugin::StateStore::open(&table, host.raw(), {"/nowhere", "", true, false},
-                                 {true, true, "fake"})
+        plugin::StateStore::open(&table, host.raw(), {"/nowhere", "", true}, {true, "fake"})
             .value();
     std::atomic<int> failures{0};
     std::mutex sync_turn;  // sync() has one caller at a time
     race(
         300,
         [&](uint64_t i) {
-          kvs_kv_op op{KVS_KV_PUT, 0, plugin::to_slice("key"), plugin::to_slice("value")};
-          if (!store.write(0, {&op, 1}, {1, i}, "")) ++failures;
+          const kv::WriteOp op{kv::WriteOp::Kind::kPut, 0, "key", "value"};
+          if (!store.write({&op, 1}, {1, i, ""})) ++failures;
         },
         [&] {
-          Result<plugin::View> view = store.view();
-          if (!view || !view->applied()) ++failures;
+          auto view = store.open_view();
+          if (!view || !(*view)->applied()) ++failures;
           std::lock_guard turn(sync_turn);
           if (!store.sync()) ++failures;
         });

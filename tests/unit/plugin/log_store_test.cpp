@@ -12,8 +12,8 @@
 #include "unit/plugin/fake_log.hpp"
 
 namespace kvstore::log_store_test {
+using plugin::InstanceOptions;
 using plugin::LogStore;
-using plugin::ProxyOptions;
 using test::aborts;
 using test::FakeHost;
 using test::FakeLog;
@@ -29,7 +29,7 @@ struct Fixture {
     options.data_dir = "/nowhere";
     options.config_json = R"({"a": 1})";
     options.create = true;
-    return LogStore::open(&table, host.raw(), options, ProxyOptions{checked, true, "fake"});
+    return LogStore::open(&table, host.raw(), options, InstanceOptions{checked, "fake"});
   }
 
   kvs_log_api table = test::fake_log_table();
@@ -86,8 +86,6 @@ TEST_CASE_FIXTURE(Fixture, "everything passes through, with and without the prox
       CHECK(store.reset({9, 90}));
       CHECK(store.state().value().base.index == 90);
       CHECK(store.stats().value() == R"({"entries": 1})");
-      CHECK(store.get_extension("test.thing/1") != nullptr);
-      CHECK(store.get_extension("test.other/1") == nullptr);
 
       LogStore moved = std::move(store);
       CHECK(!store.is_open());

@@ -16,7 +16,7 @@
 #include "unit/plugin/fake_transport.hpp"
 
 namespace kvstore::transport_test {
-using plugin::ProxyOptions;
+using plugin::InstanceOptions;
 using plugin::Transport;
 using plugin::TxMessage;
 using plugin::TxStream;
@@ -60,7 +60,7 @@ struct Fixture {
 
   Result<Transport> open(bool checked = true) {
     return Transport::open(&table, host.raw(), {"hi", "h:0", "{}", 1000, 100}, &events,
-                           ProxyOptions{checked, true, "fake"});
+                           InstanceOptions{checked, "fake"});
   }
   Transport started(bool checked = true) {
     Transport t = open(checked).value();
@@ -124,7 +124,6 @@ TEST_CASE_FIXTURE(Fixture, "everything passes through, with and without the prox
     CHECK(fake.hello == "ho");
     CHECK(t.bound_address().value() == "h:1");
     CHECK(t.stats().value() == "{}");
-    CHECK(t.get_extension("x") == nullptr);
     CHECK(t.peer_set(2, "h:2"));
     CHECK(fake.peer_address == "h:2");
     CHECK(t.peer_remove(2));

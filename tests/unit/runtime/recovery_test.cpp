@@ -12,13 +12,12 @@ namespace kvstore::node::runtime::recovery_test {
 namespace {
 
 struct Fixture {
-  plugin::LogStore log = plugin::LogStore::open(test::plugins().log, test::runtime_host(),
-                                                options(), {true, false, "memory"})
-                             .value();
+  plugin::LogStore log =
+      plugin::LogStore::open(test::plugins().log, test::runtime_host(), options(), {true, "memory"})
+          .value();
   plugin::StateStore state = plugin::StateStore::open(test::plugins().state, test::runtime_host(),
-                                                      options(), {true, false, "memory"})
+                                                      options(), {true, "memory"})
                                  .value();
-  StateAdapter adapter{&state};
   raft::Configuration configuration = Membership::bootstrap({{7}, "n1", "h:1"});
 
   static plugin::StorageOptions options() {
@@ -27,7 +26,7 @@ struct Fixture {
     o.create = true;
     return o;
   }
-  Result<raft::Restored> recover_all() { return recover(&log, &adapter, 1 << 20); }
+  Result<raft::Restored> recover_all() { return recover(&log, &state, 1 << 20); }
 
   static raft::Entry entry(uint64_t term, uint64_t index) {
     raft::Entry e;
@@ -51,7 +50,7 @@ struct Fixture {
     REQUIRE(log.write(KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE, {term, voted, commit}, 0, {}).is_ok());
   }
   void apply_up_to(uint64_t term, uint64_t index) {
-    REQUIRE(adapter.write({}, {term, index, configuration.encode()}).is_ok());
+    REQUIRE(state.write({}, {term, index, configuration.encode()}).is_ok());
   }
 };
 

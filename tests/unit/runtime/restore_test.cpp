@@ -62,13 +62,12 @@ nlohmann::json status_of(TestServer& node) {
 
 // Stores in memory that live as long as the test: what a data directory holds.
 struct Stores {
-  plugin::LogStore log = plugin::LogStore::open(test::plugins().log, test::runtime_host(),
-                                                options(), {true, false, "memory"})
-                             .value();
+  plugin::LogStore log =
+      plugin::LogStore::open(test::plugins().log, test::runtime_host(), options(), {true, "memory"})
+          .value();
   plugin::StateStore state = plugin::StateStore::open(test::plugins().state, test::runtime_host(),
-                                                      options(), {true, false, "memory"})
+                                                      options(), {true, "memory"})
                                  .value();
-  StateAdapter adapter{&state};
 
   static plugin::StorageOptions options() {
     plugin::StorageOptions o;
@@ -77,7 +76,7 @@ struct Stores {
     return o;
   }
   uint64_t revision() {
-    auto view = adapter.open_view();
+    auto view = state.open_view();
     return *kv::read_revision(**view);
   }
 };
@@ -209,10 +208,10 @@ TEST_CASE("a crash between any two steps is made good by the next start") {
     if (steps >= 2) REQUIRE(stores.log.reset(base).is_ok());
     if (steps >= 3) REQUIRE(restore_log(file, &stores.log).is_ok());
 
-    REQUIRE(check_restorable(file, stores.log, &stores.adapter).is_ok());
+    REQUIRE(check_restorable(file, stores.log, &stores.state).is_ok());
     REQUIRE(restore_state(file, &stores.state, second).is_ok());
     REQUIRE(restore_log(file, &stores.log).is_ok());
-    auto restored = recover(&stores.log, &stores.adapter, 1 << 20);
+    auto restored = recover(&stores.log, &stores.state, 1 << 20);
     REQUIRE(restored.is_ok());
     CHECK((restored->applied == file.header.last));
     CHECK((restored->log.base() == file.header.last));
@@ -255,15 +254,15 @@ TEST_CASE("stores with other data are not overwritten") {
   const raft::Configuration configuration = Membership::bootstrap({{7}, "n", "h:1"});
   {
     Stores stores;
-    REQUIRE(stores.adapter.write({}, {1, 2, configuration.encode()}).is_ok());
-    Status s = check_restorable(**found, stores.log, &stores.adapter);
+    REQUIRE(stores.state.write({}, {1, 2, configuration.encode()}).is_ok());
+    Status s = check_restorable(**found, stores.log, &stores.state);
     CHECK(s.code() == Code::kInvalid);
     CHECK(s.message().find("the state already contains data") != std::string::npos);
   }
   Stores stores;
   const kvs_entry entry{{1, 1}, 0, 0, {}};
   REQUIRE(stores.log.write(KVS_LOG_SYNC, {}, 0, {&entry, 1}).is_ok());
-  Status s = check_restorable(**found, stores.log, &stores.adapter);
+  Status s = check_restorable(**found, stores.log, &stores.state);
   CHECK(s.message().find("the log already contains data") != std::string::npos);
 }
 

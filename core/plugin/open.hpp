@@ -1,0 +1,50 @@
+// Opens plugin instances, directly or behind a checking proxy (internal to the wrappers).
+#pragma once
+
+#include <kvstore/abi/api.h>
+#include <kvstore/abi/log.h>
+#include <kvstore/abi/state.h>
+#include <kvstore/abi/transport.h>
+
+#include "plugin/contract.hpp"
+#include "plugin/options.hpp"
+#include "plugin/slice.hpp"
+
+namespace kvstore::plugin {
+
+// Like (*table)->open(), but on success replaces *table with the table of a checking proxy and
+// returns the proxy's handle. Defined in checked_*.cpp.
+kvs_status open_checked(const kvs_log_api** table, const kvs_host* host,
+                        const kvs_storage_options& options, const Contract& contract, kvs_log** out,
+                        kvs_error* err);
+kvs_status open_checked(const kvs_state_api** table, const kvs_host* host,
+                        const kvs_storage_options& options, const Contract& contract,
+                        kvs_state** out, kvs_error* err);
+kvs_status open_checked(const kvs_transport_api** table, const kvs_host* host,
+                        const kvs_transport_options& options, const Contract& contract,
+                        kvs_transport** out, kvs_error* err);
+kvs_status open_checked(const kvs_api_api** table, const kvs_host* host,
+                        const kvs_api_options& options, const Contract& contract, kvs_api** out,
+                        kvs_error* err);
+
+// Opens an instance, which must then be called through *table. `host` and the plugin's table must
+// outlive it.
+template <typename Table, typename Options, typename Handle>
+kvs_status open_instance(const Table** table, const kvs_host* host, const Options& options,
+                         bool checked, const Contract& contract, Handle** out, kvs_error* err) {
+  if (checked) return open_checked(table, host, options, contract, out, err);
+  const kvs_status status = (*table)->open(host, &options, out, err);
+  return contract.check_handle("open", status, *out, err);
+}
+
+// Borrows the strings of `options`.
+inline kvs_storage_options raw_storage_options(const StorageOptions& options) {
+  kvs_storage_options raw{};
+  raw.struct_size = sizeof raw;
+  raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
+  raw.data_dir = to_slice(options.data_dir);
+  raw.config_json = to_slice(options.config_json);
+  return raw;
+}
+
+}  // namespace kvstore::plugin
