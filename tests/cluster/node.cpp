@@ -114,7 +114,8 @@ Node::Node(std::string name, std::filesystem::path dir, std::string engine)
               {"--bind-address", raft_address()},
               {"--http-port", std::to_string(http_port_)},
               {"--data-dir", data_dir().string()}} {
-  set("checked=true");
+  // node2 and node4 call their plugins directly, as in production, so a cluster tests both paths.
+  if (name_ != "node2" && name_ != "node4") set("checked=true");
 }
 
 Node::~Node() {

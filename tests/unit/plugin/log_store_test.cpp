@@ -228,4 +228,11 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured on the host's clock when it has m
   CHECK(seen[0] == doctest::Approx(1e-6));
 }
 
+TEST_CASE_FIXTURE(Fixture, "an impossible state is rejected even without the proxy") {
+  LogStore store = open(/*checked=*/false).value();
+  log.on_state = [](kvs_log_state* s) { s->base = {9, 9}; };
+  CHECK(store.state().status().code() == Code::kInternal);
+  CHECK(host.take_bugs().find("lies before base") != std::string::npos);
+}
+
 }  // namespace kvstore::log_store_test
