@@ -1,8 +1,8 @@
 // Exports the node's metrics.
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <vector>
 
 #include <kvstore/abi/host.h>
 
@@ -12,92 +12,35 @@
 
 namespace kvstore::node::runtime {
 
-// Concurrency: update() on the raft thread only.
+// Concurrency: raft thread only.
 class NodeMetrics {
  public:
+  struct Disk {
+    uint64_t free_bytes = 0;
+    uint64_t log_bytes = 0;
+    uint64_t state_bytes = 0;
+  };
+
   // If `metrics` is null, nothing is recorded.
   NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers);
 
   // Updates every series, at most once per kIntervalMs.
   void update(const Node& node, Engine& engine, uint64_t now_ms);
-  // Sets the disk usage of the log and the state.
-  void set_storage(uint64_t log_bytes, uint64_t state_bytes);
+  // Sets the disk usage that update() exports.
+  void set_disk(const Disk& disk) { disk_ = disk; }
 
  private:
   static constexpr uint64_t kIntervalMs = 250;
-  enum Gauge : size_t {
-    kTerm,
-    kIsLeader,
-    kHasLeader,
-    kCommitIndex,
-    kAppliedIndex,
-    kFirstIndex,
-    kLastIndex,
-    kDurableIndex,
-    kStateDurableIndex,
-    kMembers,
-    kReverted,
-    kFeatureLevel,
-    kRevision,
-    kCompactedRevision,
-    kHistoryBytes,
-    kLogCacheBytes,
-    kProposalsInFlight,
-    kProposalBytesInFlight,
-    kReadsWaiting,
-    kReadersOpen,
-    kUploadsOpen,
-    kWatchesOpen,
-    kWatchesLimit,
-    kProposalsLimit,
-    kProposalBytesLimit,
-    kReadsLimit,
-    kReadersLimit,
-    kUploadsLimit,
-    kForwardedInFlight,
-    kForwardedLimit,
-    kMembersLowOnSpace,
-    kLeaseHeld,
-    kLeases,
-    kTtlKeys,
-    kLeasesLimit,
-    kDiskFree,
-    kLogStorage,
-    kStateStorage,
-    kGaugeCount
-  };
-  enum Counter : size_t {
-    kProposals,
-    kReads,
-    kLeaseReads,
-    kTooStaleReads,
-    kForwarded,
-    kLeaderChanges,
-    kSnapshotsSent,
-    kSnapshotsInstalled,
-    kMessagesDropped,
-    kStateDivergences,
-    kLeasesGranted,
-    kLeasesEnded,
-    kLeasesRevoked,
-    kLeaseKeepalives,
-    kLeaseRefusedNotFound,
-    kLeaseRefusedExists,
-    kLeaseRefusedTooMany,
-    kLeaseRefusedInvalid,
-    kCounterCount
+  struct Series {
+    plugin::Metric metric;
+    uint64_t value = 0;  // at the last update
   };
 
   void update_peers(const Node& node);
-  void update_leases(const Node& node, Engine& engine);
-  void set(Gauge gauge, uint64_t value);
-  void raise(Counter counter, uint64_t total);
 
-  const kvs_metrics* metrics_;
   PeerMetrics* peers_;
-  std::array<uint64_t, kGaugeCount> gauges_{};
-  std::array<uint64_t, kCounterCount> counters_{};
-  std::array<uint64_t, kCounterCount> totals_{};
+  std::vector<Series> series_;  // one per row of the table in node_metrics.cpp
+  Disk disk_;
   uint64_t last_ms_ = 0;
 };
 

@@ -1,124 +1,98 @@
 #include "runtime/peer_metrics.hpp"
 
-#include <algorithm>
-#include <limits>
-
 #include <fmt/format.h>
 
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr const char* kLaneNames[] = {"control", "log", "client"};
+std::string escape_label(const std::string& value) {
+  std::string text;
+  for (const char c : value) {
+    if (c == '"' || c == '\\' || c == '\n') text.push_back('\\');
+    text.push_back(c == '\n' ? 'n' : c);
+  }
+  return text;
+}
 
 }  // namespace
 
-uint64_t PeerMetrics::make(uint32_t kind, const char* name, const char* help,
-                           const std::string& labels) {
-  uint64_t handle = 0;
-  const kvs_status made =
-      metrics_->series(metrics_->ctx, kind, name, help, labels.c_str(), &handle);
-  KVS_ASSERT(made == KVS_OK);
-  return handle;
-}
-
-void PeerMetrics::add(uint64_t handle, uint64_t value) {
-  if (value != 0) metrics_->add(metrics_->ctx, handle, static_cast<double>(value));
-}
-
-void PeerMetrics::set(uint64_t handle, uint64_t value) {
-  metrics_->set(metrics_->ctx, handle, static_cast<double>(value));
-}
-
-PeerMetrics::Series* PeerMetrics::of(raft::NodeId peer) {
-  if (metrics_ == nullptr || is_provisional(peer)) return nullptr;
-  std::lock_guard lock(mutex_);
-  auto found = peers_.find(peer);
-  if (found != peers_.end()) return found->second->removed ? nullptr : found->second.get();
-  if (peers_.size() >= kPeersMax) return nullptr;
-  auto s = std::make_unique<Series>();
+PeerMetrics::Series::Series(const kvs_metrics* metrics, raft::NodeId peer,
+                            const std::string& node_name) {
+  using plugin::Metric;
   const std::string labels = fmt::format(R"(peer="{:016x}")", peer.value);
-  for (size_t lane = 0; lane < kLanes; ++lane) {
+  for (size_t lane = 0; lane < kLaneNames.size(); ++lane) {
     const std::string with_lane = fmt::format(R"({},lane="{}")", labels, kLaneNames[lane]);
-    s->sent_messages[lane] = make(KVS_METRIC_COUNTER, "kvstore_peer_sent_messages_total",
-                                  "Messages handed to the transport for the peer.", with_lane);
-    s->sent_bytes[lane] = make(KVS_METRIC_COUNTER, "kvstore_peer_sent_bytes_total",
-                               "Bytes handed to the transport for the peer.", with_lane);
-    s->refused_messages[lane] =
-        make(KVS_METRIC_COUNTER, "kvstore_peer_refused_messages_total",
-             "Messages that the transport rejected: not connected, or queue full.", with_lane);
+    sent_messages[lane] = Metric(metrics, KVS_METRIC_COUNTER, "kvstore_peer_sent_messages_total",
+                                 "Messages handed to the transport for the peer.", with_lane);
+    sent_bytes[lane] = Metric(metrics, KVS_METRIC_COUNTER, "kvstore_peer_sent_bytes_total",
+                              "Bytes handed to the transport for the peer.", with_lane);
+    refused_messages[lane] =
+        Metric(metrics, KVS_METRIC_COUNTER, "kvstore_peer_refused_messages_total",
+               "Messages that the transport rejected: not connected, or queue full.", with_lane);
   }
-  s->received_messages = make(KVS_METRIC_COUNTER, "kvstore_peer_received_messages_total",
-                              "Messages received from the peer.", labels);
-  s->received_bytes = make(KVS_METRIC_COUNTER, "kvstore_peer_received_bytes_total",
-                           "Bytes received from the peer.", labels);
-  s->connected = make(KVS_METRIC_GAUGE, "kvstore_peer_connected",
-                      "1 while this node is connected to the peer.", labels);
-  s->match_index = make(KVS_METRIC_GAUGE, "kvstore_peer_match_index",
-                        "Leader: newest log index that the peer has on its disk.", labels);
-  s->lag_entries = make(KVS_METRIC_GAUGE, "kvstore_peer_lag_entries",
-                        "Leader: log entries that the peer does not have yet.", labels);
-  s->active =
-      make(KVS_METRIC_GAUGE, "kvstore_peer_active",
-           "Leader: 1 if the peer is responding and has not lost acknowledged entries.", labels);
-  return peers_.emplace(peer, std::move(s)).first->second.get();
+  received_messages = Metric(metrics, KVS_METRIC_COUNTER, "kvstore_peer_received_messages_total",
+                             "Messages received from the peer.", labels);
+  received_bytes = Metric(metrics, KVS_METRIC_COUNTER, "kvstore_peer_received_bytes_total",
+                          "Bytes received from the peer.", labels);
+  connected = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_connected",
+                     "1 while this node is connected to the peer.", labels);
+  match_index = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_match_index",
+                       "Leader: newest log index that the peer has on its disk.", labels);
+  lag_entries = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_lag_entries",
+                       "Leader: log entries that the peer does not have yet.", labels);
+  active =
+      Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_active",
+             "Leader: 1 if the peer is responding and has not lost acknowledged entries.", labels);
+  info = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_info",
+                "Maps a peer id to its node_id; always 1.",
+                fmt::format(R"({},node_id="{}")", labels, escape_label(node_name)));
+  info.set(1);
+}
+
+PeerMetrics::Series::~Series() {
+  for (const plugin::Metric& gauge : {info, connected, match_index, lag_entries, active}) {
+    gauge.hide();
+  }
 }
 
 void PeerMetrics::on_sent(raft::NodeId peer, Lane lane, uint64_t messages, uint64_t bytes,
                           uint64_t refused) {
-  Series* s = of(peer);
-  if (s == nullptr) return;
+  std::lock_guard lock(mutex_);
+  const auto found = series_.find(peer);
+  if (found == series_.end()) return;
   const auto i = static_cast<size_t>(lane);
-  add(s->sent_messages[i], messages);
-  add(s->sent_bytes[i], bytes);
-  add(s->refused_messages[i], refused);
+  found->second.sent_messages[i].add(messages);
+  found->second.sent_bytes[i].add(bytes);
+  found->second.refused_messages[i].add(refused);
 }
 
 void PeerMetrics::on_received(raft::NodeId peer, uint64_t bytes) {
-  Series* s = of(peer);
-  if (s == nullptr) return;
-  add(s->received_messages, 1);
-  add(s->received_bytes, bytes);
+  std::lock_guard lock(mutex_);
+  const auto found = series_.find(peer);
+  if (found == series_.end()) return;
+  found->second.received_messages.add(1);
+  found->second.received_bytes.add(bytes);
 }
 
 void PeerMetrics::set_connected(raft::NodeId peer, bool connected) {
-  if (Series* s = of(peer)) set(s->connected, connected ? 1 : 0);
-}
-
-void PeerMetrics::set_name(raft::NodeId peer, const std::string& name) {
-  Series* s = of(peer);
-  if (s == nullptr || s->named) return;
-  s->named = true;
-  std::string text;
-  for (const char c : name) {
-    if (c == '"' || c == '\\') text.push_back('\\');
-    text.append(c == '\n' ? "\\n" : std::string(1, c));
-  }
-  s->info = make(KVS_METRIC_GAUGE, "kvstore_peer_info", "Maps a peer id to its node_id; always 1.",
-                 fmt::format(R"(peer="{:016x}",node_id="{}")", peer.value, text));
-  set(s->info, 1);
-}
-
-void PeerMetrics::keep_only(const std::vector<MemberInfo>& members) {
   std::lock_guard lock(mutex_);
-  for (auto& [id, series] : peers_) {
-    const auto is_it = [id = id](const MemberInfo& member) { return member.id == id; };
-    const bool stays = std::any_of(members.begin(), members.end(), is_it);
-    if (stays || !series->named || series->removed) continue;
-    series->removed = true;
-    for (const uint64_t gauge : {series->connected, series->match_index, series->lag_entries,
-                                 series->active, series->info}) {
-      metrics_->set(metrics_->ctx, gauge, std::numeric_limits<double>::quiet_NaN());
-    }
+  if (connected) {
+    connected_.insert(peer);
+  } else {
+    connected_.erase(peer);
   }
 }
 
-void PeerMetrics::set_progress(raft::NodeId peer, uint64_t match_index, uint64_t lag_entries,
-                               bool active) {
-  Series* s = of(peer);
-  if (s == nullptr) return;
-  set(s->match_index, match_index);
-  set(s->lag_entries, lag_entries);
-  set(s->active, active ? 1 : 0);
+void PeerMetrics::update(const std::map<raft::NodeId, Peer>& peers) {
+  std::lock_guard lock(mutex_);
+  std::erase_if(series_, [&](const auto& entry) { return !peers.contains(entry.first); });
+  for (const auto& [id, peer] : peers) {
+    const Series& series = series_.try_emplace(id, metrics_, id, peer.name).first->second;
+    series.connected.set(connected_.contains(id));
+    series.match_index.set(peer.match_index);
+    series.lag_entries.set(peer.lag_entries);
+    series.active.set(peer.active);
+  }
 }
 
 }  // namespace kvstore::node::runtime

@@ -4,22 +4,29 @@
 #include <array>
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <mutex>
+#include <set>
 #include <string>
-#include <vector>
 
 #include <kvstore/abi/host.h>
 
 #include "node/ports.hpp"
+#include "plugin/metric.hpp"
 
 namespace kvstore::node::runtime {
 
-// Series have the label {peer="<id>"}; kvstore_peer_info{peer,node_id} maps ids to names. Only the
-// first kPeersMax peers of a process are tracked, which is more than a cluster is expected to see.
-// [any-thread]
+// Series have the label {peer="<id>"}; kvstore_peer_info{peer,node_id} maps ids to names. Only
+// members of the cluster have series, so unknown peers cannot create any. [any-thread]
 class PeerMetrics {
  public:
+  struct Peer {
+    std::string name;
+    // Replication progress. All zero unless this node is the leader.
+    uint64_t match_index = 0;
+    uint64_t lag_entries = 0;
+    bool active = false;
+  };
+
   // If `metrics` is null, nothing is recorded.
   explicit PeerMetrics(const kvs_metrics* metrics) : metrics_(metrics) {}
 
@@ -27,31 +34,24 @@ class PeerMetrics {
   void on_sent(raft::NodeId peer, Lane lane, uint64_t messages, uint64_t bytes, uint64_t refused);
   void on_received(raft::NodeId peer, uint64_t bytes);
   void set_connected(raft::NodeId peer, bool connected);
-  void set_name(raft::NodeId peer, const std::string& name);
-  // Removes the gauges of named peers that are no longer members.
-  void keep_only(const std::vector<MemberInfo>& members);
-  // Sets the peer's replication progress. All zero unless this node is the leader.
-  void set_progress(raft::NodeId peer, uint64_t match_index, uint64_t lag_entries, bool active);
+  // Exports the other members of the cluster, and removes the gauges of former members.
+  void update(const std::map<raft::NodeId, Peer>& peers);
 
  private:
-  static constexpr size_t kPeersMax = 64;
-  static constexpr size_t kLanes = 3;
+  static constexpr std::array kLaneNames = {"control", "log", "client"};
   struct Series {
-    std::array<uint64_t, kLanes> sent_messages{}, sent_bytes{}, refused_messages{};
-    uint64_t received_messages = 0, received_bytes = 0, connected = 0;
-    uint64_t match_index = 0, lag_entries = 0, active = 0;
-    uint64_t info = 0;
-    bool named = false;
-    bool removed = false;
-  };
-  Series* of(raft::NodeId peer);
-  uint64_t make(uint32_t kind, const char* name, const char* help, const std::string& labels);
-  void add(uint64_t handle, uint64_t value);
-  void set(uint64_t handle, uint64_t value);
+    Series(const kvs_metrics* metrics, raft::NodeId peer, const std::string& node_name);
+    ~Series();
 
-  const kvs_metrics* metrics_;
-  std::mutex mutex_;  // guards the map; a Series is never removed
-  std::map<raft::NodeId, std::unique_ptr<Series>> peers_;
+    std::array<plugin::Metric, kLaneNames.size()> sent_messages, sent_bytes, refused_messages;
+    plugin::Metric received_messages, received_bytes;
+    plugin::Metric info, connected, match_index, lag_entries, active;
+  };
+
+  const kvs_metrics* const metrics_;
+  std::mutex mutex_;  // guards the fields below
+  std::map<raft::NodeId, Series> series_;
+  std::set<raft::NodeId> connected_;  // a peer connects before it becomes a member
 };
 
 }  // namespace kvstore::node::runtime

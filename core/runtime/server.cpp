@@ -416,7 +416,7 @@ void Server::Impl::start_threads() {
                        engine->set_disk_short(is_short);
                        if (is_short) release_idle_views(&engine->view_holders());
                        raft_thread.post([this, use] {
-                         metrics->set_storage(use.used_bytes[0], use.used_bytes[1]);
+                         metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
                          node->on_disk_space(use.free_bytes);
                        });
                      });
