@@ -38,11 +38,10 @@ struct Family {
   std::map<std::string, std::unique_ptr<Series>> series;  // by labels as given
 };
 
-// Plugin calls take from microseconds (a memory copy) to seconds (a dying disk).
+// Each bucket adds a line per series to every scrape.  deploy/alerts.yml needs a bound at 0.25 s.
 Histogram::BucketBoundaries buckets_for(std::string_view name) {
   if (name.ends_with("_seconds")) {
-    return {1e-5,   2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2,
-            2.5e-2, 5e-2,   0.1,  0.25, 0.5,    1,    2.5,  5,      10};
+    return {1e-4, 2.5e-4, 1e-3, 5e-3, 2.5e-2, 0.1, 0.25, 1, 5};
   }
   Histogram::BucketBoundaries powers;
   if (name.ends_with("_bytes")) {

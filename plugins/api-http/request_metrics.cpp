@@ -12,29 +12,34 @@ constexpr std::string_view kNoRoute = "none";
 constexpr size_t kErrorCodesMax = 100;
 constexpr const char* kOtherErrors = "other";
 
+// Returns the label of the route's latency histogram, or null if the route is not timed.
+const char* latency_kind(const Route& route) {
+  if (route.route_class == RouteClass::kWaiting) return "administration";
+  if (route.route_class != RouteClass::kData) return nullptr;
+  return route.method == Method::kGet || route.method == Method::kHead ? "read" : "write";
+}
+
 }  // namespace
 
 RequestMetrics::RequestMetrics(const sdk::Host& host, const Router& router,
                                std::string_view instance_name)
     : metrics_(host.metrics()) {
   if (metrics_ == nullptr) return;
-  const std::string instance = label_value(instance_name);
-  instance_ = instance;
-  make_series(kNoRoute, instance, &by_name_[kNoRoute]);
-  by_route_[nullptr] = &by_name_[kNoRoute];
-  for (const Route& route : router.routes()) {
-    Series& series = by_name_[route.name];
-    if (series.labels.empty()) make_series(route.name, instance, &series);
-    by_route_[&route] = &series;
-  }
+  instance_ = label_value(instance_name);
+  add_route(nullptr, kNoRoute);
+  for (const Route& route : router.routes()) add_route(&route, route.name);
 }
 
-void RequestMetrics::make_series(std::string_view route, const std::string& instance_name,
-                                 Series* series) const {
-  series->labels = "api=\"" + instance_name + "\",route=\"" + std::string(route) + "\"";
+void RequestMetrics::add_route(const Route* route, std::string_view name) {
+  Series& series = by_name_[name];
+  by_route_[route] = &series;
+  series.labels = "api=\"" + instance_ + "\",route=\"" + std::string(name) + "\"";
+  const char* kind = route != nullptr ? latency_kind(*route) : nullptr;
+  if (kind == nullptr) return;
+  const std::string labels = "api=\"" + instance_ + "\",kind=\"" + kind + "\"";
   metrics_->series(metrics_->ctx, KVS_METRIC_HISTOGRAM, "kvstore_http_request_seconds",
-                   "Time from receiving a request header to sending the response.",
-                   series->labels.c_str(), &series->seconds);
+                   "Time from receiving a request header to sending the response.", labels.c_str(),
+                   &series.seconds);
 }
 
 uint64_t RequestMetrics::requests_of(Series& series, int http_status) {
@@ -74,6 +79,7 @@ void RequestMetrics::count(const Route* route, int http_status, const std::strin
   if (found == by_route_.end()) return;
   Series& series = *found->second;
   metrics_->add(metrics_->ctx, requests_of(series, http_status), 1);
+  if (series.seconds == 0) return;
   metrics_->observe(metrics_->ctx, series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
 }
 

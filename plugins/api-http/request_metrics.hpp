@@ -17,7 +17,7 @@ namespace kvstore::http {
 
 // Exports these metrics:
 // - kvstore_http_requests_total{api,route,code="200"}
-// - kvstore_http_request_seconds{api,route}: from the end of the request header to the last byte of
+// - kvstore_http_request_seconds{api,kind}: from the end of the request header to the last byte of
 //   the response
 // - kvstore_http_errors_total{api,error="not_leader"}
 //
@@ -35,9 +35,9 @@ class RequestMetrics {
   struct Series {
     std::string labels;
     std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
-    uint64_t seconds = 0;
+    uint64_t seconds = 0;  // shared by the routes of one kind; 0: not timed
   };
-  void make_series(std::string_view route, const std::string& instance_name, Series* series) const;
+  void add_route(const Route* route, std::string_view name);
   void count_error(const std::string& code);
   uint64_t requests_of(Series& series, int http_status);
 

@@ -110,7 +110,7 @@ kvs_warnings(surface_test)
 kvs_precompile(surface_test test)
 add_dependencies(surface_test kvstore-server log-file storage-leveldb storage-sqlite transport-thrift api-http)
 foreach(case
-    metrics-are-documented openapi golden-answers golden-requests-cover-the-api a-long-list-is-a-stream
+    metrics-are-documented idle-scrape-is-small-and-complete openapi golden-answers golden-requests-cover-the-api a-long-list-is-a-stream
     reads-by-name)
   add_test(NAME cluster.${case} COMMAND surface_test --test-case=${case})
   set_tests_properties(cluster.${case} PROPERTIES LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster

@@ -1,6 +1,7 @@
 // Goal: the table of metrics in the documentation is what nodes export.
 // Method: three nodes work for a moment; the families that all of them show, with their types, are
 // compared with the table, in both directions.
+#include <algorithm>
 #include <fstream>
 #include <iterator>
 #include <regex>
@@ -22,12 +23,17 @@ std::set<std::string> matches(const std::string& text, const char* pattern) {
   return found;
 }
 
-std::set<std::string> documented() {
-  std::ifstream in(std::string(KVS_SOURCE_DIR) + "/host/METRICS.md");
+std::string source_file(const char* path) {
+  std::ifstream in(std::string(KVS_SOURCE_DIR) + path);
   REQUIRE(in.good());
   std::ostringstream text;
   text << in.rdbuf();
-  return matches(text.str(), R"(\n\| `([a-z_]+)` \| (gauge|counter|histogram) \|)");
+  return text.str();
+}
+
+std::set<std::string> documented() {
+  return matches(source_file("/host/METRICS.md"),
+                 R"(\n\| `([a-z_]+)` \| (gauge|counter|histogram) \|)");
 }
 
 std::string only_in(const std::set<std::string>& a, const std::set<std::string>& b) {
@@ -36,6 +42,30 @@ std::string only_in(const std::set<std::string>& a, const std::set<std::string>&
     if (b.count(one) == 0) out += one + "\n";
   }
   return out;
+}
+
+// Checks that the scrape has a series for each metric in the file's queries, with the labels that
+// the query selects or groups by.
+void check_queries(const char* path, const std::string& scrape) {
+  std::string queries = source_file(path);
+  std::erase(queries, '\\');
+  const std::regex query(R"((?:by \(([^)]*)\) \(rate\()?((?:kvstore|process)_\w+)(\{[^}]*\})?)");
+  const std::regex word(R"(\w+)"), selector(R"(\w+="\w+")");
+  using Tokens = std::sregex_token_iterator;
+  for (std::sregex_iterator it(queries.begin(), queries.end(), query), end; it != end; ++it) {
+    const std::smatch& match = *it;
+    std::vector<std::string> labels(Tokens(match[3].first, match[3].second, selector), Tokens());
+    for (Tokens label(match[1].first, match[1].second, word); label != Tokens(); ++label) {
+      if (*label != "instance") labels.push_back(label->str() + '=');  // Prometheus adds that one
+    }
+    bool found = false;
+    std::istringstream lines(scrape);
+    for (std::string line; !found && std::getline(lines, line);) {
+      found = line.substr(0, line.find_first_of("{ ")) == match.str(2) &&
+              std::ranges::all_of(labels, [&](const auto& label) { return contains(line, label); });
+    }
+    CHECK_MESSAGE(found, match.str());
+  }
 }
 
 }  // namespace
@@ -90,6 +120,22 @@ TEST_CASE("metrics-are-documented") {
            std::distance(std::sregex_iterator(now.begin(), now.end(), active),
                          std::sregex_iterator()) == 1;
   });
+}
+
+TEST_CASE("idle-scrape-is-small-and-complete") {
+  Cluster cluster("scrape");
+  cluster.boot(3);
+  for (size_t i = 0; i < cluster.size(); ++i) {
+    (void)cluster[i].http("GET", "/api/v1/kv/nothing");  // creates the error counter
+    std::string scrape;
+    cluster.wait_until("the series of both peers", [&] {
+      scrape = cluster[i].http("GET", "/metrics").body;
+      return matches(scrape, R"((kvstore_peer_info)(\{.*\}))").size() == 2;
+    });
+    CHECK(std::ranges::count(scrape, '\n') < 400);
+    check_queries("/deploy/alerts.yml", scrape);
+    check_queries("/deploy/grafana-dashboard.json", scrape);
+  }
 }
 
 }  // namespace kvstore::test::metrics_test

@@ -275,7 +275,7 @@ TEST_CASE("answers carry revision, term and node, and are counted") {
                "kvstore_http_requests_total{api=\"http-test\",route=\"kv_put\","
                "code=\"200\"}") == 1;
   });
-  CHECK(f.host.metric("kvstore_http_request_seconds{api=\"http-test\",route=\"kv_put\"}") == 1);
+  CHECK(f.host.metric("kvstore_http_request_seconds{api=\"http-test\",kind=\"write\"}") == 1);
 }
 
 }  // namespace kvstore::conformance::completion_test
