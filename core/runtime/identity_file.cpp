@@ -107,12 +107,11 @@ Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
   std::string path = data_dir + "/LOCK";
   int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (fd < 0) return io_error("cannot write to the data directory:", path);
-  if (::flock(fd, LOCK_EX | LOCK_NB) != 0) {
-    ::close(fd);
-    return Status(Code::kBusy,
-                  fmt::format("another process is using the data directory {}", data_dir));
-  }
-  return DataDirLock(fd);
+  DataDirLock lock(fd);
+  if (::flock(fd, LOCK_EX | LOCK_NB) == 0) return lock;
+  if (errno != EWOULDBLOCK) return io_error("cannot lock", path);
+  return Status(Code::kBusy,
+                fmt::format("another process is using the data directory {}", data_dir));
 }
 
 DataDirLock::~DataDirLock() {

@@ -147,11 +147,12 @@ Status Server::Impl::start() {
 }
 
 Status Server::Impl::start_parts() {
-  if (is_wildcard(options.advertise_address.empty() ? options.bind_address
-                                                    : options.advertise_address)) {
-    return {Code::kInvalid,
-            fmt::format("other nodes cannot connect to bind address {}: set advertise_address",
-                        options.bind_address)};
+  const bool advertised = !options.advertise_address.empty();
+  const std::string& address = advertised ? options.advertise_address : options.bind_address;
+  if (is_wildcard(address)) {
+    return {Code::kInvalid, fmt::format("other nodes cannot connect to {} address {}: set "
+                                        "advertise_address to an address that they can reach",
+                                        advertised ? "advertise" : "bind", address)};
   }
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
@@ -246,8 +247,8 @@ Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
   const Status told = in_role(role, plugin, status);
   // Only a directory without node.json may have no store yet.
   if (status.code() != Code::kNotFound) return told;
-  return {status.code(),
-          told.message() + ": it was lost; restore it, or " + rebuild_advice(options.data_dir)};
+  return {status.code(), told.message() + ": it was lost, and an old copy cannot replace it; " +
+                             rebuild_advice(options.data_dir)};
 }
 
 Status Server::Impl::open_stores() {

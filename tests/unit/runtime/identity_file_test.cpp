@@ -8,6 +8,8 @@
 #include <sstream>
 
 #include <doctest/doctest.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "server_fixture.hpp"
 
@@ -106,4 +108,21 @@ TEST_CASE("ids are random, not zero, and never provisional") {
 }
 
 }  // namespace
+int g_flock_errno = 0;
+
+// Replaces the C library's function in this program, so that a test can make it fail.
+extern "C" int flock(int fd, int operation) noexcept {
+  if (g_flock_errno == 0) return static_cast<int>(::syscall(SYS_flock, fd, operation));
+  errno = g_flock_errno;
+  return -1;
+}
+
+TEST_CASE_FIXTURE(Fixture, "a file system without locks is not mistaken for another process") {
+  g_flock_errno = ENOLCK;
+  const Status status = DataDirLock::acquire(dir.path()).status();
+  g_flock_errno = 0;
+  CHECK(status.code() == Code::kIo);
+  CHECK(status.message().starts_with("cannot lock"));
+}
+
 }  // namespace kvstore::node::runtime::identity_file_test

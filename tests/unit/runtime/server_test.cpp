@@ -153,4 +153,18 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
 }
 
 }  // namespace
+TEST_CASE_FIXTURE(Trio, "the error for a wildcard advertise address names that address") {
+  a.options.advertise_address = "0.0.0.0:7";
+  CHECK(a.start().message().find("advertise address 0.0.0.0:7") != std::string::npos);
+}
+
+TEST_CASE_FIXTURE(Trio, "the advice for a lost store is to rebuild the node") {
+  kvs_log_api lost = *static_cast<const kvs_log_api*>(a.options.log.table);
+  lost.open = [](auto...) noexcept -> kvs_status { return KVS_E_NOT_FOUND; };
+  a.options.log.table = &lost;
+  const std::string message = a.start().message();
+  CHECK(message.find("rebuild the node") != std::string::npos);
+  CHECK(message.find("restore") == std::string::npos);
+}
+
 }  // namespace kvstore::test::server_test
