@@ -79,16 +79,16 @@ constexpr Slot kLogSlots[] = {KVS_SLOT(kvs_log_api, open),          KVS_SLOT(kvs
                               KVS_SLOT(kvs_log_api, state),         KVS_SLOT(kvs_log_api, read),
                               KVS_SLOT(kvs_log_api, term),          KVS_SLOT(kvs_log_api, stats)};
 constexpr Slot kStateSlots[] = {
-    KVS_SLOT(kvs_state_api, open),          KVS_SLOT(kvs_state_api, close),
-    KVS_SLOT(kvs_state_api, capabilities),  KVS_SLOT(kvs_state_api, get_extension),
-    KVS_SLOT(kvs_state_api, write),         KVS_SLOT(kvs_state_api, sync),
-    KVS_SLOT(kvs_state_api, get_many),      KVS_SLOT(kvs_state_api, view_open),
-    KVS_SLOT(kvs_state_api, view_close),    KVS_SLOT(kvs_state_api, view_applied),
-    KVS_SLOT(kvs_state_api, view_get),      KVS_SLOT(kvs_state_api, iter_open),
-    KVS_SLOT(kvs_state_api, iter_next),     KVS_SLOT(kvs_state_api, iter_seek),
-    KVS_SLOT(kvs_state_api, iter_close),    KVS_SLOT(kvs_state_api, restore_begin),
-    KVS_SLOT(kvs_state_api, restore_put),   KVS_SLOT(kvs_state_api, restore_commit),
-    KVS_SLOT(kvs_state_api, restore_abort), KVS_SLOT(kvs_state_api, stats)};
+    KVS_SLOT(kvs_state_api, open),           KVS_SLOT(kvs_state_api, close),
+    KVS_SLOT(kvs_state_api, get_extension),  KVS_SLOT(kvs_state_api, write),
+    KVS_SLOT(kvs_state_api, sync),           KVS_SLOT(kvs_state_api, get_many),
+    KVS_SLOT(kvs_state_api, view_open),      KVS_SLOT(kvs_state_api, view_close),
+    KVS_SLOT(kvs_state_api, view_applied),   KVS_SLOT(kvs_state_api, view_get),
+    KVS_SLOT(kvs_state_api, iter_open),      KVS_SLOT(kvs_state_api, iter_next),
+    KVS_SLOT(kvs_state_api, iter_seek),      KVS_SLOT(kvs_state_api, iter_close),
+    KVS_SLOT(kvs_state_api, restore_begin),  KVS_SLOT(kvs_state_api, restore_put),
+    KVS_SLOT(kvs_state_api, restore_commit), KVS_SLOT(kvs_state_api, restore_abort),
+    KVS_SLOT(kvs_state_api, stats)};
 constexpr Slot kTransportSlots[] = {
     KVS_SLOT(kvs_transport_api, open),          KVS_SLOT(kvs_transport_api, start),
     KVS_SLOT(kvs_transport_api, stop),          KVS_SLOT(kvs_transport_api, close),

@@ -194,11 +194,6 @@ void close(kvs_state* handle) noexcept {
   state->table->close(state->inner);
 }
 
-uint64_t capabilities(const kvs_state* handle) noexcept {
-  const auto* state = reinterpret_cast<const CheckedState*>(handle);
-  return state->table->capabilities(state->inner);
-}
-
 const void* get_extension(kvs_state* handle, const char* id) noexcept {
   CheckedState& state = *self(handle);
   KVS_ASSERT(id != nullptr);
@@ -215,7 +210,6 @@ constexpr kvs_state_api make_table() {
   kvs_state_api t{};
   t.struct_size = sizeof t;
   t.close = close;
-  t.capabilities = capabilities;
   t.get_extension = get_extension;
   t.write = write;
   t.sync = sync;

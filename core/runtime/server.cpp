@@ -52,6 +52,13 @@ Status in_role(const char* role, const PluginUse& plugin, const Status& status) 
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
 }
 
+template <typename Instance>
+void log_statistics(const char* role, const Instance& instance) {
+  if (!instance.is_open() || !log_enabled(LogLevel::kDebug, "server")) return;
+  Result<std::string> stats = instance.stats();
+  KVS_LOG(kDebug, "server", "{} statistics: {}", role, stats ? *stats : stats.status().to_string());
+}
+
 }  // namespace
 
 struct Server::Impl : ObserverPort {
@@ -505,6 +512,10 @@ void Server::Impl::drain() {
 void Server::Impl::stop() {
   stop_step = "the leadership transfer";
   if (threads_running) drain();
+  stop_step = "the plugin statistics";
+  log_statistics("log", log_store);
+  log_statistics("state", state_store);
+  log_statistics("transport", transport);
   stop_step = "the API plugins";
   for (plugin::Api& api : apis) api.stop();
   stop_step = "the watches";

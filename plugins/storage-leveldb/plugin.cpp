@@ -15,8 +15,7 @@ namespace kvstore::storage_leveldb {
 namespace {
 
 constexpr kvs_log_api kLogTable = sdk::LogTable<Log>::table();
-constexpr kvs_state_api kStateTable =
-    sdk::StateTable<State, View, Iter, Restore, KVS_CAP_CHEAP_LONG_VIEWS>::table();
+constexpr kvs_state_api kStateTable = sdk::StateTable<State, View, Iter, Restore>::table();
 
 const kvs_interface_ref kInterfaces[] = {{KVS_LOG_ID, 0, 0}, {KVS_STATE_ID, 0, 0}};
 

@@ -240,24 +240,4 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
   return parts.in_parts() ? read_parts(view, parts, offset, end, sink) : Status();
 }
 
-void range_bounds(const Range& range, std::string* lower, std::string* upper) {
-  KeyInterval interval(range);
-  *lower = std::move(interval.lower);
-  *upper = std::move(interval.upper);
-}
-
-Range continue_range(const Range& range, Bytes cursor, bool reverse) {
-  KeyInterval rest(range);
-  if (reverse) {
-    if (rest.upper.empty() || cursor < rest.upper) rest.upper = cursor;
-  } else if (cursor > rest.lower) {
-    rest.lower = cursor;
-  }
-  Range out;
-  out.key = std::move(rest.lower);
-  out.end = std::move(rest.upper);
-  out.kind = out.end.empty() ? Range::Kind::kFrom : Range::Kind::kUntil;
-  return out;
-}
-
 }  // namespace kvstore::kv

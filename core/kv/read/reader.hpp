@@ -72,12 +72,4 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
 Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t bytes,
                   const GetSink& sink);
 
-// The bounds [lower, upper) of a range for ScanOptions.  A range whose end is not above its start
-// has no keys: *upper is then not empty and not above *lower.
-void range_bounds(const Range& range, std::string* lower, std::string* upper);
-
-// Returns the rest of `range` from a page's cursor.  Any non-empty cursor is safe, even from a
-// client: the result never extends outside `range`.
-Range continue_range(const Range& range, Bytes cursor, bool reverse);
-
 }  // namespace kvstore::kv

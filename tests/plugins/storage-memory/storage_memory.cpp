@@ -376,9 +376,6 @@ const kvs_state_api kStateTable = {
     .reserved = 0,
     .open = state_open,
     .close = [](kvs_state* s) noexcept { delete &self(s); },
-    .capabilities = [](const kvs_state*) noexcept -> uint64_t {
-      return KVS_CAP_CHEAP_DELETE_RANGE | KVS_CAP_CHEAP_LONG_VIEWS;
-    },
     .get_extension = [](kvs_state*, const char*) noexcept -> const void* { return nullptr; },
     .write = [](kvs_state* s, const kvs_kv_batch* b, kvs_error* err) noexcept -> kvs_status {
       return sdk::guard(err, [&] { self(s).write(sdk::copy_options(b)); });

@@ -7,6 +7,7 @@
 #include "kv/read/reader.hpp"
 #include "kv/watch/change_reader.hpp"
 #include "sim/invariants.hpp"
+#include "support/paging.hpp"
 
 namespace kvstore::sim {
 namespace {

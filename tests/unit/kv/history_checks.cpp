@@ -2,6 +2,7 @@
 
 #include "kv/read/reader.hpp"
 #include "kv/watch/change_reader.hpp"
+#include "support/paging.hpp"
 
 namespace kvstore::kv::test {
 namespace {

@@ -13,6 +13,7 @@
 #include "kv/read/versions.hpp"
 #include "kv/watch/change_reader.hpp"
 #include "kv_testing.hpp"
+#include "support/paging.hpp"
 
 namespace kvstore::kv::test::history_test {
 namespace {

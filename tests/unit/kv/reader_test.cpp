@@ -4,6 +4,7 @@
 
 #include "kv/range.hpp"
 #include "kv_testing.hpp"
+#include "support/paging.hpp"
 
 namespace kvstore::kv::test::reader_test {
 namespace {
@@ -167,9 +168,8 @@ TEST_CASE("bad ranges are INVALID, inverted ones empty") {
 
 TEST_CASE("the bounds of ranges") {
   auto bounds = [](const Range& range) {
-    std::string lower, upper;
-    range_bounds(range, &lower, &upper);
-    return std::pair(lower, upper);
+    const KeyInterval interval(range);
+    return std::pair(interval.lower, interval.upper);
   };
   using Pair = std::pair<std::string, std::string>;
   CHECK(bounds(key_range("k")) == Pair("k", std::string("k\0", 2)));

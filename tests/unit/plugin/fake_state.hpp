@@ -201,7 +201,6 @@ inline kvs_state_api fake_state_table() {
     return KVS_OK;
   };
   t.close = [](kvs_state*) noexcept { g_fake_state->open = false; };
-  t.capabilities = [](const kvs_state*) noexcept -> uint64_t { return KVS_CAP_CHEAP_LONG_VIEWS; };
   t.get_extension = [](kvs_state*, const char*) noexcept -> const void* { return nullptr; };
   t.write = fake_state_write;
   t.sync = [](kvs_state*, kvs_log_id* durable, kvs_error*) noexcept -> kvs_status {

@@ -21,16 +21,13 @@
 
 namespace kvstore::sdk {
 
-// kCapabilities is a set of KVS_CAP_*.
-template <typename State, typename View, typename Iter, typename Restore,
-          uint64_t kCapabilities = 0>
+template <typename State, typename View, typename Iter, typename Restore>
 struct StateTable {
   static constexpr kvs_state_api table() {
     return {sizeof(kvs_state_api),
             0,
             state_open,
             state_close,
-            state_capabilities,
             state_get_extension,
             state_write,
             state_sync,
@@ -63,8 +60,6 @@ struct StateTable {
   }
 
   static void state_close(kvs_state* s) noexcept { delete &self(s); }
-
-  static uint64_t state_capabilities(const kvs_state*) noexcept { return kCapabilities; }
 
   static const void* state_get_extension(kvs_state*, const char*) noexcept { return nullptr; }
 
