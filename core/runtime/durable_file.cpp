@@ -16,10 +16,10 @@ File::~File() {
 
 Status io_error(const std::string& doing, const std::string& path) {
   const bool is_full = errno == ENOSPC || errno == EDQUOT;
-  const bool is_scarce = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
-  return {is_full     ? Code::kNoSpace
-          : is_scarce ? Code::kNoMemory
-                      : Code::kIo,
+  const bool is_exhausted = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
+  return {is_full        ? Code::kNoSpace
+          : is_exhausted ? Code::kNoMemory
+                         : Code::kIo,
           fmt::format("{} {}: {}", doing, path, std::strerror(errno))};
 }
 

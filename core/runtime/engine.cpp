@@ -18,7 +18,7 @@ kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const 
                           kvs_done done, void* user, kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
-  if (!engine.reads().take(0)) {
+  if (!engine.reads().try_acquire(0)) {
     return plugin::fill_error(err, Status(Code::kBusy, "too many requests are waiting"));
   }
   auto control = std::make_unique<Control>();
@@ -36,7 +36,7 @@ kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const 
         r.json = plugin::to_slice(outcome.json);
         if (outcome.code == Code::kIndeterminate) r.committed = KVS_COMMITTED_UNKNOWN;
         if (outcome.code == Code::kOk && !reads) r.committed = KVS_COMMITTED_YES;
-        frontend->engine().reads().give_back(0);
+        frontend->engine().reads().release(0);
         done(user, &r);
       });
   engine.parts().raft_thread->control(std::move(control), (c->flags & KVS_CALL_MORE) != 0);
@@ -110,7 +110,7 @@ void Engine::publish(const LocalReads& reads) {
   fresh_ms_.store(reads.fresh_ms);
 }
 
-bool Engine::may_read_here(const kvs_read_options& o) const {
+bool Engine::can_read_locally(const kvs_read_options& o) const {
   const kv::StateMachine& machine = *parts_.machine;
   if (o.consistency == KVS_READ_LINEARIZABLE || machine.revision() < o.min_revision) return false;
   if (o.consistency == KVS_READ_STALE && o.max_staleness_ms == 0) return true;

@@ -69,7 +69,7 @@ class Engine {
   // [raft-thread]
   void publish(const LocalReads& reads);
   // Returns whether the applied state can serve this read right now.
-  bool may_read_here(const kvs_read_options& options) const;
+  bool can_read_locally(const kvs_read_options& options) const;
 
   const Parts& parts() const { return parts_; }
   const EngineLimits& limits() const { return limits_; }
@@ -97,8 +97,8 @@ class Engine {
   bool blobs_stopped() const { return blobs_stopped_.load(); }
   // A download's view pins disk space, so its idle timeout is shorter while the disk is nearly
   // full.
-  void set_disk_short(bool is_short) { disk_short_.store(is_short); }
-  bool disk_short() const { return disk_short_.load(); }
+  void set_disk_low(bool is_low) { disk_low_.store(is_low); }
+  bool disk_low() const { return disk_low_.load(); }
 
   // Puts rejected because their lease does not exist, or because there are too many leases.
   std::atomic<uint64_t>& puts_without_lease() { return puts_without_lease_; }
@@ -119,7 +119,7 @@ class Engine {
   ViewHolders view_holders_;
   OpenUploads open_uploads_;
   std::atomic<bool> blobs_stopped_{false};
-  std::atomic<bool> disk_short_{false};
+  std::atomic<bool> disk_low_{false};
   std::atomic<uint64_t> puts_without_lease_{0};
   std::atomic<uint64_t> puts_above_leases_{0};
   std::atomic<uint64_t> upload_seed_;

@@ -57,7 +57,7 @@ Status check(const kvs_blob& b, uint64_t now_ms) {
   if (!b.ended) return b.ended;
   if (b.engine->blobs_stopped()) return {Code::kCancelled, "the node is shutting down"};
   const uint64_t idle_ms = now_ms - b.used_ms;
-  if (b.engine->disk_short() && idle_ms > b.engine->limits().blob_idle_ms_on_short_disk) {
+  if (b.engine->disk_low() && idle_ms > b.engine->limits().blob_idle_ms_on_low_disk) {
     return {Code::kCancelled,
             "the download is too slow while the disk is nearly full (limits.disk_reserve_bytes)"};
   }
@@ -94,7 +94,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call*, const char* what, kvs_bl
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
   }
-  if (!engine.blobs().take(0)) {
+  if (!engine.blobs().try_acquire(0)) {
     return plugin::fill_error(
         err,
         Status(Code::kBusy, "too many snapshots are being downloaded (snapshot.downloads_max)"));
@@ -123,15 +123,15 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
   }
   const Bytes next = Bytes(b->piece).substr(b->delivered, bytes_max);
   const kvs_slice slice = plugin::to_slice(next);
-  const kvs_status said = sink(sctx, &slice);
-  if (said == KVS_OK) b->delivered += next.size();
+  const kvs_status sink_status = sink(sctx, &slice);
+  if (sink_status == KVS_OK) b->delivered += next.size();
   b->used_ms = clock.now_ms();
-  return said;
+  return sink_status;
 }
 
 void engine_blob_close(kvs_blob* b) noexcept {
   end(b, Status(Code::kClosed, "closed"));
-  b->engine->blobs().give_back(0);
+  b->engine->blobs().release(0);
   delete b;
 }
 

@@ -133,19 +133,6 @@ Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits) {
   return out;
 }
 
-kvs_item item_to_abi(const kv::ItemView& item) {
-  kvs_item out{};
-  out.key = plugin::to_slice(item.key);
-  out.value = plugin::to_slice(item.value);
-  out.create_revision = item.create_revision;
-  out.mod_revision = item.mod_revision;
-  out.version = item.version;
-  out.lease = item.lease;
-  out.ttl_ms = item.ttl_ms;
-  out.value_bytes = item.value_bytes;
-  return out;
-}
-
 ResultArrays::ResultArrays(const kv::CommandResult& result) {
   size_t total = 0;
   for (const kv::OpResult& op : result.ops) total += op.items.size();
@@ -158,18 +145,7 @@ ResultArrays::ResultArrays(const kv::CommandResult& result) {
     out.items = items_.data() + items_.size();
     out.item_count = op.items.size();
     out.count = op.count;
-    for (const kv::Item& item : op.items) {
-      kvs_item i{};
-      i.key = plugin::to_slice(item.key);
-      i.value = plugin::to_slice(item.value);
-      i.create_revision = item.create_revision;
-      i.mod_revision = item.mod_revision;
-      i.version = item.version;
-      i.lease = item.lease;
-      i.ttl_ms = item.ttl_ms;
-      i.value_bytes = item.value_bytes;
-      items_.push_back(i);
-    }
+    for (const kv::Item& item : op.items) items_.push_back(item_to_abi(item));
     ops_.push_back(out);
   }
 }

@@ -9,6 +9,7 @@
 #include "base/status.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/types.hpp"
+#include "plugin/slice.hpp"
 #include "runtime/engine_limits.hpp"
 
 namespace kvstore::node::runtime {
@@ -33,6 +34,19 @@ class ResultArrays {
   std::vector<kvs_op_result> ops_;
 };
 
-kvs_item item_to_abi(const kv::ItemView& item);
+// Converts a kv::Item or kv::ItemView. The result borrows its key and value.
+template <typename Item>
+kvs_item item_to_abi(const Item& item) {
+  kvs_item out{};
+  out.key = plugin::to_slice(item.key);
+  out.value = plugin::to_slice(item.value);
+  out.create_revision = item.create_revision;
+  out.mod_revision = item.mod_revision;
+  out.version = item.version;
+  out.lease = item.lease;
+  out.ttl_ms = item.ttl_ms;
+  out.value_bytes = item.value_bytes;
+  return out;
+}
 
 }  // namespace kvstore::node::runtime

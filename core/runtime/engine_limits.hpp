@@ -21,7 +21,7 @@ struct EngineLimits {
   uint64_t slow_upload_ms = 10'000;    // idle time after which a new upload may evict it
   uint64_t blobs_max = 4;              // concurrent snapshot downloads
   uint64_t blob_idle_ms_max = 60'000;  // time between two reads
-  uint64_t blob_idle_ms_on_short_disk = 1'000;
+  uint64_t blob_idle_ms_on_low_disk = 1'000;
   uint64_t watches_max = 10'000;
   uint64_t watch_lag_bytes_max = 4 << 20;  // backlog of a watch that does not keep up
 };
@@ -33,14 +33,14 @@ class Budget {
 
   // Reserves one item. Returns false if it does not fit. An empty budget accepts an item of any
   // size.
-  bool take(uint64_t bytes) {
+  bool try_acquire(uint64_t bytes) {
     uint64_t items = items_.fetch_add(1, std::memory_order_acq_rel);
     uint64_t held = bytes_.fetch_add(bytes, std::memory_order_acq_rel);
     if (items < items_max_ && (held == 0 || held + bytes <= bytes_max_)) return true;
-    give_back(bytes);
+    release(bytes);
     return false;
   }
-  void give_back(uint64_t bytes) {
+  void release(uint64_t bytes) {
     bytes_.fetch_sub(bytes, std::memory_order_acq_rel);
     items_.fetch_sub(1, std::memory_order_acq_rel);
   }

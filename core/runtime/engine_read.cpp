@@ -137,7 +137,7 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
     code = readable.code();
     message = readable.message();
   }
-  if (code == Code::kOk && !engine.readers().take(0)) {
+  if (code == Code::kOk && !engine.readers().try_acquire(0)) {
     code = Code::kBusy;
     message = "too many reads are open";
   } else if (code == Code::kOk) {
@@ -165,15 +165,15 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
   if (o->consistency > KVS_READ_STALE) {
     return plugin::fill_error(err, Status(Code::kUnsupported, "unknown consistency level"));
   }
-  if (engine.may_read_here(*o)) {
+  if (engine.can_read_locally(*o)) {
     if (Status s = check_revision(engine, o->revision); !s) return plugin::fill_error(err, s);
-    if (!engine.readers().take(0)) {
+    if (!engine.readers().try_acquire(0)) {
       return plugin::fill_error(err, Status(Code::kBusy, "too many reads are open"));
     }
     *now = make_reader(&engine, o->revision);
     return KVS_OK;
   }
-  if (!engine.reads().take(0)) {
+  if (!engine.reads().try_acquire(0)) {
     return plugin::fill_error(err, Status(Code::kBusy, "too many reads are waiting"));
   }
   auto read = std::make_unique<Read>();
@@ -184,7 +184,7 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
   read->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
   read->done =
       Completion<ReadOutcome>([frontend, done, user, wanted = o->revision](ReadOutcome&& outcome) {
-        frontend->engine().reads().give_back(0);
+        frontend->engine().reads().release(0);
         complete_read(frontend, outcome, wanted, done, user);
       });
   engine.parts().raft_thread->read(std::move(read), (c->flags & KVS_CALL_MORE) != 0);
@@ -262,7 +262,7 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
 
 void engine_read_close(kvs_reader* r) noexcept {
   close_view(r);
-  r->engine->readers().give_back(0);
+  r->engine->readers().release(0);
   delete r;
 }
 

@@ -76,7 +76,7 @@ ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command
   uint64_t bytes = proposal->command.size();
   proposal->done = Completion<ProposalOutcome>(
       [frontend, bytes, done = std::move(done)](ProposalOutcome&& outcome) {
-        frontend->engine().proposals().give_back(bytes);
+        frontend->engine().proposals().release(bytes);
         done(outcome);
       });
   return proposal;
@@ -84,7 +84,7 @@ ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command
 
 // Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
 Status reserve(Engine& engine, Proposal* proposal) {
-  if (engine.proposals().take(proposal->command.size())) return Status::ok();
+  if (engine.proposals().try_acquire(proposal->command.size())) return Status::ok();
   proposal->done.drop();
   return {Code::kBusy, "too many writes are waiting"};
 }
@@ -151,7 +151,7 @@ bool touch(kvs_upload* upload) {
 }
 
 // The upload expects no more chunks.
-void leave(kvs_upload* upload) {
+void unregister_upload(kvs_upload* upload) {
   Engine::OpenUploads& open = upload->frontend->engine().open_uploads();
   std::lock_guard lock(open.mutex);
   open.uploads.remove(upload);
@@ -227,7 +227,7 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes
                                    std::to_string(engine.limits().value_bytes_max) + " bytes"));
   }
   std::string client = host_of(c->remote_address);
-  if (!engine.uploads().take(0) && !evict_upload(&engine, client)) {
+  if (!engine.uploads().try_acquire(0) && !evict_upload(&engine, client)) {
     return plugin::fill_error(err, Status(Code::kBusy, "too many large values are being uploaded"));
   }
   auto* upload = new kvs_upload;
@@ -262,7 +262,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   std::vector<kv::UploadPart> parts;
   u->ended =
       u->total_bytes == 0 ? chunk->len < kv::kPartBytes : u->received_bytes == u->total_bytes;
-  if (u->ended) leave(u);
+  if (u->ended) unregister_upload(u);
   while (u->buffer.size() >= kv::kPartBytes || (u->ended && !u->buffer.empty())) {
     size_t n = std::min<size_t>(u->buffer.size(), kv::kPartBytes);
     parts.push_back({u->id, u->next_part++, u->buffer.substr(0, n)});
@@ -305,8 +305,8 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
 void engine_upload_close(kvs_upload* u) noexcept {
   std::unique_ptr<kvs_upload> upload(u);
   Engine& engine = upload->frontend->engine();
-  leave(u);
-  if (!upload->was_evicted) engine.uploads().give_back(0);
+  unregister_upload(u);
+  if (!upload->was_evicted) engine.uploads().release(0);
   if (upload->used || upload->next_part == 0) return;
   // Delete the unused parts. If this command is lost, the periodic sweep deletes them.
   kvs_call call{};

@@ -155,9 +155,9 @@ void LogThread::read_entries(const raft::LoadRequest& request) {
                                });
   loaded.code = status.code();
   // Raft retries a read that failed temporarily.
-  const bool scarce = status.code() == Code::kNoMemory || status.code() == Code::kBusy;
-  const bool expected =
-      status.is_ok() || scarce || status.code() == Code::kCompacted || status.code() == Code::kEnd;
+  const bool transient = status.code() == Code::kNoMemory || status.code() == Code::kBusy;
+  const bool expected = status.is_ok() || transient || status.code() == Code::kCompacted ||
+                        status.code() == Code::kEnd;
   if (!expected) {
     callbacks_.fatal(status);
     return;

@@ -20,7 +20,7 @@ namespace {
 constexpr size_t kPieceBytes = 256 << 10;
 
 // Adds the file name and the remedy to an error.
-Status about(const std::string& path, const Status& why) {
+Status with_path(const std::string& path, const Status& why) {
   if (why.code() != Code::kCorrupt && why.code() != Code::kUnsupported) return why;
   // Not kCorrupt, because this node's own data is intact.
   return {Code::kInvalid, fmt::format("{} cannot be restored: {}; replace it using kvstore-client "
@@ -35,9 +35,9 @@ Status read_file(const std::string& path, int fd, bool whole, wire::SnapshotFile
     const ssize_t n = ::read(fd, piece.data(), piece.size());
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) return io_error("cannot read", path);
-    if (n == 0) return about(path, reader->finish());
+    if (n == 0) return with_path(path, reader->finish());
     Status taken = reader->feed(Bytes(piece).substr(0, static_cast<size_t>(n)));
-    if (!taken) return about(path, taken);
+    if (!taken) return with_path(path, taken);
   }
   return Status::ok();
 }
@@ -120,7 +120,7 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               found.path));
   }
   if (!read) return read;
-  if (Status s = reader.check_feature_level(); !s) return about(found.path, s);
+  if (Status s = reader.check_feature_level(); !s) return with_path(found.path, s);
   found.header = *reader.header();
   found.fingerprint = reader.fingerprint();
   const Result<uint64_t> revision = planned_revision(data_dir, found);

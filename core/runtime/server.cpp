@@ -48,7 +48,7 @@ std::string host_of(const std::string& address) {
   return address.substr(0, address.rfind(':'));
 }
 
-Status in_role(const char* role, const PluginUse& plugin, const Status& status) {
+Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
 }
 
@@ -235,12 +235,12 @@ Status Server::Impl::open_transport() {
   Result<plugin::Transport> opened = plugin::Transport::open(
       static_cast<const kvs_transport_api*>(options.transport.table), options.transport.host, o,
       &host, {options.checked, options.transport.id});
-  if (!opened) return in_role("transport", options.transport, opened.status());
+  if (!opened) return with_role("transport", options.transport, opened.status());
   transport = std::move(*opened);
   host.attach(&transport);
-  if (Status s = transport.start(); !s) return in_role("transport", options.transport, s);
+  if (Status s = transport.start(); !s) return with_role("transport", options.transport, s);
   Result<std::string> bound = transport.bound_address();
-  if (!bound) return in_role("transport", options.transport, bound.status());
+  if (!bound) return with_role("transport", options.transport, bound.status());
   if (options.advertise_address.empty()) {
     // The host as configured (it may be a name), the port as bound (it may have been 0).
     identity.raft_address = host_of(options.bind_address) + ":" + port_of(*bound);
@@ -251,10 +251,10 @@ Status Server::Impl::open_transport() {
 
 Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
                                   const Status& status) const {
-  const Status told = in_role(role, plugin, status);
+  const Status error = with_role(role, plugin, status);
   // Only a directory without node.json may have no store yet.
-  if (status.code() != Code::kNotFound) return told;
-  return {status.code(), told.message() + ": it was lost, and an old copy cannot replace it; " +
+  if (status.code() != Code::kNotFound) return error;
+  return {status.code(), error.message() + ": it was lost, and an old copy cannot replace it; " +
                              rebuild_advice(options.data_dir)};
 }
 
@@ -420,9 +420,9 @@ void Server::Impl::start_threads() {
                      [this](const DiskUse& use) {
                        ballast.on_free_space(use.free_bytes);
                        const uint64_t reserve = options.node.disk_reserve_bytes;
-                       const bool is_short = use.free_bytes < reserve + reserve / 8;
-                       engine->set_disk_short(is_short);
-                       if (is_short) release_idle_views(&engine->view_holders());
+                       const bool is_low = use.free_bytes < reserve + reserve / 8;
+                       engine->set_disk_low(is_low);
+                       if (is_low) release_idle_views(&engine->view_holders());
                        raft_thread.post([this, use] {
                          metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
                          node->on_disk_space(use.free_bytes);
@@ -442,11 +442,11 @@ Status Server::Impl::start_apis() {
         plugin::Api::open(static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
                           {use.name, use.listen_address, advertise, use.plugin.config_json},
                           frontends.back()->table(), {options.checked, use.plugin.id});
-    if (!api) return in_role("api", use.plugin, api.status());
+    if (!api) return with_role("api", use.plugin, api.status());
     apis.push_back(std::move(*api));
-    if (Status s = apis.back().start(); !s) return in_role("api", use.plugin, s);
+    if (Status s = apis.back().start(); !s) return with_role("api", use.plugin, s);
     Result<std::string> bound = apis.back().bound_address();
-    if (!bound) return in_role("api", use.plugin, bound.status());
+    if (!bound) return with_role("api", use.plugin, bound.status());
     if (advertise.empty() || port_of(advertise) == "0") {
       advertise = (advertise.empty() ? host_of(use.listen_address) : host_of(advertise)) + ":" +
                   port_of(*bound);

@@ -43,7 +43,7 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
     if (Status s = reader_.finish(); !s) return s;
     if (Status s = wire::take_configuration(reader_, &header_); !s) return s;
     auto decided = std::make_shared<std::promise<Status>>();
-    std::future<Status> answer = decided->get_future();
+    std::future<Status> decision = decided->get_future();
     auto staged = std::make_shared<std::unique_ptr<StagedSnapshot>>(
         std::make_unique<StagedRestore>(std::move(restore_)));
     owner_->parts_.raft_thread->post([node = owner_->node_, staged, decided, header = header_] {
@@ -55,13 +55,13 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
     // bounded.
     auto limit = std::chrono::milliseconds(owner_->parts_.finish_timeout_ms);
     auto end = std::chrono::steady_clock::now() + limit;
-    while (answer.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    while (decision.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
       if (owner_->stopping_ || std::chrono::steady_clock::now() > end) {
         return Status(Code::kTimeout, "the snapshot was not installed in time");
       }
     }
     try {
-      return answer.get();
+      return decision.get();
     } catch (const std::future_error&) {  // the raft thread stopped before running the task
       return Status(Code::kCancelled, "the node is shutting down");
     }
@@ -103,21 +103,21 @@ void SnapshotStreams::send(raft::NodeId peer, raft::Term term) {
   sender_.push({peer, term});
 }
 
-Status SnapshotStreams::own_state_failed(const Status& why) {
+Status SnapshotStreams::handle_read_error(const Status& why) {
   if (is_fatal_state_error(why.code())) parts_.fatal(why);
   return why;
 }
 
 Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   Result<std::unique_ptr<kv::View>> view = parts_.state->open_view();
-  if (!view) return own_state_failed(view.status());
+  if (!view) return handle_read_error(view.status());
   Result<kv::AppliedMark> mark = (*view)->applied();
-  if (!mark) return own_state_failed(mark.status());
+  if (!mark) return handle_read_error(mark.status());
   Result<uint32_t> level = kv::read_feature_level(**view);
-  if (!level) return own_state_failed(level.status());
+  if (!level) return handle_read_error(level.status());
   Result<wire::SnapshotHeader> header =
       outgoing_header(*mark, *level, task.term, parts_.self, parts_.cluster());
-  if (!header) return own_state_failed(header.status());
+  if (!header) return handle_read_error(header.status());
   *last = header->meta.last;
   Result<std::string> encoded = wire::encode_snapshot_header(*header);
   if (!encoded) return encoded.status();
@@ -133,7 +133,7 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   Status written = wire::write_snapshot(**view, write, header->stream_configuration());
   // Dropping the stream aborts it: the receiver keeps nothing of a state that cannot be read.
   if (!written) {
-    return sent ? own_state_failed(written) : written;
+    return sent ? handle_read_error(written) : written;
   }
   return stream->finish(parts_.finish_timeout_ms);
 }

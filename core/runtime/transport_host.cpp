@@ -140,18 +140,18 @@ Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
   }
   if (node == nullptr && hello.incoming != 0) return Status(Code::kBusy, "this node is starting");
   raft::NodeId dialed{hello.dialed};
-  Status judged = check_admitted_name(membership, dialed, *remote);
-  if (judged) {
-    judged = validate_hello(identity, membership, *remote,
+  Status status = check_admitted_name(membership, dialed, *remote);
+  if (status) {
+    status = validate_hello(identity, membership, *remote,
                             is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
     post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
   }
-  if (judged && hello.incoming != 0) judged = check_duplicate_node(*remote);
-  if (!judged) {
-    if (hello.incoming == 0) sessions_.refuse(hello.dialed, judged.message());
-    return judged;
+  if (status && hello.incoming != 0) status = check_duplicate_node(*remote);
+  if (!status) {
+    if (hello.incoming == 0) sessions_.refuse(hello.dialed, status.message());
+    return status;
   }
   if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
   kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;

@@ -145,7 +145,7 @@ TEST_CASE_FIXTURE(Fixture, "a download that stands still ends, one that goes on 
 
 TEST_CASE_FIXTURE(Fixture, "a slow download ends while the disk is nearly full") {
   node.options.node.disk_reserve_bytes = uint64_t{1} << 60;
-  node.options.limits.blob_idle_ms_on_short_disk = 0;
+  node.options.limits.blob_idle_ms_on_low_disk = 0;
   start();
   kvs_blob* blob = nullptr;
   REQUIRE(node.open_blob(&blob) == KVS_OK);
