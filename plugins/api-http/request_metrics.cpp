@@ -39,7 +39,7 @@ void RequestMetrics::add_route(const Route* route, std::string_view name) {
   const std::string labels = "api=\"" + instance_ + "\",kind=\"" + kind + "\"";
   metrics_->series(metrics_->ctx, KVS_METRIC_HISTOGRAM, "kvstore_http_request_seconds",
                    "Time from receiving a request header to sending the response.", labels.c_str(),
-                   &series.seconds);
+                   &series.seconds.emplace());
 }
 
 uint64_t RequestMetrics::requests_of(Series& series, int http_status) {
@@ -79,8 +79,8 @@ void RequestMetrics::count(const Route* route, int http_status, const std::strin
   if (found == by_route_.end()) return;
   Series& series = *found->second;
   metrics_->add(metrics_->ctx, requests_of(series, http_status), 1);
-  if (series.seconds == 0) return;
-  metrics_->observe(metrics_->ctx, series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
+  if (!series.seconds) return;
+  metrics_->observe(metrics_->ctx, *series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
 }
 
 }  // namespace kvstore::http

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -35,7 +36,7 @@ class RequestMetrics {
   struct Series {
     std::string labels;
     std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
-    uint64_t seconds = 0;  // shared by the routes of one kind; 0: not timed
+    std::optional<uint64_t> seconds;  // shared by the routes of one kind; empty: not timed
   };
   void add_route(const Route* route, std::string_view name);
   void count_error(const std::string& code);

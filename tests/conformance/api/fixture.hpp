@@ -57,8 +57,11 @@ class FakeHost {
                          uint64_t* handle) noexcept -> kvs_status {
       auto* self = static_cast<FakeHost*>(ctx);
       std::lock_guard lock(self->mutex_);
-      self->series_.emplace_back(std::string(name) + "{" + labels + "}", 0.0);
-      *handle = self->series_.size() - 1;
+      const std::string series = std::string(name) + "{" + labels + "}";
+      for (*handle = 0; *handle < self->series_.size(); ++*handle) {
+        if (self->series_[*handle].first == series) return KVS_OK;
+      }
+      self->series_.emplace_back(series, 0.0);
       return KVS_OK;
     };
     metrics_.add = [](void* ctx, uint64_t handle, double v) noexcept {
