@@ -20,13 +20,13 @@ uint64_t share(uint64_t n, uint64_t part, uint64_t whole) {
 
 }  // namespace
 
-void HistoryRetention::on_applied(const HistoryState& state) {
+void HistoryRetention::on_applied(const kv::Progress& state) {
   state_ = state;
   mark(state.newest_time_ms);
   aged_out(state.newest_time_ms);
 }
 
-void HistoryRetention::reset(const HistoryState& state) {
+void HistoryRetention::reset(const kv::Progress& state) {
   marks_.clear();
   aged_revision_ = 0;
   on_applied(state);

@@ -10,6 +10,7 @@
 #include <deque>
 #include <optional>
 
+#include "kv/apply/progress.hpp"
 #include "kv/types.hpp"
 
 namespace kvstore::node {
@@ -20,26 +21,15 @@ struct HistoryLimits {
   uint64_t bytes_max = 256 << 20;
 };
 
-// History statistics reported by the state machine.
-struct HistoryState {
-  uint64_t revision = 0;
-  uint64_t newest_time_ms = 0;
-  uint64_t compacted_revision = 0;
-  uint64_t oldest_change = 1;
-  uint64_t history_bytes = 0;
-
-  bool removal_pending() const { return oldest_change <= compacted_revision; }
-};
-
 // Runs on every node, so that a new leader already knows the ages of revisions. After a restart,
 // all existing revisions are dated to the newest time in the state.
 class HistoryRetention {
  public:
   explicit HistoryRetention(const HistoryLimits& limits) : limits_(limits) {}
 
-  void on_applied(const HistoryState& state);
+  void on_applied(const kv::Progress& state);
   // Call after the state was replaced. Has the same effect as a restart.
-  void reset(const HistoryState& state);
+  void reset(const kv::Progress& state);
 
   // Used to lower the limit while a disk is nearly full.
   void set_bytes_max(uint64_t bytes) { limits_.bytes_max = bytes; }
@@ -60,7 +50,7 @@ class HistoryRetention {
   uint64_t excess() const;
 
   HistoryLimits limits_;
-  HistoryState state_;
+  kv::Progress state_;
   std::deque<Mark> marks_;
   uint64_t aged_revision_ = 0;  // revisions up to here are older than keep_ms
   uint64_t last_ms_ = 0;        // when a command was last due

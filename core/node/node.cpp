@@ -22,18 +22,7 @@ uint64_t first_number(uint64_t seed, uint64_t wall_ms) {
 }  // namespace
 
 AppliedReport AppliedReport::of(kv::StateMachine* machine) {
-  AppliedReport r;
-  r.index = {machine->applied_index()};
-  r.revision = machine->revision();
-  r.newest_time_ms = machine->newest_time_ms();
-  r.open_uploads = machine->open_uploads();
-  r.oldest_upload_ms = machine->oldest_upload_ms();
-  r.compacted_revision = machine->compacted_revision();
-  r.oldest_change = machine->oldest_change();
-  r.history_bytes = machine->history_bytes();
-  r.feature_level = machine->feature_level();
-  r.leases = machine->take_lease_changes();
-  return r;
+  return {machine->progress(), {machine->applied_index()}, 0, machine->take_lease_changes()};
 }
 
 Node::Node(Start start, const Ports& ports)
@@ -64,7 +53,7 @@ Node::Node(Start start, const Ports& ports)
   last_sync_ms_ = ports_.clock->now_ms();
   log_clock_.on_applied(applied_.newest_time_ms, last_sync_ms_);
   reads_.on_applied(applied_.index, raft_->term(), applied_.revision);
-  retention_.reset(history_state());
+  retention_.reset(applied_);
   apply_leases(std::exchange(applied_.leases, {}));
   identity_.version_max = options_.feature_level_max;
   identity_.version_min = std::max(wire::kVersionMin, applied_.feature_level);
@@ -155,7 +144,7 @@ void Node::on_applied(const AppliedReport& report) {
   proposals_.on_applied(report.index);
   step(raft::Applied{report.index});
   reads_.on_applied(report.index, raft_->term(), report.revision);
-  retention_.on_applied(history_state());
+  retention_.on_applied(applied_);
   maybe_compact_history();
   maybe_end_leases(ports_.clock->now_ms());
 }
@@ -254,7 +243,7 @@ void Node::on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedRe
   log_clock_.on_applied(report.newest_time_ms, ports_.clock->now_ms());
   apply_leases(std::exchange(applied_.leases, {}));
   on_level(report.feature_level);
-  retention_.reset(history_state());
+  retention_.reset(applied_);
   state_durable_ = meta.last;
   synced_index_ = meta.last.index;
   step(raft::SnapshotInstalled{meta});

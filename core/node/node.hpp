@@ -57,19 +57,11 @@ class StateMachine;
 namespace kvstore::node {
 
 // The state machine's progress after applying a batch.
-struct AppliedReport {
+struct AppliedReport : kv::Progress {
   // Moves the pending lease changes out of `machine`. The caller fills in `bytes`.
   static AppliedReport of(kv::StateMachine* machine);
 
   raft::Index index;
-  uint64_t revision = 0;
-  uint64_t newest_time_ms = 0;
-  uint64_t open_uploads = 0;
-  uint64_t oldest_upload_ms = 0;
-  uint64_t compacted_revision = 0;
-  uint64_t oldest_change = 1;
-  uint64_t history_bytes = 0;
-  uint32_t feature_level = kv::kFeatureLevelMin;
   uint64_t bytes = 0;  // written since the last report
   kv::LeaseChanges leases;
 };
@@ -307,7 +299,6 @@ class Node {
   void end_comparison(Code code, const std::string& message);
 
   // node_history.cpp
-  HistoryState history_state() const;
   void maybe_compact_history();
   void control_compact(ControlPtr control);
   void control_bump(ControlPtr control);

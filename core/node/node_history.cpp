@@ -27,11 +27,6 @@ uint64_t take_revision(Control* control) {
 
 }  // namespace
 
-HistoryState Node::history_state() const {
-  return {applied_.revision, applied_.newest_time_ms, applied_.compacted_revision,
-          applied_.oldest_change, applied_.history_bytes};
-}
-
 // Proposes one command at a time: the next one waits until the previous one is applied locally.
 void Node::maybe_compact_history() {
   if (compaction_proposed_ || draining_ || !leads() || !raft_->leader_ready()) return;

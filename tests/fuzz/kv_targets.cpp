@@ -183,9 +183,9 @@ void run_apply(Bytes input) {
   const auto reopened = kv::StateMachine::open(&together.store, wire::kVersionMax);
   KVS_ASSERT(reopened.is_ok());
   KVS_ASSERT((*reopened)->revision() == single.machine->revision());
-  KVS_ASSERT((*reopened)->open_uploads() == single.machine->open_uploads());
-  KVS_ASSERT((*reopened)->newest_time_ms() == single.machine->newest_time_ms());
-  KVS_ASSERT((*reopened)->request_records() == single.machine->request_records());
+  KVS_ASSERT((*reopened)->progress().open_uploads == single.machine->progress().open_uploads);
+  KVS_ASSERT((*reopened)->progress().newest_time_ms == single.machine->progress().newest_time_ms);
+  KVS_ASSERT((*reopened)->progress().request_records == single.machine->progress().request_records);
 }
 
 void seed_apply(Seeds* out) {

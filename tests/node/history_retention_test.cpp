@@ -11,7 +11,7 @@ namespace {
 constexpr uint64_t kStartMs = 1'000'000;
 constexpr uint64_t kSecondMs = 1'000;
 
-HistoryState at(uint64_t revision, uint64_t time_ms, uint64_t compacted = 0) {
+kv::Progress at(uint64_t revision, uint64_t time_ms, uint64_t compacted = 0) {
   return {revision, time_ms, compacted, compacted + 1, (revision - compacted) * 100};
 }
 
@@ -97,7 +97,7 @@ TEST_CASE("above its bytes the oldest history goes, however young") {
 
 TEST_CASE("one heavy revision goes by itself when nothing else is left") {
   HistoryRetention retention({10, 3'600 * kSecondMs, 1'000});
-  HistoryState state = at(7, kStartMs, 6);
+  kv::Progress state = at(7, kStartMs, 6);
   state.history_bytes = 5'000;
   retention.on_applied(state);
   CHECK(due(retention, kStartMs) == 7);
@@ -105,7 +105,7 @@ TEST_CASE("one heavy revision goes by itself when nothing else is left") {
 
 TEST_CASE("what is given up is removed in pieces, larger ones when it falls behind") {
   HistoryRetention retention({10, 0, 1 << 30});
-  HistoryState state = at(50'000, kStartMs);
+  kv::Progress state = at(50'000, kStartMs);
   retention.on_applied(state);
   auto compact = retention.due(kStartMs);
   REQUIRE(compact);

@@ -306,15 +306,18 @@ LeaseChanges StateMachine::take_lease_changes() {
 
 void StateMachine::publish() {
   const MachineRecord& machine = impl_->batch.machine();
-  newest_time_ms_.store(machine.newest_time_ms, std::memory_order_release);
-  compacted_revision_.store(machine.compacted_revision, std::memory_order_release);
-  oldest_change_.store(machine.oldest_change, std::memory_order_release);
-  history_bytes_.store(machine.history_bytes, std::memory_order_release);
-  open_uploads_.store(impl_->uploads.count(), std::memory_order_release);
-  oldest_upload_ms_.store(impl_->uploads.oldest_ms(), std::memory_order_release);
-  request_records_.store(impl_->requests.count(), std::memory_order_release);
-  feature_level_.store(impl_->batch.feature_level(), std::memory_order_release);
-  revision_.store(machine.revision, std::memory_order_release);
+  progress_.newest_time_ms = machine.newest_time_ms;
+  progress_.compacted_revision = machine.compacted_revision;
+  progress_.oldest_change = machine.oldest_change;
+  progress_.history_bytes = machine.history_bytes;
+  progress_.open_uploads = impl_->uploads.count();
+  progress_.oldest_upload_ms = impl_->uploads.oldest_ms();
+  progress_.request_records = impl_->requests.count();
+  progress_.feature_level = impl_->batch.feature_level();
+  progress_.revision = machine.revision;
+  compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);
+  feature_level_.store(progress_.feature_level, std::memory_order_release);
+  revision_.store(progress_.revision, std::memory_order_release);
   applied_index_.store(impl_->batch.completed_index(), std::memory_order_release);
 }
 

@@ -3,7 +3,7 @@
 //
 // It is deterministic: the same entries produce the same state and results on every node,
 // regardless of storage engine and batching.
-// Concurrency: [apply-thread], except that revision() and applied_index() are [any-thread].
+// Concurrency: [apply-thread], except where noted.
 #pragma once
 
 #include <atomic>
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "kv/apply/leases.hpp"
+#include "kv/apply/progress.hpp"
 #include "kv/limits.hpp"
 #include "kv/store.hpp"
 #include "kv/types.hpp"
@@ -49,25 +50,16 @@ class StateMachine {
   // first call and after reload().  [apply-thread]
   LeaseChanges take_lease_changes();
 
+  // As of the last successful apply() or reload().
+  const Progress& progress() const { return progress_; }
+
+  // The following are [any-thread].
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
   uint64_t applied_index() const { return applied_index_.load(std::memory_order_acquire); }
-  // Leader time of the newest command applied; never decreases.
-  uint64_t newest_time_ms() const { return newest_time_ms_.load(std::memory_order_acquire); }
   // The oldest readable revision.  Changes after it are available.
   uint64_t compacted_revision() const {
     return compacted_revision_.load(std::memory_order_acquire);
   }
-  // No change before this revision is stored.  A Compact is due while it is at or below
-  // compacted_revision().
-  uint64_t oldest_change() const { return oldest_change_.load(std::memory_order_acquire); }
-  // Approximate size of the history.
-  uint64_t history_bytes() const { return history_bytes_.load(std::memory_order_acquire); }
-  // Uploads not referenced by a value yet, and the oldest of their times (0: none).  They determine
-  // whether a sweep is due.
-  uint64_t open_uploads() const { return open_uploads_.load(std::memory_order_acquire); }
-  uint64_t oldest_upload_ms() const { return oldest_upload_ms_.load(std::memory_order_acquire); }
-  // Number of results stored for request deduplication.
-  uint64_t request_records() const { return request_records_.load(std::memory_order_acquire); }
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }
 
@@ -79,15 +71,10 @@ class StateMachine {
   void publish();
 
   std::unique_ptr<Impl> impl_;
+  Progress progress_;
   std::atomic<uint64_t> revision_{0};
   std::atomic<uint64_t> applied_index_{0};
-  std::atomic<uint64_t> newest_time_ms_{0};
   std::atomic<uint64_t> compacted_revision_{0};
-  std::atomic<uint64_t> oldest_change_{1};
-  std::atomic<uint64_t> history_bytes_{0};
-  std::atomic<uint64_t> open_uploads_{0};
-  std::atomic<uint64_t> oldest_upload_ms_{0};
-  std::atomic<uint64_t> request_records_{0};
   std::atomic<uint32_t> feature_level_{kFeatureLevelMin};
 };
 

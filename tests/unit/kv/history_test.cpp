@@ -169,7 +169,7 @@ TEST_CASE("a key that comes and goes within a transaction leaves nothing") {
   CHECK(r.revision == 1);
   CHECK(m.space_size(kSpaceChanges) == 0);
   CHECK(m.space_size(kSpaceDeletions) == 0);
-  CHECK(m.machine->history_bytes() == 0);
+  CHECK(m.machine->progress().history_bytes == 0);
 }
 
 TEST_CASE("a refused transaction leaves no history") {
@@ -482,7 +482,7 @@ TEST_CASE("a compaction removes what was superseded up to its revision") {
   CHECK_FALSE(r.ops[0].more);
   CHECK(r.revision == 4);
   CHECK(m.machine->compacted_revision() == 3);
-  CHECK(m.machine->oldest_change() == 4);
+  CHECK(m.machine->progress().oldest_change == 4);
   CHECK(value_at(m, "a", 2) == "compacted");
   CHECK(value_at(m, "a", 3) == "2");
   CHECK(value_at(m, "b", 3) == "not_found");
@@ -496,11 +496,11 @@ TEST_CASE("a compaction removes what was superseded up to its revision") {
   m.apply(Compact{4, 100});
   CHECK(m.space_size(kSpaceDeletions) == 0);
   CHECK(m.space_size(kSpaceChanges) == 0);
-  CHECK(m.machine->history_bytes() == 0);
+  CHECK(m.machine->progress().history_bytes == 0);
   CHECK(value_at(m, "a", 4) == "4");
   m.reopen();
   CHECK(m.machine->compacted_revision() == 4);
-  CHECK(m.machine->oldest_change() == 5);
+  CHECK(m.machine->progress().oldest_change == 5);
 }
 
 TEST_CASE("a compaction removes a bounded number of changes at a time") {
@@ -510,7 +510,7 @@ TEST_CASE("a compaction removes a bounded number of changes at a time") {
   CHECK(r.ops[0].count == 3);
   CHECK(r.ops[0].more);
   CHECK(m.machine->compacted_revision() == 4);
-  CHECK(m.machine->oldest_change() == 2);
+  CHECK(m.machine->progress().oldest_change == 2);
   CHECK(m.space_size(kSpaceChanges) == 7);
   CHECK(value_at(m, "a", 3) == "compacted");
   r = m.apply(Compact{1, 100});  // an older revision goes on with what is left

@@ -84,7 +84,7 @@ void check_content(Machine& m, const Model& model) {
   }
   CHECK(data.spaces[kSpaceChanges].size() == model.changes.size());
   CHECK(data.spaces[kSpaceDeletions].size() == deletions);
-  CHECK(m.machine->history_bytes() == cost);
+  CHECK(m.machine->progress().history_bytes == cost);
   CHECK(m.machine->compacted_revision() == model.compacted);
   uint64_t oldest = 0;
   for (const auto& [id, upload] : model.uploads) {
@@ -93,10 +93,10 @@ void check_content(Machine& m, const Model& model) {
     if (oldest == 0 || upload.last_time_ms < oldest) oldest = upload.last_time_ms;
   }
   CHECK(data.spaces[kSpaceParts].size() == parts);
-  CHECK(m.machine->open_uploads() == model.uploads.size());
-  CHECK(m.machine->oldest_upload_ms() == oldest);
+  CHECK(m.machine->progress().open_uploads == model.uploads.size());
+  CHECK(m.machine->progress().oldest_upload_ms == oldest);
   CHECK(m.machine->revision() == model.revision);
-  CHECK(m.machine->request_records() == model.requests.size());
+  CHECK(m.machine->progress().request_records == model.requests.size());
   const auto& system = data.spaces[kSpaceSystem];
   CHECK(static_cast<size_t>(std::count_if(system.begin(), system.end(), [](const auto& pair) {
           return pair.first.starts_with(kRequestPrefix);

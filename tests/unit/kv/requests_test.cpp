@@ -61,7 +61,7 @@ TEST_CASE("a repetition has the first answer and no effect: in the batch, later,
   CHECK(m.apply(once) == replay_of(together[0]));
   CHECK(m.machine->revision() == 3);
   CHECK(m.item("k").version == 2);
-  CHECK(m.machine->request_records() == 1);
+  CHECK(m.machine->progress().request_records == 1);
 }
 
 TEST_CASE("a snapshot brings the answers with it") {
@@ -71,7 +71,7 @@ TEST_CASE("a snapshot brings the answers with it") {
   other.apply({put("other", "x")});
   other.store.replace(m.store.data());
   REQUIRE(other.machine->reload().is_ok());
-  CHECK(other.machine->request_records() == 1);
+  CHECK(other.machine->progress().request_records == 1);
   other.index = 1;
   CHECK(other.apply(once) == replay_of(first));
 }
@@ -137,7 +137,7 @@ TEST_CASE("what the machine refuses is not kept: the id is free for the next att
   no_id.request->id = "x";
   no_id.request->principal = std::string(kPrincipalBytesMax + 1, 'x');
   CHECK(m.apply(no_id).code == Code::kInvalid);
-  CHECK(m.machine->request_records() == 1);
+  CHECK(m.machine->progress().request_records == 1);
 }
 
 TEST_CASE("the parts of a repeated or refused upload go") {
@@ -151,7 +151,7 @@ TEST_CASE("the parts of a repeated or refused upload go") {
   CHECK(m.apply(under_id("id", txn({put_upload("k", 6, 4)}), {content})).replayed);
   m.apply(UploadPart{7, 0, "atad"});
   CHECK(m.apply(under_id("id", txn({put_upload("k", 7, 4)}), {other})).code == Code::kConflict);
-  CHECK(m.machine->open_uploads() == 0);
+  CHECK(m.machine->progress().open_uploads == 0);
   CHECK(m.stored_parts(5) == 1);
   CHECK(m.stored_parts(6) == 0);
   CHECK(m.stored_parts(7) == 0);
@@ -199,22 +199,22 @@ TEST_CASE("answers go by the time of the log, a few with each command, the newes
   }
   m.time_ms = 1099;
   m.apply({put("k", "x")});
-  CHECK(m.machine->request_records() == 10);
+  CHECK(m.machine->progress().request_records == 10);
   m.time_ms = 1100;  // the first one's time is over; a transaction without an id removes it, too
   m.apply({put("k", "x")});
-  CHECK(m.machine->request_records() == 9);
+  CHECK(m.machine->progress().request_records == 9);
   CHECK_FALSE(m.apply(put_once("id0", "k", "v")).replayed);
   CHECK(m.apply(put_once("id1", "k", "v")).replayed);
   m.time_ms = 5000;
   m.apply(Checkpoint{});
-  CHECK(m.machine->request_records() == 10 - kRequestsRemovedMax);
+  CHECK(m.machine->progress().request_records == 10 - kRequestsRemovedMax);
   m.reopen();
   for (int i = 0; i < 10; i++) m.apply(Checkpoint{});
-  CHECK(m.machine->request_records() == 1);
+  CHECK(m.machine->progress().request_records == 1);
   CHECK(m.apply(put_once("id0", "k", "v")).replayed);
   m.time_ms = 100;  // an older time counts as the newest
   m.apply(put_once("new", "k", "v"));
-  CHECK(m.machine->request_records() == 2);
+  CHECK(m.machine->progress().request_records == 2);
   m.apply(Checkpoint{});
   CHECK(count_prefix(m, kRequestPrefix) == 1);
 }
@@ -297,7 +297,7 @@ TEST_CASE("all within one batch: answers come and go as one by one") {
     CHECK(one[0] == results[i]);
   }
   CHECK((together.store.data().contents() == single.store.data().contents()));
-  CHECK(together.machine->request_records() <= 3);
+  CHECK(together.machine->progress().request_records <= 3);
 }
 
 TEST_CASE("at most 100,000 answers are kept") {
@@ -310,7 +310,7 @@ TEST_CASE("at most 100,000 answers are kept") {
     m.apply(commands);
     if (n == kMax - kBatch) CHECK(m.apply(put_once(id(0), "k", "v")).replayed);
   }
-  CHECK(m.machine->request_records() == kMax);
+  CHECK(m.machine->progress().request_records == kMax);
   CHECK(count_prefix(m, kRequestPrefix) == kMax);
   CHECK(m.apply(put_once(id(kBatch), "k", "v")).replayed);
   CHECK_FALSE(m.apply(put_once(id(kBatch - 1), "k", "v")).replayed);

@@ -73,7 +73,7 @@ TEST_CASE("a restart goes on with revision, time and mark") {
   m.reopen();
   CHECK(m.machine->revision() == 2);
   CHECK(m.machine->applied_index() == 2);
-  CHECK(m.machine->newest_time_ms() == 77);
+  CHECK(m.machine->progress().newest_time_ms == 77);
   CHECK(m.apply({put("a", "3")}).revision == 3);
   CHECK(m.item("a") == Item{"a", "3", 1, 3, 3, 0, 1});
 }
@@ -84,8 +84,8 @@ TEST_CASE("the newest time never decreases") {
   m.apply({put("a", "1")});
   m.time_ms = 400;
   m.apply(upload_part(1, 0, 1));
-  CHECK(m.machine->newest_time_ms() == 500);
-  CHECK(m.machine->oldest_upload_ms() == 500);
+  CHECK(m.machine->progress().newest_time_ms == 500);
+  CHECK(m.machine->progress().oldest_upload_ms == 500);
 }
 
 TEST_CASE("entries that do not follow the applied one are an error") {
@@ -143,8 +143,8 @@ TEST_CASE("reload takes over what a snapshot install left in the store") {
   REQUIRE(m.machine->reload().is_ok());
   CHECK(m.machine->revision() == 2);
   CHECK(m.machine->applied_index() == 3);
-  CHECK(m.machine->newest_time_ms() == 9000);
-  CHECK(m.machine->open_uploads() == 1);
+  CHECK(m.machine->progress().newest_time_ms == 9000);
+  CHECK(m.machine->progress().open_uploads == 1);
   m.index = 3;
   CHECK(m.apply({put("c", "1"), get(all(), kOpCountOnly)}).ops[1].count == 3);
 }

@@ -25,8 +25,8 @@ TEST_CASE("parts are stored and counted but invisible") {
   Machine m;
   upload(m, 5);
   CHECK(m.machine->revision() == 0);
-  CHECK(m.machine->open_uploads() == 1);
-  CHECK(m.machine->oldest_upload_ms() == 1000);
+  CHECK(m.machine->progress().open_uploads == 1);
+  CHECK(m.machine->progress().oldest_upload_ms == 1000);
   CHECK(m.stored_parts(5) == 2);
   CHECK(m.space_size(kSpaceUser) == 0);
 }
@@ -38,8 +38,8 @@ TEST_CASE("a transaction turns an upload into a value") {
   CHECK(r.code == Code::kOk);
   CHECK(r.revision == 1);
   CHECK(r.ops[1].items == std::vector<Item>{{"big", "", 1, 1, 1, 0, kTwoParts}});
-  CHECK(m.machine->open_uploads() == 0);
-  CHECK(m.machine->oldest_upload_ms() == 0);
+  CHECK(m.machine->progress().open_uploads == 0);
+  CHECK(m.machine->progress().oldest_upload_ms == 0);
   CHECK(m.stored_parts(5) == 2);
   CHECK(leftovers(m) == 2);
 }
@@ -77,7 +77,7 @@ TEST_CASE("a transaction naming a missing or incomplete upload has no effect but
   CHECK(r.revision == 0);
   CHECK_FALSE(m.has("a"));
   CHECK(leftovers(m) == 0);
-  CHECK(m.machine->open_uploads() == 0);
+  CHECK(m.machine->progress().open_uploads == 0);
   r = m.apply({put_upload("big", 6, 10)});
   CHECK(r.code == Code::kCancelled);
   CHECK(m.apply({put_upload("big", 6, 0)}).code == Code::kCancelled);
@@ -153,7 +153,7 @@ TEST_CASE("a large value put and deleted in one transaction leaves nothing") {
   upload(m, 6);
   m.apply({put_upload("a", 6, kTwoParts), del(all())});
   CHECK(leftovers(m) == 0);
-  CHECK(m.machine->open_uploads() == 0);
+  CHECK(m.machine->progress().open_uploads == 0);
 }
 
 TEST_CASE("the upload with the largest id is removed whole") {
@@ -191,7 +191,7 @@ TEST_CASE("a late first part never reopens an upload that became a value") {
   CHECK(same_batch[2].code == Code::kConflict);
   CHECK(same_batch[4].code == Code::kConflict);  // the value that is no more can still be read
   CHECK(same_batch[6].code == Code::kOk);
-  CHECK(m.machine->open_uploads() == 1);
+  CHECK(m.machine->progress().open_uploads == 1);
 }
 
 TEST_CASE("an abort removes an upload; one of an unknown upload is harmless") {
@@ -214,12 +214,12 @@ TEST_CASE("a sweep removes the uploads whose newest part is older") {
   upload(m, 2);
   m.time_ms = 300;
   m.apply(upload_part(1, 0, kPartBytes));  // a repeat does not count as progress
-  CHECK(m.machine->oldest_upload_ms() == 100);
+  CHECK(m.machine->progress().oldest_upload_ms == 100);
   m.apply(SweepUploads{100});
-  CHECK(m.machine->open_uploads() == 2);
+  CHECK(m.machine->progress().open_uploads == 2);
   m.apply(SweepUploads{200});
-  CHECK(m.machine->open_uploads() == 1);
-  CHECK(m.machine->oldest_upload_ms() == 200);
+  CHECK(m.machine->progress().open_uploads == 1);
+  CHECK(m.machine->progress().oldest_upload_ms == 200);
   CHECK(m.stored_parts(1) == 0);
   CHECK(m.stored_parts(2) == 2);
 }
@@ -228,8 +228,8 @@ TEST_CASE("uploads survive a restart") {
   Machine m;
   upload(m, 5);
   m.reopen();
-  CHECK(m.machine->open_uploads() == 1);
-  CHECK(m.machine->oldest_upload_ms() == 1000);
+  CHECK(m.machine->progress().open_uploads == 1);
+  CHECK(m.machine->progress().oldest_upload_ms == 1000);
   CHECK(m.apply({put_upload("big", 5, kTwoParts)}).code == Code::kOk);
 }
 
@@ -238,7 +238,7 @@ TEST_CASE("open uploads are bounded") {
   std::vector<Command> parts;
   for (uint64_t id = 1; id <= kOpenUploadsMax; id++) parts.push_back(upload_part(id, 0, 1));
   m.apply(parts);
-  CHECK(m.machine->open_uploads() == kOpenUploadsMax);
+  CHECK(m.machine->progress().open_uploads == kOpenUploadsMax);
   CHECK(m.apply(upload_part(1u << 20, 0, 1)).code == Code::kBusy);
   m.apply(UploadAbort{1});
   CHECK(m.apply(upload_part(1u << 20, 0, 1)).code == Code::kOk);

@@ -1,0 +1,25 @@
+// A summary of the applied state.  The node schedules maintenance and exports metrics from it.
+#pragma once
+
+#include <cstdint>
+
+#include "kv/types.hpp"
+
+namespace kvstore::kv {
+
+struct Progress {
+  uint64_t revision = 0;
+  uint64_t newest_time_ms = 0;                // leader time of the newest command; never decreases
+  uint64_t compacted_revision = 0;            // the oldest readable revision
+  uint64_t oldest_change = 1;                 // no change before this revision is stored
+  uint64_t history_bytes = 0;                 // approximate
+  uint64_t open_uploads = 0;                  // uploads that no value references yet
+  uint64_t oldest_upload_ms = 0;              // the oldest of their times; 0: none
+  uint64_t request_records = 0;               // results stored for request deduplication
+  uint32_t feature_level = kFeatureLevelMin;  // of the cluster; never decreases
+
+  // Returns whether compacted changes are still stored, so that a Compact is due.
+  bool removal_pending() const { return oldest_change <= compacted_revision; }
+};
+
+}  // namespace kvstore::kv
