@@ -45,6 +45,8 @@ Status judge_hello(const Identity& self, const Membership& membership, const wir
   }
   raft::NodeId id{remote.node};
   if (id == self.id) {
+    if (remote.raft_address == self.raft_address && remote.cluster == self.cluster)
+      return {Code::kEnd, fmt::format("the address leads to '{}' itself", self.name)};
     return {Code::kInvalid, fmt::format("{} has the same id as {}: was a data directory copied?",
                                         remote.name, self.name)};
   }

@@ -42,8 +42,8 @@ inline bool is_provisional(raft::NodeId id) {
 // Whether the connection may stand, seen from `self`.  Refusals, with a message for the other
 // side's operator: INCOMPATIBLE (another cluster, or a version that is too old), CLOSED (its id was
 // removed), CONFLICT (its name is bound to another id), NOT_FOUND (not admitted yet), INVALID
-// (claims this node's own id). `dialed` is the member the connection was meant for, kNoNode for
-// incoming and provisional ones.
+// (claims this node's own id), END (this node dialled itself). `dialed` is the member the
+// connection was meant for, kNoNode for incoming and provisional ones.
 Status judge_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
                    raft::NodeId dialed, const MembershipPolicy& policy = {});
 

@@ -31,7 +31,7 @@ void PeerDirectory::on_rejected(raft::NodeId dialed, const Status& why, bool by_
   it->second.by_peer = by_peer;
   if (!is_provisional(dialed)) return;
   contacts_[dialed].refusal = why.message();
-  contacts_[dialed].is_self = why.code() == Code::kInvalid;  // see judge_hello
+  contacts_[dialed].is_self = why.code() == Code::kEnd;  // see judge_hello
 }
 
 const Dialed* PeerDirectory::dialed(raft::NodeId id) const {

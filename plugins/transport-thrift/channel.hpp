@@ -94,19 +94,22 @@ class Remote {
     if (found.addresses.empty()) {
       throw sdk::Error(KVS_E_UNREACHABLE, address_.text() + ": " + found.error);
     }
-    std::exception_ptr failure, refusal;
+    std::exception_ptr failure, refusal, self;
     for (const sdk::SocketAddress& at : found.addresses) {
       try {
         auto connected = connect(at);
         resolved_.prefer(at);
         return connected;
-      } catch (const Refused&) {
-        if (refusal == nullptr) refusal = std::current_exception();
+      } catch (const Refused& why) {
+        // END: the node dialled itself.  That must not hide another node with the same host name.
+        std::exception_ptr& first = why.code() == KVS_E_END ? self : refusal;
+        if (first == nullptr) first = std::current_exception();
       } catch (const sdk::Error& e) {
         if (failure == nullptr) failure = std::current_exception();
         if (e.code() == KVS_E_CANCELLED) break;
       }
     }
+    if (refusal == nullptr) refusal = self;
     std::rethrow_exception(refusal != nullptr ? refusal : failure);
   }
 

@@ -38,6 +38,24 @@ TEST_CASE("a peer that the transport refused is dialled once there is room") {
   CHECK(transport.peers == wanted);
 }
 
+TEST_CASE("only a node's own handshake shows that an address leads to itself") {
+  const Identity self{{}, {11}, "n1", "h1:1", {}, {}};
+  const auto is_self = [](const Status& refusal) {
+    SmallTransport transport;
+    PeerDirectory directory(&transport);
+    const raft::NodeId contact = provisional_id("a:1");
+    directory.dial({{contact, "a:1"}});
+    directory.on_rejected(contact, refusal, true);
+    return directory.contacts().at(contact).is_self;
+  };
+  const wire::Hello hello = make_hello(self, {});
+  CHECK(is_self(judge_hello(self, {}, hello, raft::kNoNode)));
+  CHECK_FALSE(is_self({Code::kInvalid, "a:1 is an HTTP port"}));
+  Identity copy = self;
+  copy.raft_address = "a:1";
+  CHECK_FALSE(is_self(judge_hello(copy, {}, hello, raft::kNoNode)));
+}
+
 TEST_CASE("a contact that opens a connection to this node is known to do so") {
   SmallTransport transport;
   PeerDirectory directory(&transport);

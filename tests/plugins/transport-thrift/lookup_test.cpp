@@ -70,6 +70,18 @@ TEST_CASE("another node at the first address of a name is passed over") {
   CHECK(a.events(KVS_PEER_REJECTED).empty());
 }
 
+TEST_CASE("a name that also leads to the node itself reports the refusal of the other node") {
+  FakeNames names;
+  names.set("all.test", {"127.0.0.1", "127.0.0.2"});
+  Node a({.id = 1});
+  Node b({.id = 2, .listen = "127.0.0.2:" + port_of(a)});
+  a.judge = [](const kvs_hello&, std::string*) { return KVS_E_END; };
+  b.judge = [](const kvs_hello&, std::string*) { return KVS_E_CONFLICT; };
+  a.set_peer(2, "all.test:" + port_of(a));
+  REQUIRE(a.wait([&] { return !a.events(KVS_PEER_REJECTED).empty(); }));
+  CHECK(a.events(KVS_PEER_REJECTED).front().why == KVS_E_CONFLICT);
+}
+
 TEST_CASE("while the name server is dead the last addresses are used") {
   FakeNames names;
   names.set("named.test", {"127.0.0.1"});
