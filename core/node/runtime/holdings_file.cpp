@@ -3,10 +3,12 @@
 #include <charconv>
 #include <filesystem>
 #include <fstream>
+#include <sstream>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "base/crc32c.hpp"
 #include "base/log.hpp"
 #include "node/runtime/durable_file.hpp"
 
@@ -14,6 +16,12 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr const char* kName = "acknowledged.json";
+constexpr const char* kChecksumKey = "crc32c";
+
+// A damaged index would spread to all members, and they would refuse a healthy one for good.
+std::string checksum_of(const nlohmann::json& indexes) {
+  return fmt::format("{:08x}", crc32c(0, indexes.dump()));
+}
 
 }  // namespace
 
@@ -21,10 +29,16 @@ std::vector<raft::Holding> read_holdings(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kName;
   std::error_code error;
   if (!std::filesystem::exists(path, error)) return {};
-  std::ifstream in(path);
-  const nlohmann::json file = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  std::stringstream text;
+  text << std::ifstream(path).rdbuf();  // unlike the parser, this does not throw on a read error
+  nlohmann::json file = nlohmann::json::parse(text.str(), nullptr, /*allow_exceptions=*/false);
   std::vector<raft::Holding> holdings;
   bool valid = file.is_object();
+  if (valid) {
+    const nlohmann::json checksum = file[kChecksumKey];
+    file.erase(kChecksumKey);
+    valid = checksum == checksum_of(file);
+  }
   for (auto it = file.begin(); valid && it != file.end(); ++it) {
     const std::string& id = it.key();
     raft::Holding& holding = holdings.emplace_back();
@@ -41,6 +55,8 @@ Status write_holdings(const std::string& data_dir, const std::vector<raft::Holdi
   nlohmann::json file = nlohmann::json::object();
   for (const raft::Holding& holding : holdings)
     file[fmt::format("{:016x}", holding.id.value)] = holding.index.value;
+  const std::string checksum = checksum_of(file);
+  file[kChecksumKey] = checksum;
   return write_durable_file(data_dir, kName, file.dump() + "\n");
 }
 
