@@ -203,10 +203,11 @@ void WatchService::run() {
 bool WatchService::wait(bool more, std::vector<Command>* commands) {
   std::unique_lock lock(mutex_);
   const auto has_work = [&] {
+    // Before every check: advanced() clears the flag even when the revision is not new.
+    sleeping_.store(true);
     return stopping_ || !commands_.empty() || (hub_.size() != 0 && revision_.load() > seen_);
   };
   if (!more) {
-    sleeping_.store(true);
     if (hub_.size() == 0) {
       wake_.wait(lock, has_work);
     } else {

@@ -135,6 +135,25 @@ TEST_CASE_FIXTURE(Fixture, "changes from a revision on, from now on, and with wh
   CHECK(future.says("5+l=4;"));
 }
 
+TEST_CASE_FIXTURE(Fixture, "an entry that changes no key does not delay the next change") {
+  using namespace std::chrono_literals;
+  start();
+  Watching watching(&node);
+  REQUIRE(watching.open("k", 1, 100) == KVS_OK);
+  // A missed wake-up delays every round by almost a second, a busy machine only some.
+  int late = 0;
+  for (int round = 0; round < 5; ++round) {
+    std::this_thread::sleep_for(20ms);  // the watch thread goes to sleep
+    REQUIRE(node.control("admin.hash", "{}", 20'000).wait().status == KVS_OK);
+    std::this_thread::sleep_for(20ms);
+    const uint64_t revision = put("k", "v");
+    const auto written = std::chrono::steady_clock::now();
+    REQUIRE(eventually([&] { return watching.revision() >= revision; }));
+    if (std::chrono::steady_clock::now() - written > 500ms) ++late;
+  }
+  CHECK(late < 3);
+}
+
 TEST_CASE_FIXTURE(Fixture, "credit holds batches back") {
   start();
   Watching slow(&node), witness(&node);
