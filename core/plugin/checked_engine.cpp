@@ -291,8 +291,7 @@ kvs_status watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o, 
     delete watch;
     return status;
   }
-  KVS_ASSERT(watch->inner != nullptr);
-  return KVS_OK;
+  return KVS_OK;  // the callback may have closed and freed the watch already
 }
 
 void watch_credit(kvs_watch* w, uint32_t batches) noexcept {
@@ -304,6 +303,7 @@ void watch_credit(kvs_watch* w, uint32_t batches) noexcept {
 void watch_close(kvs_watch* w) noexcept {
   auto* watch = reinterpret_cast<Watch*>(w);
   if (!watch->api->watches.remove(watch)) return;
+  KVS_ASSERT(watch->inner != nullptr);
   const bool inside = t_in_watch == watch;
   // Only there: another thread may be inside the callback meanwhile.
   if (inside) watch->closed_inside = true;

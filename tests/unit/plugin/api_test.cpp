@@ -259,6 +259,10 @@ TEST_CASE_FIXTURE(Fixture, "watches, closed outside and inside their callback") 
   watcher.close_inside = true;
   engine.watch_fn(engine.watch_user, KVS_E_COMPACTED, nullptr, 0, 9);
   CHECK(watcher.last == KVS_E_COMPACTED);
+  // Closed before watch_open() returns.  AddressSanitizer reports any later use of the watch.
+  engine.end_watch_in_open = true;
+  CHECK(e->watch_open(e->ctx, &call, &watch, fn, &watcher, &watcher.handle, nullptr) == KVS_OK);
+  CHECK(watcher.last == KVS_E_CANCELLED);
   engine.answer = KVS_E_INVALID;
   CHECK(e->watch_open(e->ctx, &call, &watch, fn, &watcher, &watcher.handle, nullptr) ==
         KVS_E_INVALID);

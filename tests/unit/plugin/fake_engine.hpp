@@ -24,6 +24,7 @@ struct FakeEngine {
   kvs_status answer = KVS_OK;
   bool complete_inside = false;  // a bug
   bool reader_ready = false;
+  bool end_watch_in_open = false;
 
   void complete(kvs_status status = KVS_OK) {
     kvs_result r{};
@@ -107,6 +108,7 @@ inline void handle_functions(kvs_engine& t) {
     e.watch_user = user;
     e.credit = o->credit;
     *out = static_cast<kvs_watch*>(ctx);
+    if (e.end_watch_in_open) fn(user, KVS_E_CANCELLED, nullptr, 0, 0);
     return KVS_OK;
   };
   t.watch_credit = [](kvs_watch* w, uint32_t n) noexcept {
