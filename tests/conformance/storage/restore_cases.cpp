@@ -26,7 +26,7 @@ StateModel other_content() {
   return m;
 }
 
-void fill(MirroredState& state) {
+void fill_old_state(MirroredState& state) {
   for (int i = 0; i < 20; ++i) {
     state.write({put("old" + std::to_string(i), "value"), put("restored1", "old value")}, false,
                 "old meta");
@@ -35,7 +35,7 @@ void fill(MirroredState& state) {
 
 void commit_replaces_all(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
   restore.put(next);
@@ -49,7 +49,7 @@ void commit_replaces_all(Context& c) {
 
 void commit_is_durable_mark(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   StateModel next = other_content();
   RestoreDriver restore(state.driver);
   restore.put(next);
@@ -63,7 +63,7 @@ void commit_is_durable_mark(Context& c) {
 
 void abort_changes_nothing(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const auto files = [&] {
     size_t n = 0;
     for (const auto& e : std::filesystem::recursive_directory_iterator(state.driver.dir())) {
@@ -85,7 +85,7 @@ void abort_changes_nothing(Context& c) {
 
 void writes_while_staging(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
   for (uint32_t space = 0; space < 16; ++space) {
@@ -100,7 +100,7 @@ void writes_while_staging(Context& c) {
 
 void empty_restore(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   RestoreDriver restore(state.driver);
   KIT_STATUS(KVS_OK, restore.commit({3, 100}, "m"));
   state.model = StateModel();
@@ -133,7 +133,7 @@ void unordered_and_large(Context& c) {
 
 void views_survive_commit(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel old = state.model;
   auto view = std::make_unique<ViewDriver>(state.driver.api(), state.driver.handle());
   auto iter = std::make_unique<IterDriver>(state.driver.api(), view->handle(), Scan{});
@@ -181,7 +181,7 @@ void old_files_go(Context& c) {
 // A host abandons a restore that cannot be filled, but has to stop when one cannot be committed.
 void put_meets_full_disk(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const kvs_state_api& api = state.driver.api();
   kvs_restore* restore = nullptr;
   KIT_STATUS(KVS_OK, api.restore_begin(state.driver.handle(), &restore, nullptr));
