@@ -109,9 +109,9 @@ Status Batch::load(uint32_t number) {
 void Batch::drop_loaded() {
   for (uint32_t number : loaded_) {
     Slot& slot = slots_[number];
-    if (!slot.pristine) continue;  // its bytes went into the history
+    std::string().swap(slot.stored);  // an assignment would keep the memory
+    if (!slot.pristine) continue;     // its bytes went into the history
     slot.record.value = slot.record.links = Bytes();
-    slot.stored = std::string();
     slot.deferred = true;
   }
   loaded_.clear();

@@ -330,7 +330,8 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(
       {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
-  before = std::string();  // the change has a copy, and a batch may replace many large values
+  // A batch may replace many large values.  An assignment would keep the memory.
+  std::string().swap(before);
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
   if (change.deleted && (s->from_slot || !KVS_MUTATED(kHistoryForgotten)))
     ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),

@@ -449,22 +449,24 @@ TEST_CASE("large old values are read again when a batch is full of them") {
 
 TEST_CASE("a batch does not keep old values that it moved into the history") {
   Machine m;
-  m.apply({put("a", "1"), put("b", "1")});
+  const std::string old(1000, 'v');
+  m.apply({put("a", old), put("b", old), put("c", old)});
   for (const uint64_t kept_bytes_max : {uint64_t{0}, BatchLimits().kept_bytes_max}) {
     Batch batch(&m.store, {.kept_bytes_max = kept_bytes_max});
     Uploads uploads(kOpenUploadsMax);
     Leases leases(kLeasesMax);
     TxnExecutor executor(&batch, &uploads, &leases, Limits());
     batch.load({1, m.index, {}}, {.revision = 1}, wire::kVersionMax);
-    const Txn change = txn({put("a", "2"), del("b")});
+    const Txn change = txn({put("a", "2"), del("b"), get("c")});
     std::vector<uint32_t> slots;
     TxnExecutor::plan(change, &batch, &slots);
     REQUIRE(batch.fetch());
     CommandResult result;
     REQUIRE(executor.run(change, slots.data(), &result));
     CHECK(result.code == Code::kOk);
-    CHECK(batch.slot(slots[0]).stored.empty());
-    CHECK(batch.slot(slots[1]).stored.empty());
+    CHECK(batch.slot(slots[0]).stored.capacity() < old.size());
+    CHECK(batch.slot(slots[1]).stored.capacity() < old.size());
+    if (kept_bytes_max == 0) CHECK(batch.slot(slots[2]).stored.capacity() < old.size());
   }
 }
 
