@@ -125,11 +125,13 @@ Log::Log(const kvs_host*, const kvs_storage_options& options)
   open_database();
   recover();
   open_mark_->begin(held(hard_, last_));
+  writer_->keep_wal(false);
   if (dir_.is_new()) dir_.finish_create();
 }
 
 void Log::open_database() {
   writer_ = std::make_unique<Connection>(db_dir_ + kFile);
+  writer_->keep_wal(true);  // a failed open leaves OPEN, which requires the write-ahead file
   prepare_writer(*writer_, db_dir_, options_, kSchema, dir_.is_new());
   put_meta_ = Statement(*writer_, "REPLACE INTO meta(id,a,b,c,sum) VALUES(?1,?2,?3,?4,?5)");
   insert_ =

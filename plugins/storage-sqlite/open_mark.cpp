@@ -71,6 +71,7 @@ OpenMark::OpenMark(std::string dir, const std::string& name)
         ")");
   }
   found_ = parse(path_, *text);
+  stays_ = true;
 }
 
 OpenMark::~OpenMark() {
@@ -84,13 +85,13 @@ OpenMark::~OpenMark() {
 }
 
 void OpenMark::begin(const Held& found) {
-  stays_ = found_.has_value() && !found.covers(*found_);
-  if (stays_) {
+  if (found_.has_value() && !found.covers(*found_)) {
     throw corrupt("the write-ahead file in " + dir_ + " is damaged: the log has " + name_of(found) +
                   ", but " + name_of(*found_) + " were synced");
   }
   // The recovered state may not be durable yet.
   replace(found_.value_or(Held()));
+  stays_ = false;
 }
 
 void OpenMark::before(const Held& next) {

@@ -24,7 +24,8 @@ struct Held {
   bool covers(const Held& older) const;
 };
 
-// Lifecycle: the file goes with the object.  Concurrency: the log's writer only.
+// Lifecycle: the file goes with the object, unless it was found and begin() has not succeeded.
+// Concurrency: the log's writer only.
 class OpenMark {
  public:
   // The database is `name` in `dir`.  Throws CORRUPT when the log was not closed and its

@@ -179,6 +179,10 @@ void Connection::exec(const std::string& sql) {
   if (code != SQLITE_OK) fail(code, sql.c_str());
 }
 
+void Connection::keep_wal(bool keep) {
+  sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep ? 1 : 0, nullptr);
+}
+
 void Connection::set_full_sync(bool full) {
   if (full_sync_ == (full ? 1 : 0)) return;
   exec(full ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL");

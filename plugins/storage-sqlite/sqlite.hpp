@@ -77,6 +77,8 @@ class Connection {
   void transact(Fn&& fn);
   // Whether commits sync the write-ahead file.
   void set_full_sync(bool full);
+  // Whether the write-ahead file stays when this connection closes as the last one.
+  void keep_wal(bool keep);
   // PASSIVE: moves what it can beside readers and writers.  TRUNCATE: empties the write-ahead file,
   // or does nothing (false) when somebody uses it.
   void checkpoint_passive();

@@ -103,14 +103,23 @@ void state_sync_failure(Context& c) {
 }
 
 // Fails the n-th call of an open: that open may fail, the next one finds everything.
+template <bool killed>
 void open_fault_loop(Context& c) {
   { MirroredLog(c).append(20, 1); }
   const LogModel before = LogDriver(c).contents();
+  if (killed) {
+    const LogDriver open(c);
+    fs::copy(c.sub("log"), c.sub("killed"), fs::copy_options::recursive);
+  }
   std::vector<Plan> plans(std::begin(kPlans), std::end(kPlans));
   plans.push_back({Kind::kRead, EIO, KVS_E_IO});
   for (const Plan& plan : plans) {
     uint64_t hits = 1;
     for (uint64_t n = 1; hits > 0; ++n) {
+      if (killed) {
+        fs::remove_all(c.sub("log"));
+        fs::copy(c.sub("killed"), c.sub("log"), fs::copy_options::recursive);
+      }
       {
         const Fault fault(c.sub("log"), plan.kind, n, plan.sys_errno, false);
         kvs_log* log = nullptr;
@@ -264,8 +273,14 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
 
 // The log in `dir` has the content of `model`, but for some damage.
 void damage_log(Context& c, const std::string& dir, const LogModel& model) {
+  uint64_t round = 0;
   damage_everywhere(c, dir, [&](const std::string& damaged) {
     kvs_log* handle = nullptr;
+    if (++round % 2 == 0) {  // an open that fails must not hide the damage from the next one
+      const Fault fault(damaged, Kind::kSync, 1 + round / 2 % 4, EIO, false);
+      if (open_log(*c.plugin, damaged, c.config, 0, &handle) == KVS_OK)
+        c.plugin->log()->close(handle);
+    }
     const kvs_status status = open_log(*c.plugin, damaged, c.config, 0, &handle);
     if (status != KVS_OK) {
       KIT_CHECK_MSG(status == KVS_E_CORRUPT, "open of a damaged log: " + status_name(status));
@@ -439,7 +454,9 @@ std::vector<Case> fault_cases() {
       {"state-sync-failure-latches", "A failed sync() is reported and latched.", Needs::kState,
        true, state_sync_failure},
       {"open-fault-loop", "An open that failed at the n-th call leaves what the next one finds.",
-       Needs::kLog, true, open_fault_loop},
+       Needs::kLog, true, open_fault_loop<false>},
+      {"open-fault-loop-after-a-kill", "The same for a log that was not closed.", Needs::kLog, true,
+       open_fault_loop<true>},
       {"log-fault-loop", "Failing the n-th call loses nothing acknowledged, for many n.",
        Needs::kLog, true, log_fault_loop},
       {"state-fault-loop", "Failing the n-th call leaves the state of some write, for many n.",
