@@ -36,6 +36,8 @@ kvs_status status_of(int code, int sys_errno) {
       if (code == SQLITE_IOERR_SHORT_READ || code == SQLITE_IOERR_CORRUPTFS) return KVS_E_CORRUPT;
       // So is what was written and cannot be read any more.
       if (code == SQLITE_IOERR_READ) return KVS_E_CORRUPT;
+      // The index of the write-ahead file could not grow.  A failed COMMIT does not report errno.
+      if (code == SQLITE_IOERR_SHMSIZE) return KVS_E_NO_SPACE;
       return sdk::status_of_errno(sys_errno);
     case SQLITE_CANTOPEN:
       return sdk::status_of_errno(sys_errno);
@@ -157,8 +159,8 @@ void Connection::rollback() noexcept {
 }
 
 // Throws the error unless the disk is full.
-void Connection::wait_for_space(const sdk::Error& error) {
-  if (error.code() != KVS_E_NO_SPACE || !space_.again()) throw error;
+void Connection::wait_for_space(const sdk::Error& error, sdk::SpaceWait* space) {
+  if (error.code() != KVS_E_NO_SPACE || !space->again()) throw error;
   // The database may already have room for the pages of the write-ahead file.
   sqlite3_wal_checkpoint_v2(db_, nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, nullptr);
 }
@@ -218,7 +220,7 @@ bool Connection::shrink(uint64_t pages_max) {
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";
   const int code = sqlite3_exec(db_, vacuum.c_str(), nullptr, nullptr, nullptr);
   // Moving pages writes, too.  On a full disk that has to wait and is undone.
-  if (code == SQLITE_FULL) return false;
+  if (code == SQLITE_FULL || code == SQLITE_IOERR_SHMSIZE) return false;
   if (code != SQLITE_OK) fail(code, vacuum.c_str());
   return true;
 }

@@ -95,12 +95,11 @@ class Connection {
   void commit();
   void rollback() noexcept;  // harmless when SQLite rolled back by itself
   void run(sqlite3_stmt** prepared, const char* sql);
-  void wait_for_space(const sdk::Error& error);
+  void wait_for_space(const sdk::Error& error, sdk::SpaceWait* space);
   bool checkpoint(int mode);
   uint64_t pragma(const char* name);
 
   const std::string path_;
-  sdk::SpaceWait space_{path_};
 
   sqlite3* db_ = nullptr;
   sqlite3_stmt* begin_ = nullptr;
@@ -116,6 +115,7 @@ void prepare_reader(Connection& connection, const Options& options);
 
 template <typename Fn>
 void Connection::transact(Fn&& fn) {
+  sdk::SpaceWait space(path_);
   for (;;) {
     try {
       begin();
@@ -123,7 +123,7 @@ void Connection::transact(Fn&& fn) {
       return commit();
     } catch (const sdk::Error& error) {
       rollback();
-      wait_for_space(error);
+      wait_for_space(error, &space);
     } catch (...) {
       rollback();
       throw;

@@ -26,6 +26,8 @@ struct Plan {
   Kind kind;
   int sys_errno;
   kvs_status expected;
+
+  bool may_repeat() const { return sys_errno == ENOSPC; }
 };
 const Plan kPlans[] = {{Kind::kSync, EIO, KVS_E_IO},
                        {Kind::kWrite, EIO, KVS_E_IO},
@@ -46,9 +48,9 @@ void log_failure_latches(Context& c) {
     log.append(10, 1);
     std::string message;
     {
-      const Fault fault(log.driver.dir(), plan.kind, 1, plan.sys_errno, false);
+      const Fault fault(log.driver.dir(), plan.kind, 1, plan.sys_errno, plan.may_repeat());
       KIT_STATUS(plan.expected, log.driver.step(one_entry(11), &message));
-      KIT_CHECK(fault.hits() == 1 && !message.empty());
+      KIT_CHECK((fault.hits() == 1 || plan.may_repeat()) && !message.empty());
     }
     for (int i = 0; i < 5; ++i) {
       KIT_STATUS(plan.expected, log.driver.step(one_entry(11), &message));
@@ -77,7 +79,7 @@ void state_failure_latches(Context& c) {
     state.write({put("a", "1")}, true);
     const Batch next{{put("b", "2")}, {1, 2}, "", true};
     {
-      const Fault fault(state.driver.dir(), plan.kind, 1, plan.sys_errno, false);
+      const Fault fault(state.driver.dir(), plan.kind, 1, plan.sys_errno, plan.may_repeat());
       KIT_STATUS(plan.expected, state.driver.write(next));
     }
     KIT_STATUS(plan.expected, state.driver.write(next));
@@ -87,6 +89,33 @@ void state_failure_latches(Context& c) {
     const StateModel found = state.driver.contents();
     KIT_CHECK(found.spaces[0].at("a") == "1" && found.applied.index <= 2);
     KIT_CHECK((found.applied.index == 2) == (found.spaces[0].count("b") == 1));
+  }
+}
+
+// The disk was full during the write, and has space again when the plugin looks at it.
+void log_full_for_a_moment(Context& c) {
+  MirroredLog log(c);
+  const Fault fault(log.driver.dir(), Kind::kWrite, 1, ENOSPC, false);
+  KIT_STATUS(KVS_OK, log.driver.step(one_entry(1)));
+}
+
+// Each file in turn cannot grow at first.  The batch is so large that every file has to grow.
+void state_waits_for_space(Context& c) {
+  std::vector<std::string> files;
+  {
+    const StateDriver state(c);
+    for (const auto& e : fs::recursive_directory_iterator(c.sub("state"))) {
+      if (e.is_regular_file()) files.push_back(e.path());
+    }
+  }
+  const Batch large{{put("a", std::string(20u << 20, 'v'))}, {1, 1}, "", false};
+  for (const std::string& file : files) {
+    fs::remove_all(c.sub("state"));
+    StateDriver state(c);
+    const interpose::FullDisk full;
+    const Fault fault(file, Kind::kWrite, 1, ENOSPC, false);
+    const kvs_status status = state.write(large);
+    KIT_CHECK_MSG(status == KVS_OK, file + ": " + status_name(status));
   }
 }
 
@@ -121,7 +150,7 @@ void open_fault_loop(Context& c) {
         fs::copy(c.sub("killed"), c.sub("log"), fs::copy_options::recursive);
       }
       {
-        const Fault fault(c.sub("log"), plan.kind, n, plan.sys_errno, false);
+        const Fault fault(c.sub("log"), plan.kind, n, plan.sys_errno, plan.may_repeat());
         kvs_log* log = nullptr;
         if (open_log(*c.plugin, c.sub("log"), c.config, 0, &log) == KVS_OK)
           c.plugin->log()->close(log);
@@ -198,7 +227,7 @@ void restore_fault_loop(Context& c) {
       const StateModel before = state.model;
       kvs_status status = KVS_OK;
       {
-        const Fault fault(state.driver.dir(), plan.kind, n, plan.sys_errno, false);
+        const Fault fault(state.driver.dir(), plan.kind, n, plan.sys_errno, plan.may_repeat());
         kvs_restore* restore = nullptr;
         status = state.driver.api().restore_begin(state.driver.handle(), &restore, nullptr);
         const kvs_pair pair{{reinterpret_cast<const uint8_t*>("k"), 1},
@@ -451,6 +480,10 @@ std::vector<Case> fault_cases() {
       {"state-failure-latches",
        "After one failed write or sync every later one fails; reopen heals.", Needs::kState, true,
        state_failure_latches},
+      {"log-survives-a-briefly-full-disk", "A write is repeated when the disk has space again.",
+       Needs::kLog, true, log_full_for_a_moment},
+      {"state-waits-for-space", "A write waits for a full disk, whichever file has to grow.",
+       Needs::kState, true, state_waits_for_space},
       {"state-sync-failure-latches", "A failed sync() is reported and latched.", Needs::kState,
        true, state_sync_failure},
       {"open-fault-loop", "An open that failed at the n-th call leaves what the next one finds.",

@@ -14,6 +14,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@ namespace {
 namespace fs = std::filesystem;
 
 std::atomic<uint64_t> syncs{0};
+std::atomic<bool> disk_is_full{false};
 std::atomic<bool> watching{false};  // a Fault or a Recorder lives
 
 // Everything below is guarded by this, which also serialises the watched calls.
@@ -39,6 +41,7 @@ struct FaultPlan {
   int sys_errno = 0;
   bool sticky = false;
   uint64_t hits = 0;
+  bool is_file = fs::is_regular_file(dir);
 };
 FaultPlan* fault = nullptr;
 
@@ -86,7 +89,8 @@ void run_hook(const std::string& path) {
 
 // The error to return instead of doing the call, or 0.
 int injected(Kind kind, const std::string& path) {
-  if (fault == nullptr || fault->kind != kind || !below(path, fault->dir)) return 0;
+  if (fault == nullptr || fault->kind != kind) return 0;
+  if (fault->is_file ? path != fault->dir : !below(path, fault->dir)) return 0;
   if (fault->countdown > 1) {
     --fault->countdown;
     return 0;
@@ -275,6 +279,14 @@ uint64_t Fault::hits() const {
   return fault->hits;
 }
 
+FullDisk::FullDisk() {
+  disk_is_full = true;
+}
+
+FullDisk::~FullDisk() {
+  disk_is_full = false;
+}
+
 Recorder::Recorder(const std::string& dir, const std::string& durable, Found found) {
   std::lock_guard lock(mutex());
   recording = new Recording{dir, found, {}, {}, nullptr};
@@ -333,6 +345,14 @@ namespace hooks = kvstore::conformance::interpose;
 
 extern "C" {
 
+__attribute__((visibility("default"))) int statvfs(const char* path, struct statvfs* out) noexcept {
+  const int fd = ::open(path, O_PATH | O_CLOEXEC);
+  if (fd < 0) return -1;
+  const int result = ::fstatvfs(fd, out);
+  ::close(fd);
+  if (hooks::disk_is_full) out->f_bavail = 0;
+  return result;
+}
 __attribute__((visibility("default"))) int fsync(int fd) {
   return static_cast<int>(hooks::do_sync(SYS_fsync, fd));
 }

@@ -18,7 +18,7 @@ uint64_t sync_count();
 enum class Kind { kSync, kWrite, kRead };
 
 // While it lives: of the calls of `kind` on files below `dir`, the n-th from now (1: the next) and,
-// if sticky, all later ones fail with sys_errno.
+// if sticky, all later ones fail with sys_errno.  `dir` may also name a single file.
 class Fault {
  public:
   Fault(const std::string& dir, Kind kind, uint64_t n, int sys_errno, bool sticky);
@@ -26,6 +26,14 @@ class Fault {
   Fault& operator=(const Fault&) = delete;
   ~Fault();
   uint64_t hits() const;
+};
+
+// While it lives, statvfs reports no free space.
+struct FullDisk {
+  FullDisk();
+  FullDisk(const FullDisk&) = delete;
+  FullDisk& operator=(const FullDisk&) = delete;
+  ~FullDisk();
 };
 
 // While it lives, all calls on files below `dir` are serialised and what each fsync made durable is

@@ -88,6 +88,7 @@ TEST_CASE("a write waits for a full disk, and not for a quota") {
   const std::string path = "any";
   SpaceWait space(path);
   g_free_bytes = 100 * kMiB;
+  for (int i = 0; i < SpaceWait::kRetriesWithSpace; ++i) CHECK(space.again());
   CHECK_FALSE(space.again());
   // Past the page cache nothing of a write is done that does not fit.
   g_free_bytes = 3 * kMiB;
@@ -95,7 +96,7 @@ TEST_CASE("a write waits for a full disk, and not for a quota") {
   CHECK(space.again(4 * kMiB));
   // Space came after the last attempt, and before it was looked for.
   g_free_bytes = 100 * kMiB;
-  CHECK(space.again(4 * kMiB));
+  for (int i = 0; i < SpaceWait::kRetriesWithSpace; ++i) CHECK(space.again(4 * kMiB));
   CHECK_FALSE(space.again(4 * kMiB));
 }
 
@@ -107,7 +108,7 @@ TEST_CASE("a new name waits for a full disk") {
   CHECK(g_full_opens == 0);
   CHECK(read_small_file(tmp.sub("file")) == "content");
   g_free_bytes = 100u << 20;
-  g_full_opens = 1;
+  g_full_opens = 1 + SpaceWait::kRetriesWithSpace;
   CHECK_THROWS_AS(write_file_durably(tmp.path(), "file", "more"), Error);
   CHECK(read_small_file(tmp.sub("file")) == "content");
 }
@@ -183,7 +184,7 @@ TEST_CASE("the commit of a staged generation has space of its own") {
   CHECK(held_bytes() == 1u << 20);
   space.release();
   CHECK(held_bytes() == 0);
-  g_full_opens = 1;
+  g_full_opens = 1 + SpaceWait::kRetriesWithSpace;
   CHECK_THROWS_AS(CommitSpace{dir}, Error);
 }
 

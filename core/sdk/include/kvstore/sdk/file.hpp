@@ -54,23 +54,26 @@ inline uint64_t free_bytes(const std::string& path) {
 // For a write that is repeated while the disk is full.  `path` must outlive it.
 class SpaceWait {
  public:
+  static constexpr int kRetriesWithSpace = 5;
+
   explicit SpaceWait(const std::string& path) : path_(path) {}
 
-  // After a write of `bytes` ended with ENOSPC: whether it may be repeated, because the disk is
-  // full (it has then waited a moment) or was full until now.  Otherwise another limit was met (a
-  // quota), which may never end.  Past the page cache a write fails as a whole when only a part of
-  // it fits.
+  // After a write of `bytes` ended with ENOSPC: waits a moment, and returns whether to repeat it.
+  // A disk that shows free space may have been full during the write, so a few attempts follow.
+  // After them another limit was met (a quota), which may never end.  Past the page cache a write
+  // fails as a whole when only a part of it fits.
   bool again(uint64_t bytes = 0) {
     constexpr uint64_t kFullBytes = 1u << 20;
-    if (free_bytes(path_) >= kFullBytes + bytes) return std::exchange(waited_, false);
-    std::this_thread::sleep_for(std::chrono::milliseconds(50));
-    waited_ = true;
+    const bool is_full = free_bytes(path_) < kFullBytes + bytes;
+    failures_with_space_ = is_full ? 0 : failures_with_space_ + 1;
+    if (failures_with_space_ > kRetriesWithSpace) return false;
+    std::this_thread::sleep_for(std::chrono::milliseconds(is_full ? 50 : 10));
     return true;
   }
 
  private:
   const std::string& path_;
-  bool waited_ = false;
+  int failures_with_space_ = 0;
 };
 
 // open() and rename() that wait while the disk is full: new names need space, too.
