@@ -47,8 +47,9 @@ void Database::HostLogger::Logv(const char* format, std::va_list args) {
 }
 
 Database::Database(const kvs_host* host, const std::string& dir, const Options& options,
-                   bool create)
+                   bool create, bool waits_for_space)
     : logger_(host) {
+  env_.wait_for_space(waits_for_space);
   leveldb::Options o;
   o.env = &env_;
   o.info_log = &logger_;
@@ -93,6 +94,13 @@ void Database::sync() {
   options.sync = true;
   leveldb::WriteBatch nothing;
   check(db_->Write(options, &nothing));
+}
+
+void Database::finish_background_work() {
+  leveldb::WriteBatch nothing;
+  check(db_->Write({}, &nothing));  // starts the flush of a full memory table
+  env_.wait_until_idle();
+  check(db_->Write({}, &nothing));  // reports a background error
 }
 
 bool Database::get(std::string_view key, const Snapshot* snapshot, std::string* value) {

@@ -50,7 +50,8 @@ class Snapshot {
 class Database {
  public:
   // Opens the database in `dir`; create: makes it when it does not exist.
-  Database(const kvs_host* host, const std::string& dir, const Options& options, bool create);
+  Database(const kvs_host* host, const std::string& dir, const Options& options, bool create,
+           bool waits_for_space = true);
   Database(const Database&) = delete;
   Database& operator=(const Database&) = delete;
   ~Database();
@@ -58,6 +59,8 @@ class Database {
   void write(WriteBatch* batch, bool sync);
   // Makes every write that returned before durable.
   void sync();
+  // Completes the background work that earlier writes cause, and throws if it failed.
+  void finish_background_work();
   // False when there is no such key.  snapshot may be null: the newest value.
   bool get(std::string_view key, const Snapshot* snapshot, std::string* value);
   std::unique_ptr<leveldb::Iterator> iterate(const Snapshot* snapshot);

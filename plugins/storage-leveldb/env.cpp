@@ -91,10 +91,10 @@ std::optional<SyncedFile> read_record(const std::string& dir, const char* record
 class WalRecord {
  public:
   // Makes the file's name and the record durable.
-  explicit WalRecord(const std::string& name) : name_(name) {
+  WalRecord(const std::string& name, const std::atomic<bool>* waits) : name_(name) {
     const std::string dir = parent_of(name);
     sdk::sync_dir(dir);
-    sdk::write_file_durably(dir, kWalRecord, record_text(name, 0));
+    sdk::write_file_durably(dir, kWalRecord, record_text(name, 0), waits);
     fd_ = sdk::Fd::open(dir + "/" + kWalRecord, O_WRONLY);
   }
   // On a full disk the older size stays, too.
@@ -157,8 +157,8 @@ class WalFile : public leveldb::WritableFile {
 // A list of tables whose synced size is on record, so that one that was cut is noticed.
 class ManifestFile : public leveldb::WritableFile {
  public:
-  ManifestFile(leveldb::WritableFile* target, std::string name)
-      : target_(target), name_(std::move(name)) {}
+  ManifestFile(leveldb::WritableFile* target, std::string name, const std::atomic<bool>* waits)
+      : target_(target), name_(std::move(name)), waits_(waits) {}
 
   Status Append(const Slice& data) override {
     Status status = target_->Append(data);
@@ -173,13 +173,14 @@ class ManifestFile : public leveldb::WritableFile {
     if (status.ok()) status = target_->Sync();
     if (!status.ok()) return status;
     return guarded_status([&] {
-      sdk::write_file_durably(parent_of(name_), kTablesRecord, record_text(name_, bytes_));
+      sdk::write_file_durably(parent_of(name_), kTablesRecord, record_text(name_, bytes_), waits_);
     });
   }
 
  private:
   std::unique_ptr<leveldb::WritableFile> target_;
   const std::string name_;
+  const std::atomic<bool>* waits_;
   uint64_t bytes_ = 0;
 };
 
@@ -242,7 +243,7 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
   if (is_manifest(name)) {
     leveldb::WritableFile* file = nullptr;
     Status status = open_writer(name, &waits_, &file);
-    if (status.ok()) *result = new ManifestFile(file, name);
+    if (status.ok()) *result = new ManifestFile(file, name, &waits_);
     return status;
   }
   if (!is_wal(name)) return open_writer(name, &waits_, result);
@@ -256,7 +257,7 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
   std::unique_ptr<leveldb::WritableFile> target(file);
   std::unique_ptr<WalFile> wrapped;
   status = latch_.note(guarded_status([&] {
-    WalRecord record(name);
+    WalRecord record(name, &waits_);
     wrapped = std::make_unique<WalFile>(target.release(), std::move(record), &latch_);
   }));
   if (!status.ok()) return status;
@@ -321,16 +322,22 @@ void SafeEnv::Schedule(void (*function)(void*), void* arg) {
   ready_.notify_one();
 }
 
+void SafeEnv::wait_until_idle() {
+  std::unique_lock lock(mutex_);
+  idle_.wait(lock, [this] { return tasks_.empty(); });
+}
+
 void SafeEnv::run_background() {
   std::unique_lock lock(mutex_);
   for (;;) {
     ready_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });
     if (tasks_.empty()) return;
     auto [function, arg] = tasks_.front();
-    tasks_.pop_front();
     lock.unlock();
     function(arg);
     lock.lock();
+    tasks_.pop_front();
+    if (tasks_.empty()) idle_.notify_all();
   }
 }
 

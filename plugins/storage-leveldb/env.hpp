@@ -62,6 +62,9 @@ class SafeEnv : public leveldb::EnvWrapper {
   // meanwhile: then it was synced by the switch.  [any-thread]
   leveldb::Status sync_current_wal();
 
+  // Returns when the background thread has no work left.
+  void wait_until_idle();
+
  private:
   void run_background();
 
@@ -69,8 +72,9 @@ class SafeEnv : public leveldb::EnvWrapper {
   WalLatch latch_;
   std::mutex mutex_;
   std::condition_variable ready_;
+  std::condition_variable idle_;
   std::string current_wal_;
-  std::deque<std::pair<void (*)(void*), void*>> tasks_;
+  std::deque<std::pair<void (*)(void*), void*>> tasks_;  // including the running one
   bool stopping_ = false;
   std::thread background_;
 };

@@ -85,7 +85,7 @@ class Writer : public leveldb::WritableFile {
 
  private:
   Status write(std::string_view data) {
-    sdk::SpaceWait space(name_);
+    sdk::SpaceWait space(name_, waits_);
     while (!data.empty()) {
       const ssize_t n = ::write(fd_.get(), data.data(), data.size());
       const int error = n < 0 ? errno : 0;
@@ -96,7 +96,7 @@ class Writer : public leveldb::WritableFile {
         if (!begun.ok()) return begun;
       }
       if (error == 0 || error == EINTR) continue;
-      if (error == ENOSPC && waits_->load() && space.again(data.size())) continue;
+      if (error == ENOSPC && space.again(data.size())) continue;
       return error_of(name_, error);
     }
     return Status::OK();
@@ -132,12 +132,7 @@ Status open_reader(const std::string& name, leveldb::RandomAccessFile** result) 
 Status open_writer(const std::string& name, const std::atomic<bool>* waits,
                    leveldb::WritableFile** result) {
   *result = nullptr;
-  const std::string dir = name.substr(0, name.find_last_of('/'));
-  sdk::SpaceWait space(dir);
-  int fd = -1;
-  do {  // a new name needs space, too
-    fd = ::open(name.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-  } while (fd < 0 && errno == ENOSPC && waits->load() && space.again());
+  const int fd = sdk::open_when_space(name, O_WRONLY | O_CREAT | O_TRUNC, 0644, waits);
   if (fd < 0) return error_of(name, errno);
   *result = new Writer(name, sdk::Fd(fd), waits);
   return Status::OK();

@@ -147,9 +147,8 @@ std::shared_ptr<Generation> State::pin(std::optional<Snapshot>* snapshot) {
 }
 
 std::shared_ptr<Generation> State::new_generation() {
-  auto next = std::make_shared<Generation>(host_, generations_.create(), options_, true);
-  next->db().wait_for_space(false);
-  return next;
+  return std::make_shared<Generation>(host_, generations_.create(), options_, /*create=*/true,
+                                      /*waits_for_space=*/false);
 }
 
 void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied) {
@@ -158,6 +157,7 @@ void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied)
   WriteBatch batch;
   batch.put(to_leveldb(kAppliedKey), encode_applied(applied.at));
   if (!meta.empty()) batch.put(to_leveldb(kMetaKey), meta);
+  next->db().wait_for_space(true);
   next->db().write(&batch, true);
   // From here on this generation must survive, whatever happens to the pointer.
   next->dir().keep();
@@ -168,7 +168,6 @@ void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied)
     std::lock_guard lock(mutex_);
     current_->dir().discard();
     current_.swap(next);
-    current_->db().wait_for_space(true);
     applied_ = applied.at;
   }
   // Without a view on it the old generation is removed here, while nobody waits.
@@ -269,6 +268,10 @@ void Restore::put(uint32_t space, const kvs_pair* pairs, uint32_t n) {
   // this restore, but not without a state that has failed.
   next_->db().write(&batch_, false);
   batch_.clear();
+  // The same for background work, if it might not fit: two memory tables and one merge.
+  const Options& options = state_.options();
+  const uint64_t needed = 2 * options.write_buffer_bytes + 25 * options.max_file_bytes;
+  if (sdk::free_bytes(next_->dir().path()) < needed) next_->db().finish_background_work();
 }
 
 void Restore::commit(const kvs_applied& applied) {

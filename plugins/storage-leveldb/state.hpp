@@ -20,8 +20,9 @@ namespace kvstore::storage_leveldb {
 // last owner closes it, and removes its files unless it is in force.
 class Generation {
  public:
-  Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create)
-      : dir_(std::move(dir)), db_(host, dir_.path(), options, create) {}
+  Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create,
+             bool waits_for_space = true)
+      : dir_(std::move(dir)), db_(host, dir_.path(), options, create, waits_for_space) {}
 
   sdk::GenerationDir& dir() { return dir_; }
   Database& db() { return db_; }
@@ -52,6 +53,7 @@ class State {
   // which one is in force: the caller latches it.
   void commit(std::shared_ptr<Generation> next, const kvs_applied& applied);
 
+  const Options& options() const { return options_; }
   // The latch outlives the State in the views.
   const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 

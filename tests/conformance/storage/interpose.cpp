@@ -11,6 +11,7 @@
 #include <random>
 #include <set>
 #include <sstream>
+#include <thread>
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -41,6 +42,7 @@ struct FaultPlan {
   int sys_errno = 0;
   bool sticky = false;
   uint64_t hits = 0;
+  std::thread::id owner = std::this_thread::get_id();
   bool is_file = fs::is_regular_file(dir);
 };
 FaultPlan* fault = nullptr;
@@ -89,7 +91,9 @@ void run_hook(const std::string& path) {
 
 // The error to return instead of doing the call, or 0.
 int injected(Kind kind, const std::string& path) {
-  if (fault == nullptr || fault->kind != kind) return 0;
+  if (fault == nullptr) return 0;
+  const bool in_background = kind == Kind::kWrite && std::this_thread::get_id() != fault->owner;
+  if (fault->kind == Kind::kBackgroundWrite ? !in_background : fault->kind != kind) return 0;
   if (fault->is_file ? path != fault->dir : !below(path, fault->dir)) return 0;
   if (fault->countdown > 1) {
     --fault->countdown;

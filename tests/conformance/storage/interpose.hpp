@@ -15,7 +15,8 @@ namespace kvstore::conformance::interpose {
 // fsync and fdatasync calls, and writes that are durable on return (O_DSYNC), so far.
 uint64_t sync_count();
 
-enum class Kind { kSync, kWrite, kRead };
+// kBackgroundWrite: a write by another thread than the one that made the Fault.
+enum class Kind { kSync, kWrite, kRead, kBackgroundWrite };
 
 // While it lives: of the calls of `kind` on files below `dir`, the n-th from now (1: the next) and,
 // if sticky, all later ones fail with sys_errno.  `dir` may also name a single file.

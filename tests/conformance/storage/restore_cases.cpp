@@ -1,8 +1,10 @@
 // Cases about replacing the whole state.  Method: stage another content, commit or abort, and
 // compare with the old or the new model.
 #include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <memory>
+#include <thread>
 
 #include <kvstore/sdk/slice.hpp>
 
@@ -197,6 +199,49 @@ void put_meets_full_disk(Context& c) {
   state.check();
 }
 
+// Stages `count` pairs, one in each call.  Null if the disk was full.
+kvs_restore* stage(StateDriver& state, int count) {
+  kvs_restore* restore = nullptr;
+  kvs_status status = state.api().restore_begin(state.handle(), &restore, nullptr);
+  const std::string value(40'000, 'v');
+  for (int i = 0; i < count && status == KVS_OK; ++i) {
+    const std::string key = std::to_string(i);
+    const kvs_pair pair{sdk::slice(key), sdk::slice(value)};
+    status = state.api().restore_put(restore, 0, &pair, 1, nullptr);
+    if (status != KVS_OK) state.api().restore_abort(restore);
+  }
+  if (status == KVS_OK) return restore;
+  KIT_STATUS(KVS_E_NO_SPACE, status);
+  return nullptr;
+}
+
+// A restore that waited would hold the space that it waits for.
+void staging_never_waits(Context& c) {
+  StateDriver state(c);
+  const interpose::FullDisk full;
+  for (uint64_t n = 1, hits = 1; hits > 0; ++n) {
+    const interpose::Fault fault(state.dir(), interpose::Kind::kWrite, n, ENOSPC, true);
+    if (kvs_restore* restore = stage(state, 3)) state.api().restore_abort(restore);
+    hits = fault.hits();
+  }
+}
+
+void background_meets_full_disk(Context& c) {
+  for (int count = 1; count <= 4; ++count) {
+    StateDriver state(c, "state" + std::to_string(count));
+    const interpose::FullDisk full;
+    const interpose::Fault fault(state.dir(), interpose::Kind::kBackgroundWrite, 1, ENOSPC, false);
+    kvs_restore* restore = stage(state, count);
+    if (restore == nullptr) continue;
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    kvs_applied applied{};
+    applied.struct_size = sizeof applied;
+    applied.at = {2, 50};
+    KIT_STATUS(KVS_OK, state.api().restore_commit(restore, &applied, nullptr));
+    KIT_STATUS(KVS_OK, state.write({{put("a", "1")}, {2, 51}, "", true}));
+  }
+}
+
 }  // namespace
 
 std::vector<Case> restore_cases() {
@@ -217,6 +262,11 @@ std::vector<Case> restore_cases() {
       {"restore-put-meets-a-full-disk",
        "restore_put says that the disk is full, and does not leave it to the commit.",
        Needs::kState, true, put_meets_full_disk},
+      {"restore-never-waits-for-space", "Staging ends with NO_SPACE, whichever write fails.",
+       Needs::kState, true, staging_never_waits},
+      {"restore-background-meets-a-full-disk",
+       "A background write that finds the disk full does not fail the commit.", Needs::kState, true,
+       background_meets_full_disk},
       {"restore-keeps-open-views", "Open views and iterators keep showing the replaced state.",
        Needs::kState, false, views_survive_commit},
       {"restore-removes-old-files", "What a restore replaced is removed from disk.", Needs::kState,

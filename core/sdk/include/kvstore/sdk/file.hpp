@@ -2,6 +2,7 @@
 // wrong.
 #pragma once
 
+#include <atomic>
 #include <cerrno>
 #include <chrono>
 #include <cstdint>
@@ -56,7 +57,9 @@ class SpaceWait {
  public:
   static constexpr int kRetriesWithSpace = 5;
 
-  explicit SpaceWait(const std::string& path) : path_(path) {}
+  // With `waits`, nothing is repeated while that flag is false.
+  explicit SpaceWait(const std::string& path, const std::atomic<bool>* waits = nullptr)
+      : path_(path), waits_(waits) {}
 
   // After a write of `bytes` ended with ENOSPC: waits a moment, and returns whether to repeat it.
   // A disk that shows free space may have been full during the write, so a few attempts follow.
@@ -64,6 +67,7 @@ class SpaceWait {
   // fails as a whole when only a part of it fits.
   bool again(uint64_t bytes = 0) {
     constexpr uint64_t kFullBytes = 1u << 20;
+    if (waits_ != nullptr && !waits_->load()) return false;
     const bool is_full = free_bytes(path_) < kFullBytes + bytes;
     failures_with_space_ = is_full ? 0 : failures_with_space_ + 1;
     if (failures_with_space_ > kRetriesWithSpace) return false;
@@ -73,22 +77,25 @@ class SpaceWait {
 
  private:
   const std::string& path_;
+  const std::atomic<bool>* waits_;
   int failures_with_space_ = 0;
 };
 
 // open() and rename() that wait while the disk is full: new names need space, too.
-inline int open_when_space(const std::string& path, int flags, mode_t mode) {
+inline int open_when_space(const std::string& path, int flags, mode_t mode,
+                           const std::atomic<bool>* waits = nullptr) {
   const std::string dir = std::filesystem::path(path).parent_path();
-  SpaceWait space(dir);
+  SpaceWait space(dir, waits);
   int fd = -1;
   do {
     fd = ::open(path.c_str(), flags | O_CLOEXEC, mode);
   } while (fd < 0 && errno == ENOSPC && space.again());
   return fd;
 }
-inline void rename_when_space(const std::string& from, const std::string& to) {
+inline void rename_when_space(const std::string& from, const std::string& to,
+                              const std::atomic<bool>* waits = nullptr) {
   const std::string dir = std::filesystem::path(to).parent_path();
-  SpaceWait space(dir);
+  SpaceWait space(dir, waits);
   while (::rename(from.c_str(), to.c_str()) != 0) {
     if (errno != ENOSPC || !space.again()) throw system_error("rename to", to, errno);
   }
@@ -159,12 +166,13 @@ inline void create_dirs(const std::string& path) {
 // Replaces dir/name by `content`: after a crash it holds the old or the new content, and the new
 // one once this returned.
 inline void write_file_durably(const std::string& dir, const std::string& name,
-                               std::string_view content) {
+                               std::string_view content, const std::atomic<bool>* waits = nullptr) {
   const std::string target = dir + "/" + name;
   const std::string temporary = target + ".tmp";
   {
-    Fd fd = Fd::open(temporary, O_WRONLY | O_CREAT | O_TRUNC);
-    SpaceWait space(dir);
+    Fd fd(open_when_space(temporary, O_WRONLY | O_CREAT | O_TRUNC, 0644, waits));
+    if (fd.get() < 0) throw system_error("open", temporary, errno);
+    SpaceWait space(dir, waits);
     while (!content.empty()) {
       ssize_t n = ::write(fd.get(), content.data(), content.size());
       if (n < 0 && errno == EINTR) continue;
@@ -174,7 +182,7 @@ inline void write_file_durably(const std::string& dir, const std::string& name,
     }
     if (::fsync(fd.get()) != 0) throw system_error("sync", temporary, errno);
   }
-  rename_when_space(temporary, target);
+  rename_when_space(temporary, target, waits);
   sync_dir(dir);
 }
 
