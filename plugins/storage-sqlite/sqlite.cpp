@@ -52,8 +52,16 @@ kvs_status status_of(int code, int sys_errno) {
 
 // The file is there and looks like ours, but the schema is not.
 bool lacks_schema(int code, const char* message) {
-  return (code & 0xFF) == SQLITE_ERROR && (std::strstr(message, "no such table") != nullptr ||
-                                           std::strstr(message, "no such column") != nullptr);
+  return (code & 0xFF) == SQLITE_ERROR &&
+         (std::strstr(message, "no such table") != nullptr ||
+          std::strstr(message, "no such column") != nullptr ||
+          std::strstr(message, "unsupported file format") != nullptr);
+}
+
+// The file can be written, but the version in its header forbids it.
+bool has_bad_write_version(int code, sqlite3* db, const std::string& path) {
+  return code == SQLITE_READONLY && sqlite3_db_readonly(db, "main") == 1 &&
+         ::access(path.c_str(), W_OK) == 0;
 }
 
 }  // namespace
@@ -65,6 +73,8 @@ uint64_t row_sum(uint64_t seed, std::string_view a, std::string_view b) {
 Statement::Statement(Connection& connection, const std::string& sql) : connection_(&connection) {
   int code = sqlite3_prepare_v3(connection.raw(), sql.c_str(), static_cast<int>(sql.size() + 1),
                                 SQLITE_PREPARE_PERSISTENT, &stmt_, nullptr);
+  // The statements are fixed, so one that does not compile has met a damaged schema.
+  if (code == SQLITE_ERROR) code = SQLITE_CORRUPT;
   if (code != SQLITE_OK) connection.fail(code, "prepare");
 }
 
@@ -172,7 +182,7 @@ void Connection::fail(int code, const char* what) {
   if ((code & 0xFF) == SQLITE_IOERR || (code & 0xFF) == SQLITE_CANTOPEN) {
     text += std::string(" (") + std::strerror(sys_errno) + ")";
   }
-  const bool damaged = lacks_schema(code, message);
+  const bool damaged = lacks_schema(code, message) || has_bad_write_version(code, db_, path_);
   throw sdk::Error(damaged ? KVS_E_CORRUPT : status_of(code, sys_errno), text, sys_errno);
 }
 

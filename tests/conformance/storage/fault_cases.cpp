@@ -273,6 +273,13 @@ void damage(const std::string& path, uint64_t at, Random& random) {
   for (int i = 0; i < 16; ++i) f.put(static_cast<char>(random.below(256)));
 }
 
+// Changes two bits, so that most letters become other letters.
+void flip(const std::string& path, uint64_t at) {
+  std::fstream f(path, std::ios::in | std::ios::out | std::ios::binary);
+  const int byte = f.seekg(static_cast<std::streamoff>(at)).get();
+  f.seekp(static_cast<std::streamoff>(at)).put(static_cast<char>(byte ^ 9));
+}
+
 // Without zeros at the end, which a plugin may have written ahead.
 uint64_t used_bytes(const std::string& path) {
   std::ifstream f(path, std::ios::binary);
@@ -286,14 +293,22 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
   Random random(c.seed);
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
+  // Random damage rarely hits the description of a file, at the two ends of its first block.
+  std::vector<uint64_t> flips = {18, 19, 47};
+  for (uint64_t at = 3800; at < 4096; at += 26) flips.push_back(at);
   uint64_t detected = 0;
   for (const std::string& file : files) {
     const uint64_t size = std::max<uint64_t>(used_bytes(file), 17);
-    for (int i = 0; i < 24; ++i) {
+    for (size_t i = 0; i < flips.size() + 24; ++i) {
       const std::string copy = c.sub("damaged");
       fs::remove_all(copy);
       fs::copy(dir, copy, fs::copy_options::recursive);
-      damage(copy + "/" + fs::relative(file, dir).string(), random.below(size - 16), random);
+      const std::string path = copy + "/" + fs::relative(file, dir).string();
+      if (i < flips.size()) {
+        flip(path, flips[i]);
+      } else {
+        damage(path, random.below(size - 16), random);
+      }
       if (judge(copy)) ++detected;
     }
   }
@@ -310,9 +325,11 @@ void damage_log(Context& c, const std::string& dir, const LogModel& model) {
       if (open_log(*c.plugin, damaged, c.config, 0, &handle) == KVS_OK)
         c.plugin->log()->close(handle);
     }
-    const kvs_status status = open_log(*c.plugin, damaged, c.config, 0, &handle);
+    std::string message;
+    const kvs_status status = open_log(*c.plugin, damaged, c.config, 0, &handle, &message);
     if (status != KVS_OK) {
-      KIT_CHECK_MSG(status == KVS_E_CORRUPT, "open of a damaged log: " + status_name(status));
+      KIT_CHECK_MSG(status == KVS_E_CORRUPT,
+                    "open of a damaged log: " + status_name(status) + ": " + message);
       return true;
     }
     c.plugin->log()->close(handle);
