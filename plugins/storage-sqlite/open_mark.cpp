@@ -14,6 +14,7 @@ namespace kvstore::storage_sqlite {
 namespace {
 
 constexpr const char* kName = "OPEN";
+constexpr const char* kClosedName = "CLOSED";
 // All that older versions write.
 constexpr const char* kFirstLine = "The log is open, or was not closed.\n";
 
@@ -60,9 +61,13 @@ bool Held::covers(const Held& older) const {
 }
 
 OpenMark::OpenMark(std::string dir, const std::string& name)
-    : dir_(std::move(dir)), path_(dir_ + "/" + kName) {
+    : dir_(std::move(dir)), path_(dir_ + "/" + kName), closed_path_(dir_ + "/" + kClosedName) {
   const std::optional<std::string> text = sdk::read_small_file(path_);
-  if (!text.has_value()) return;
+  if (!text.has_value()) {
+    if (const auto closed = sdk::read_small_file(closed_path_))
+      found_ = parse(closed_path_, *closed);
+    return;
+  }
   const std::string wal = name + "-wal";
   if (!std::filesystem::exists(dir_ + "/" + wal)) {
     throw corrupt(
@@ -75,8 +80,9 @@ OpenMark::OpenMark(std::string dir, const std::string& name)
 }
 
 OpenMark::~OpenMark() {
-  std::error_code failed;
-  if (stays_ || !std::filesystem::remove(path_, failed)) return;
+  if (stays_) return;
+  // A full disk may have no room for the new name.
+  if (::rename(path_.c_str(), closed_path_.c_str()) != 0 && ::unlink(path_.c_str()) != 0) return;
   try {
     sdk::sync_dir(dir_);
   } catch (const sdk::Error&) {
@@ -86,11 +92,12 @@ OpenMark::~OpenMark() {
 
 void OpenMark::begin(const Held& found) {
   if (found_.has_value() && !found.covers(*found_)) {
-    throw corrupt("the write-ahead file in " + dir_ + " is damaged: the log has " + name_of(found) +
+    throw corrupt("the database in " + dir_ + " is damaged: the log has " + name_of(found) +
                   ", but " + name_of(*found_) + " were synced");
   }
   // The recovered state may not be durable yet.
   replace(found_.value_or(Held()));
+  ::unlink(closed_path_.c_str());
   stays_ = false;
 }
 

@@ -3,7 +3,7 @@
 //
 // After a crash SQLite takes a write-ahead file that is missing for one that was empty, and a
 // damaged place in it for its end.  The log would be shorter without a word, and the node could
-// vote twice.
+// vote twice.  A damaged page of the database can do the same, so a close renames OPEN to CLOSED.
 #pragma once
 
 #include <optional>
@@ -48,6 +48,7 @@ class OpenMark {
 
   const std::string dir_;
   const std::string path_;
+  const std::string closed_path_;
   bool stays_ = false;  // the next open must not take the log for closed
   std::optional<Held> found_;
   Held held_;

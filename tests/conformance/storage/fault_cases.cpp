@@ -294,7 +294,7 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
   // Random damage rarely hits the description of a file, at the two ends of its first block.
-  std::vector<uint64_t> flips = {18, 19, 47};
+  std::vector<uint64_t> flips = {18, 47, 3885};  // SQLite: two versions, the type of a key
   for (uint64_t at = 3800; at < 4096; at += 26) flips.push_back(at);
   uint64_t detected = 0;
   for (const std::string& file : files) {
