@@ -200,8 +200,8 @@ void Log::write(const kvs_log_write& w) {
     }
   }
   const bool sync = (w.flags & KVS_LOG_SYNC) != 0;
-  // A write without SYNC follows a commit, and no request waits for it.
-  if (!sync && frame_ != 0) synced_.set(log_id_, active().header().number, frame_);
+  // Everything before the open frame is durable.
+  if (frame_ != 0) synced_.set(log_id_, active().header().number, frame_);
   if (sync || tail_.size() > kUnsyncedBytesMax) flush();
 }
 

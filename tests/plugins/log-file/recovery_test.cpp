@@ -141,6 +141,13 @@ TEST_CASE("zeros in place of acknowledged writes are damage") {
   CHECK(Fixture::open(f.killed(round_up(kEnd + 1, 512), zeros))->state().last.index == 100);
 }
 
+TEST_CASE("a lost end is damage also when every write is synced, as under load") {
+  Fixture f;
+  for (int i = 0; i < 5; ++i) Fixture::append(*f.log);
+  const std::string zeros(begin_of_frame(6) - begin_of_frame(4), '\0');
+  CHECK(status_of_open(f.killed(begin_of_frame(4), zeros)) == KVS_E_CORRUPT);
+}
+
 TEST_CASE("segments follow each other, and go when their entries are compacted") {
   Fixture f;
   for (int i = 0; i < 100; ++i) Fixture::append(*f.log);
