@@ -26,6 +26,8 @@ struct Plan {
   Kind kind;
   int sys_errno;
   kvs_status expected;
+
+  bool may_repeat() const { return sys_errno == ENOSPC; }
 };
 const Plan kPlans[] = {{Kind::kSync, EIO, KVS_E_IO},
                        {Kind::kWrite, EIO, KVS_E_IO},
@@ -46,9 +48,9 @@ void log_failure_latches(Context& c) {
     log.append(10, 1);
     std::string message;
     {
-      const Fault fault(log.driver.dir(), plan.kind, 1, plan.sys_errno, false);
+      const Fault fault(log.driver.dir(), plan.kind, 1, plan.sys_errno, plan.may_repeat());
       KIT_STATUS(plan.expected, log.driver.step(one_entry(11), &message));
-      KIT_CHECK(fault.hits() == 1 && !message.empty());
+      KIT_CHECK((fault.hits() == 1 || plan.may_repeat()) && !message.empty());
     }
     for (int i = 0; i < 5; ++i) {
       KIT_STATUS(plan.expected, log.driver.step(one_entry(11), &message));
@@ -77,7 +79,7 @@ void state_failure_latches(Context& c) {
     state.write({put("a", "1")}, true);
     const Batch next{{put("b", "2")}, {1, 2}, "", true};
     {
-      const Fault fault(state.driver.dir(), plan.kind, 1, plan.sys_errno, false);
+      const Fault fault(state.driver.dir(), plan.kind, 1, plan.sys_errno, plan.may_repeat());
       KIT_STATUS(plan.expected, state.driver.write(next));
     }
     KIT_STATUS(plan.expected, state.driver.write(next));
@@ -87,6 +89,33 @@ void state_failure_latches(Context& c) {
     const StateModel found = state.driver.contents();
     KIT_CHECK(found.spaces[0].at("a") == "1" && found.applied.index <= 2);
     KIT_CHECK((found.applied.index == 2) == (found.spaces[0].count("b") == 1));
+  }
+}
+
+// The disk was full during the write, and has space again when the plugin looks at it.
+void log_full_for_a_moment(Context& c) {
+  MirroredLog log(c);
+  const Fault fault(log.driver.dir(), Kind::kWrite, 1, ENOSPC, false);
+  KIT_STATUS(KVS_OK, log.driver.step(one_entry(1)));
+}
+
+// Each file in turn cannot grow at first.  The batch is so large that every file has to grow.
+void state_waits_for_space(Context& c) {
+  std::vector<std::string> files;
+  {
+    const StateDriver state(c);
+    for (const auto& e : fs::recursive_directory_iterator(c.sub("state"))) {
+      if (e.is_regular_file()) files.push_back(e.path());
+    }
+  }
+  const Batch large{{put("a", std::string(20u << 20, 'v'))}, {1, 1}, "", false};
+  for (const std::string& file : files) {
+    fs::remove_all(c.sub("state"));
+    StateDriver state(c);
+    const interpose::FullDisk full;
+    const Fault fault(file, Kind::kWrite, 1, ENOSPC, false);
+    const kvs_status status = state.write(large);
+    KIT_CHECK_MSG(status == KVS_OK, file + ": " + status_name(status));
   }
 }
 
@@ -103,16 +132,25 @@ void state_sync_failure(Context& c) {
 }
 
 // Fails the n-th call of an open: that open may fail, the next one finds everything.
+template <bool killed>
 void open_fault_loop(Context& c) {
   { MirroredLog(c).append(20, 1); }
   const LogModel before = LogDriver(c).contents();
+  if (killed) {
+    const LogDriver open(c);
+    fs::copy(c.sub("log"), c.sub("killed"), fs::copy_options::recursive);
+  }
   std::vector<Plan> plans(std::begin(kPlans), std::end(kPlans));
   plans.push_back({Kind::kRead, EIO, KVS_E_IO});
   for (const Plan& plan : plans) {
     uint64_t hits = 1;
     for (uint64_t n = 1; hits > 0; ++n) {
+      if (killed) {
+        fs::remove_all(c.sub("log"));
+        fs::copy(c.sub("killed"), c.sub("log"), fs::copy_options::recursive);
+      }
       {
-        const Fault fault(c.sub("log"), plan.kind, n, plan.sys_errno, false);
+        const Fault fault(c.sub("log"), plan.kind, n, plan.sys_errno, plan.may_repeat());
         kvs_log* log = nullptr;
         if (open_log(*c.plugin, c.sub("log"), c.config, 0, &log) == KVS_OK)
           c.plugin->log()->close(log);
@@ -189,7 +227,7 @@ void restore_fault_loop(Context& c) {
       const StateModel before = state.model;
       kvs_status status = KVS_OK;
       {
-        const Fault fault(state.driver.dir(), plan.kind, n, plan.sys_errno, false);
+        const Fault fault(state.driver.dir(), plan.kind, n, plan.sys_errno, plan.may_repeat());
         kvs_restore* restore = nullptr;
         status = state.driver.api().restore_begin(state.driver.handle(), &restore, nullptr);
         const kvs_pair pair{{reinterpret_cast<const uint8_t*>("k"), 1},
@@ -235,6 +273,13 @@ void damage(const std::string& path, uint64_t at, Random& random) {
   for (int i = 0; i < 16; ++i) f.put(static_cast<char>(random.below(256)));
 }
 
+// Changes two bits, so that most letters become other letters.
+void flip(const std::string& path, uint64_t at) {
+  std::fstream f(path, std::ios::in | std::ios::out | std::ios::binary);
+  const int byte = f.seekg(static_cast<std::streamoff>(at)).get();
+  f.seekp(static_cast<std::streamoff>(at)).put(static_cast<char>(byte ^ 9));
+}
+
 // Without zeros at the end, which a plugin may have written ahead.
 uint64_t used_bytes(const std::string& path) {
   std::ifstream f(path, std::ios::binary);
@@ -248,14 +293,22 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
   Random random(c.seed);
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
+  // Random damage rarely hits the description of a file, at the two ends of its first block.
+  std::vector<uint64_t> flips = {18, 47, 3885};  // SQLite: two versions, the type of a key
+  for (uint64_t at = 3800; at < 4096; at += 26) flips.push_back(at);
   uint64_t detected = 0;
   for (const std::string& file : files) {
     const uint64_t size = std::max<uint64_t>(used_bytes(file), 17);
-    for (int i = 0; i < 24; ++i) {
+    for (size_t i = 0; i < flips.size() + 24; ++i) {
       const std::string copy = c.sub("damaged");
       fs::remove_all(copy);
       fs::copy(dir, copy, fs::copy_options::recursive);
-      damage(copy + "/" + fs::relative(file, dir).string(), random.below(size - 16), random);
+      const std::string path = copy + "/" + fs::relative(file, dir).string();
+      if (i < flips.size()) {
+        flip(path, flips[i]);
+      } else {
+        damage(path, random.below(size - 16), random);
+      }
       if (judge(copy)) ++detected;
     }
   }
@@ -264,11 +317,19 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
 
 // The log in `dir` has the content of `model`, but for some damage.
 void damage_log(Context& c, const std::string& dir, const LogModel& model) {
+  uint64_t round = 0;
   damage_everywhere(c, dir, [&](const std::string& damaged) {
     kvs_log* handle = nullptr;
-    const kvs_status status = open_log(*c.plugin, damaged, c.config, 0, &handle);
+    if (++round % 2 == 0) {  // an open that fails must not hide the damage from the next one
+      const Fault fault(damaged, Kind::kSync, 1 + round / 2 % 4, EIO, false);
+      if (open_log(*c.plugin, damaged, c.config, 0, &handle) == KVS_OK)
+        c.plugin->log()->close(handle);
+    }
+    std::string message;
+    const kvs_status status = open_log(*c.plugin, damaged, c.config, 0, &handle, &message);
     if (status != KVS_OK) {
-      KIT_CHECK_MSG(status == KVS_E_CORRUPT, "open of a damaged log: " + status_name(status));
+      KIT_CHECK_MSG(status == KVS_E_CORRUPT,
+                    "open of a damaged log: " + status_name(status) + ": " + message);
       return true;
     }
     c.plugin->log()->close(handle);
@@ -436,10 +497,16 @@ std::vector<Case> fault_cases() {
       {"state-failure-latches",
        "After one failed write or sync every later one fails; reopen heals.", Needs::kState, true,
        state_failure_latches},
+      {"log-survives-a-briefly-full-disk", "A write is repeated when the disk has space again.",
+       Needs::kLog, true, log_full_for_a_moment},
+      {"state-waits-for-space", "A write waits for a full disk, whichever file has to grow.",
+       Needs::kState, true, state_waits_for_space},
       {"state-sync-failure-latches", "A failed sync() is reported and latched.", Needs::kState,
        true, state_sync_failure},
       {"open-fault-loop", "An open that failed at the n-th call leaves what the next one finds.",
-       Needs::kLog, true, open_fault_loop},
+       Needs::kLog, true, open_fault_loop<false>},
+      {"open-fault-loop-after-a-kill", "The same for a log that was not closed.", Needs::kLog, true,
+       open_fault_loop<true>},
       {"log-fault-loop", "Failing the n-th call loses nothing acknowledged, for many n.",
        Needs::kLog, true, log_fault_loop},
       {"state-fault-loop", "Failing the n-th call leaves the state of some write, for many n.",
