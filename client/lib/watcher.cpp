@@ -11,8 +11,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr milliseconds kBackoffFirst{50};
-constexpr milliseconds kBackoffLast{1000};
+constexpr milliseconds kReconnectDelayFirst{50};
+constexpr milliseconds kReconnectDelayLast{1000};
 
 }  // namespace
 
@@ -28,7 +28,7 @@ Watcher::Watcher(std::vector<Endpoint> servers, const std::shared_ptr<ClusterPin
 }
 
 Result<WatchEnd> Watcher::run() {
-  milliseconds backoff = kBackoffFirst;
+  milliseconds backoff = kReconnectDelayFirst;
   for (size_t turn = 0; !result_; ++turn) {
     HttpConnection& connection = connections_[turn % connections_.size()];
     if (turn % connections_.size() == 0 && turn != 0 && !heard_) {
@@ -43,14 +43,14 @@ Result<WatchEnd> Watcher::run() {
       } else {
         std::this_thread::sleep_for(backoff);
       }
-      backoff = std::min(backoff * 2, kBackoffLast);
+      backoff = std::min(backoff * 2, kReconnectDelayLast);
       notes_.clear();
     }
     if (limits_.cancel && limits_.cancel->is_cancelled()) {
       return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     }
     const Exchange exchange = connect(connection);
-    if (heard_) backoff = kBackoffFirst;
+    if (heard_) backoff = kReconnectDelayFirst;
     if (!judge(exchange, connection.endpoint())) break;
   }
   return *result_;

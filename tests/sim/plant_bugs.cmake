@@ -55,6 +55,6 @@ foreach(line IN LISTS lines)
 endforeach()
 
 foreach(file ${FILES})
-  write(${file} "extern int active_bug; ${text_${file}}")
+  write(${file} "extern int active_bug;\n#line 1\n${text_${file}}")
 endforeach()
 write(planted_bugs.inc "${rows}")
