@@ -1,7 +1,7 @@
-# Shared by the scripts beside it; to be sourced.  Sets KVS_ROOT, the top of the repository.
+# Sourced by the other scripts. Sets KVS_ROOT to the repository root.
 # shellcheck shell=bash
 KVS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# The name the user knows the running script by.
+# The script name shown in messages.
 KVS_SCRIPT=scripts/$(basename "$0")
 
 say() { printf '%s\n' "$*"; }
@@ -14,7 +14,7 @@ die() {
   exit "$code"
 }
 
-# Where the programs of a preset are built.
+# Prints the build directory of a preset.
 build_dir() {
   if [[ $1 == release ]]; then
     printf '%s/build\n' "$KVS_ROOT"
