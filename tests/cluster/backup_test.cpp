@@ -1,7 +1,7 @@
-// Goal: what people take away from a cluster under load begins a new cluster with all that it held,
-// on another engine, and a start that dies on the way does no harm. Method: server processes and
-// the real kvstore-client; keys of all sorts are compared, and a restoring start is killed in the
-// place of each of its syncs in turn.
+// Goal: a backup taken under load restores completely into a new cluster on another engine, and a
+// crash during the restore does no harm.
+// Method: run real servers and kvstore-client, and compare keys of every kind. Kill the restoring
+// node at each of its syncs in turn.
 #include <csignal>
 #include <filesystem>
 #include <fstream>
@@ -73,7 +73,7 @@ void check_all_sorts(Node& node, const Written& written) {
   CHECK(lease->remaining > std::chrono::minutes(9));
 }
 
-// A one-node cluster with a little in it gives its state away.
+// Takes a backup of a small one-node cluster.
 fs::path small_backup(Cluster& cluster) {
   cluster.boot(1);
   cluster.put("k", "v");
@@ -118,7 +118,7 @@ TEST_CASE("a-backup-begins-a-new-cluster") {
   CHECK(contains(shown.text, "\"node_id\": \"" + follower.name() + "\""));
   CHECK(contains(run_client(kNobody, "snapshot status " + file.string()).text, "node3"));
 
-  // A node without a leader gives what it has, if it is asked for that by name.
+  // A node without a leader returns its local state on explicit request.
   for (size_t i = 0; i < 3; ++i) {
     if (cluster[i].name() != follower.name()) cluster[i].kill();
   }
@@ -175,8 +175,7 @@ TEST_CASE("a-backup-begins-a-new-cluster") {
   CHECK(restored.get(first, "counter") == "1");
 }
 
-// Clients know revisions that the old cluster made after the backup.  None of them may stand for
-// something else in the new one.
+// Clients have seen revisions created after the backup. The new cluster must not reuse them.
 TEST_CASE("an-older-backup-reuses-no-revision") {
   Cluster cluster("backup-older");
   cluster.boot(1);
@@ -241,7 +240,7 @@ TEST_CASE("a-crash-at-any-step-of-a-restoring-start") {
       ++kills;
       cluster.wait_until("its end", [&] { return !node.is_running(); });
       CHECK(node.last_exit() == -SIGKILL);
-      // As it was, or a cluster.
+      // The restore is either still pending or complete.
       CHECK((fs::exists(placed) || fs::exists(node.data_dir() / "node.json")));
       node.start();
       cluster.wait_healthy(node);

@@ -1,4 +1,4 @@
-// test::Cluster: several server processes and what a test wants to know of them together.
+// test::Cluster: a set of server processes and queries across them.
 #include "support/cluster.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// Goal: nothing acknowledged is ever lost, and service comes back by itself.
+// Goal: nothing acknowledged is ever lost, and service comes back on its own.
 // Method: writers run while processes are killed with SIGKILL or stopped with SIGSTOP; afterwards
 // everything that was acknowledged is read through every node.
 #include <doctest/doctest.h>
@@ -69,8 +69,8 @@ TEST_CASE("kill-all-at-once-sqlite") {
   kill_all("sqlite");
 }
 
-// The frozen leader still believes that it leads when it wakes up: it must neither lose what others
-// were promised nor answer a read from the past.
+// A paused leader still believes it leads when it resumes. It must neither lose acknowledged writes
+// nor serve stale reads.
 TEST_CASE("pause-the-leader") {
   Cluster cluster("pause-leader");
   cluster.boot(3);
@@ -125,7 +125,7 @@ TEST_CASE("a-minority-neither-writes-nor-reads") {
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "again");
 }
 
-// A node that missed more than the log keeps gets a snapshot while writers go on.
+// A node that missed more than the log keeps gets a snapshot while writers continue.
 void catch_up_by_snapshot(const std::string& engine, const std::string& late_engine) {
   Cluster cluster("snapshot-" + engine + "-" + late_engine);
   for (size_t i = 0; i < 3; ++i) {
@@ -156,7 +156,7 @@ void catch_up_by_snapshot(const std::string& engine, const std::string& late_eng
   verify_on_all(cluster, load, "load/");
   CHECK(cluster.get(late, "early") == "value");
   CHECK(cluster.get(late, "large") == pattern(3'000'000, 7));
-  // What was installed is durable.
+  // The installed snapshot is durable.
   late.kill();
   late.start();
   cluster.wait_caught_up({&late});

@@ -1,6 +1,7 @@
-// Goal: the way from nothing to a working cluster that README.md describes works as written, in any
-// order, and again with the very same flags. Method: server processes started by flags alone;
-// requests as curl sends them; the real kvstore-client.
+// Goal: the cluster setup in README.md works as written, in any order, and again with the same
+// flags.
+// Method: server processes started by flags alone; requests as curl sends them; the real
+// kvstore-client.
 #include <fstream>
 
 #include <doctest/doctest.h>
@@ -15,7 +16,7 @@ std::string add_document(const Node& node) {
   return R"({"node_id": ")" + node.name() + R"(", "address": ")" + node.raft_address() + "\"}";
 }
 
-// The README's five minutes: three nodes by flags, two POSTs, put, get, delete, list and the rest.
+// The README's quick start: three nodes by flags, two POSTs, put, get, delete, list and the rest.
 TEST_CASE("readme-flow") {
   Cluster cluster("readme-flow");
   for (int i = 0; i < 3; ++i) cluster.make_node();
@@ -139,7 +140,7 @@ TEST_CASE("load-generator") {
   CHECK(contains(batches.text, "\"count\": 20"));
   CHECK(cluster.read_all(cluster[1], "batch/").size() == 50);
   CHECK(cluster.read_all(cluster[1], "bench/").size() == 50);
-  // A reader that has enough is no error; the values are more than a pipe holds.
+  // A reader that closes the pipe early is not an error. The values exceed the pipe buffer.
   const std::string errors = (cluster.dir() / "errors").string();
   const auto first =
       run_client(servers, "list --all 2>" + errors + " | head -c 1 >/dev/null; cat " + errors);
@@ -163,7 +164,7 @@ TEST_CASE("restart-with-the-same-flags") {
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "v");
 }
 
-// A node stopped the polite way hands leadership over: the others go on at once.
+// A graceful stop transfers leadership, so the others continue immediately.
 TEST_CASE("sigterm-hands-leadership-over") {
   Cluster cluster("sigterm");
   cluster.boot(3);
@@ -186,7 +187,7 @@ TEST_CASE("followers-start-first") {
   cluster.set_boot_flags();
   cluster[1].start();
   cluster[2].start();
-  // A node that waits for its admission lives, answers, and says that it is not ready.
+  // A node waiting to be added responds and reports that it is not ready.
   cluster.wait_until("node2's answer",
                      [&] { return cluster[1].http("GET", "/livez").status == 200; });
   CHECK(cluster[1].http("GET", "/health").status == 503);
@@ -223,7 +224,7 @@ TEST_CASE("added-before-they-run") {
   }
 }
 
-// `count` nodes serve, and go on without the largest minority.
+// `count` nodes serve, and continue without the largest minority.
 void check_cluster_of(size_t count) {
   Cluster cluster("cluster-of-" + std::to_string(count));
   cluster.boot(count);

@@ -1,5 +1,5 @@
-// Goal: a client reads the past of a real cluster, on every engine, after a snapshot and a restart,
-// until it is compacted.
+// Goal: a client reads old revisions of a real cluster, on every engine, after a snapshot and a
+// restart, until it is compacted.
 // Method: servers with different engines behind HTTP; the same old revisions are asked of each.
 #include <doctest/doctest.h>
 
@@ -61,7 +61,7 @@ TEST_CASE("old-revisions-on-every-engine") {
   write_history(cluster);
   for (size_t i = 0; i < 3; ++i) check_history(cluster[i]);
 
-  // The log is gone up to here: what joins has the past from the snapshot.
+  // Compact the log, so that a new node gets the history from the snapshot.
   for (int i = 0; i < 40; ++i) cluster.put("more", std::to_string(i));
   cluster.wait_until("the log to be compacted", [&] {
     const auto status = cluster.leader().client().status();

@@ -1,6 +1,7 @@
-// Goal: crowds of idle, slow and senseless clients on either port of a real server keep nobody from
-// being served, and take no memory without bound.  Method: thousands of connections from this
-// process; requests, health and the server's memory are looked at while they are open.
+// Goal: many idle, slow or misbehaving clients on either port neither block other clients nor use
+// unbounded memory.
+// Method: thousands of connections from this process; requests, health and the server's memory are
+// examined while they are open.
 #include <fstream>
 
 #include <arpa/inet.h>
@@ -14,7 +15,7 @@
 namespace kvstore::test::hostile_test {
 namespace {
 
-// What the server may grow by: stacks that its threads have touched, and its allocator's slack.
+// Allowed memory growth: stacks that its threads have touched, and its allocator's slack.
 constexpr size_t kGrowthMax = size_t{96} << 20;
 
 class Crowd {
@@ -160,7 +161,7 @@ TEST_CASE("strangers-on-the-raft-port") {
     crowd.send("GET / HTTP/1.1\r\n\r\n", 0, 3);
     crowd.send(std::string("\x7f\xff\xff\xff two gigabytes", 18), 1, 3);
     for (int round = 0; round < 10; ++round) check_serves(cluster, leader);
-    // A peer that has to dial anew gets in.
+    // A peer that has to dial again gets in.
     Node& other = &cluster[0] == &leader ? cluster[1] : cluster[0];
     other.kill();
     other.start();

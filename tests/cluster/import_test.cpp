@@ -1,5 +1,5 @@
-// Goal: a cluster takes what another one, or etcd, has exported.  Method: the real programs; every
-// value is compared.
+// Goal: a cluster imports the export of another cluster or of etcd.
+// Method: the real programs; every value is compared.
 #include <csignal>
 #include <cstdio>
 #include <fstream>

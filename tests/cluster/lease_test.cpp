@@ -1,7 +1,7 @@
-// Goal: over real HTTP, keys with a TTL or a lease go soon after their time and never early, also
-// when the leader dies or the state comes from a snapshot or a restart. Method: server processes;
-// each key's end is polled, and counted from when the request that gave it its time was sent.  How
-// late the ends were is printed; that they come within a second is asserted in virtual time
+// Goal: over real HTTP, keys with a TTL or a lease expire promptly and never early, even when the
+// leader dies or the state comes from a snapshot or a restart.
+// Method: server processes; each key is polled until it expires, measured from when its TTL request
+// was sent. The delays are only printed. The one-second bound is asserted in virtual time
 // (tests/node/lease_cluster_test.cpp).
 #include <algorithm>
 #include <optional>
@@ -77,7 +77,7 @@ TEST_CASE("leases-and-ttls-end-in-time") {
   auto client = cluster.client();
   std::vector<Timed> keys;
   for (int i = 0; i < 20; ++i) {
-    // None ends before it is watched.
+    // No key expires before polling starts.
     Timed timed{"ttl" + std::to_string(i), Clock::now(), milliseconds(3'000 + 100 * i), {}};
     REQUIRE(client.put(timed.key, "v", {}, ttl_of(timed.ttl)));
     keys.push_back(timed);
@@ -133,7 +133,7 @@ TEST_CASE("leases-survive-failover-restart-and-snapshot") {
   cluster.wait_caught_up({&late});
   const Timed leased{"leased", Clock::now(), ttl, {}};
   REQUIRE(client.keep_alive(77));
-  // All of them end at once, and the one that has its leases from a snapshot is to lead.
+  // Kill all nodes, then make the one that got its leases from a snapshot the leader.
   for (size_t i = 0; i < 3; ++i) cluster[i].kill();
   for (size_t i = 0; i < 3; ++i) cluster[i].start();
   cluster.wait_for_leader();

@@ -1,6 +1,7 @@
-// Goal: what one node may take in, all nodes can pass on, also when their settings differ.
-// Method: server processes; transactions and answers of several MiB through each node; a node that
-// missed them; then small writes, which would wait behind a message that cannot be delivered.
+// Goal: any request that one node accepts can be passed between all nodes, even if their settings
+// differ.
+// Method: server processes; transactions and responses of several MiB through each node; a node
+// that missed them; then small writes, which would wait behind a message that cannot be delivered.
 #include <algorithm>
 
 #include <doctest/doctest.h>

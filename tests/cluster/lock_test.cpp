@@ -24,7 +24,7 @@ std::string text_of(const std::filesystem::path& path) {
   return out.str();
 }
 
-// kvstore-client lock in a process of its own.
+// kvstore-client lock in its own process.
 class Locker {
  public:
   // `script` is run by sh.
@@ -85,7 +85,7 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   CHECK(run_client(url, "lock job -- echo a --server -- b").text == "a --server -- b\n");
   CHECK(line() == 0);
 
-  // Each one begins when the one before it has a place in the line.
+  // Start each locker after the previous one has joined the queue.
   std::vector<Locker> lockers;
   for (int i = 0; i < 4; ++i) {
     lockers.emplace_back(url, "job",
@@ -95,7 +95,7 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
     cluster.wait_until("a place", [&] { return line() == lockers.size(); });
   }
   CHECK(run_client(url, "lock --wait 100ms job -- true").code == 124);
-  // One of those who wait leaves, and the line closes.
+  // One waiter leaves, and the others move up.
   lockers[2].send(SIGTERM);
   CHECK(lockers[2].wait() == 128 + SIGTERM);
   for (const int i : {0, 1, 3}) CHECK(lockers[static_cast<size_t>(i)].wait() == 0);

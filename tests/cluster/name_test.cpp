@@ -1,6 +1,6 @@
-// Goal: nodes that know each other by name form a cluster while every look-up of a name takes five
-// seconds, as with a dead name server, and stop at once while look-ups do not end.  Method: the
-// io_faults library delays getaddrinfo() in the servers.
+// Goal: nodes that know each other by name form a cluster while every lookup of a name takes five
+// seconds, as with a dead name server, and stop at once while lookups do not end.
+// Method: the io_faults library delays getaddrinfo() in the servers.
 #include <doctest/doctest.h>
 
 #include "support/cluster.hpp"

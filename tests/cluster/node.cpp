@@ -44,7 +44,7 @@ std::string server_program() {
   ::_exit(127);
 }
 
-// Pointers to the texts, and the null at the end.
+// Returns a null-terminated array of pointers to the strings.
 std::vector<char*> pointers(std::vector<std::string>& texts) {
   std::vector<char*> out;
   for (std::string& text : texts) out.push_back(text.data());
@@ -86,7 +86,7 @@ uint16_t free_port() {
       taken.insert(port);
       return port;
     } catch (const Poco::Exception&) {
-      // Somebody uses it.
+      // The port is in use.
     }
   }
 }

@@ -1,7 +1,6 @@
-// Goal: a node lives with what its surroundings do to it: a log that is not read, a hang-up, other
-// users of the machine.
-// Method: server processes whose stderr is a full pipe, that get SIGHUP, and that start with an
-// open umask; the modes of all their files are looked at.
+// Goal: a node copes with unread log output, SIGHUP and other users of the machine.
+// Method: server processes whose stderr is a full pipe, that get SIGHUP, and that start with a
+// permissive umask; the modes of all their files are examined.
 #include <fstream>
 
 #include <doctest/doctest.h>

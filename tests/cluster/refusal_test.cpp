@@ -1,5 +1,5 @@
-// Goal: wrong requests, wrong nodes and wrong starts get a clear answer and have no effect.
-// Method: each mistake is made against real processes; the answer is compared, and the data
+// Goal: invalid requests, nodes and startups get a clear error and have no effect.
+// Method: each mistake is made against real processes; the response is compared, and the data
 // afterwards.
 #include <fstream>
 
@@ -71,7 +71,7 @@ TEST_CASE("a-node-of-another-cluster") {
   REQUIRE(foreign.client().put("own", "data"));
   auto first = cluster[0].client(std::chrono::seconds(5));
   (void)first.add_member(foreign.name(), foreign.raft_address(), false);
-  // The strangers' data stay apart, and the cluster goes on without it.
+  // The two clusters' data stays separate, and this cluster continues without the foreign node.
   for (int i = 0; i < 20; ++i) {
     const std::string key = "k" + std::to_string(i);
     REQUIRE(first.put(key, "v"));
@@ -98,7 +98,7 @@ TEST_CASE("a-removed-node-comes-back") {
   if (removed.is_running()) removed.stop();
   cluster.put("after", "removal");
   removed.start();
-  // It lives to say what it is, and takes no part.
+  // The removed node keeps running and reports its state, but does not participate.
   cluster.wait_until("the removed node's answer", [&] {
     const auto health = removed.http("GET", "/health");
     return health.status == 503 && contains(health.body, "removed");
@@ -202,7 +202,8 @@ TEST_CASE("removal-that-loses-the-quorum") {
   cluster.put("k", "v");
 }
 
-// The leader heard the dead one a moment ago.  Two disks are left, of which one must not go.
+// The leader heard from the dead node a moment ago. Neither of the two remaining copies may be
+// removed.
 void remove_right_after_a_crash(const std::string& engine) {
   Cluster cluster("removal-after-crash");
   cluster.boot(3, engine);

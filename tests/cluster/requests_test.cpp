@@ -1,7 +1,7 @@
-// Goal: a request under an id takes effect once on a real cluster: across lost answers, failover,
-// kill -9 of everybody, snapshots, on both engines, with values of every size.
-// Method: the same HTTP request is sent again and again, through every node, and its answers are
-// compared; 32 clients count up one key while leaders are killed.
+// Goal: a request under an id takes effect once on a real cluster: across lost responses, failover,
+// kill -9 of all nodes, snapshots, on both engines, with values of every size.
+// Method: the same HTTP request is sent repeatedly, through every node, and its responses are
+// compared; 32 clients increment one key while leaders are killed.
 #include <atomic>
 #include <thread>
 
@@ -21,7 +21,7 @@ bool is_replay(const HttpAnswer& answer) {
   return answer.headers.count("idempotency-replayed") != 0;
 }
 
-// Through whoever serves; repeated, as a client would, until the outcome is known.
+// Retries through any available node until the outcome is known, as a client would.
 HttpAnswer put_until_known(Cluster& cluster, Node& node, const std::string& id,
                            const std::string& key, const std::string& value) {
   HttpAnswer answer;
@@ -74,7 +74,7 @@ TEST_CASE("a-retry-applies-once") {
   old.start();
   cluster.wait_caught_up({&old});
 
-  // Everybody at once.
+  // Kill all nodes.
   for (size_t i = 0; i < 3; ++i) cluster[i].kill();
   for (size_t i = 0; i < 3; ++i) cluster[i].start();
   cluster.wait_for_leader();
@@ -104,7 +104,7 @@ TEST_CASE("a-retry-applies-once") {
   CHECK(contains(hashes.body, R"("agree":true)"));
 }
 
-// The write is in one log alone when its time is over; whether it will survive nobody knows.
+// The write times out while it is in only one log, so its outcome is unknown.
 TEST_CASE("an-unknown-outcome-is-settled-by-a-retry") {
   Cluster cluster("unknown-outcome");
   cluster.boot(3);
@@ -133,8 +133,8 @@ TEST_CASE("an-unknown-outcome-is-settled-by-a-retry") {
 
 namespace {
 
-// Counts up one key, each step a compare-and-set under an id of its own, sent until it is known:
-// half of the clients put under a condition, the others run transactions.
+// Increments one key, each step a compare-and-set under its own id, retried until the outcome is
+// known: half of the clients put under a condition, the others run transactions.
 class Counters {
  public:
   Counters(const Cluster& cluster, size_t clients) {
@@ -170,7 +170,7 @@ class Counters {
           replays_ += set->replayed ? 1 : 0;
           break;
         }
-        // What may have happened is asked for again, until the cluster says that it did not.
+        // Retry an unknown outcome until the cluster gives a definite one.
         const bool unknown = set.error().kind == client::ErrorKind::kUnknownOutcome;
         if (unknown) ++unknowns_;
         maybe = maybe || unknown;
@@ -348,7 +348,7 @@ TEST_CASE("batches-and-ranges-apply-once") {
   MESSAGE(writers.batches(), " batches, ", writers.replayed(),
           " operations answered by an earlier attempt");
 
-  // A delete in pieces, whose leader dies once something is gone.
+  // A chunked range delete whose leader dies partway through.
   Node& old = cluster.leader();
   HttpAnswer deleted;
   std::thread deleting([&] { deleted = delete_batches(cluster); });

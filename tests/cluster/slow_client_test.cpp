@@ -1,6 +1,6 @@
-// Goal: clients that take or send large values as slowly as they are allowed to keep nobody else
-// out.  Method: more of them than a node has places for uploads, or than SQLite has readers, stop
-// in the middle; then others read and write.
+// Goal: slow uploads and downloads do not block other clients.
+// Method: stall more transfers than the node has upload slots or SQLite has readers, then read and
+// write.
 #include <arpa/inet.h>
 #include <doctest/doctest.h>
 #include <sys/socket.h>
@@ -64,7 +64,7 @@ void check_slow_clients(const std::string& engine) {
   cluster.wait_until("the readers",
                      [&] { return gauge(node, "kvstore_engine_readers_open") >= kCrowd; });
   for (int i = 0; i < 20; ++i) CHECK(node.http("GET", "/api/v1/kv/small").status == 200);
-  // What the slow ones hold shows the old state; new reads show the new one.
+  // The slow clients still see the old state. New reads see the new state.
   cluster.put("small", "2");
   CHECK(cluster.get(node, "small") == "2");
 

@@ -1,6 +1,6 @@
 // Goal: transactions, batches and deleted ranges do on real clusters what the API says, through any
 // node.
-// Method: server processes; whole answers are compared.
+// Method: server processes; whole responses are compared.
 #include <doctest/doctest.h>
 
 #include "support/cluster.hpp"

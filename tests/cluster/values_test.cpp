@@ -52,7 +52,7 @@ TEST_CASE("one-byte-more-is-413") {
   cluster.put("small", "still works");
 }
 
-// Around every boundary at which a value changes its way of travelling.
+// Sizes around each threshold at which the transfer method changes.
 TEST_CASE("sizes-around-the-boundaries") {
   Cluster cluster("sizes");
   cluster.make_node("default");

@@ -1,7 +1,8 @@
-// Goal: hundreds of requests that wait for a leader keep nobody from being served, and all of them
-// are answered once there is one.  Method: two of three nodes are killed; with far fewer threads
-// than requests the third is asked for writes, linearizable reads, a revision to come and leases,
-// and meanwhile for what it can answer by itself; then the two come back.
+// Goal: hundreds of requests that wait for a leader do not block others, and all complete after an
+// election.
+// Method: kill two of three nodes. Send the third far more writes, linearizable reads,
+// future-revision reads and lease requests than it has threads. Check that it still serves local
+// requests, then restart the other two.
 #include <arpa/inet.h>
 #include <doctest/doctest.h>
 #include <sys/socket.h>
@@ -128,7 +129,7 @@ TEST_CASE("waiting-requests-keep-nobody-out") {
     CHECK(contains(last.http("GET", "/health").body, "checks"));
     CHECK(last.http("GET", "/api/v1/cluster/status").status == 200);
   }
-  // All that while nothing that waits was answered.
+  // All waiting requests are still pending.
   CHECK(metric(last, kUnderWay) == static_cast<double>(kWaiting));
 
   for (size_t i = 0; i < cluster.size(); ++i) {
@@ -149,7 +150,7 @@ TEST_CASE("waiting-requests-keep-nobody-out") {
   CHECK(written.size() == kWriters);
   for (size_t i = 0; i < kWriters; ++i)
     CHECK(written.at(key_of(i)) == "value " + std::to_string(i));
-  // Their connections go on.
+  // Their connections remain usable.
   for (size_t i = 0; i < kWaiting; i += 10) {
     waiters[i]->ask("GET", "/api/v1/kv/there?raw=1");
     CHECK(waiters[i]->receive().body == "value");

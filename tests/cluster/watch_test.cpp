@@ -1,8 +1,8 @@
 // Goal: a client that watches from the first revision on sees each change once and in order, over
 // reconnects, on other nodes, and while the leader dies.
-// Method: writers put ever new keys through all nodes; watchers write down what they are told, end
-// their watch again and again, and lose their servers.  One revision for each put, so that a gap or
-// a repetition shows in the numbers.  KVS_WATCH_CHANGES sets how many puts.
+// Method: writers put new keys through all nodes; watchers record events, end their watch
+// repeatedly, and lose their servers.  One revision for each put, so that a gap or a repetition
+// shows in the numbers.  KVS_WATCH_CHANGES sets how many puts.
 #include <cstdlib>
 
 #include <doctest/doctest.h>
@@ -17,7 +17,7 @@ uint64_t wanted_changes() {
   return text != nullptr ? std::strtoull(text, nullptr, 10) : 20'000;
 }
 
-// Follows everything from revision 1 on, on a thread of its own.
+// Follows everything from revision 1 on, on its own thread.
 class Follower {
  public:
   // The servers in their order; a new watch after each `stretch` changes.
@@ -25,7 +25,7 @@ class Follower {
       : servers_(std::move(servers)), stretch_(stretch), thread_([this] { run(); }) {}
   ~Follower() { join(); }
 
-  // It ends by itself behind the key "w/last", or with a problem.
+  // The watcher stops after the key "w/last" or on an error.
   bool ended() const { return ended_; }
   void join() {
     if (!thread_.joinable()) return;
@@ -138,7 +138,7 @@ TEST_CASE("watches-over-reconnects-and-a-failover") {
   for (const char* engine : {"default", "sqlite", "leveldb"}) cluster.make_node(engine);
   cluster.boot();
   Node& leader = cluster.leader();
-  // One whose server dies, one on a follower, one that begins again and again.
+  // One watcher whose server dies, one on a follower, and one that keeps restarting.
   std::vector<std::string> urls = cluster.urls();
   std::vector<std::string> leader_first = urls;
   std::rotate(leader_first.begin(),

@@ -1,4 +1,4 @@
-// Damage to files of a node that does not run: what disks, cables and people do to them.
+// Corrupts the files of a stopped node.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@ enum class Damage {
   kTruncate,  // half of it is left
   kZero,      // the middle third is zeros
   kGarbage,   // the middle third is something else
-  kSwap,      // two pages have changed places, each whole (misdirected writes)
+  kSwap,      // two intact pages are swapped (misdirected writes)
   kEmpty,     // nothing is left in it
   kRemove,
 };
@@ -24,7 +24,7 @@ inline constexpr Damage kAllDamage[] = {Damage::kFlip,    Damage::kTruncate, Dam
 std::string name_of(Damage damage);
 void inflict(Damage damage, const std::filesystem::path& file);
 
-// The files below a directory that hold anything, as paths relative to it, in order.
+// Returns the sorted relative paths of all non-empty files under a directory.
 std::vector<std::filesystem::path> files_below(const std::filesystem::path& dir);
 // Replaces `to` by a copy of `from`.
 void copy_tree(const std::filesystem::path& from, const std::filesystem::path& to);

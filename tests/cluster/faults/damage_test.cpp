@@ -1,7 +1,7 @@
-// Goal: a node whose files are damaged, old or gone never serves wrong data, never takes the place
-// of what it lost, never harms the others, and can be rebuilt from them. Method: one node of three
-// is stopped, one of its files is damaged, and it is started again: it refuses and says why, or it
-// works and has everything.  The other two go on writing meanwhile.
+// Goal: a node with damaged, outdated or missing files never serves wrong data, never acts as if it
+// still had the lost data, and never harms its peers. It can be rebuilt from them.
+// Method: stop one of three nodes, damage a file and restart it. It must either fail with a reason
+// or run with all data. The other two nodes keep writing.
 #include "faults/damage.hpp"
 
 #include <cstdlib>
@@ -22,7 +22,7 @@ using std::chrono::seconds;
 
 using Data = std::map<std::string, std::string>;
 
-// A cluster of three with some data, of which the last node is going to suffer.
+// A three-node cluster with some data. The last node will be damaged.
 struct Patient {
   Cluster cluster;
   Data data;
@@ -50,7 +50,7 @@ struct Patient {
     data[key] = value;
   }
 
-  // What healthy nodes have to answer.
+  // Checks the data on all nodes.
   void check_all() { check_first(3); }
   // Damage must not spread.
   void check_others() { check_first(2); }
@@ -67,8 +67,7 @@ struct Patient {
 
 enum class End { kRefused, kWorks, kLimbo };
 
-// Waits until the node has ended or takes part again.  kLimbo: it runs, but says that it takes no
-// part.
+// Waits until the node exits or rejoins. kLimbo: it runs but reports that it is not participating.
 End outcome_of(Node& node) {
   End end = End::kLimbo;
   poll_until(seconds(15), [&] {
@@ -83,7 +82,7 @@ End outcome_of(Node& node) {
   return end;
 }
 
-// The operator's way to a good node: remove it, empty its directory, add it again.
+// Rebuilds the node as an operator would: remove it, empty its directory, add it again.
 void rebuild(Patient& patient) {
   Node& node = patient.node();
   const auto removed = patient.cluster.client().remove_member(node.name(), false);
@@ -125,7 +124,7 @@ std::map<std::string, fs::path> victims(Patient& patient) {
   return out;
 }
 
-// Damage may show when the place is read: then the node ends.  Never is the answer wrong.
+// Damage may be detected only on a read, and the node then exits. It never returns wrong data.
 void read_everything(Patient& patient) {
   Node& node = patient.node();
   auto client = node.client(seconds(20));
@@ -164,7 +163,7 @@ End damage_one(Patient& patient, Damage damage, const fs::path& file) {
   const std::string said = node.log().substr(said_before);
   CAPTURE(said);
   if (!node.is_running() && end != End::kLimbo) {
-    // In an orderly way, with the place named.
+    // It exits in an orderly way and reports where the damage is.
     CHECK(node.last_exit() > 0);
     CHECK(contains(said, node.data_dir().string()));
   }
@@ -181,7 +180,7 @@ void damage_every_kind(const std::string& engine) {
   Patient patient("damage-" + engine, engine);
   patient.cluster.wait_caught_up({&patient.node()});
   keep_copy(patient);
-  // In the short run each kind of file suffers in two ways, and every way happens.
+  // The short run damages each kind of file in two ways and uses every way at least once.
   const bool all = std::getenv("KVS_DAMAGE_ALL") != nullptr;
   const size_t ways = std::size(kAllDamage), turns = all ? ways : 2;
   std::map<End, int> outcomes;
@@ -229,7 +228,7 @@ void rebuild_under_load(const std::string& engine) {
   for (size_t i = 0; i < 3; ++i) {
     load.verify(patient.cluster.read_all(patient.cluster[i], "load/"));
   }
-  // It is as good as the others now: alone with one of them it keeps everything.
+  // The rebuilt node can form a quorum with one peer without losing data.
   patient.cluster[0].kill();
   patient.put("k/without-the-first", "v");
   patient.check_all();
@@ -242,7 +241,7 @@ TEST_CASE("rebuild-a-damaged-node-sqlite") {
   rebuild_under_load("sqlite");
 }
 
-// What an interrupted install of a snapshot leaves is no state, whatever is in it.
+// Files left by an interrupted snapshot install are never used as the state.
 void leftovers(const std::string& engine) {
   Patient patient("leftovers-" + engine, engine);
   Node& node = patient.node();
@@ -271,8 +270,8 @@ TEST_CASE("leftovers-of-a-snapshot-sqlite") {
   leftovers("sqlite");
 }
 
-// An old image of the disk comes back: the node acknowledged what it does not have any more.  It
-// must not help to commit or to elect as if it had it.
+// An old disk image is restored, so the node lacks entries that it acknowledged. It must not count
+// towards commits or elections as if it had them.
 TEST_CASE("an-old-copy-of-a-data-directory") {
   Patient patient("old-copy", "default");
   Node& node = patient.node();
@@ -309,7 +308,7 @@ TEST_CASE("an-old-copy-of-a-data-directory") {
 }
 
 // The leader that knew what the node had acknowledged is down when the old copy starts.  The third
-// member heard of it before, wrote it down, and elects nobody with the node's help.
+// member has persisted that knowledge and does not count the node in elections.
 TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   Patient patient("old-copy-alone", "default");
   Cluster& cluster = patient.cluster;
@@ -355,7 +354,7 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   patient.check_all();
 }
 
-// A majority comes back with old disks and goes on from there.  The third node has committed what
+// A majority comes back with old disks and continues from there.  The third node has committed what
 // the others do not know: it must not serve beside them.
 void contradicted(const std::string& engine) {
   Patient patient("contradicted-" + engine, engine);
@@ -398,8 +397,7 @@ TEST_CASE("a-node-that-the-others-contradict-ends-sqlite") {
   contradicted("sqlite");
 }
 
-// Nodes that do not belong to the cluster any more knock at its doors: nobody's term or leader
-// changes.
+// Connection attempts by former members change neither the term nor the leader.
 TEST_CASE("removed-and-wiped-nodes-disturb-nobody") {
   Cluster cluster("disturb");
   cluster.boot(5);

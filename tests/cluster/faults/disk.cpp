@@ -40,7 +40,7 @@ fs::path image_dir() {
   return in_memory ? fs::path("/dev/shm") : fs::temp_directory_path();
 }
 
-// Mounts of this process are its own.
+// Makes the mounts of this process private.
 bool enter_mount_namespace() {
   static const bool done = ::unshare(CLONE_NEWNS) == 0 &&
                            ::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0;
@@ -93,7 +93,7 @@ LoopDisk::LoopDisk(const fs::path& dir, const std::string& name, uint64_t bytes)
   ::close(fd);
   try {
     if (!sized) throw std::runtime_error("cannot size an image");
-    // Without blocks for root alone: the nodes of these tests run as root.
+    // Reserve no blocks for root, because the nodes run as root.
     run("mkfs.ext4 -q -F -m 0 -E lazy_itable_init=0,nodiscard " + quote(image_));
     fs::create_directories(mount_);
     mount();
@@ -114,7 +114,7 @@ LoopDisk::~LoopDisk() {
   fs::remove(image_, ignored);
 }
 
-// The kernel's own writing back comes late, so that only what was asked for is on the disk.
+// Delay kernel writeback, so that only synced data reaches the disk.
 void LoopDisk::mount() {
   run("mount -o loop,commit=300,noatime " + quote(image_) + " " + quote(mount_));
   mounted_ = true;
@@ -122,7 +122,7 @@ void LoopDisk::mount() {
 
 void LoopDisk::unmount() {
   if (!mounted_) return;
-  // The last process may still be on its way out.
+  // The last process may still be exiting.
   for (int attempt = 0;; ++attempt) {
     if (::umount2(mount_.c_str(), 0) == 0) break;
     if (errno != EBUSY || attempt == 100) {

@@ -1,9 +1,9 @@
-// A file system of one's own for a node's data: ext4 on a loop device.  It can lose its power, be
-// full, stand still and be copied.
+// A private ext4 file system on a loop device for a node's data. It can lose power, fill up, freeze
+// and be copied.
 //
-// The image is a file in memory where there is room, which only makes syncs cheap: what is synced
-// and what is not is the business of ext4 above it.  Mounts live in a mount namespace of this
-// process and the device frees itself, so nothing is left when the process ends, however it ends.
+// The image is kept in memory if it fits. This only makes syncs cheap: ext4 still decides what is
+// synced. Mounts are in a private namespace and the device is released automatically, so nothing
+// remains however the process exits.
 #pragma once
 
 #include <cstdint>
@@ -29,10 +29,12 @@ class LoopDisk {
 
   // The kernel writes some of the dirty pages, in no order, as it may at any moment.
   void write_some_pages(std::mt19937_64* random);
-  // The power goes: from this call on nothing reaches the disk, not even the file system's journal.
-  // Whatever was not synced is lost.  Stop the processes on it before (SIGSTOP), kill them after.
+  // Simulates a power cut: from this call on nothing reaches the disk, not even the file system's
+  // journal. Whatever was not synced is lost.  Stop the processes on it before (SIGSTOP), kill them
+  // after.
   void cut_power();
-  // Mounts it again after cut_power(), as a machine does when it boots; nobody may use the old one.
+  // Mounts it again after cut_power(), as a machine does when it boots; the old mount must not be
+  // in use.
   void restore_power();
 
   // Leaves `bytes` free; the space is taken by a file that free_space() removes.
@@ -40,7 +42,7 @@ class LoopDisk {
   void free_space();
   uint64_t free_bytes() const;
 
-  // Writes and syncs stand still until thaw(); reads go on.
+  // Writes and syncs block until thaw(); reads continue.
   void freeze();
   void thaw();
 

@@ -21,7 +21,7 @@ FaultCluster::FaultCluster(const std::string& case_name, const FaultClusterOptio
     faults_.back()->aim_at(node.data_dir());
     node.set_environment("LD_PRELOAD", IoFaults::library());
     node.set_environment(KVS_IO_FAULTS_ENV, faults_.back()->file());
-    // A sanitizer's runtime accepts to be loaded second.
+    // Allow the sanitizer runtime to be loaded second.
     node.set_environment("ASAN_OPTIONS", "verify_asan_link_order=0");
     for (const std::string& setting : options.settings) node.set(setting);
   }
@@ -58,7 +58,7 @@ std::optional<size_t> FaultCluster::find_leader() {
 }
 
 void FaultCluster::cut_power(const std::vector<size_t>& nodes, std::mt19937_64* torn) {
-  // Nobody acts on the errors of a disk whose machine has no power either.
+  // In a real power cut, no process is left running to react to disk errors.
   for (const size_t i : nodes) {
     if (node(i).is_running()) node(i).pause();
   }

@@ -1,5 +1,4 @@
-// A cluster whose disks, network, clocks and processes a test can break: what the machine allows of
-// it.
+// A cluster with disk, network, clock and process fault injection, as far as the machine allows.
 #pragma once
 
 #include <memory>
@@ -17,7 +16,7 @@ struct FaultClusterOptions {
   std::vector<std::string> engines;  // one node each
   bool network = true;
   uint64_t disk_bytes = 0;                          // 0: plain directories
-  uint64_t disk_reserve_bytes = uint64_t{8} << 20;  // of disks of their own
+  uint64_t disk_reserve_bytes = uint64_t{8} << 20;  // for loop disks
   Flags settings = {};                              // "--set" of every node
 };
 
@@ -25,7 +24,7 @@ class FaultCluster {
  public:
   // Boots the nodes.
   FaultCluster(const std::string& case_name, const FaultClusterOptions& options);
-  // Heals everything first.  Data of a failed test stay with its logs, taken off their disks.
+  // Heals all faults. After a failure, copies the data from the disks next to the logs.
   ~FaultCluster();
 
   Cluster& cluster() { return cluster_; }
@@ -39,19 +38,18 @@ class FaultCluster {
   LoopDisk& disk(size_t i) { return *disks_.at(i); }
 
   size_t index_of(const Node& node);
-  // Who says that it leads, if anybody says so soon.
+  // Waits briefly for a node that reports being the leader.
   std::optional<size_t> find_leader();
 
-  // The power of these nodes goes at one instant.  With `torn`, while their kernels were writing:
-  // some pages of what was not synced are on the disks.
+  // Cuts the power of these nodes simultaneously. With `torn`, some unsynced pages reach the disks.
   void cut_power(const std::vector<size_t>& nodes, std::mt19937_64* torn = nullptr);
   void restore_power(const std::vector<size_t>& nodes);
-  // This node may end by itself until it is next started: its disk fails.  Others may not.
+  // Allows this node to exit, because its disk fails, until its next start.
   void allow_end(size_t i) { may_end_[i] = true; }
-  // Ends all faults; starts what does not run.  A failed check when a node crashed, or ended
-  // without a reason.
+  // Ends all faults and starts stopped nodes. Fails the test if a node crashed or exited
+  // unexpectedly.
   void heal();
-  // heal(), and every node has everything.
+  // Calls heal() and waits until every node has caught up.
   void settle();
 
  private:

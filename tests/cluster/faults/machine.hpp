@@ -1,4 +1,4 @@
-// What the machine under the tests can do, and how a test says that it cannot.
+// Capability probes for the test machine, and support for skipping tests.
 #pragma once
 
 #include <optional>
@@ -6,18 +6,18 @@
 
 namespace kvstore::test {
 
-// Why packets between nodes cannot be handled here, nothing when they can.
+// Returns why a packet network is unavailable, or nullopt if it is available.
 std::optional<std::string> no_packet_network();
-// Why a file system of our own cannot be mounted here.
+// Returns why a loop disk is unavailable, or nullopt if it is available.
 std::optional<std::string> no_loop_disk();
 
-// Prints why the running case cannot show what it is for on this machine.  The program ends with
-// exit code 77, which CTest shows as skipped, unless a case failed.
+// Prints why the running case cannot run on this machine.  The program ends with exit code 77,
+// which CTest shows as skipped, unless a case failed.
 void note_skipped(const std::string& reason);
 
 }  // namespace kvstore::test
 
-// At the beginning of a case: leaves it when the machine cannot do what it needs.
+// Skips the case if the machine lacks a capability. Use it at the start of a case.
 #define KVS_NEEDS(probe)                             \
   if (const auto kvs_reason = (probe); kvs_reason) { \
     ::kvstore::test::note_skipped(*kvs_reason);      \

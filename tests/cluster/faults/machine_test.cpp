@@ -1,6 +1,6 @@
-// Goal: the tools of the fault tests do what the fault tests believe.
-// Method: each fault is applied to a process or a file of its own and looked at from outside, with
-// a control that shows the difference.
+// Goal: the fault injectors work as the fault tests assume.
+// Method: each fault is applied to a process or a file of its own and examined from outside, with a
+// control that shows the difference.
 #include "faults/machine.hpp"
 
 #include <fstream>
@@ -80,7 +80,7 @@ TEST_CASE("a-full-disk-is-full-and-a-frozen-one-waits") {
   ::close(fd);
 }
 
-// What a process under the library does with a file: a shell that syncs it, says so, and goes on.
+// Runs a shell command with the fault library preloaded.
 int run_under(const IoFaults& faults, const std::string& command) {
   return std::system(("LD_PRELOAD=" + faults.library() + " KVS_IO_FAULTS=" + faults.file() +
                       " sh -c '" + command + "' 2>/dev/null")
@@ -101,7 +101,7 @@ TEST_CASE("ordered-faults-reach-the-aimed-files-only") {
   CHECK(copy(other) == 0);
   CHECK(copy(aimed) != 0);
   CHECK(faults.seen().failed_syncs == 1);
-  CHECK(copy(aimed) == 0);  // it was ordered once
+  CHECK(copy(aimed) == 0);  // the fault fires only once
   faults.clear();
   faults.fail_writes(ENOSPC, -1);
   CHECK(copy(aimed) != 0);
@@ -146,7 +146,7 @@ TEST_CASE("waits-end-by-the-ordered-clock") {
 void check_links(Cluster& cluster, Network& network) {
   cluster.boot();
   cluster.put("k", "v");
-  // A leader that nobody hears is replaced, although it hears everybody.
+  // A leader that can receive but not send is replaced.
   Node& old = cluster.leader();
   const size_t index = static_cast<size_t>(old.name().back() - '1');
   for (size_t i = 0; i < 3; ++i) {
@@ -162,7 +162,7 @@ void check_links(Cluster& cluster, Network& network) {
   network.heal();
   cluster.put("k", "w");
   cluster.wait_caught_up({&old});
-  // Alone, it answers nobody with what may be old.
+  // An isolated node serves no possibly stale reads.
   network.isolate(index);
   CHECK_FALSE(old.client(std::chrono::seconds(3)).get("k"));
   network.heal();
@@ -176,7 +176,7 @@ TEST_CASE("links-of-a-packet-network") {
   for (int i = 0; i < 3; ++i) network.attach(cluster.make_node());
   check_links(cluster, network);
   CHECK(network.dropped() > 0);
-  // Late, lost, twice and in another order: TCP makes up for it.
+  // TCP compensates for delay, loss, duplication and reordering.
   for (size_t a = 0; a < 3; ++a) {
     for (size_t b = 0; b < 3; ++b) {
       network.set_link(a, b,

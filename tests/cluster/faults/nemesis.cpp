@@ -123,7 +123,7 @@ void Nemesis::define_process_faults() {
                         true};
 }
 
-// One break of the network at a time: the next would mend the one before.
+// Allow one network fault at a time, because a second would undo the first.
 std::string Nemesis::once(const std::function<std::string()>& inject) {
   if (std::exchange(network_harmed_, true)) return "";
   return inject();
@@ -204,8 +204,8 @@ void Nemesis::define_bad_links() {
   faults_["flapping"] = {[this, flap] { return once(flap); }, possible};
 }
 
-// Their errors end a node.  Other files are replaced as a whole, so it can go on without the new
-// one.
+// Targets the stores, whose errors stop a node. Other files are replaced atomically, so a node
+// survives a failure to write them.
 void Nemesis::aim_at_stores(size_t i) {
   cluster_.allow_end(i);
   cluster_.io(i).aim_at(cluster_.node(i).data_dir() / (random_() % 2 == 0 ? "log/" : "state/"));
@@ -300,7 +300,7 @@ void Nemesis::round(const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     const std::string done = faults_.at(name).inject();
     was_outage = was_outage || is_outage();
-    if (done.empty()) continue;  // it does not fit to what is broken already
+    if (done.empty()) continue;  // conflicts with an active fault
     ++injected_[name];
     note(done);
   }
@@ -313,7 +313,7 @@ void Nemesis::round(const std::vector<std::string>& names) {
 
 void Nemesis::mend() {
   for (const size_t i : harmed_) {
-    // A node whose disk failed trusts it no more: it ends.
+    // A node must exit after a disk failure.
     if (failures_of(i) == failures_[i]) continue;
     CAPTURE(cluster_.node(i).name());
     const bool ended = poll_until(kPatience, [&] { return !cluster_.node(i).is_running(); });

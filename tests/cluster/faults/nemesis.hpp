@@ -1,5 +1,5 @@
-// Breaks a cluster at random, one fault or two at a time, and mends it again.  Everything comes
-// from a seed: which fault, where, how long, in which order.
+// Injects random faults, one or two at a time, and heals them. The seed determines their kind,
+// target, duration and order.
 #pragma once
 
 #include <functional>
@@ -28,9 +28,9 @@ class Nemesis {
  public:
   Nemesis(FaultCluster& cluster, Workload& workload, const NemesisOptions& options);
 
-  // All faults that this cluster can suffer, with what is missing on it.
+  // Returns the faults that this cluster supports.
   std::vector<std::string> names() const;
-  // Breaks and mends until the time is over; mended at the end, and every node votes.
+  // Injects and heals faults for `time`. On return the cluster is healed and every node votes.
   void run_for(std::chrono::milliseconds time);
   // One round of the named faults together.
   void round(const std::vector<std::string>& faults);
@@ -40,13 +40,13 @@ class Nemesis {
 
   // How often each fault was injected.
   const std::map<std::string, uint64_t>& injected() const { return injected_; }
-  // Times in which nobody can write by design: no majority of healthy, connected nodes, or a full
-  // disk.
+  // Intervals in which writes are unavailable by design: no majority of healthy, connected nodes,
+  // or a full disk.
   const std::vector<Interval>& outages() const { return outages_; }
 
  private:
   struct Fault {
-    // Does the harm and names what it did; keeps in harmed_ who cannot take part.
+    // Injects the fault and returns its description. Records unavailable nodes in harmed_.
     std::function<std::string()> inject;
     bool possible;
   };
@@ -65,12 +65,12 @@ class Nemesis {
   std::chrono::milliseconds between(std::chrono::milliseconds min, std::chrono::milliseconds max);
   void aim_at_stores(size_t i);
   size_t any_node() { return random_() % cluster_.size(); }
-  // The leader half of the time, anybody else otherwise.
+  // The leader half of the time, another node otherwise.
   size_t favoured_node();
   // One, a minority, a majority or all.
   std::vector<size_t> some_nodes();
   std::string once(const std::function<std::string()>& inject);
-  // These take no part from now on.  False when one of them is broken already.
+  // Marks the nodes as unavailable. Returns false if one of them already has a fault.
   bool harm(const std::vector<size_t>& nodes);
   std::string list(const std::vector<size_t>& nodes);
   std::string on_one(const std::string& what, const std::function<void(size_t)>& action);
@@ -85,7 +85,7 @@ class Nemesis {
   std::vector<Interval> outages_;
   std::set<size_t> harmed_;
   bool network_harmed_ = false, refuses_writes_ = false;
-  std::vector<uint64_t> failures_;  // of each node's disk, that were seen before
+  std::vector<uint64_t> failures_;  // disk failures seen so far, per node
 };
 
 }  // namespace kvstore::test

@@ -1,7 +1,7 @@
-// The network between the nodes of a cluster, in the hands of a test.
+// A test-controlled network between the nodes of a cluster.
 //
-// Every ordered pair of nodes has a link with a quality of its own; clients are never affected.
-// Nodes have to be attached before their first start.  One thread.
+// Every ordered pair of nodes has a link with its own settings; clients are never affected. Nodes
+// have to be attached before their first start.  Not thread-safe.
 #pragma once
 
 #include <chrono>
@@ -13,11 +13,11 @@
 
 namespace kvstore::test {
 
-// What happens to what one node sends to another.
+// Faults on the traffic from one node to another.
 struct Link {
   bool cut = false;
   std::chrono::microseconds delay{0};
-  std::chrono::microseconds jitter{0};  // up to so much more, so that packets overtake each other
+  std::chrono::microseconds jitter{0};  // maximum extra delay; reorders packets
   unsigned loss_percent = 0;
   unsigned duplicate_percent = 0;
 };
@@ -26,19 +26,19 @@ class Network {
  public:
   virtual ~Network() = default;
 
-  // Gives a node its place in this network.
+  // Connects a node to this network.
   virtual void attach(Node& node) = 0;
   // From now on; indices in the order of attach().
   virtual void set_link(size_t from, size_t to, const Link& link) = 0;
   virtual size_t size() const = 0;
-  // What this kind cannot do is left out of links, and named here ("" when nothing is).
+  // Names the link faults that this implementation ignores ("" if none).
   virtual std::string cannot() const = 0;
 
   void set_both(size_t a, size_t b, const Link& link);
   void cut(size_t from, size_t to) { set_link(from, to, Link{.cut = true}); }
-  // Nobody hears the node and it hears nobody.
+  // Cuts all links to and from the node.
   void isolate(size_t node);
-  // Two sides that do not hear each other.
+  // Cuts all links between `side` and the other nodes.
   void partition(const std::vector<size_t>& side);
   // Every node hears a majority, no two of them the same one: node i hears the next quorum-1 ones
   // on both sides of a ring.
@@ -46,8 +46,7 @@ class Network {
   void heal();
 };
 
-// Packets where this machine lets us have network namespaces, connections through a proxy
-// otherwise.
+// Returns a packet network if network namespaces are available, otherwise a proxy network.
 std::unique_ptr<Network> make_network(const std::filesystem::path& dir);
 
 }  // namespace kvstore::test

@@ -91,7 +91,7 @@ void set_up_devices(int tun, const std::string& address) {
 
 std::optional<std::string> PacketNetwork::why_impossible() {
   std::optional<std::string> reason;
-  // A thread of its own tries, so that this one stays where it is.
+  // Probe on a separate thread, so that this one stays in its namespace.
   std::thread([&] {
     if (::unshare(CLONE_NEWNET) != 0) {
       reason = std::string("no network namespaces: ") + std::strerror(errno);

@@ -1,5 +1,5 @@
-// A network of packets: each node in a network namespace of its own, all of them joined by a switch
-// in this process that cuts, delays, loses and duplicates packets, each direction by itself.
+// A packet-level network. Each node has its own network namespace. A switch in this process joins
+// them and can block, delay, drop and duplicate packets in each direction.
 //
 // The namespaces have no names and their devices are not persistent: all of it is gone with the
 // process.  The thread that makes the network moves into the namespace of the clients, and with it
@@ -54,9 +54,9 @@ class PacketNetwork final : public Network {
   int wait_ms();
 
   const std::filesystem::path dir_;
-  int own_network_ = -1;     // where the thread of the test was before
+  int own_network_ = -1;     // the test thread's original namespace
   std::vector<Port> ports_;  // 0: the clients
-  std::mutex mutex_;         // ports_ against attach, links_
+  std::mutex mutex_;         // guards links_, and ports_ during attach
   std::vector<std::vector<Link>> links_;
   std::vector<Waiting> waiting_;  // a heap, the earliest first
   uint64_t next_number_ = 0;

@@ -1,4 +1,4 @@
-// Goal: what a killed process leaves in the page cache is not taken for what is on the disk.
+// Goal: data that a killed process left in the page cache is not treated as durable.
 // Method: kill -9, start again, and cut the power before anything else could have synced the files.
 #include <functional>
 #include <random>
@@ -16,7 +16,7 @@ using std::chrono::seconds;
 
 constexpr uint64_t kDiskBytes = uint64_t{128} << 20;
 
-// Until it takes requests.
+// Starts the node and waits until it accepts requests.
 void start(FaultCluster& faults, size_t i) {
   faults.node(i).start();
   faults.cluster().wait_healthy(faults.node(i));
@@ -68,7 +68,7 @@ TEST_CASE("an-entry-found-at-start-is-synced-before-it-counts-sqlite") {
   entry_found_at_start("sqlite");
 }
 
-// The state that a start finds is not synced, and the log behind it must stay until it is.
+// The state found at startup is unsynced. The log must be kept until it is synced.
 void state_found_at_start(const std::string& engine) {
   KVS_NEEDS(no_loop_disk());
   FaultCluster faults("found-state-" + engine,
@@ -94,8 +94,8 @@ TEST_CASE("a-state-found-at-start-is-synced-before-the-log-goes-sqlite") {
   state_found_at_start("sqlite");
 }
 
-// The power of all nodes goes while their kernels write, again and again.  Their states are not
-// synced, so they lack pages in the middle.
+// Repeatedly cuts the power of all nodes during writeback.  Their states are not synced, so they
+// lack pages in the middle.
 void torn_writes(const std::string& engine) {
   KVS_NEEDS(no_loop_disk());
   FaultCluster faults("torn-" + engine, {.engines = {engine, engine, engine},

@@ -170,7 +170,7 @@ void ProxyNetwork::write_from(Flow& flow, bool& broken) {
     if (!chunk.empty()) return;
     flow.chunks.pop_front();
   }
-  if (flow.chunks.empty() && flow.ended) broken = true;  // all passed on: the end passes on, too
+  if (flow.chunks.empty() && flow.ended) broken = true;  // drained: forward the close
 }
 
 // A cut link lets nothing through in either direction of its connections, not even their end.

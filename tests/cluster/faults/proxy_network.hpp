@@ -1,6 +1,5 @@
-// A network of connections for machines without network namespaces: before every node stands a
-// proxy that accepts what other nodes dial, finds out which process dials, and passes bytes on,
-// late, or not at all while the link from that node is cut.
+// A connection-level network for machines without network namespaces. A proxy in front of each node
+// identifies the connecting process. It forwards, delays or blocks bytes according to that link.
 //
 // In this transport a connection carries messages from the dialling to the accepting node only, so
 // a link cut in one direction is a truly one-way partition.
@@ -38,7 +37,7 @@ class ProxyNetwork final : public Network {
     uint16_t port;    // of the proxy
     uint16_t behind;  // of the node
   };
-  // Bytes on their way in one direction of a connection.
+  // Bytes in flight in one direction of a connection.
   struct Flow {
     int in, out;
     std::deque<std::pair<Time, std::string>> chunks;
@@ -60,10 +59,10 @@ class ProxyNetwork final : public Network {
   void write_from(Flow& flow, bool& broken);
   void serve(Connection& connection);
 
-  std::mutex mutex_;  // doors_ and links_
+  std::mutex mutex_;  // guards doors_ and links_
   std::vector<Door> doors_;
   std::vector<std::vector<Link>> links_;
-  std::list<Connection> connections_;  // the proxy thread's
+  std::list<Connection> connections_;  // proxy thread only
   std::atomic<uint64_t> recognised_ = 0;
   std::atomic<bool> stopping_ = false;
   std::thread thread_;

@@ -1,9 +1,8 @@
-// Goal: whatever breaks, for as long as it is broken and in whatever combination: histories stay
-// linearizable, nothing acknowledged is lost, and service comes back.
-// Method: clients record what they do while a nemesis breaks and mends processes, network, disks
-// and clocks of real nodes; afterwards everything is mended, read through every node, and the
-// history is judged.  The cases of CTest are short; scripts/soak runs "faults-at-random" for as
-// long as asked.
+// Goal: under any combination of faults, histories stay linearizable, no acknowledged write is
+// lost, and the service recovers.
+// Method: clients record their operations while a nemesis injects process, network, disk and clock
+// faults. Then heal the cluster, read through every node and check the history. The CTest cases are
+// short; scripts/soak runs "faults-at-random" for longer.
 #include <cstdlib>
 #include <fstream>
 #include <iostream>
@@ -75,7 +74,7 @@ void print_summary(const Workload& workload, const Nemesis& nemesis) {
                 nemesis.outages());
 }
 
-// Mends everything, reads everything through every node, judges the history.
+// Heals everything, reads everything through every node, checks the history.
 void judge(FaultCluster& faults, Workload& workload) {
   const uint64_t before = workload.acknowledged_writes();
   faults.settle();
@@ -111,7 +110,7 @@ void run_each_once(const std::string& name, const std::vector<std::string>& want
                      .diary = &diary};
   Nemesis nemesis(faults, workload, how);
   for (const std::string& fault : nemesis.names()) {
-    // A node that is still on its way up takes no fault: once more then.
+    // A fault cannot be injected into a node that is still starting, so retry.
     for (int n = 0; n < 5 && nemesis.injected().count(fault) == 0; ++n) nemesis.round({fault});
   }
   for (const std::string& fault : nemesis.names()) {
@@ -192,7 +191,7 @@ TEST_CASE("rolling-restart-and-change-of-engines") {
   print_longest("longest time without an acknowledged write", workload, {});
 }
 
-// KVS_SOAK_SECONDS, KVS_SOAK_SEED, KVS_SOAK_ENGINES (a comma between two), KVS_SOAK_FAULTS and
+// KVS_SOAK_SECONDS, KVS_SOAK_SEED, KVS_SOAK_ENGINES (comma-separated), KVS_SOAK_FAULTS and
 // KVS_SOAK_DIARY (a file).
 TEST_CASE("faults-at-random") {
   const uint64_t seed = std::stoull(given("KVS_SOAK_SEED", "1"));
@@ -212,7 +211,7 @@ TEST_CASE("faults-at-random") {
   print_summary(workload, nemesis);
 }
 
-// KVS_HISTORY: judges a stored history again.
+// KVS_HISTORY: checks a stored history again.
 TEST_CASE("judge-a-stored-history") {
   const std::string file = given("KVS_HISTORY", "");
   if (file.empty()) {
@@ -233,7 +232,7 @@ TEST_CASE("judge-a-stored-history") {
 // checks have to see it: otherwise they would show nothing in the other cases.
 TEST_CASE("disks-that-lie-are-caught") {
   KVS_NEEDS(no_loop_disk());
-  // Direct writes, as log-file makes them, cannot be pretended.
+  // The direct writes of log-file cannot be faked.
   FaultClusterOptions options = options_for({"leveldb", "leveldb", "leveldb"});
   options.network = false;
   FaultCluster faults("lying-disks", options);
@@ -245,7 +244,7 @@ TEST_CASE("disks-that-lie-are-caught") {
                               [&] { return workload.acknowledged_writes() > before + 200; });
   faults.cut_power({0, 1, 2});
   faults.heal();
-  // Nodes that notice at once that their disks lost something are as good as a check that does.
+  // The test also passes if the nodes detect the loss themselves.
   const bool up = poll_until(seconds(10), [&] { return faults.find_leader().has_value(); });
   workload.stop();
   if (!up) return;

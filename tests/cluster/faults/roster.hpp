@@ -26,11 +26,11 @@ class Roster {
   std::string promote();
   std::string transfer();
 
-  // Whether the voters beside `harmed` are a majority, however open changes end.
+  // Whether the voters outside `harmed` form a majority, whatever the outcome of pending changes.
   bool has_majority(const std::set<size_t>& harmed) const;
   bool all_vote() const;
-  // For a cluster without faults.  Ends open changes; removed nodes get an empty disk, maybe the
-  // other engine, and wait to be added.
+  // For a cluster without faults.  Completes pending changes; removed nodes get an empty disk,
+  // maybe the other engine, and wait to be added.
   void settle();
   // settle(), and every node votes.
   void restore();
@@ -38,13 +38,14 @@ class Roster {
  private:
   enum class Role { kVoter, kLearner, kOut };
   struct Member {
-    Role role = Role::kVoter;  // the one that it has, or that was asked for last
-    bool open = false;         // whether it has it is not known
+    Role role = Role::kVoter;  // current or last requested role
+    bool open = false;         // the outcome of the last change is unknown
     bool lost = false;         // it cannot take part any more
     bool emptied = false;      // since it was removed
   };
 
-  // Of the leader: a node that was removed would hold a request until its deadline.
+  // Returns a client of the leader: a node that was removed would hold a request until its
+  // deadline.
   client::Client operator_client();
   std::optional<size_t> pick(Role role, size_t min = 1);
   // Whether the change was made or may be made yet.

@@ -1,7 +1,7 @@
-// Goal: what the design promises while a fault lasts: a leader that cannot write gives up its
-// place, a full disk is answered and not endured, an old leader never answers from the past.
-// Method: the fault is put on the leader of three real nodes while clients go on; nothing is mended
-// before the promise was seen to hold.
+// Goal: the guarantees hold during a fault. A leader that cannot write steps down, a full disk
+// returns an error, and a deposed leader serves no stale reads.
+// Method: inject the fault into the leader of three real nodes under load. Heal it only after
+// checking the guarantee.
 #include <filesystem>
 #include <functional>
 
@@ -18,7 +18,7 @@ using std::chrono::seconds;
 
 constexpr uint64_t kReserve = uint64_t{16} << 20;
 
-// Another node than `old` says that it leads.
+// Waits for a leader other than `old`.
 size_t wait_for_other_leader(FaultCluster& faults, size_t old) {
   size_t found = old;
   faults.cluster().wait_until("another leader", [&] {
@@ -45,7 +45,7 @@ void stall_leader(FaultCluster& faults, const std::function<void(size_t)>& stall
   faults.cluster().put("k", "before");
   const size_t old = faults.index_of(faults.cluster().leader());
   stall(old);
-  // A write is what the disk stalls on; its outcome is open.
+  // Trigger the stall with a write. Its outcome is unknown.
   (void)faults.node(old).client(milliseconds(200)).put("stuck", "?");
   const size_t next = wait_for_other_leader(faults, old);
   put_through(faults, next, "k", "during");
@@ -84,10 +84,10 @@ void stop_with_stalled(FaultCluster& faults, const std::filesystem::path& files,
   CHECK(faults.cluster().get(node, "k") == "before");
 }
 
-// A supervisor that stops a node whose disk stands still gets its end, and the reason where it can.
+// A node with a stalled disk still exits when asked to stop, and logs the reason if it can.
 TEST_CASE("a-stop-on-a-stalled-disk-ends-and-says-why") {
   FaultCluster faults("stalled-stop", {.engines = {"default"}, .network = false});
-  SUBCASE("of the data") {
+  SUBCASE("the data disk stalls") {
     stop_with_stalled(faults, faults.node(0).data_dir() / "", [](Node& node) {
       CHECK(node.stop() == 1);
       // The log and the state are on this disk, and either thread may be the first to stall.
@@ -96,13 +96,13 @@ TEST_CASE("a-stop-on-a-stalled-disk-ends-and-says-why") {
              contains(node.log(), said + "apply thread")));
     });
   }
-  SUBCASE("of the data and of the program's own words") {
+  SUBCASE("the data disk and the log output stall") {
     stop_with_stalled(faults, faults.node(0).data_dir().parent_path(),
                       [](Node& node) { CHECK(node.stop() == 1); });
   }
 }
 
-// The state stands still and the log does not: a write is committed and not applied.
+// The state store stalls but the log does not, so a write commits without being applied.
 TEST_CASE("a-write-on-a-stalled-state-ends-at-its-deadline") {
   for (const char* engine : {"default", "sqlite"}) {
     CAPTURE(engine);
@@ -150,7 +150,7 @@ void fill_one(bool leader) {
     const auto answer = faults.node(of_leader).http("PUT", "/api/v1/kv/new", "value");
     return answer.status == 507 && contains(answer.body, R"("committed":"no")");
   });
-  // Through every node: writes are refused, reads and deletes go on, nobody has ended.
+  // Through every node: writes are refused, reads and deletes continue, no node has exited.
   for (size_t i = 0; i < 3; ++i) {
     CAPTURE(faults.node(i).name());
     CHECK(faults.node(i).http("PUT", "/api/v1/kv/new", "value").status == 507);
@@ -159,7 +159,7 @@ void fill_one(bool leader) {
     CHECK(faults.node(i).is_running());
   }
   CHECK(cluster.read_all(faults.node(0), "k/").size() == 17);
-  // Space comes back, and writes resume by themselves.
+  // Space comes back, and writes resume on their own.
   faults.disk(full).free_space();
   cluster.wait_until("writes to resume", [&] {
     return faults.node(full).http("PUT", "/api/v1/kv/new", "value").status == 200;
@@ -176,15 +176,15 @@ TEST_CASE("a-full-disk-of-a-follower-is-507") {
   fill_one(false);
 }
 
-// A sync that failed once is never repeated on the same handle: the node ends, others serve, and
-// started again it has everything.
+// A failed sync is never retried on the same handle. The node exits, the others keep serving, and
+// it has all data after a restart.
 void sync_error(const std::string& engine) {
   FaultCluster faults("sync-error", {.engines = {engine, engine, engine}, .network = false});
   faults.cluster().put("k", "before");
   const size_t old = faults.index_of(faults.cluster().leader());
   faults.allow_end(old);
   faults.io(old).fail_syncs(EIO, 1);
-  // Whoever is asked meanwhile: acknowledged means kept.
+  // A write that is acknowledged in the meantime must survive.
   const auto written = faults.node(old).client(seconds(5)).put("k", "with the error");
   CHECK(faults.node(old).wait_exit() > 0);
   CHECK(faults.io(old).seen().failed_syncs == 1);

@@ -1,5 +1,5 @@
-// Goal: a disk that is full costs writes, never a node and never the cluster: what fills it can
-// always be deleted, and a node starts again.
+// Goal: a full disk rejects writes but stops neither a node nor the cluster. Deletes and restarts
+// still work.
 // Method: three real nodes on small file systems, filled through the API or from outside.
 #include <atomic>
 #include <thread>
@@ -76,7 +76,7 @@ TEST_CASE("what-fills-the-disks-can-be-deleted-sqlite") {
   delete_everything("sqlite");
 }
 
-// Something else fills the disks to the last byte: writes wait, nobody ends, and killed nodes
+// Something else fills the disks to the last byte: writes wait, no node exits, and killed nodes
 // start.
 void fill_to_the_end(const std::string& engine) {
   Flags settings;
@@ -92,7 +92,7 @@ void fill_to_the_end(const std::string& engine) {
   for (int i = 0; i < kKeys; ++i) {
     faults.cluster().put("k/" + std::to_string(i), pattern(500'000, static_cast<uint32_t>(i)));
   }
-  // Deletes are let through below the reserve, and write.  What the nodes release is taken, too.
+  // Deletes may write into the reserve. Also fill any space that the nodes release.
   for (int i = 0; i < kKeys; ++i) {
     for (size_t n = 0; n < faults.size(); ++n) faults.disk(n).fill();
     (void)faults.node(0).http("DELETE", "/api/v1/kv/k/" + std::to_string(i) + "?timeout=200ms");
@@ -121,8 +121,8 @@ TEST_CASE("disks-full-to-the-end-stop-nobody-sqlite") {
   fill_to_the_end("sqlite");
 }
 
-// A client that takes no more of a large value holds a view, which keeps SQLite from emptying its
-// write-ahead file.  The node takes the view back when the disk gets short.
+// A client that stops reading a large value holds a view, which keeps SQLite from emptying its
+// write-ahead file.  The node revokes the view when space runs low.
 TEST_CASE("a-reader-that-stands-still-stops-no-writes") {
   KVS_NEEDS(no_loop_disk());
   constexpr uint64_t kDiskBytes = uint64_t{384} << 20;

@@ -34,7 +34,7 @@ std::string register_name(uint64_t generation, uint64_t number) {
 
 }  // namespace
 
-// What one client knows: its connection, and what it saw last in each register.
+// Per-client state: the connection and the last observation of each register.
 struct Workload::Actor {
   size_t index;
   uint64_t number;  // changes after an unknown outcome

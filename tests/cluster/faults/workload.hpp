@@ -1,10 +1,10 @@
-// Clients that read, write, compare-and-set and delete through every node, and remember exactly
-// what they asked and what they were told.
+// Clients that read, write, compare-and-set and delete through every node, and record every request
+// and response.
 //
 // Two kinds of keys.  Registers ("r/...") are shared and overwritten; their operations form the
-// history that is judged for linearizability.  After some hundred operations all clients move on to
-// fresh registers, which keeps the search short.  Entries ("e/...") are written once by one client
-// each: every acknowledged one has to be there at the end.
+// history that is checked for linearizability.  After some hundred operations all clients move on
+// to fresh registers, which keeps the search short.  Entries ("e/...") are written once by one
+// client each: every acknowledged one has to be there at the end.
 //
 // Half of the clients talk to one node only, and so are cut off with it; the others to all.
 #pragma once
@@ -52,8 +52,8 @@ class Workload {
   Microseconds now() const;
   uint64_t acknowledged_writes() const { return acknowledged_writes_; }
 
-  // After stop(), through each node that has to have everything: reads all keys, compares the
-  // entries, adds what registers hold to the history.  Empty, or what is wrong.
+  // Reads all keys through `node`, checks the entries and adds the register values to the history.
+  // Call after stop() for each node that must have all data. Returns an error, or "".
   std::string verify(Cluster& cluster, Node& node);
   history::CheckResult check() const;
   std::filesystem::path file() const { return file_; }
@@ -66,8 +66,8 @@ class Workload {
   uint64_t operations() const;
   // Errors by code, "" being none.
   std::map<std::string, uint64_t> errors() const;
-  // The longest time without an acknowledged write, not counting what lies before the end of one of
-  // `excused` that reaches into it.
+  // The longest time without an acknowledged write. If an `excused` interval overlaps, only the
+  // time after it counts.
   Interval longest_without_writes(const std::vector<Interval>& excused) const;
 
  private:
@@ -76,7 +76,7 @@ class Workload {
   void act(Actor& actor);
   void put_entry(Actor& actor);
   void touch_register(Actor& actor);
-  // Records an operation of the given kind around `call`, which fills in the answer.
+  // Records an operation of the given kind around `call`, which fills in the response.
   template <typename Call>
   void record(Actor& actor, const std::string& kind, history::Operation operation,
               const Call& call);
@@ -90,7 +90,7 @@ class Workload {
   history::Recorder recorder_;
   std::atomic<bool> stopping_ = false;
   std::atomic<uint64_t> next_client_, register_operations_ = 0, acknowledged_writes_ = 0;
-  mutable std::mutex mutex_;  // everything below
+  mutable std::mutex mutex_;  // guards the members below
   std::map<std::string, Count> counts_;
   std::map<std::string, uint64_t> errors_;
   std::vector<Microseconds> write_times_;

@@ -26,7 +26,7 @@ std::string without_spaces_before(const std::string& text) {
   return begin == std::string::npos ? "" : text.substr(begin);
 }
 
-// Parts that begin with a line which begins with `mark`; the first one is what comes before.
+// Splits before each line that starts with `mark`. The first part is the text before any such line.
 std::vector<std::string> split(const std::string& text, const char* mark) {
   std::vector<std::string> parts(1);
   std::istringstream in(text);

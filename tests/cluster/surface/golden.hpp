@@ -1,5 +1,4 @@
-// Recorded exchanges: requests as somebody wrote them and the answers that servers gave, in files
-// that people read (golden/README.md has the form).
+// Recorded requests and responses. See golden/README.md for the file format.
 #pragma once
 
 #include <cstdint>
@@ -14,13 +13,13 @@ enum class Asked { kFollower, kLeader };
 
 struct GoldenExchange {
   std::string where;    // "keys.http: put a key", for messages
-  std::string request;  // as written, up to the answer
+  std::string request;  // as written, up to the response
   std::string method, target, body;
   std::vector<std::pair<std::string, std::string>> headers;
-  // What the directives say.
+  // Set by directives.
   uint64_t announced_bytes = 0;     // a Content-Length without a body
   bool has_length = true;           // false: neither a length nor chunks
-  std::string until;                // the answer is read up to here; empty: to its end
+  std::string until;                // the response is read up to here; empty: to its end
   std::vector<std::string> masked;  // header fields and JSON members that differ from run to run
   std::string kept;                 // a regex: its matches stand for the body
   // Status, headers and body; empty: not recorded yet.
@@ -31,16 +30,16 @@ struct GoldenExchange {
 
 struct GoldenFile {
   std::filesystem::path path;
-  std::string head;       // what stands above the first exchange
-  uint64_t revision = 0;  // of the empty store that the first exchange meets
+  std::string head;       // text before the first exchange
+  uint64_t revision = 0;  // of the empty store before the first exchange
   std::vector<GoldenExchange> exchanges;
 };
 
-// Throws std::runtime_error with the place of what is wrong.
+// Throws std::runtime_error with the location of the error.
 GoldenFile read_golden(const std::filesystem::path& path);
 std::string to_text(const GoldenFile& file);
 
-// "=> 200" of an answer as it is stored: its first number.
+// "=> 200" of a response as it is stored: its first number.
 int status_of(const std::string& answer);
 
 }  // namespace kvstore::test

@@ -1,9 +1,8 @@
-// Goal: every route answers what is recorded in golden/*.http, asked of a follower and asked of the
-// leader, and every operation and status of the API's description is recorded there.
-// Method: all files are played to a cluster of three nodes, once through a follower and once, on
-// another cluster, through the leader; status, headers and bodies are compared as text, after what
-// differs from run to run (ports, terms, masked members) got names.  With KVS_REWRITE=1 in the
-// environment the answers are recorded instead; read the difference before committing it.
+// Goal: every route returns the response recorded in golden/*.http, and the files cover every
+// operation and status of the OpenAPI description.
+// Method: replay all files through a follower of a three-node cluster, and through the leader of
+// another. Replace ports, terms and masked members with placeholders, then compare as text. With
+// KVS_REWRITE=1 the responses are recorded instead; review the diff before committing.
 #include "surface/golden.hpp"
 
 #include <algorithm>
@@ -45,7 +44,7 @@ std::string replace_all(std::string text, const std::string& what, const std::st
   return text;
 }
 
-// What is the same for every answer, or says how it travelled.
+// Constant and transport-level headers are not recorded.
 bool is_recorded(const std::string& header) {
   static const std::set<std::string> kNot = {"Date",
                                              "Content-Length",
@@ -58,7 +57,7 @@ bool is_recorded(const std::string& header) {
 }
 
 const std::regex kNodeId(R"("id":"[0-9a-f]{16}")");
-// Signs of life of a watch come when they come.
+// Watch heartbeats arrive at unpredictable times.
 const std::regex kAlive(": alive\nid: \\d+\n\n");
 const std::regex kProgressEvent("event: progress\nid: \\d+\ndata: [^\n]*\n\n");
 const std::regex kProgressLine(R"(\{"type":"progress","revision":\d+\}\n)");
@@ -82,7 +81,7 @@ class Player {
       CAPTURE(exchange.where);
       CAPTURE(exchange.method);
       CAPTURE(exchange.target);
-      // What was written before is there, also for what this node serves by itself.
+      // Make earlier writes visible to requests that this node serves locally.
       http("GET", "/api/v1/kv?count_only=true");
       const std::string answer = send(exchange);
       if (record) {
@@ -100,7 +99,7 @@ class Player {
     return answer;
   }
 
-  // An empty store at this very revision: puts that each take one, and a delete.
+  // Empties the store at exactly this revision, using puts and one delete.
   void empty_store(uint64_t revision) {
     const auto now = json::parse(http("GET", "/api/v1/kv?count_only=true").body);
     uint64_t at = now["revision"];
@@ -152,7 +151,7 @@ class Player {
                       std::string body) const {
     std::string out = std::to_string(static_cast<int>(response.getStatus())) + "\n";
     for (const auto& [name, value] : response) {
-      // An answer without a body says how long it would be.
+      // A response without a body says how long it would be.
       if (!is_recorded(name) && !(exchange.method == "HEAD" && name == "Content-Length")) continue;
       out += name + ": ";
       if (std::count(exchange.masked.begin(), exchange.masked.end(), name) != 0) {
@@ -201,7 +200,7 @@ class Player {
 void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
   Cluster cluster(asked == Asked::kLeader ? "golden-leader" : "golden-follower");
   for (int i = 0; i < 3; ++i) {
-    // A loaded machine must not change the leader: the recorded answers name it.
+    // A loaded machine must not change the leader: the recorded responses name it.
     cluster.make_node().set("raft.election_timeout_ms=3000");
   }
   cluster.boot();
@@ -221,9 +220,9 @@ void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
   CHECK(cluster.leader().name() == "node1");
 }
 
-// ---- what the files have to hold
+// ---- coverage of the API
 
-// Statuses that answer a fault, a load or a slow client, not a request; brought about by
+// Statuses caused by a fault, load or a slow client. They are covered by
 // tests/conformance/api/error_table_test.cpp over HTTP and by tests/cluster/faults.
 const std::set<std::string> kOfTrouble = {"408", "429", "500", "503", "504", "507"};
 
@@ -248,7 +247,7 @@ void note(const GoldenExchange& exchange, const json& paths, Recorded* recorded)
   }
 }
 
-// What is shown by another test, which has to exist.
+// Records statuses covered by another test, which must exist.
 void note_elsewhere(const GoldenFile& file, Recorded* recorded) {
   static const std::regex kLine("elsewhere (\\S+ \\S+) (\\d+) (\\S+): ([^\n]+)");
   for (std::sregex_iterator it(file.head.begin(), file.head.end(), kLine), end; it != end; ++it) {

@@ -68,7 +68,7 @@ TEST_CASE("metrics-are-documented") {
     const std::regex size(R"(kvstore_storage_bytes\{part="log"\} [1-9])");
     return std::regex_search(cluster[0].http("GET", "/metrics").body, size);
   });
-  // What the leader knows of its peers, by their names.
+  // The leader's per-peer metrics are labelled by name.
   const std::string text = cluster.leader().http("GET", "/metrics").body;
   CHECK(contains(text, R"(node_id="node)"));
   cluster.wait_until("the leader shows both peers", [&] {

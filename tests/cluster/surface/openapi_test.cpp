@@ -1,8 +1,8 @@
-// Goal: the server does what its description says: what the description allows is answered with a
-// documented status and form, what it does not allow is refused with the error's form.
+// Goal: the server matches its OpenAPI description. Valid requests get a documented status and
+// schema, and invalid ones get a well-formed error.
 // Method: requests are made from the document, for every operation: every value of every parameter
 // alone, wrong values, parameters given twice or of other operations, bodies with a field wrong,
-// missing or too many, and other methods.  A node that is alone answers them.
+// missing or too many, and other methods.  A single node answers them.
 #include <algorithm>
 #include <cctype>
 #include <set>
@@ -35,7 +35,7 @@ std::string as_text(const json& example) {
   return example.is_string() ? example.get<std::string>() : example.dump();
 }
 
-// Waits of a request that says nothing else are short.
+// Keeps waits short by default.
 constexpr const char* kShort = "timeout=1s";
 
 struct Operation {
@@ -43,7 +43,7 @@ struct Operation {
   json operation;
   std::vector<json> parameters;  // resolved
 
-  // What a request carries besides the parameter that it tries.
+  // Returns the rest of a request, without the parameter under test.
   std::string base(const std::string& tried) const {
     std::string query = tried == "timeout" ? "" : kShort;
     const std::string own = operation.value("x-kvstore-base", "");
@@ -178,7 +178,8 @@ class Fuzz {
     const json& schema = schemas_.resolve(parameter["schema"]);
     std::string rest = op.base(name);
     if (!rest.empty()) rest.insert(0, "&");
-    // What has to stand beside it: its own word, or the operation's for what every operation takes.
+    // Required companion parameters are listed on the parameter, or on the operation for common
+    // parameters.
     const json& says = name == "timeout" || name == "forward" ? op.operation : parameter;
     if (says.contains("x-kvstore-with")) rest += "&" + says["x-kvstore-with"].get<std::string>();
     if (!parameter.value("x-kvstore-no-example", false)) {
@@ -249,7 +250,7 @@ class Fuzz {
     }
   }
 
-  // Routes end at the first open part of a path: what follows is the handler's business.
+  // Routing stops at the first path parameter. The handler interprets the rest.
   bool is_routed(const std::string& path, const std::string& method) const {
     const std::string head = path.substr(0, path.find('{'));
     for (const auto& [other, item] : schemas_.document()["paths"].items()) {

@@ -1,5 +1,6 @@
-// Goal: reads that a client asks for by name are answered, or refused with the reason, by real
-// nodes. Method: leases are on; a follower is asked with and without its leader.
+// Goal: reads with an explicit consistency level are answered, or refused with the reason, by real
+// nodes.
+// Method: leases are on; a follower is asked with and without its leader.
 #include <doctest/doctest.h>
 
 #include "support/cluster.hpp"

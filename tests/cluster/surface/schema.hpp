@@ -12,7 +12,7 @@ class Schemas {
   explicit Schemas(nlohmann::json document) : document_(std::move(document)) {}
   const nlohmann::json& document() const { return document_; }
 
-  // What a {"$ref": "#/..."} stands for; anything else stands for itself.
+  // Resolves a {"$ref": "#/..."}. Any other node is returned unchanged.
   const nlohmann::json& resolve(const nlohmann::json& node) const;
   // Where the value does not fit and why; empty when it fits.
   std::string mismatch(const nlohmann::json& schema, const nlohmann::json& value,

@@ -1,6 +1,6 @@
-// Goal: a list of very many keys is one stream of one revision that takes the server no memory.
+// Goal: a list of very many keys is one stream of one revision in bounded server memory.
 // Method: many keys are written, then streamed through a follower while others overwrite them; the
-// server's memory is looked at all the while.  KVS_STREAM_KEYS sets how many.
+// server's memory is monitored.  KVS_STREAM_KEYS sets how many.
 #include <cstdlib>
 #include <fstream>
 
@@ -69,7 +69,7 @@ TEST_CASE("a-long-list-is-a-stream") {
       ordered = ordered && item.key == key_of(reverse ? keys - 1 - seen : seen) &&
                 item.value.size() == 100;
       if (++seen % 10'000 == 0) most = std::max(most, own_bytes(node));
-      // What is written meanwhile is not of this revision.
+      // Concurrent writes are not part of the streamed revision.
       if (seen == 1'000) cluster.put("stream/00000000", "changed");
       return true;
     });
