@@ -121,7 +121,7 @@ TEST_CASE("many conditions are carried out, a bounded number at a time") {
   CHECK(f.engine.txn_calls() == 300);
 }
 
-TEST_CASE("an outcome that is not known is that of its own operations") {
+TEST_CASE("an unknown outcome affects only the operations of its transaction") {
   ApiFixture f;
   f.engine.script(failure(KVS_E_TIMEOUT, KVS_COMMITTED_UNKNOWN));
   f.engine.script(by_store());
@@ -136,7 +136,7 @@ TEST_CASE("an outcome that is not known is that of its own operations") {
   CHECK(results[2]["status"] == 200);
 }
 
-TEST_CASE("a call that is refused is that of its own operations") {
+TEST_CASE("a rejected call affects only its own operations") {
   ApiFixture f;
   Scripted busy;
   busy.at_once = KVS_E_BUSY;
@@ -150,7 +150,7 @@ TEST_CASE("a call that is refused is that of its own operations") {
   CHECK(results[1]["status"] == 200);
 }
 
-TEST_CASE("what one operation is refused for is no fault of its neighbours") {
+TEST_CASE("one rejected operation does not fail the others") {
   ApiFixture f;
   f.engine.script(failure(KVS_E_NO_SPACE));  // the transaction of all three
   f.engine.script(failure(KVS_E_NO_SPACE));  // then one by one
@@ -179,7 +179,7 @@ TEST_CASE("a read that fails leaves the writes as they are") {
   }
 }
 
-TEST_CASE("what has not begun when the time is over is not done") {
+TEST_CASE("operations not started by the deadline are not applied") {
   ApiFixture f;
   f.engine.hold();
   HttpClient client(f.port);
@@ -200,7 +200,7 @@ TEST_CASE("what has not begun when the time is over is not done") {
   CHECK(f.engine.txn_calls() == 1);
 }
 
-TEST_CASE("an answer is bounded: values beyond are left out with their size") {
+TEST_CASE("values beyond the response limit are replaced by their size") {
   ApiFixture f;
   std::string gets;
   for (int i = 0; i < 5; ++i) {

@@ -105,7 +105,7 @@ TEST_CASE("removing a node") {
   CHECK(calls_of(f, "cluster.remove") == 2);
 }
 
-TEST_CASE("handing leadership over") {
+TEST_CASE("transferring leadership") {
   ApiFixture f;
   f.engine.set_control("cluster.transfer", answer_with(R"({"node_id":"node2"})"));
   CHECK(f.fetch("POST", "/api/v1/cluster/leader", R"({"node_id":"node2"})", kJson).status == 200);
@@ -164,7 +164,7 @@ TEST_CASE("readyz: verbose, exclude and one path per check") {
   CHECK(f.fetch("GET", "/api/v1/readyz/nothing").status == 404);
 }
 
-TEST_CASE("readyz?sync waits until the node has caught up") {
+TEST_CASE("readyz with sync waits until the node has caught up") {
   ApiFixture f;
   f.engine.set_control("health", answer_with(R"({"status":"ok","checks":{}})"));
   CHECK(f.fetch("GET", "/readyz?sync").status == 200);
@@ -221,7 +221,7 @@ TEST_CASE("metrics are Prometheus text") {
   }
 }
 
-TEST_CASE("administrative requests are limited apart from data") {
+TEST_CASE("administrative and data requests have separate limits") {
   ApiFixture f(R"({"max_waiting_requests": 2})");
   f.engine.hold();
   HttpClient a(f.port), b(f.port);

@@ -1,4 +1,4 @@
-// Goal: every outcome of the engine becomes exactly one answer with the right status and shape.
+// Goal: every outcome of the engine becomes exactly one response with the right status and shape.
 // Method: the scripted engine gives each status, at once and by completion, to writes and reads.
 #include <nlohmann/json.hpp>
 
@@ -66,7 +66,7 @@ TEST_CASE("every status, refused at once") {
     f.engine.script(refused);
     check_error(client.request("GET", "/api/v1/kv/k"), row);
   }
-  // Nothing was taken, so nothing is left to complete (but for the plugin's own question).
+  // No call was accepted, so only the plugin's own request can be pending.
   ApiFixture::eventually([&] { return f.engine.held() == 0; });
 }
 
@@ -101,7 +101,7 @@ TEST_CASE("a timeout after the write was proposed is unknown, whatever its statu
   CHECK(error["retryable"] == false);
 }
 
-TEST_CASE("a write whose answer cannot be made is not called undone") {
+TEST_CASE("a write is not reported as unapplied when building its response fails") {
   ApiFixture f;
   Scripted done;  // without the results that belong to it
   done.committed = KVS_COMMITTED_YES;
@@ -117,7 +117,7 @@ TEST_CASE("a write whose answer cannot be made is not called undone") {
   CHECK(error["retryable"] == false);
 }
 
-TEST_CASE("a control call whose answer cannot be made is not called undone") {
+TEST_CASE("a control call is not reported as unapplied when building its response fails") {
   ApiFixture f;
   Scripted done;
   done.json = R"({"state": 5})";  // which is text
@@ -133,7 +133,7 @@ TEST_CASE("a control call whose answer cannot be made is not called undone") {
   CHECK(add() == "unknown");
 }
 
-TEST_CASE("forward=false goes down as a flag, and 421 names the leader") {
+TEST_CASE("forward=false reaches the engine as a flag, and 421 names the leader") {
   ApiFixture f;
   Scripted elsewhere;
   elsewhere.status = KVS_E_NOT_LEADER;
@@ -150,7 +150,7 @@ TEST_CASE("forward=false goes down as a flag, and 421 names the leader") {
   CHECK(f.engine.last_call().flags == 0);
 }
 
-TEST_CASE("timeout= becomes a deadline; without it the engine's own holds") {
+TEST_CASE("timeout= sets the deadline, otherwise the engine's default applies") {
   ApiFixture f;
   f.fetch("PUT", "/api/v1/kv/k", "v");
   CHECK(f.engine.last_call().deadline_ns == 0);
@@ -162,7 +162,7 @@ TEST_CASE("timeout= becomes a deadline; without it the engine's own holds") {
   CHECK(f.fetch("PUT", "/api/v1/kv/k?timeout=soon", "v").status == 400);
 }
 
-TEST_CASE("timeout= counts also where a route has a default of its own") {
+TEST_CASE("timeout= overrides the default of a route") {
   ApiFixture f;
   Scripted behind;
   behind.status = KVS_E_TIMEOUT;
@@ -224,7 +224,7 @@ TEST_CASE("a request for another cluster is not carried out") {
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v", right).status == 200);
 }
 
-TEST_CASE("a node that belongs to no cluster carries no request out for one") {
+TEST_CASE("a node without a cluster rejects requests that name one") {
   ApiFixture f("{}", false);
   Scripted status;
   status.json = R"({"cluster_id":"","node":{"node_id":"node-x"},"term":0})";
@@ -236,7 +236,7 @@ TEST_CASE("a node that belongs to no cluster carries no request out for one") {
   CHECK(refused.headers.count("x-kvstore-cluster") == 0);
   CHECK(json::parse(refused.body)["error"]["retryable"] == true);
   CHECK(f.engine.data_calls() == 0);
-  // It still says how it is.
+  // It still reports its health.
   CHECK(f.fetch("GET", "/livez", "", wanted).status == 200);
   CHECK(f.fetch("GET", "/api/v1/cluster/status", "", wanted).status == 200);
   // Soon after it has joined it serves.
@@ -245,10 +245,10 @@ TEST_CASE("a node that belongs to no cluster carries no request out for one") {
   ApiFixture::eventually([&] { return f.fetch("PUT", "/api/v1/kv/k", "v", wanted).status == 200; });
 }
 
-TEST_CASE("answers carry revision, term and node, and are counted") {
+TEST_CASE("responses carry revision, term and node, and are counted") {
   ApiFixture f;
   f.fetch("PUT", "/api/v1/kv/k", "v");
-  // The node's name is asked for by the first answer and known soon after.
+  // The node's name is asked for by the first response and known soon after.
   ApiFixture::eventually(
       [&] { return f.fetch("GET", "/livez").header("x-kvstore-node") == "node-x"; });
   const Answer answer = f.fetch("GET", "/api/v1/kv/k");

@@ -52,7 +52,7 @@ TEST_CASE("a range that fits is one transaction") {
   CHECK(parsed(f.fetch("DELETE", "/api/v1/kv?all=true"))["deleted"] == 1);
 }
 
-TEST_CASE("a larger one is deleted piece by piece") {
+TEST_CASE("a larger range is deleted in chunks") {
   ApiFixture f;
   fill(f, "p/", 20'001);
   const json answer = parsed(f.fetch("DELETE", "/api/v1/kv?prefix=p%2F"));
@@ -73,7 +73,7 @@ TEST_CASE("a limit is one transaction, and says whether there may be more") {
   CHECK(f.engine.txn_calls() == 2);
 }
 
-TEST_CASE("a piece of too many bytes shrinks") {
+TEST_CASE("a chunk that exceeds the byte limit shrinks") {
   ApiFixture f;
   fill(f, "p/", 3000);
   f.engine.script(failure(KVS_E_INVALID));
@@ -81,7 +81,7 @@ TEST_CASE("a piece of too many bytes shrinks") {
   CHECK(answer["deleted"] == 3000);
   CHECK(answer["transactions"] == 3);  // 10,000 was refused; 1,250 at a time
   CHECK(f.engine.txn_calls() == 4);
-  // What is refused for another reason is refused in the end.
+  // A delete rejected for another reason eventually fails.
   fill(f, "p/", 1);
   for (int i = 0; i < 10; ++i) f.engine.script(failure(KVS_E_INVALID));
   CHECK(f.fetch("DELETE", "/api/v1/kv?prefix=p%2F").status == 400);
@@ -100,7 +100,7 @@ TEST_CASE("atomic=true is all or nothing") {
   CHECK(parsed(answer)["transactions"] == 1);
 }
 
-TEST_CASE("an end before the last key says how many are gone and that a repetition goes on") {
+TEST_CASE("an interrupted delete reports its count and that a retry will continue") {
   ApiFixture f;
   fill(f, "p/", 25'000);
   f.engine.script(by_store());
@@ -126,7 +126,7 @@ TEST_CASE("an end before the last key says how many are gone and that a repetiti
   CHECK(parsed(answer)["error"]["committed"] == "unknown");
 }
 
-TEST_CASE("the deadline ends it between pieces") {
+TEST_CASE("the deadline stops a delete between chunks") {
   ApiFixture f;
   fill(f, "p/", 10'001);
   f.engine.hold();

@@ -102,7 +102,7 @@ Scripted failure(kvs_status status, uint32_t committed = KVS_COMMITTED_NO) {
   return answer;
 }
 
-// One answer for each way to an error.
+// Produces one response for each error path.
 class Producers {
  public:
   Producers() {
@@ -147,7 +147,7 @@ class Producers {
     answers.push_back(f_.fetch("DELETE", "/api/v1/kv?prefix=p"));
   }
 
-  // What core/node answers with these codes.
+  // Errors that the verbs of core/node return.
   void add_verbs() {
     const std::pair<const char*, kvs_status> rows[] = {
         {"invalid_argument", KVS_E_INVALID},  {"future_revision", KVS_E_INVALID},
@@ -239,7 +239,7 @@ TEST_CASE("every row of the table, over HTTP") {
     CAPTURE(code);
     REQUIRE(table.count(code) == 1);
     seen[code].insert(answer.status);
-    // What may have been done is never simply repeated.
+    // A request that may have been applied is not blindly retryable.
     CHECK(error["retryable"] == (table.at(code).retryable && answer.status != 504));
     CHECK((error["committed"] == "unknown") == (answer.status == 504 || code == "request_too_old"));
     CHECK((answer.headers.count("retry-after") == 1) ==

@@ -182,7 +182,7 @@ class ApiFixture {
     return conformance::fetch(port, method, target, body, headers);
   }
 
-  // Waits for something that another thread brings about; fails the test after a long while.
+  // Waits for another thread to make the condition true. Fails the test after a long timeout.
   template <typename Condition>
   static void eventually(Condition&& condition) {
     for (int i = 0; i < 20000; ++i) {

@@ -1,6 +1,6 @@
-// Goal: no crowd of clients, however they behave, keeps others from being answered, takes memory
-// without bound or leaves something behind.  Method: hundreds to thousands of real connections that
-// are idle, slow, deaf, broken or noisy, with small pools, and health asked meanwhile.
+// Goal: misbehaving clients cannot block others, use unbounded memory or leak resources.
+// Method: open up to thousands of connections that are idle, slow, not reading, broken or noisy.
+// Use small pools and check health meanwhile.
 #include <algorithm>
 #include <atomic>
 #include <fstream>
@@ -52,7 +52,7 @@ void check_serves(const ApiFixture& f) {
   CHECK(f.fetch("GET", "/metrics").status == 200);
 }
 
-// Sends one more byte to every client again and again, until it goes.
+// Sends one more byte to every client repeatedly, until destroyed.
 class Trickle {
  public:
   Trickle(Clients* clients, char byte)
@@ -77,7 +77,7 @@ void check_ended(Clients* clients, std::initializer_list<int> statuses) {
     const Answer answer = client->receive();
     CAPTURE(answer.status);
     CHECK(std::find(statuses.begin(), statuses.end(), answer.status) != statuses.end());
-    client->shut_sending();  // the server waits for it, so that nobody loses the answer
+    client->shut_sending();  // the server waits for it, so that no client loses the response
     CHECK(client->closed());
   }
 }
@@ -101,7 +101,7 @@ TEST_CASE("2,000 idle connections cost no threads and little memory") {
     CHECK(f.fetch("PUT", "/api/v1/kv/k", "v").status == 200);
     CHECK(f.fetch("GET", "/api/v1/kv/k?raw=1").body == "v");
   }
-  // What threads have touched of their stacks, and two descriptors' worth of bookkeeping each.
+  // Allow for touched stack pages, and two descriptors' worth of bookkeeping each.
   const size_t grown = resident_bytes() - std::min(before, resident_bytes());
   MESSAGE(count << " connections took " << (grown >> 20) << " MiB");
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
@@ -166,7 +166,7 @@ TEST_CASE("hundreds of uploads that stop halfway take no thread from others") {
   for (auto& client : uploads) CHECK(client->exchange(rest).status == 200);
 }
 
-TEST_CASE("slow bodies that nobody wants, behind requests that nothing limits") {
+TEST_CASE("slow unexpected bodies on routes without a concurrency limit") {
   ApiFixture f(kSmallPool);
   Clients slow =
       connect(f, 300, "GET /livez HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n");
@@ -176,7 +176,7 @@ TEST_CASE("slow bodies that nobody wants, behind requests that nothing limits") 
   }
 }
 
-TEST_CASE("clients that read nothing of large answers") {
+TEST_CASE("clients that do not read large responses") {
   ApiFixture f(
       R"({"max_data_requests": 14, "send_timeout_ms": 1000, "min_bytes_per_second": 4000000})");
   f.engine.put("big", std::string(32 << 20, 'x'));
@@ -191,7 +191,7 @@ TEST_CASE("clients that read nothing of large answers") {
   CHECK(f.fetch("GET", "/api/v1/kv/big?raw=1").body.size() == 32u << 20);
 }
 
-TEST_CASE("clients that read nothing of many small answers") {
+TEST_CASE("clients that do not read many small responses") {
   ApiFixture f(kSmallPool);
   std::string many;
   for (int i = 0; i < 2000; ++i) many += "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n";
@@ -223,7 +223,7 @@ TEST_CASE("a client whose request has come is served, not closed for a new one")
   }
 }
 
-TEST_CASE("empty lines are no requests") {
+TEST_CASE("empty lines are not requests") {
   ApiFixture f(R"({"max_connections": 512})");
   Clients crowd = connect(f, 300, "\r\n\r\n");
   for (int round = 0; round < 5; ++round) {
@@ -295,7 +295,7 @@ TEST_CASE("resets and half-closed connections at every stage") {
       [&] { return f.engine.open_readers() == 0 && f.engine.open_uploads() == 0; });
 }
 
-TEST_CASE("garbage behind a request is refused and ends the connection") {
+TEST_CASE("garbage after a request is refused and ends the connection") {
   ApiFixture f;
   std::mt19937 random(7);
   for (int i = 0; i < 300; ++i) {
@@ -376,7 +376,8 @@ TEST_CASE("chunk extensions, trailers and a chunk of any announced size") {
             .status == 200);
   CHECK(f.engine.value_of("k") == "abcdef");
   CHECK(client.request("GET", "/livez").status == 200);
-  // Announced in one chunk, refused when it has come; nothing of its size is taken up front.
+  // The body is announced as one chunk and rejected as it arrives. The announced size is not
+  // preallocated.
   for (const char* size : {"7fffffffffffffff", "ffffffffffffffff"}) {
     HttpClient huge(f.port);
     huge.send(chunked + size + "\r\n");
@@ -388,7 +389,7 @@ TEST_CASE("chunk extensions, trailers and a chunk of any announced size") {
   const std::string one_more(3'000'001, 'x');
   CHECK(HttpClient(f.port).exchange(chunked + "2dc6c1\r\n" + one_more + "\r\n0\r\n\r\n").status ==
         413);
-  // The answer may be there before the handler is gone.
+  // The response may be there before the handler is gone.
   ApiFixture::eventually([&] { return f.engine.open_uploads() == 0; });
 }
 

@@ -73,7 +73,7 @@ Answer HttpClient::receive_head() {
   return answer;
 }
 
-// False at the end of the answer.
+// False at the end of the response.
 bool HttpClient::next_chunk(std::string* out) {
   size_t eol = 0;
   while ((eol = buffer_.find("\r\n")) == std::string::npos) {
@@ -160,7 +160,7 @@ Answer HttpClient::request(std::string_view method, std::string_view target, std
 }
 
 Answer HttpClient::exchange(std::string_view text, bool head_only) {
-  // A server may refuse before it has read everything: its answer is there all the same.
+  // A server may refuse before it has read everything: its response is there anyway.
   static_cast<void>(send(text));
   return receive(head_only);
 }

@@ -9,7 +9,7 @@
 namespace kvstore::conformance {
 
 struct Answer {
-  int status = 0;                              // 0: the connection ended before an answer
+  int status = 0;                              // 0: the connection ended before a response
   std::map<std::string, std::string> headers;  // names in lower case
   std::string body;
   bool complete = false;  // the body is as long as was said
@@ -28,19 +28,19 @@ class HttpClient {
   HttpClient& operator=(const HttpClient&) = delete;
 
   bool send(std::string_view bytes);  // false when the server closed
-  // head_only: the answer to a HEAD request.
+  // head_only: the response to a HEAD request.
   Answer receive(bool head_only = false);
-  // The head alone, of an answer that goes on; then its chunks, or what comes before the connection
-  // ends, until `text` ends with `end`.  What has come otherwise.
+  // receive_head() reads only the head of a streamed response. receive_until() then reads the body
+  // until it ends with `end` or the connection closes, and returns what it read.
   Answer receive_head();
   std::string receive_until(std::string_view end);
-  // Everything up to the end of the answer.
+  // Everything up to the end of the response.
   std::string receive_rest();
-  // Sends a whole request, Host and Content-Length added, and receives the answer.
-  // headers: each "Name: value\r\n".
+  // Sends a whole request, Host and Content-Length added, and receives the response. headers: each
+  // "Name: value\r\n".
   Answer request(std::string_view method, std::string_view target, std::string_view body = {},
                  std::string_view headers = {});
-  // Sends the bytes and receives the answer.
+  // Sends the bytes and receives the response.
   Answer exchange(std::string_view text, bool head_only = false);
   // True when the server has closed and nothing more comes.
   bool closed();
@@ -60,8 +60,8 @@ class HttpClient {
 std::string request_text(std::string_view method, std::string_view target, std::string_view body,
                          std::string_view headers);
 
-// One request on a connection of its own, opened when the request is ready: a server does not wait
-// for long.
+// One request on its own connection, opened when the request is ready: a server does not wait for
+// long.
 Answer fetch(uint16_t port, std::string_view method, std::string_view target,
              std::string_view body = {}, std::string_view headers = {});
 

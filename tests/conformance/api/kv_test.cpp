@@ -1,4 +1,4 @@
-// Goal: single keys over HTTP behave as data-model.md says.
+// Goal: single keys over HTTP behave as docs/data-model.md says.
 // Method: requests against the scripted engine's store, headers and bodies compared exactly.
 #include <array>
 
@@ -50,7 +50,7 @@ TEST_CASE("PUT and GET as JSON, with revisions and versions") {
                                 {"version", 2}}));
 }
 
-TEST_CASE("raw bodies and raw answers") {
+TEST_CASE("raw bodies and raw responses") {
   ApiFixture f;
   const std::string bytes("\0\xff raw \r\n", 9);
   CHECK(f.fetch("PUT", "/api/v1/kv/k", bytes).status == 200);
@@ -80,7 +80,7 @@ TEST_CASE("HEAD has the fields of GET and no body") {
   CHECK(head.status == 200);
   CHECK(head.header("content-length") == "5");
   CHECK(head.header("etag") == "\"2\"");
-  // The next answer begins where it should: nothing was sent behind the header.
+  // No body follows the header, so the next response parses correctly.
   CHECK(client.request("GET", "/api/v1/kv/k?raw=true").body == "value");
   CHECK(client.request("HEAD", "/api/v1/kv/none").status == 404);
 }
@@ -145,7 +145,7 @@ TEST_CASE("conditional writes: 412 with the current ETag, or the write") {
   CHECK(!f.engine.has("k"));
 }
 
-TEST_CASE("Idempotency-Key goes down with writes, of every size") {
+TEST_CASE("Idempotency-Key reaches the engine for writes of every size") {
   ApiFixture f;
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v").headers.count("idempotency-replayed") == 0);
   CHECK(f.engine.last_request_id() == "");
@@ -156,7 +156,7 @@ TEST_CASE("Idempotency-Key goes down with writes, of every size") {
   f.fetch("POST", "/api/v1/txn", R"({"then": [{"op": "delete", "key": "k"}]})",
           std::string(kJson) + "Idempotency-Key: of-txn\r\n");
   CHECK(f.engine.last_request_id() == "of-txn");
-  // The plan of an upload moves while the body comes; a short id lies inside of it.
+  // The upload plan is moved while the body arrives, and a short id is stored inline in it.
   for (const size_t bytes : {size_t{3} << 20, (size_t{1} << 20) + 1}) {
     const Answer large =
         f.fetch("PUT", "/api/v1/kv/k", std::string(bytes, 'x'), "Idempotency-Key: short\r\n");
@@ -165,7 +165,7 @@ TEST_CASE("Idempotency-Key goes down with writes, of every size") {
   }
 }
 
-TEST_CASE("a replayed answer says so, also when it is 412 or was too large to be kept") {
+TEST_CASE("a replayed response is marked, even if it is 412 or was too large to keep") {
   ApiFixture f;
   f.engine.put("k", "old");
   Scripted again;
@@ -187,7 +187,7 @@ TEST_CASE("a replayed answer says so, also when it is 412 or was too large to be
   CHECK(answer.header("idempotency-shortened") == "true");
 }
 
-TEST_CASE("under an id: 422 for another request, and an unknown outcome may be tried again") {
+TEST_CASE("reusing an id for another request is 422, and an unknown outcome is retryable") {
   ApiFixture f;
   Scripted mismatch;
   mismatch.status = KVS_E_CONFLICT;
@@ -209,7 +209,7 @@ TEST_CASE("under an id: 422 for another request, and an unknown outcome may be t
   }
 }
 
-TEST_CASE("Idempotency-Revision goes down, and 410 says that a repetition came too late") {
+TEST_CASE("Idempotency-Revision reaches the engine, and a late retry gets 410") {
   ApiFixture f;
   const std::string id = "Idempotency-Key: x\r\n";
   f.fetch("PUT", "/api/v1/kv/k", "v", id);
@@ -297,7 +297,7 @@ TEST_CASE("consistency and its parameters reach the engine or are refused") {
   }
 }
 
-TEST_CASE("an old revision is asked for, refused when it is gone or not there yet") {
+TEST_CASE("old revisions are readable, compacted and future ones are rejected") {
   ApiFixture f;
   f.engine.put("k", "v");
   for (const char* path : {"/api/v1/kv/k?revision=2", "/api/v1/kv?revision=2"}) {

@@ -1,4 +1,5 @@
-// Goal: values up to 64 MiB go up and down in pieces, byte for byte, and no byte more is taken.
+// Goal: values up to 64 MiB are uploaded and downloaded intact in chunks, and larger ones are
+// rejected.
 // Method: raw, chunked and JSON bodies around the limits; the engine checks sizes and order.
 #include <nlohmann/json.hpp>
 
@@ -92,8 +93,8 @@ TEST_CASE("sizes around one part, raw, chunked and JSON") {
   }
 }
 
-// What an Idempotency-Key stands for includes whether the value was uploaded.
-TEST_CASE("a value of exactly 1 MiB is never uploaded, however its body is cut") {
+// The request identity behind an Idempotency-Key includes whether the value was uploaded.
+TEST_CASE("a value of exactly 1 MiB is never uploaded, however its body is split") {
   ApiFixture f;
   const std::string value = pattern(kMiB);
   const std::string body = chunked(value, kMiB);
@@ -182,7 +183,7 @@ TEST_CASE("a lower limit holds for small bodies too") {
   CHECK(put_chunked(f, "0123456789a", 3).status == 413);
 }
 
-TEST_CASE("a large JSON body is judged like a small one") {
+TEST_CASE("a large JSON body is validated like a small one") {
   ApiFixture f;
   const std::string big = base64(pattern(3 * kMiB));
   const auto put = [&](const std::string& document) {
@@ -196,7 +197,7 @@ TEST_CASE("a large JSON body is judged like a small one") {
   CHECK(put("{\"value\":\"" + big + "!\"}").find("base64") != std::string::npos);
   CHECK(put("{\"value\":\"" + big + "\"} x").find("after the end") != std::string::npos);
   CHECK(put("{\"value\":\"" + big + "\", \"key\" : \"k\" }") == "");
-  // Much text around a small value is no large value.
+  // A small value in a large JSON body is still a small value.
   CHECK(put("{\"value\":\"YQ==\"" + std::string(2 * kMiB, ' ') + "}") == "");
   CHECK(f.engine.value_of("k") == "a");
 }
@@ -226,7 +227,7 @@ TEST_CASE("a slow engine holds the client back: memory stays bounded") {
               std::to_string(kLimit) + "\r\n\r\n");
   std::thread sender([&] { client.send(value); });
   ApiFixture::eventually([&] { return f.engine.held() == 1; });
-  // One part is under way; the next one is not offered before it is done.
+  // One part is in progress; the next one is not offered before it is done.
   CHECK(f.engine.upload_bytes() == kMiB);
   f.engine.release();
   sender.join();
@@ -234,7 +235,7 @@ TEST_CASE("a slow engine holds the client back: memory stays bounded") {
   CHECK(same(f.engine.value_of("k"), value));
 }
 
-TEST_CASE("a client that goes away in the middle of an upload leaves nothing") {
+TEST_CASE("a disconnect during an upload leaks nothing") {
   ApiFixture f;
   {
     const std::string part = pattern(3 * kMiB);
@@ -248,7 +249,7 @@ TEST_CASE("a client that goes away in the middle of an upload leaves nothing") {
   CHECK(f.engine.txn_calls() == 0);
 }
 
-TEST_CASE("a client that goes away in the middle of a download frees the reader") {
+TEST_CASE("a disconnect during a download frees the reader") {
   ApiFixture f;
   f.engine.put("k", pattern(kLimit));
   {

@@ -1,6 +1,6 @@
 // Goal: leases and TTLs over HTTP: requests become verbs or operations with the right times,
-// answers and errors pass back, and what is malformed reaches nobody. Method: scripted verbs, and a
-// scripted store that keeps what a put asked for.
+// responses and errors pass back, and malformed requests never reach the engine.
+// Method: scripted verbs, and a scripted store that keeps what a put asked for.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"
@@ -90,7 +90,7 @@ TEST_CASE("granting a lease") {
   CHECK(json::parse(answer.body)["error"]["code"] == "lease_exists");
 }
 
-TEST_CASE("keeping alive, looking at and revoking a lease") {
+TEST_CASE("renewing, inspecting and revoking a lease") {
   ApiFixture f;
   f.engine.set_control("lease.keepalive", answer_with(R"({"id":7,"ttl_ms":10000})"));
   f.engine.set_control("lease.get", answer_with(R"({"id":7,"keys":[{"key":"a"}]})"));
@@ -114,7 +114,7 @@ TEST_CASE("keeping alive, looking at and revoking a lease") {
   CHECK(json::parse(answer.body)["error"]["code"] == "lease_not_found");
 }
 
-TEST_CASE("malformed requests for leases name what is wrong and reach nobody") {
+TEST_CASE("malformed lease requests get a specific error and never reach the engine") {
   ApiFixture f;
   struct Row {
     const char *method, *target, *body;

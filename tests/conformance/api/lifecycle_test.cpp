@@ -67,7 +67,7 @@ TEST_CASE("unknown-interface-is-null, also with trailing garbage") {
   CHECK(manifest_under_test().get_interface("kvstore.api/") == nullptr);
 }
 
-TEST_CASE("the very first answer names the node") {
+TEST_CASE("the very first response names the node") {
   ApiFixture f;
   CHECK(f.fetch("GET", "/livez").header("x-kvstore-node") == "node-x");
 }
@@ -191,14 +191,14 @@ TEST_CASE("stop with 100 pending: the drained engine's completions reach every c
   }
 }
 
-TEST_CASE("stop while completions are owed: clients are answered, late completions do no harm") {
+TEST_CASE("stop while completions are pending: clients are answered, late completions do no harm") {
   ApiFixture f;
   f.engine.hold();
   HttpClient put(f.port), get(f.port);
   put.send("PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv");
   get.send("GET /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
   ApiFixture::eventually([&] { return f.engine.data_calls() == 2; });
-  // Not drained: the answers come from stop(), the completions a little later.
+  // Not drained: the responses come from stop(), the completions a little later.
   std::thread late([&] {
     CHECK(put.receive().status == 504);
     CHECK(get.receive().status == 503);

@@ -111,7 +111,7 @@ TEST_CASE("a page is bounded by 4 MiB as well") {
   CHECK(page["count"] == 3);
 }
 
-TEST_CASE("a value above 1 MiB is not in a page but its size") {
+TEST_CASE("a page lists only the size of a value above 1 MiB") {
   ApiFixture f;
   f.engine.put("big", std::string((1 << 20) + 1, 'x'));
   const json item = list(f, "")["items"][0];
@@ -127,13 +127,13 @@ TEST_CASE("count_only") {
   CHECK(list(f, "?count_only=true&prefix=zzz")["count"] == 0);
 }
 
-TEST_CASE("counting goes on beyond what one scan delivers") {
+TEST_CASE("counting continues beyond what one scan delivers") {
   ApiFixture f;
   for (int i = 0; i < 10'001; ++i) f.engine.put("k" + std::to_string(i), "");
   CHECK(list(f, "?count_only=true")["count"] == 10'001);
 }
 
-TEST_CASE("lists go on behind keys that the engine passed over") {
+TEST_CASE("lists continue after keys that the engine skipped") {
   ApiFixture f;
   for (const char* key : {"a", "m1", "m2", "m3", "x", "y"}) f.engine.put(key, "v");
   f.engine.set_younger('m');
@@ -229,7 +229,7 @@ TEST_CASE("NDJSON: limit, keys_only, reverse, nothing") {
         json({{"end", true}, {"revision", 7}, {"count", 6}, {"more", false}}));
 }
 
-TEST_CASE("NDJSON: a limited stream says where to go on") {
+TEST_CASE("NDJSON: a limited stream says where to continue") {
   ApiFixture f;
   fill(f);
   const std::string body = f.fetch("GET", "/api/v1/kv?limit=2", "", kLines).body;
@@ -256,7 +256,7 @@ TEST_CASE("NDJSON: a stream outlives its readers, at the same revision") {
   }
 }
 
-TEST_CASE("NDJSON: what goes wrong later is the last line") {
+TEST_CASE("NDJSON: a mid-stream error is the last line") {
   ApiFixture f;
   for (int i = 0; i < 3'000; ++i) f.engine.put("k" + std::to_string(10'000 + i), "v");
   f.engine.set_reads_per_reader(1);

@@ -1,6 +1,6 @@
 // Goal: batches and deletes of ranges take effect once under an Idempotency-Key, though they are
-// several transactions: a repetition does what is missing and answers what was done; another
-// request under the key does nothing.
+// several transactions: a retry applies the missing parts and replays the rest. A different request
+// with the same key does nothing.
 // Method: the scripted engine remembers request ids as a host does; attempts fail at chosen pieces,
 // before or after their effect, and are repeated.
 #include <nlohmann/json.hpp>
@@ -51,7 +51,7 @@ Scripted failure(kvs_status status, uint32_t committed = KVS_COMMITTED_NO) {
   return answer;
 }
 
-// Done, but nobody hears of it.
+// The call is applied but its response is lost.
 Scripted lost() {
   Scripted answer = failure(KVS_E_INDETERMINATE, KVS_COMMITTED_UNKNOWN);
   answer.lost = true;
@@ -83,7 +83,7 @@ void check_mismatch(const Answer& answer) {
 
 }  // namespace
 
-TEST_CASE("a batch of one transaction has the key itself, and takes one") {
+TEST_CASE("a batch that fits one transaction uses the idempotency key directly") {
   ApiFixture f;
   f.engine.remember_requests();
   const std::string body = put("a") + "," + put("b") + R"(, {"op": "get", "key": "a"})";
@@ -105,7 +105,7 @@ TEST_CASE("a batch of one transaction has the key itself, and takes one") {
   CHECK(version_of(f, "a") == 1);
 }
 
-TEST_CASE("a condition that did not hold then does not hold for the repetition") {
+TEST_CASE("a failed condition also fails on retry") {
   ApiFixture f;
   f.engine.remember_requests();
   f.engine.put("a", "old");
@@ -139,7 +139,7 @@ TEST_CASE("writes with conditions share a record, and each has its own outcome")
   const int statuses[] = {200, 412, 200, 412, 200};
   for (size_t i = 0; i < 5; ++i) CHECK(before[i]["status"] == statuses[i]);
   CHECK(before[3]["current_revision"] == 3);
-  // One that found out what does not hold, and one that did the rest.
+  // One transaction found the failed conditions and one applied the rest.
   CHECK(f.engine.remembered_requests().size() == 2);
   f.fetch("DELETE", "/api/v1/kv/b");
   const Answer again = post(f, body);
@@ -184,7 +184,7 @@ TEST_CASE("another batch under the key does nothing, however it is divided") {
   }
 }
 
-TEST_CASE("a repetition does what is missing and answers what was done") {
+TEST_CASE("a retry applies the missing operations and replays the rest") {
   ApiFixture f;
   f.engine.remember_requests();
   f.engine.script(by_store());                  // the claim
@@ -240,7 +240,7 @@ TEST_CASE("a transaction that was divided stays divided") {
   f.engine.remember_requests();
   const std::string body = put("a") + "," + put("b") + R"(, {"op": "delete", "key": "c"})";
   f.engine.script(failure(KVS_E_NO_SPACE));  // of all three
-  f.engine.script(by_store());               // given up
+  f.engine.script(by_store());               // abandoned
   f.engine.script(failure(KVS_E_NO_SPACE));  // then one by one
   f.engine.script(by_store());
   f.engine.script(lost());
@@ -270,7 +270,7 @@ TEST_CASE("a transaction that another attempt did meanwhile is not divided") {
   CHECK(again.status == 200);
   CHECK(is_replay(again));
   CHECK(version_of(f, "k1") == 1);
-  // When not even that can be found out, a repetition does.
+  // If that cannot be determined either, a retry resolves it.
   f.engine.script(failure(KVS_E_NO_SPACE));
   f.engine.script(failure(KVS_E_UNREACHABLE));
   const json error = parsed(post(f, puts(3)))["results"][0]["error"];
@@ -278,7 +278,7 @@ TEST_CASE("a transaction that another attempt did meanwhile is not divided") {
   CHECK(error["retryable"] == true);
 }
 
-TEST_CASE("what follows on the same key waits for what is missing") {
+TEST_CASE("later operations on a key wait for a missing earlier one") {
   ApiFixture f;
   f.engine.remember_requests();
   const std::string body = put("a", "1") + "," + put("a", "2") + "," + put("b");
@@ -295,7 +295,7 @@ TEST_CASE("what follows on the same key waits for what is missing") {
   CHECK(version_of(f, "a") == 2);
 }
 
-TEST_CASE("a range is deleted once, also when the answer is lost") {
+TEST_CASE("a range is deleted once, even when the response is lost") {
   for (const char* query : {"prefix=p%2F", "prefix=p%2F&atomic=true", "prefix=p%2F&limit=5"}) {
     ApiFixture f;
     f.engine.remember_requests();
@@ -320,7 +320,7 @@ TEST_CASE("a range is deleted once, also when the answer is lost") {
   }
 }
 
-TEST_CASE("a delete in pieces goes on where it ended, and no further than to its end") {
+TEST_CASE("a chunked delete resumes where it stopped and does not run past its end") {
   ApiFixture f;
   f.engine.remember_requests();
   fill(f, "p/", 25'000);
@@ -343,17 +343,17 @@ TEST_CASE("a delete in pieces goes on where it ended, and no further than to its
   }
 }
 
-TEST_CASE("pieces that shrank keep their size") {
+TEST_CASE("chunks that shrank keep their size") {
   ApiFixture f;
   f.engine.remember_requests();
   fill(f, "p/", 3000);
   f.engine.script(failure(KVS_E_INVALID));  // 10,000 keys are too many bytes
-  f.engine.script(by_store());              // given up
+  f.engine.script(by_store());              // abandoned
   f.engine.script(by_store());              // 1,250
   f.engine.script(by_store());              // 1,250
   f.engine.script(lost());                  // 500
   CHECK(parsed(erase(f, "prefix=p%2F"))["error"]["deleted"] == 2500);
-  // What is there now would go in one transaction.
+  // The remaining keys would fit one transaction.
   fill(f, "p/", 7);
   const Answer again = erase(f, "prefix=p%2F");
   CHECK(is_replay(again));
@@ -369,7 +369,7 @@ TEST_CASE("pieces that shrank keep their size") {
   CHECK(f.engine.has("p/0"));
 }
 
-TEST_CASE("reads alone leave the key to others") {
+TEST_CASE("a read-only batch does not consume the idempotency key") {
   ApiFixture f;
   f.engine.remember_requests();
   CHECK(post(f, R"({"op": "get", "key": "a"})").status == 207);

@@ -1,4 +1,4 @@
-// Goal: whatever comes over the wire is answered or cut, and never held against other clients.
+// Goal: any input gets a response or a disconnect, and never affects other clients.
 // Method: malformed, slow, oversize and too many requests, byte by byte over raw sockets.
 #include <nlohmann/json.hpp>
 
@@ -130,7 +130,7 @@ TEST_CASE("malformed and ambiguous requests are refused, and the connection ends
     CHECK(client.closed());
   }
   CHECK(f.engine.data_calls() == 0);
-  // The plugin asks for the node's name by itself.
+  // The plugin asks for the node's name on its own.
   for (const auto& call : f.engine.control_calls()) CHECK(call.verb == "cluster.status");
 }
 
@@ -145,7 +145,7 @@ TEST_CASE("a refusal after a HEAD has its body") {
   CHECK(!answer.body.empty());
 }
 
-TEST_CASE("one field may take the whole room of the header") {
+TEST_CASE("one field may use the whole header size limit") {
   ApiFixture f;
   const std::string cookie = "Cookie: " + std::string(32'000, 'x') + "\r\n";
   CHECK(f.fetch("GET", "/livez", "", cookie).status == 200);
@@ -158,7 +158,7 @@ TEST_CASE("too many header fields") {
   CHECK(raw(f, bytes + "\r\n").status == 400);
 }
 
-TEST_CASE("a slow header and a slow body are given up") {
+TEST_CASE("a slow header and a slow body time out") {
   ApiFixture f(
       R"({"header_timeout_ms": 100, "body_timeout_ms": 100, "keep_alive_timeout_ms": 100})");
   CHECK(raw(f, "GET /livez HTTP/1.1\r\nHost").status == 408);
@@ -175,7 +175,7 @@ TEST_CASE("a slow header and a slow body are given up") {
   CHECK(f.engine.data_calls() == 0);
 }
 
-TEST_CASE("a slow body of an upload is given up, and the upload closed") {
+TEST_CASE("a slow upload times out and is closed") {
   ApiFixture f(R"({"body_timeout_ms": 100, "min_bytes_per_second": 1000000000})");
   HttpClient client(f.port);
   client.send("PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000000\r\n\r\n" +
@@ -185,7 +185,7 @@ TEST_CASE("a slow body of an upload is given up, and the upload closed") {
   CHECK(f.engine.txn_calls() == 0);
 }
 
-TEST_CASE("requests sent ahead are answered to a client that reads late") {
+TEST_CASE("pipelined requests are answered for a client that reads late") {
   ApiFixture f(R"({"keep_alive_timeout_ms": 100})");
   const std::string value(60 << 10, 'x');
   f.engine.put("k", value);
@@ -207,7 +207,7 @@ TEST_CASE("requests sent ahead are answered to a client that reads late") {
   }
 }
 
-TEST_CASE("a client that does not read its answer is cut") {
+TEST_CASE("a client that does not read its response is disconnected") {
   ApiFixture f(R"({"send_timeout_ms": 100, "min_bytes_per_second": 1000000000})");
   f.engine.put("k", std::string(64 << 20, 'x'));
   HttpClient client(f.port);
@@ -228,7 +228,7 @@ TEST_CASE("saturated by data requests: 429 at once, health and metrics answer") 
   std::vector<std::unique_ptr<HttpClient>> clients;
   for (int i = 0; i < 4; ++i) {
     clients.push_back(std::make_unique<HttpClient>(f.port));
-    clients.back()->send(put);  // a body that is not complete keeps its place
+    clients.back()->send(put);  // an incomplete body keeps its slot
   }
   Answer refused;
   ApiFixture::eventually([&] {
@@ -246,7 +246,7 @@ TEST_CASE("saturated by data requests: 429 at once, health and metrics answer") 
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v").status == 200);
 }
 
-TEST_CASE("more connections than allowed: idle ones give way") {
+TEST_CASE("idle connections are evicted at the connection limit") {
   ApiFixture f(R"({"max_connections": 8})");
   std::vector<std::unique_ptr<HttpClient>> idle;
   for (int i = 0; i < 8; ++i) {
@@ -256,7 +256,7 @@ TEST_CASE("more connections than allowed: idle ones give way") {
   CHECK(f.fetch("GET", "/livez").status == 200);
 }
 
-TEST_CASE("too many connections with a request under way get 503") {
+TEST_CASE("too many connections with a request in progress get 503") {
   ApiFixture f(R"({"max_connections": 8})");
   Scripted healthy;
   healthy.json = R"({"status":"ok"})";

@@ -1,5 +1,6 @@
-// Goal: a snapshot is handed on byte by byte, or its connection is cut; what prevents it has a
-// status. Method: the scripted engine gives known bytes in pieces, or fails at a known place.
+// Goal: a snapshot is delivered intact or its connection is closed, and errors before the download
+// have a status.
+// Method: the scripted engine gives known bytes in pieces, or fails at a known place.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"
@@ -60,7 +61,7 @@ TEST_CASE("a failure midway cuts the connection") {
   }
 }
 
-TEST_CASE("what prevents a download is said before it begins") {
+TEST_CASE("errors are reported before a download begins") {
   ApiFixture f;
   f.engine.refuse_snapshot(KVS_E_BUSY);
   Answer answer = f.fetch("GET", kPath);
@@ -94,10 +95,10 @@ TEST_CASE("a client that goes away, and a server that stops, leave no snapshot o
   HttpClient other(f.port);
   REQUIRE(other.send(request_text("GET", kPath, {}, {})));
   CHECK(other.receive_head().status == 200);
-  f.stop();  // the fixture looks for what is open
+  f.stop();  // the fixture checks for open handles
 }
 
-TEST_CASE("taking a snapshot is a verb of the asked node") {
+TEST_CASE("a snapshot is taken on the node that receives the request") {
   ApiFixture f;
   Scripted done;
   done.json = R"({"index":9,"term":2,"revision":7,"first_index":10})";

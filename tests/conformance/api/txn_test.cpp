@@ -1,5 +1,5 @@
 // Goal: a transaction over HTTP does what its document says and answers as the README says.
-// Method: requests against the scripted engine's store; whole answers are compared.
+// Method: requests against the scripted engine's store; whole responses are compared.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"
@@ -92,7 +92,7 @@ TEST_CASE("ranges: items, counts, limits, directions, deletes") {
   CHECK(!f.engine.has("p/3"));
 }
 
-TEST_CASE("items that a repetition has lost are omitted, not absent") {
+TEST_CASE("items that a retry has lost are omitted, not absent") {
   ApiFixture f;
   for (const char* key : {"a", "b", "c"}) f.engine.put(key, "v");
   Scripted again;
@@ -116,7 +116,7 @@ TEST_CASE("items that a repetition has lost are omitted, not absent") {
               {{"op", "delete"}, {"deleted", 1}}}));
 }
 
-TEST_CASE("keys of any bytes, and values that stand apart") {
+TEST_CASE("binary keys and externally stored values") {
   ApiFixture f;
   f.engine.put("\xff", std::string(2 << 20, 'x'));
   const json result =
@@ -188,7 +188,7 @@ TEST_CASE("a bad transaction never reaches the engine") {
   CHECK(get.header("allow") == "POST");
 }
 
-TEST_CASE("timeout, forward and outcomes are those of every write") {
+TEST_CASE("timeout, forward and outcomes work as for any write") {
   ApiFixture f;
   const std::string body = R"({"then": [{"op": "put", "key": "k", "text": "v"}],
                                "else": [{"op": "get", "key": "k"}]})";
@@ -202,12 +202,12 @@ TEST_CASE("timeout, forward and outcomes are those of every write") {
   const Answer answer = post(f, body);
   CHECK(answer.status == 504);
   CHECK(parsed(answer)["error"]["committed"] == "unknown");
-  // What the engine gives without being asked for is a fault of the server.
+  // An unexpected engine result is a server error.
   f.engine.script({});
   CHECK(post(f, body).status == 500);
 }
 
-TEST_CASE("a body of exactly the limit is taken, also in chunks") {
+TEST_CASE("a body of exactly the limit is accepted, also in chunks") {
   ApiFixture f;
   std::string body = R"({"then": [{"op": "get", "key": "k"}]})";
   body.resize(2 << 20, ' ');

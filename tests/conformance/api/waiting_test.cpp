@@ -1,7 +1,7 @@
-// Goal: requests that wait for the engine hold no thread, and keep nothing from those that can be
-// answered at once.  Method: many more waiting requests than threads behind an engine that holds
-// its answers back, in every state that a request can wait in; clients that leave, stops, and the
-// limits.
+// Goal: requests that wait for the engine hold no thread, and do not delay those that can be
+// answered at once.
+// Method: many more waiting requests than threads behind an engine that holds its responses back,
+// in every state that a request can wait in; clients that leave, stops, and the limits.
 #include <algorithm>
 #include <fstream>
 
@@ -23,7 +23,7 @@ const std::string kPut =
     "PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv";
 const std::string kGet = "GET /api/v1/kv/k?raw=1 HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
-// Of all classes.
+// Counts the requests in progress, over all classes.
 size_t under_way(const ApiFixture& f) {
   double sum = 0;
   for (const char* name : {"data", "administration", "watch"}) {
@@ -37,7 +37,7 @@ double answered(const ApiFixture& f, const std::string& route, int code) {
                        "\",code=\"" + std::to_string(code) + "\"}");
 }
 
-// Stale reads and health are answered at once, everything else when the engine lets go.
+// Stale reads and health are answered at once, everything else when the test releases it.
 void hold_all_but_stale(ApiFixture& f) {
   Scripted healthy;
   healthy.json = R"({"status":"ok"})";
@@ -85,7 +85,7 @@ size_t affordable(size_t wanted) {
 
 }  // namespace
 
-TEST_CASE("more waiting writes and reads than threads, and everybody else is served") {
+TEST_CASE("other clients are served while more requests wait than there are threads") {
   ApiFixture f(kFewThreads);
   f.engine.put("there", "value");
   hold_all_but_stale(f);
@@ -106,7 +106,7 @@ TEST_CASE("more waiting writes and reads than threads, and everybody else is ser
   ApiFixture::eventually([&] { return under_way(f) == 0 && f.engine.open_readers() == 0; });
   ApiFixture::eventually(
       [&] { return answered(f, "kv_put", 200) == 30 && answered(f, "kv_get", 200) == 40; });
-  // The connections are as good as new.
+  // The connections remain usable.
   for (auto& client : writers) CHECK(client->exchange(kGet).body == "v");
   for (auto& client : readers) CHECK(client->exchange(kPut).status == 200);
 }
@@ -137,7 +137,7 @@ TEST_CASE("however many wait, connections are left for others") {
 }
 
 TEST_CASE(
-    "a client that resets its connection is noticed; one that only ends sending is answered") {
+    "a client that resets its connection is noticed, and one that only ends sending is answered") {
   ApiFixture f(kFewThreads);
   f.engine.hold();
   Clients gone, half;
@@ -197,7 +197,7 @@ TEST_CASE("stop while requests wait, drained or not") {
       f.stop();
       check_answers();
     } else {
-      // The completions are owed; they come after the answers.
+      // The completions are still pending; they come after the responses.
       std::thread late([&] {
         check_answers();
         f.engine.release();
@@ -209,7 +209,7 @@ TEST_CASE("stop while requests wait, drained or not") {
   }
 }
 
-TEST_CASE("stop while answers come") {
+TEST_CASE("stop while responses are arriving") {
   for (int round = 0; round < 20; ++round) {
     ApiFixture f(kFewThreads);
     f.engine.put("k", "v");
@@ -226,7 +226,7 @@ TEST_CASE("stop while answers come") {
   }
 }
 
-TEST_CASE("beyond max_data_requests what may wait is 429, what does not wait is served") {
+TEST_CASE("above max_data_requests only requests that may wait get 429") {
   ApiFixture f(R"({"max_data_requests": 5})");
   f.engine.put("there", "value");
   hold_all_but_stale(f);
@@ -253,7 +253,7 @@ TEST_CASE("beyond max_data_requests what may wait is 429, what does not wait is 
   ApiFixture::eventually([&] { return f.fetch("PUT", "/api/v1/kv/k", "v").status == 200; });
 }
 
-TEST_CASE("beyond max_body_bytes a large body is 429, a small one is taken") {
+TEST_CASE("beyond max_body_bytes a large body is 429, a small one is accepted") {
   ApiFixture f(R"({"max_body_bytes": 16777216})");
   f.engine.hold();
   const std::string large(1 << 20, 'x');
@@ -268,7 +268,7 @@ TEST_CASE("beyond max_body_bytes a large body is 429, a small one is taken") {
   CHECK(f.fetch("PUT", "/api/v1/kv/k", large).status == 200);
 }
 
-TEST_CASE("beyond max_body_bytes a large value is 429, as long as others do not take theirs") {
+TEST_CASE("above max_body_bytes a large value gets 429 until other clients read theirs") {
   ApiFixture f(R"({"max_body_bytes": 16777216})");
   f.engine.put("large", std::string(32 << 20, 'l'));
   f.engine.put("small", "s");
@@ -287,7 +287,7 @@ TEST_CASE("beyond max_body_bytes a large value is 429, as long as others do not 
   CHECK(f.fetch("GET", "/api/v1/kv/large?raw=1").status == 200);
 }
 
-TEST_CASE("administrative requests keep their place while they wait, and nobody else's") {
+TEST_CASE("waiting administrative requests hold only their own slots") {
   ApiFixture f(R"({"max_waiting_requests": 2})");
   hold_all_but_stale(f);
   Clients clients;
@@ -299,7 +299,7 @@ TEST_CASE("administrative requests keep their place while they wait, and nobody 
   ApiFixture::eventually([&] { return f.fetch("GET", "/api/v1/admin/hash").status == 501; });
 }
 
-TEST_CASE("every kind of request that waits is answered as ever") {
+TEST_CASE("every kind of request that waits is answered normally") {
   ApiFixture f(kFewThreads);
   f.engine.put("k", "v");
   f.engine.put("large", std::string(3 << 20, 'l'));
@@ -339,12 +339,12 @@ TEST_CASE("every kind of request that waits is answered as ever") {
   for (size_t i : {0, 1, 2, 3, 4, 5, 6}) CHECK(clients[i]->exchange(kGet).body == "v");
 }
 
-TEST_CASE("a body that is still arriving, and requests sent ahead") {
+TEST_CASE("a body that is still arriving, and pipelined requests") {
   ApiFixture f(kFewThreads);
   f.engine.hold();
   Clients clients;
   // Two parts and the first byte of the next one have come.  The parts wait to be written; the rest
-  // of the body is on its way.
+  // of the body is in flight.
   const std::string body(4 << 20, 'b');
   const size_t come = (2 << 20) + 1;
   ask(f, 1,

@@ -44,7 +44,7 @@ TEST_CASE("an event stream carries the id of a revision on its last change") {
   CHECK(w.head.header("cache-control") == "no-store");
   CHECK(w.head.header("x-kvstore-revision") == "1");
   CHECK(w.head.header("x-kvstore-node") == "node-x");
-  // Where it stands, for a client that is cut before the first change.
+  // The current position, for a client that is disconnected before the first change.
   CHECK(w.client.receive_until("\n\n") == ": alive\nid: 4\n\n");
   const WatchAsked asked = api.engine.watches.asked(0);
   CHECK(asked.flags == (KVS_WATCH_PREV | KVS_WATCH_PROGRESS));
@@ -85,7 +85,7 @@ TEST_CASE("a watcher that does not read costs no processor time") {
   CHECK(std::clock() - before < CLOCKS_PER_SEC / 5);
 }
 
-TEST_CASE("a watch from now on is refused while nobody can say where now is") {
+TEST_CASE("a watch from now is rejected while the current revision is unavailable") {
   ApiFixture api;
   api.engine.refuse_views(KVS_E_BUSY);
   for (const char* query : {"?prefix=a", "?prefix=a&wait=1s"}) {
@@ -94,7 +94,7 @@ TEST_CASE("a watch from now on is refused while nobody can say where now is") {
     CHECK(answer.body.find("no view of the state") != std::string::npos);
   }
   CHECK(api.engine.watches.open() == 0);
-  // So are reads, whose answers name their revision.
+  // So are reads, whose responses name their revision.
   CHECK(api.fetch("GET", "/api/v1/kv").status == 429);
   CHECK(api.fetch("GET", "/api/v1/kv", {}, kLines).status == 429);
 }
@@ -120,7 +120,7 @@ TEST_CASE("lines of JSON, with progress in between") {
   }
 }
 
-TEST_CASE("signs of life in an event stream, and progress when asked for") {
+TEST_CASE("heartbeats in an event stream, and progress when asked for") {
   ApiFixture api(R"({"watch_heartbeat_ms": 50})");
   Watcher quiet(api, "?from_revision=3"), asked(api, "?progress=true&from_revision=3");
   CHECK(quiet.client.receive_until("\n\n") == ": alive\nid: 2\n\n");
@@ -137,7 +137,7 @@ TEST_CASE("signs of life in an event stream, and progress when asked for") {
   CHECK(quiet.client.receive_until("\n\n") == ": alive\nid: 7\n\n");
 }
 
-TEST_CASE("a client resumes behind the last revision that it has") {
+TEST_CASE("a client resumes after the last revision that it has") {
   ApiFixture api;
   Watcher w(api, "?from_revision=3&start=b&end=d", "Last-Event-ID: 41\r\n");
   CHECK(w.head.status == 200);
@@ -148,7 +148,7 @@ TEST_CASE("a client resumes behind the last revision that it has") {
   CHECK(api.engine.watches.asked(1).kind == KVS_RANGE_ALL);
 }
 
-TEST_CASE("what cannot be watched is said before the stream begins") {
+TEST_CASE("an invalid watch is rejected before the stream begins") {
   ApiFixture api(R"({"max_key_bytes": 10})");
   for (const char* query :
        {"?from_revision=0", "?from_revision=x", "?key=", "?key=a&prefix=b", "?prefix=a&start=b",
@@ -187,7 +187,7 @@ TEST_CASE("watches above max_watches are 429, until another one ends") {
   api.eventually([&] { return Watcher(api, "").head.status == 200; });
 }
 
-TEST_CASE("the end of a watch says why, and where to go on") {
+TEST_CASE("the end of a watch says why, and where to continue") {
   ApiFixture api;
   Watcher events(api, "?from_revision=1"), lines(api, "", kLines), compacted(api, "", kLines);
   api.engine.watches.end(0, KVS_E_BUSY, 12);
@@ -217,7 +217,7 @@ TEST_CASE("the end of a watch says why, and where to go on") {
   api.eventually([&] { return api.engine.watches.open() == 0; });
 }
 
-TEST_CASE("a client that does not read is given no more than a bounded amount, then cut") {
+TEST_CASE("a client that does not read gets a bounded amount and is disconnected") {
   ApiFixture api(R"({"send_timeout_ms": 500})");
   Watcher deaf(api, ""), other(api, "");
   const std::string value(200 << 10, 'v');
@@ -257,7 +257,7 @@ TEST_CASE("credit comes back as the client reads") {
   CHECK(changes == 60);
 }
 
-TEST_CASE("a long poll answers once, and its connection goes on") {
+TEST_CASE("a long poll answers once, and its connection continues") {
   ApiFixture api;
   HttpClient client(api.port);
   client.send(request_text("GET", "/api/v1/watch?wait=60s&from_revision=4&prefix=k", {}, {}));
@@ -340,7 +340,7 @@ TEST_CASE("more than a thousand watches and long polls hold no thread") {
   CHECK(streams[7]->client.closed());
 }
 
-TEST_CASE("watches end with the server, told by the engine or not") {
+TEST_CASE("watches end at shutdown whether or not the engine ends them") {
   {
     ApiFixture api;
     Watcher w(api, "", kLines);

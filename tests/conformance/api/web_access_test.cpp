@@ -79,7 +79,7 @@ TEST_CASE("on loopback only names of this machine are served") {
   CHECK(ask_host(ApiFixture(kAllowed), "KV.example:80").status == 200);
 }
 
-TEST_CASE("a page of an allowed origin reads answers, errors and streams") {
+TEST_CASE("a page of an allowed origin reads responses, errors and streams") {
   ApiFixture f(kAllowed);
   f.engine.put("k", "v");
   const std::string preflight = kConsole +
@@ -119,7 +119,7 @@ TEST_CASE("a load balancer asks with OPTIONS") {
   CHECK(f.fetch("OPTIONS", "/none").status == 404);
 }
 
-TEST_CASE("proxies are told how long a connection stays and what not to collect") {
+TEST_CASE("responses carry keep-alive and buffering hints for proxies") {
   ApiFixture f(R"({"keep_alive_timeout_ms": 90500})");
   CHECK(f.fetch("GET", "/livez").header("keep-alive") == "timeout=90");
   CHECK(f.fetch("GET", "/livez", "", "Connection: close\r\n").headers.count("keep-alive") == 0);
@@ -146,7 +146,7 @@ TEST_CASE("an encoded body is refused, not stored") {
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v", "Content-Encoding: Identity\r\n").status == 200);
 }
 
-TEST_CASE("no answer is taken for another type than its own") {
+TEST_CASE("responses forbid content type sniffing") {
   ApiFixture f;
   f.engine.put("k", "<script>");
   HttpClient malformed(f.port);

@@ -21,7 +21,7 @@ kvs_status ignore_slice(void*, const kvs_slice*) noexcept {
   return KVS_OK;
 }
 
-// Threads that work until the case is done, whatever way it ends; their first failure fails it.
+// Worker threads that run until the case ends. Their first failure fails the case.
 class Crew {
  public:
   ~Crew() { join(); }

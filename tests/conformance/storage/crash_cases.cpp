@@ -1,6 +1,7 @@
-// Cases about crashes of the process.  Method: children that acknowledge their steps and are killed
-// at random moments; and pictures of the directory before every single system call of one
-// operation, each of which must open as the old or the new state.
+// Cases about crashes of the process.
+// Method: children that acknowledge their steps and are killed at random moments; and crash images
+// of the directory before every single system call of one operation, each of which must open as the
+// old or the new state.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -118,7 +119,7 @@ void log_kill_9(Context& c) {
     LogDriver log(c, dir + "/log", 0);
     const std::string wrong = judge_log(seed, true, acked.done, acked.synced, log.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
-    // And it works on, from wherever it is.
+    // The recovered log accepts further writes.
     LogStep step;
     step.sync = true;
     step.entries = {make_entry(1000, log.state().last.index + 1, 10)};
@@ -147,8 +148,8 @@ void state_kill_9(Context& c) {
 // A kill, a power cut, and one between the kernel's writes.
 constexpr size_t kKinds = 3;
 
-// Pictures of all kinds, taken before every `every`-th call that changes a file while `work` runs,
-// and after it.
+// Crash images of all kinds, taken before every `every`-th call that changes a file while `work`
+// runs, and after it.
 std::vector<std::string> pictures(Context& c, const std::string& label,
                                   interpose::Recorder& recorder, const std::function<void()>& work,
                                   size_t every = 1) {
@@ -172,13 +173,14 @@ std::vector<std::string> pictures(Context& c, const std::string& label,
   return dirs;
 }
 
-// The last pictures show the operation done; a power cut may undo one that is not durable on
+// The last crash images show the operation done; a power cut may undo one that is not durable on
 // return.
 bool is_done(const std::vector<std::string>& dirs, size_t i, bool durable_on_return) {
   return i + kKinds == dirs.size() || (durable_on_return && i + kKinds > dirs.size());
 }
 
-// Every picture must be one of `allowed`, of a log on which the operation is done the last one.
+// Every crash image must match one of `allowed`. If the operation completed, it must match the
+// last.
 void expect_logs(Context& c, const std::vector<std::string>& dirs,
                  const std::vector<LogModel>& allowed, bool durable_on_return) {
   for (size_t i = 0; i < dirs.size(); ++i) {
@@ -250,7 +252,7 @@ void expect_states(Context& c, const std::vector<std::string>& dirs, const State
     const bool ok = wrong.empty() || (!must_be_new && difference(before, found).empty());
     KIT_CHECK_MSG(ok, dirs[i] + " of " + std::to_string(dirs.size()) +
                           " is neither the old nor the new state: " + wrong);
-    // A restore that was cut off leaves nothing in the way of the next.
+    // An interrupted restore does not block the next one.
     RestoreDriver restore(state);
     restore.put(0, {{"x", "y"}});
     KIT_STATUS(KVS_OK, restore.commit({100, 100000}, "m"));
@@ -316,7 +318,7 @@ void crash_in_restore(Context& c) {
   expect_states(c, dirs, before, next, true);
 }
 
-// A creation that was cut off is not found, or complete; and CREATE finishes it.
+// After an interrupted creation the store is either absent or complete. CREATE finishes it.
 void crash_in_creation(Context& c) {
   if (c.plugin->log() != nullptr) {
     interpose::Recorder recorder(c.sub("log"));
@@ -352,8 +354,8 @@ std::vector<Case> crash_cases() {
        "A killed writer's log is a prefix of its steps with all that was synced.", Needs::kLog,
        true, log_kill_9},
       {"state-kill-9-keeps-acked",
-       "A killed writer's state is that of some write, none synced is lost.", Needs::kState, true,
-       state_kill_9},
+       "After a kill, the state matches some write and includes all synced writes.", Needs::kState,
+       true, state_kill_9},
       {"log-crash-in-write", "A crash at any call of a write keeps its parts in order.",
        Needs::kLog, true, crash_in_log_write},
       {"log-crash-in-compact",
@@ -364,14 +366,14 @@ std::vector<Case> crash_cases() {
       {"state-crash-in-write", "A crash at any call of a write leaves the old or the new state.",
        Needs::kState, true, crash_in_state_write},
       {"state-crash-in-large-delete",
-       "The same for the deletion of a range too large for one piece.", Needs::kState, true,
+       "A crash during a large range delete leaves the old or the new state.", Needs::kState, true,
        crash_in_large_delete},
       {"restore-crash-at-each-step",
        "A crash at any call of a restore leaves the old or the new state.", Needs::kState, true,
        crash_in_restore},
       {"open-crash-in-creation",
-       "A creation cut off at any call is not found or complete, and repeatable.", Needs::kAny,
-       true, crash_in_creation},
+       "An interrupted creation leaves no store or a complete one, and can be retried.",
+       Needs::kAny, true, crash_in_creation},
   };
 }
 

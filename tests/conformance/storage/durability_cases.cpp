@@ -1,5 +1,6 @@
-// Cases about what must reach the disk.  Method: count the syncs, and open pictures of the
-// directory as a power cut at random moments would leave it (interpose.hpp).
+// Cases about what must reach the disk.
+// Method: count the syncs, and open crash images of the directory as a power cut at random moments
+// would leave it (interpose.hpp).
 #include "interpose.hpp"
 #include "log_driver.hpp"
 #include "plugin_file.hpp"
@@ -103,7 +104,7 @@ void state_power_cut(Context& c) {
   }
 }
 
-// Nothing is synced by request: what survives is the backend's own doing, and must have no gap.
+// No sync is requested. Whatever the backend persists on its own must have no gaps.
 void state_power_cut_unsynced(Context& c) {
   const interpose::Recorder recorder(c.sub("state"));
   MirroredState state(c);
@@ -122,7 +123,7 @@ void state_power_cut_unsynced(Context& c) {
   }
 }
 
-// Opens pictures of power cuts that met the kernel while it wrote.
+// Opens crash images of power cuts during kernel writeback.
 void log_torn_pages(Context& c) {
   const interpose::Recorder recorder(c.sub("log"));
   LogDriver log(c);
@@ -166,8 +167,7 @@ void state_torn_pages(Context& c) {
   }
 }
 
-// What a killed process wrote without a sync is found by the next one, which must be able to make
-// it durable.
+// A process must be able to sync the unsynced writes of its killed predecessor.
 void log_found_is_synced(Context& c, Found how) {
   const std::string killed = c.sub("killed");
   const std::string on_disk = c.sub("on-disk");
@@ -222,10 +222,12 @@ void state_found_is_synced(Context& c, Found how) {
 
 std::vector<Case> durability_cases() {
   return {
-      {"log-sync-flag-calls-fsync", "SYNC and reset sync; writes without the flag do not each.",
-       Needs::kLog, true, log_sync_flag},
-      {"state-sync-calls-fsync", "SYNC, sync() and restore_commit sync; other writes do not each.",
-       Needs::kState, true, state_sync_flag},
+      {"log-sync-flag-calls-fsync",
+       "SYNC writes and reset call fsync; other writes do not sync every time.", Needs::kLog, true,
+       log_sync_flag},
+      {"state-sync-calls-fsync",
+       "SYNC, sync() and restore_commit sync; other writes do not sync every time.", Needs::kState,
+       true, state_sync_flag},
       {"log-power-cut-keeps-synced",
        "A power cut at any moment leaves a prefix of the steps with everything synced.",
        Needs::kLog, true, log_power_cut},
@@ -233,23 +235,23 @@ std::vector<Case> durability_cases() {
        "A power cut leaves the state of some write, not before the last durable mark.",
        Needs::kState, true, state_power_cut},
       {"log-power-cut-tears-writes",
-       "The same when some of the pages that were not synced are on the disk, in any order.",
-       Needs::kLog, true, log_torn_pages},
+       "Synced log writes survive a power cut that keeps arbitrary unsynced pages.", Needs::kLog,
+       true, log_torn_pages},
       {"state-power-cut-tears-writes",
-       "The same when some of the pages that were not synced are on the disk, in any order.",
-       Needs::kState, true, state_torn_pages},
+       "Synced state survives a power cut that keeps arbitrary unsynced pages.", Needs::kState,
+       true, state_torn_pages},
       {"log-sync-covers-what-open-found",
        "After kill -9 and open, SYNC makes durable what the earlier process did not sync.",
        Needs::kLog, true, [](Context& c) { log_found_is_synced(c, Found::kUnsynced); }},
       {"log-open-rewrites-what-a-failed-sync-left",
-       "The same after a failed sync, which leaves pages that no later sync writes.", Needs::kLog,
-       true, [](Context& c) { log_found_is_synced(c, Found::kSyncFailed); }},
+       "After a failed sync and reopen, SYNC also covers pages that the kernel marked clean.",
+       Needs::kLog, true, [](Context& c) { log_found_is_synced(c, Found::kSyncFailed); }},
       {"state-sync-covers-what-open-found",
        "After kill -9 and open, sync() makes durable what the earlier process did not sync.",
        Needs::kState, true, [](Context& c) { state_found_is_synced(c, Found::kUnsynced); }},
       {"state-open-rewrites-what-a-failed-sync-left",
-       "The same after a failed sync, which leaves pages that no later sync writes.", Needs::kState,
-       true, [](Context& c) { state_found_is_synced(c, Found::kSyncFailed); }},
+       "After a failed sync and reopen, sync() also covers pages that the kernel marked clean.",
+       Needs::kState, true, [](Context& c) { state_found_is_synced(c, Found::kSyncFailed); }},
       {"state-power-cut-leaves-no-gap",
        "Without any sync a power cut still leaves exactly the state of some write.", Needs::kState,
        true, state_power_cut_unsynced},

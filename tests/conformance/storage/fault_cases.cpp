@@ -1,6 +1,6 @@
-// Cases about disks that fail.  Method: system calls fail by plan (interpose.hpp), or files are
-// damaged while the instance is closed; then the statuses, the latch and what a reopen finds are
-// judged.
+// Cases about disks that fail.
+// Method: system calls fail by plan (interpose.hpp), or files are damaged while the instance is
+// closed; then the statuses, the latch and what a reopen finds are checked.
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
@@ -38,7 +38,7 @@ LogStep one_entry(uint64_t index) {
   return step;
 }
 
-// One failed call, then the disk is fine again: the instance must not be.
+// One call fails and the disk recovers. The instance must stay failed.
 void log_failure_latches(Context& c) {
   int round = 0;
   for (const Plan& plan : kPlans) {
@@ -59,7 +59,7 @@ void log_failure_latches(Context& c) {
     reset.id = {5, 100};
     KIT_STATUS(plan.expected, log.driver.step(reset));
     if (plan.expected == KVS_E_NO_SPACE) {
-      std::vector<Entry> got;  // readers go on
+      std::vector<Entry> got;  // readers continue
       KIT_STATUS(KVS_OK, log.driver.read(1, 10, 1u << 20, &got));
       KIT_CHECK(got.size() == 10);
     }
@@ -179,7 +179,7 @@ void state_fault_loop(Context& c) {
   }
 }
 
-// A restore that fails leaves the old state in use, unless it failed at the very switch.
+// A restore that fails leaves the old state in use, unless it failed during the switch itself.
 void restore_fault_loop(Context& c) {
   for (const Plan& plan : kPlans) {
     for (uint64_t n = 1; n <= 24; ++n) {
@@ -242,7 +242,7 @@ uint64_t used_bytes(const std::string& path) {
   return content.find_last_not_of('\0') + 1;
 }
 
-// Where `dir` is damaged in turn: all over its large files.
+// Damages the large files of `dir` at many offsets, one at a time.
 template <typename Judge>
 void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
   Random random(c.seed);
@@ -262,7 +262,7 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
   KIT_CHECK_MSG(detected > 0, "no damage was ever noticed");
 }
 
-// The log in `dir` has the content of `model`, but for some damage.
+// The log in `dir` has the content of `model`, except for some damage.
 void damage_log(Context& c, const std::string& dir, const LogModel& model) {
   damage_everywhere(c, dir, [&](const std::string& damaged) {
     kvs_log* handle = nullptr;
@@ -284,7 +284,8 @@ void damage_log(Context& c, const std::string& dir, const LogModel& model) {
         KIT_CHECK_MSG(read == KVS_E_CORRUPT, "read of a damaged entry: " + status_name(read));
         return true;
       }
-      // The core's checksum covers the fields of an entry; the position is the plugin's to keep.
+      // The core's checksum covers the fields of an entry; the plugin is responsible for its
+      // position.
       KIT_CHECK(got.size() == 1 && got[0].id.index == i);
       if (!(got[0] == model.entries[i - 1])) return true;
     }
@@ -299,7 +300,7 @@ void log_damage(Context& c) {
   damage_log(c, c.sub("log"), log.model);
 }
 
-// Everything is in the files of which a crash may leave the end incomplete.
+// All data is in files whose tail a crash may leave incomplete.
 void log_damage_after_kill(Context& c) {
   MirroredLog log(c);
   for (uint64_t term = 1; term <= 50; ++term) {
@@ -410,7 +411,7 @@ void lose_each_file(Context& c, const std::string& dir, size_t entries) {
   }
 }
 
-// As a closed log leaves them, and as a killed process does that had found an older log.
+// Covers the files of a closed log, and those of a process killed after reopening a log.
 void lost_files(Context& c) {
   {
     MirroredLog log(c);
@@ -438,7 +439,7 @@ std::vector<Case> fault_cases() {
        state_failure_latches},
       {"state-sync-failure-latches", "A failed sync() is reported and latched.", Needs::kState,
        true, state_sync_failure},
-      {"open-fault-loop", "An open that failed at the n-th call leaves what the next one finds.",
+      {"open-fault-loop", "After an open fails at the n-th call, the next open finds all data.",
        Needs::kLog, true, open_fault_loop},
       {"log-fault-loop", "Failing the n-th call loses nothing acknowledged, for many n.",
        Needs::kLog, true, log_fault_loop},
@@ -448,12 +449,13 @@ std::vector<Case> fault_cases() {
        Needs::kState, true, restore_fault_loop},
       {"log-damage-is-corrupt", "Damaged files are CORRUPT at open or read, never a shorter log.",
        Needs::kLog, true, log_damage},
-      {"log-damage-after-a-kill-is-corrupt", "The same for a log that was not closed.", Needs::kLog,
-       true, log_damage_after_kill},
+      {"log-damage-after-a-kill-is-corrupt",
+       "Damage to a log that was not closed is CORRUPT, never a shorter log.", Needs::kLog, true,
+       log_damage_after_kill},
       {"state-damage-is-corrupt", "Damaged files are CORRUPT; a damaged value is never served.",
        Needs::kState, true, state_damage},
       {"state-unreadable-is-corrupt",
-       "Blocks that cannot be read, or are cut off while open, are CORRUPT and end nothing.",
+       "Unreadable blocks and files truncated while open are CORRUPT and cause no crash.",
        Needs::kState, true, state_unreadable},
       {"log-lost-files-are-noticed", "A missing file never makes the log shorter silently.",
        Needs::kLog, true, lost_files},

@@ -23,14 +23,14 @@ namespace {
 namespace fs = std::filesystem;
 
 std::atomic<uint64_t> syncs{0};
-std::atomic<bool> watching{false};  // a Fault or a Recorder lives
+std::atomic<bool> watching{false};  // a Fault or a Recorder exists
 
-// Everything below is guarded by this, which also serialises the watched calls.
+// Guards everything below and serialises the intercepted calls.
 std::recursive_mutex& mutex() {
   static std::recursive_mutex m;
   return m;
 }
-thread_local bool inside = false;  // this thread works for the suite itself
+thread_local bool inside = false;  // this thread is running the suite's own I/O
 
 struct FaultPlan {
   std::string dir;
@@ -161,7 +161,7 @@ long do_sync(long number, int fd) {
   return result;
 }
 
-// `at`: where the bytes go; below 0: to the position of the descriptor.
+// `at` is the file offset, or negative for the descriptor's current position.
 template <typename Call>
 auto do_write(int fd, off64_t at, Call&& call) -> decltype(call()) {
   if (!active()) return call();

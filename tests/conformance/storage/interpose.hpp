@@ -1,9 +1,9 @@
-// The system calls through which plugins reach files, seen by the suite.
+// Intercepts the file system calls of plugins.
 //
 // This program defines read, write, fsync, rename, ... itself and exports them; a plugin and the
 // libraries behind it, loaded later, bind to these.  That gives what an LD_PRELOAD library would:
-// counting of syncs, injected failures, and pictures of the directory as a crash at any call would
-// leave it.  It does not see writes through memory maps or from inside libc (stdio).
+// counting of syncs, injected failures, and crash images of the directory as a crash at any call
+// would leave it.  It does not see writes through memory maps or from inside libc (stdio).
 #pragma once
 
 #include <cstdint>
@@ -17,8 +17,8 @@ uint64_t sync_count();
 
 enum class Kind { kSync, kWrite, kRead };
 
-// While it lives: of the calls of `kind` on files below `dir`, the n-th from now (1: the next) and,
-// if sticky, all later ones fail with sys_errno.
+// While this object exists, the n-th call of `kind` on files under `dir` fails with sys_errno (1 is
+// the next call). If sticky, all later calls fail too.
 class Fault {
  public:
   Fault(const std::string& dir, Kind kind, uint64_t n, int sys_errno, bool sticky);
@@ -28,14 +28,15 @@ class Fault {
   uint64_t hits() const;
 };
 
-// While it lives, all calls on files below `dir` are serialised and what each fsync made durable is
-// kept. At most one at a time; made before the plugin opens files in `dir`.
+// Serialises all calls on files under `dir` and records what each fsync made durable. Only one may
+// exist at a time. Create it before the plugin opens files in `dir`.
 class Recorder {
  public:
-  // The first files of `dir` are in the page cache.  After a sync that failed the kernel takes its
-  // pages for written, and a later sync passes them over.
+  // The initial files of `dir` are in the page cache. After a failed sync the kernel marks the
+  // pages clean, so a later sync skips them.
   enum class Found { kUnsynced, kSyncFailed };
-  // `durable`: a copy of `dir` with what is on the disk of its files; without it, nothing is.
+  // `durable` is a copy of `dir` with the durable content of its files. If omitted, nothing is
+  // durable.
   explicit Recorder(const std::string& dir, const std::string& durable = "",
                     Found found = Found::kUnsynced);
   Recorder(const Recorder&) = delete;
@@ -49,11 +50,10 @@ class Recorder {
   // The directory as kill -9 would leave it now.
   void kill_image(const std::string& target) const;
   // The directory as a power cut would leave it: every file has the content of its last fsync, and
-  // names are durable at once (the kindest file system).
+  // directory entries are durable immediately (the most forgiving file system).
   void power_image(const std::string& target) const;
-  // The same, but the kernel was writing when the power went: of the pages that were not synced,
-  // some are on the disk, in no order.  The others hold what was there before, or zeros in a file
-  // that grew.
+  // Like power_image(), but an arbitrary subset of the unsynced pages is on disk.  The others hold
+  // what was there before, or zeros in a file that grew.
   void torn_image(const std::string& target, uint64_t seed) const;
 };
 

@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::string_literals;
 
-// What the scan must give.
+// Returns the expected result of the scan.
 Pairs expected(const StateModel& model, const Scan& scan) {
   Pairs out;
   for (const auto& [key, value] : model.spaces[scan.space]) {
@@ -192,14 +192,15 @@ std::vector<Case> iterator_cases() {
   return {
       {"iter-bounds", "Lower inclusive, upper exclusive, both directions, keys only.",
        Needs::kState, false, bounds},
-      {"iter-batch-sizes", "Any cap and byte limit give the same walk.", Needs::kState, false,
-       batch_sizes},
+      {"iter-batch-sizes", "The result does not depend on the count and byte limits.",
+       Needs::kState, false, batch_sizes},
       {"iter-seek", "A seek continues at or after the key, in reverse at or before it.",
        Needs::kState, false, seek},
       {"iter-seek-in-the-middle", "A seek back during a walk, and from the end.", Needs::kState,
        false, seek_in_the_middle},
-      {"iter-slices-live-until-next-call", "Delivered slices stay while other calls are made.",
-       Needs::kState, false, slices_live_until_next_call},
+      {"iter-slices-live-until-next-call",
+       "Delivered slices remain valid while other calls are made.", Needs::kState, false,
+       slices_live_until_next_call},
       {"iter-several-on-one-view", "Iterators of one view do not disturb each other.",
        Needs::kState, false, several_iterators},
       {"iter-refused-options", "An unknown space or flag is refused.", Needs::kState, false,

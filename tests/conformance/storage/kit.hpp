@@ -1,5 +1,4 @@
-// The frame of the contract suite: named cases, checks that throw, and what a case gets to work
-// with.
+// The framework of the contract suite: named cases, throwing checks and the per-case context.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +13,7 @@ namespace kvstore::conformance {
 
 class PluginFile;
 
-// A broken promise of the plugin (or of the suite itself): ends the case.
+// A contract violation, or a bug in the suite. Ends the case.
 class Failure : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
@@ -22,7 +21,7 @@ class Failure : public std::runtime_error {
 
 [[noreturn]] void fail_check(const char* file, int line, const std::string& what);
 
-// What one case works with.  Lives as long as the case.
+// The environment of one case. Lives as long as the case.
 struct Context {
   const PluginFile* plugin = nullptr;
   const PluginFile* other = nullptr;  // another engine's plugin, or null

@@ -35,7 +35,7 @@ class LogDriver {
   // One step of the writer; the status is the plugin's.
   kvs_status step(const LogStep& step, std::string* message = nullptr);
   kvs_log_state state();
-  // Everything in the log; fails the case when that contradicts itself.
+  // Returns the whole log. Fails the case if it is inconsistent.
   LogModel contents();
   kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, std::vector<Entry>* out);
 

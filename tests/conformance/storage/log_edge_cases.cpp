@@ -50,7 +50,7 @@ void compact_beyond_last(Context& c) {
   log.check_after_reopen();
 }
 
-// More than any one call sweeps, so that the lazy part shows.
+// Compacts more entries than one call removes, to exercise lazy deletion.
 void compact_many(Context& c) {
   MirroredLog log(c);
   for (int i = 0; i < 10; ++i) log.append(2000, 1, 8, false);
@@ -170,7 +170,7 @@ void sink_stops_read(Context& c) {
                log.driver.api().read(log.driver.handle(), 1, kAll, kAll, stop_after, &s, nullptr));
     KIT_CHECK(s.left == 0);
   }
-  // What the sink says is the host's business: the log works on.
+  // An error from the sink does not affect the log.
   log.append(1, 1);
   log.check();
 }
@@ -205,7 +205,7 @@ std::vector<Case> log_edge_cases() {
        Needs::kLog, false, compact_then_truncate},
       {"log-reset-positions", "Reset ahead, inside, behind and to zero keeps the hard state only.",
        Needs::kLog, false, reset_positions},
-      {"log-reset-after-many", "No entry of before a reset ever comes back.", Needs::kLog, false,
+      {"log-reset-after-many", "Entries from before a reset never reappear.", Needs::kLog, false,
        reset_after_many},
       {"log-read-windows", "Windows by count and bytes; COMPACTED below and END above.",
        Needs::kLog, false, read_windows},

@@ -1,4 +1,4 @@
-// What a log must look like: the reference that plugins are compared with.
+// The reference model of a log, which plugins are compared with.
 #pragma once
 
 #include <cstdint>

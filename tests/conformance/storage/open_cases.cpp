@@ -1,5 +1,5 @@
-// Cases about opening: what is found, made, refused.  Method: open in prepared directories and look
-// at the status, the message and what is left.
+// Cases about opening: finding, creating and rejecting directories.
+// Method: open in prepared directories and look at the status, the message and what is left.
 #include <filesystem>
 #include <fstream>
 
@@ -114,7 +114,7 @@ void other_interface_is_incompatible(Context& c) {
   KIT_STATUS(KVS_OK, try_state(c, c.sub("state"), 0, &message));
 }
 
-// The part of a plugin's id behind "storage-", which its messages must name.
+// The part of a plugin's id after "storage-", which its messages must name.
 std::string engine_of(const PluginFile& plugin) {
   const std::string id = plugin.manifest().id;
   return id.substr(id.find_last_of("-.") + 1);
@@ -150,7 +150,7 @@ void foreign_directory_is_left_alone(Context& c) {
   });
 }
 
-// READ_ONLY may be beyond a backend; if not, nothing may change.
+// A backend need not support READ_ONLY. If it does, nothing may change.
 void read_only_changes_nothing(Context& c) {
   std::string message;
   if (c.plugin->log() != nullptr) {
@@ -207,7 +207,7 @@ std::vector<Case> open_cases() {
        "A directory that is open is refused, and the first instance does not notice.", Needs::kAny,
        true, second_open_fails},
       {"other-interface-dir-is-incompatible",
-       "A log's directory is not taken for a state, nor the other way round.", Needs::kBoth, true,
+       "A log directory does not open as a state, or the reverse.", Needs::kBoth, true,
        other_interface_is_incompatible},
       {"other-engine-dir-is-incompatible",
        "Another engine's directory is INCOMPATIBLE and the message names both engines.",

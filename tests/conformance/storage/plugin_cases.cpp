@@ -55,7 +55,7 @@ void tables_are_complete(Context& c) {
   }
 }
 
-// Opens whatever the plugin offers with a config, in a directory of its own.
+// Opens whatever the plugin offers with a config, in its own directory.
 void expect_config(Context& c, const std::string& config, const char* named) {
   std::string message;
   if (c.plugin->log() != nullptr) {
@@ -228,11 +228,11 @@ std::vector<Case> plugin_cases() {
        false, tables_are_complete},
       {"config-unknown-key-rejected", "An unknown option is INVALID and the message names it.",
        Needs::kAny, false, config_unknown_key_rejected},
-      {"config-not-an-object-rejected", "Options that are no JSON object are INVALID.", Needs::kAny,
-       false, config_not_an_object_rejected},
-      {"error-null-is-ok", "Failures may be asked for without a kvs_error.", Needs::kAny, false,
+      {"config-not-an-object-rejected", "Options that are not a JSON object are INVALID.",
+       Needs::kAny, false, config_not_an_object_rejected},
+      {"error-null-is-ok", "Failing calls accept a null kvs_error.", Needs::kAny, false,
        error_null_is_ok},
-      {"error-text-is-terminated", "A long message is cut inside the caller's kvs_error.",
+      {"error-text-is-terminated", "A long message is truncated to fit the caller's kvs_error.",
        Needs::kAny, false, error_text_is_terminated},
       {"log-state-respects-struct-size", "state() writes nothing beyond the caller's struct.",
        Needs::kLog, false, log_state_respects_struct_size},

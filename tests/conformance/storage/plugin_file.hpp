@@ -18,7 +18,7 @@ std::vector<std::string> host_complaints();
 // Never unloaded, as in production.
 class PluginFile {
  public:
-  // Throws Failure when the file is no plugin of this ABI.
+  // Throws Failure when the file is not a plugin of this ABI.
   explicit PluginFile(const std::string& path);
 
   const kvs_plugin_manifest& manifest() const { return *manifest_; }

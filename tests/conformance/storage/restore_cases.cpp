@@ -202,9 +202,9 @@ void put_meets_full_disk(Context& c) {
 std::vector<Case> restore_cases() {
   return {
       {"restore-commit-replaces-all",
-       "A restore is invisible before its commit and total after it.", Needs::kState, false,
+       "A restore is invisible before its commit and complete after it.", Needs::kState, false,
        commit_replaces_all},
-      {"restore-moves-the-marks", "After a commit, writes, get_many and sync go by the new mark.",
+      {"restore-moves-the-marks", "After a commit, writes, get_many and sync use the new mark.",
        Needs::kState, false, commit_is_durable_mark},
       {"restore-abort-changes-nothing", "An aborted restore leaves no trace.", Needs::kState, false,
        abort_changes_nothing},
@@ -215,8 +215,8 @@ std::vector<Case> restore_cases() {
       {"restore-unordered-and-large", "Staged pairs may come in any order and size.", Needs::kState,
        false, unordered_and_large},
       {"restore-put-meets-a-full-disk",
-       "restore_put says that the disk is full, and does not leave it to the commit.",
-       Needs::kState, true, put_meets_full_disk},
+       "A full disk is reported by restore_put, not by the commit.", Needs::kState, true,
+       put_meets_full_disk},
       {"restore-keeps-open-views", "Open views and iterators keep showing the replaced state.",
        Needs::kState, false, views_survive_commit},
       {"restore-removes-old-files", "What a restore replaced is removed from disk.", Needs::kState,

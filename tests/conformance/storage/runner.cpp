@@ -1,5 +1,4 @@
-// storage-conformance: runs the contract suite against one plugin, each case in a process of its
-// own.
+// storage-conformance: runs the contract suite against one plugin, each case in its own process.
 //
 //   storage-conformance --plugin FILE [--other FILE] [--config JSON] [--memory] [--seed N]
 //                       [--include TEXT] [--list] [--in-process] [--keep-dirs] [--dir DIR]
@@ -244,8 +243,8 @@ std::string run_in_subprocess(const Arguments& a, const Case& c, const std::stri
   return {};
 }
 
-// The suite syncs a great deal, and judges durability by its own pictures: memory is as good as a
-// disk.
+// The suite syncs often and checks durability with its own crash images, so a memory file system is
+// enough.
 std::string scratch_dir() {
   if (std::getenv("TMPDIR") == nullptr && ::access("/dev/shm", W_OK) == 0) return "/dev/shm";
   return fs::temp_directory_path();

@@ -1,5 +1,4 @@
-// Random work that is the same for the same seed, in a child process and in the parent that checks
-// it.
+// Seeded random workloads. A child process runs them and its parent regenerates them for checking.
 #pragma once
 
 #include <cstdint>
@@ -45,7 +44,7 @@ class StateScript {
  public:
   explicit StateScript(uint64_t seed) : random_(seed) {}
   Batch next();
-  // A new content to restore; the script goes on from there.
+  // A new content to restore; the script continues from there.
   StateModel next_restore();
   const StateModel& model() const { return model_; }
   Random& random() { return random_; }
@@ -58,8 +57,8 @@ class StateScript {
   StateModel model_;
 };
 
-// Judges a log found after a crash during the script with this seed.  `done`: steps that returned;
-// `synced`: how many of them, from the start, are durable; one more may have been under way.
+// Checks a log found after a crash during the script with this seed.  `done`: steps that returned;
+// `synced`: how many of them, from the start, are durable; one more may have been in progress.
 // Returns what is wrong, or empty.
 std::string judge_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
                       const LogModel& found);

@@ -1,5 +1,5 @@
-// Cases about disk space.  Method: much is written and deleted; then the directory has to get small
-// again while nobody writes.
+// Cases about disk space.
+// Method: write and delete a lot of data. The directory must then shrink without further writes.
 #include <chrono>
 #include <filesystem>
 #include <string>
@@ -57,7 +57,7 @@ void log_space(Context& c) {
   MirroredLog log(c);
   for (uint64_t i = 0; i < kPairs; ++i) log.append(1, 1, kValueBytes, false);
   KIT_CHECK(bytes_below(log.driver.dir()) > kLeftBytesMax);
-  // A few compactions, as a host that goes on makes them.
+  // Compact in several steps, as a running host does.
   for (uint64_t upto = kPairs / 2; upto < kPairs; upto += kPairs / 20) log.compact(upto);
   log.compact(kPairs);
   wait_until_small(log.driver.dir());

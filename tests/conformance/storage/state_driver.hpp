@@ -39,7 +39,7 @@ class ViewDriver {
   kvs_view* handle() { return view_; }
   std::optional<std::string> get(const std::string& key, uint32_t space = 0);
   Pairs scan(const Scan& scan);
-  // Everything; fails the case when the walk forwards, the one backwards and gets disagree.
+  // Returns all pairs. Fails the case if forward scans, reverse scans and gets disagree.
   StateModel contents();
 
  private:

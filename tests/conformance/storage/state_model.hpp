@@ -1,4 +1,4 @@
-// What a state must look like: the reference that plugins are compared with.
+// The reference model of a state, which plugins are compared with.
 #pragma once
 
 #include <array>

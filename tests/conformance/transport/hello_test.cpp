@@ -1,12 +1,13 @@
-// Goal: the hosts alone decide who talks to whom, and learn why not.  Method: hosts that refuse, on
-// either side, and then change their mind.
+// Goal: only the hosts decide which connections are accepted, and they learn the reason for a
+// rejection.
+// Method: hosts on either side first reject a peer and later accept it.
 #include <doctest/doctest.h>
 
 #include "node.hpp"
 
 namespace kvstore::conformance::hello_test {
 
-TEST_CASE("both hosts see the other side's hello and how the connection came about") {
+TEST_CASE("both hosts see the other side's handshake and how the connection was opened") {
   Pair pair;
   auto check = [](const Node& node, kvs_node_id self, kvs_node_id other) {
     bool incoming = false;
@@ -27,7 +28,8 @@ TEST_CASE("both hosts see the other side's hello and how the connection came abo
 }
 
 TEST_CASE(
-    "the accepting host refuses: nothing is delivered, the dialling host learns status and words") {
+    "the accepting host refuses: nothing is delivered, the dialling host learns status and "
+    "message") {
   Node b({.id = 2}, false);
   std::atomic<bool> welcome{false};
   b.judge = [&](const kvs_hello& h, std::string* why) -> kvs_status {
@@ -46,12 +48,12 @@ TEST_CASE(
   CHECK(a.send(2, KVS_LANE_CONTROL, "x") == KVS_E_UNREACHABLE);
   CHECK(a.events(KVS_PEER_CONNECTED).empty());
 
-  // The same refusal again and again is one event, or few: not one per attempt.
+  // A repeated rejection produces one event or a few, not one per attempt.
   size_t attempts = b.greetings().size();
   CHECK(b.wait([&] { return b.greetings().size() >= attempts + 3; }));
   CHECK(a.events(KVS_PEER_REJECTED).size() < b.greetings().size());
 
-  // Admitted later: it gets through without being asked to.
+  // Once admitted, the peer connects automatically.
   welcome.store(true);
   CHECK(a.connected(2));
   CHECK(a.send(2, KVS_LANE_CONTROL, "now") == KVS_OK);
@@ -73,7 +75,7 @@ TEST_CASE("the dialling host refuses: it gets the event itself, and nothing is s
   CHECK(b.received_count(1, KVS_LANE_LOG) == 0);
 }
 
-TEST_CASE("another node answers at the address: refused by name") {
+TEST_CASE("a different node at the address is rejected and named") {
   Node c({.id = 3});
   Node a({.id = 1});
   a.set_peer(2, c.address());
@@ -96,7 +98,7 @@ TEST_CASE("a different refusal is a new event") {
   CHECK(a.wait([&] { return a.events(KVS_PEER_REJECTED).back().message == "reason 2"; }));
 }
 
-TEST_CASE("set_hello holds for later connections") {
+TEST_CASE("set_hello applies to later connections") {
   Node b({.id = 2}), a({.id = 1});
   a.set_hello("id=41");
   a.set_peer(b);
@@ -105,7 +107,7 @@ TEST_CASE("set_hello holds for later connections") {
   CHECK(b.wait([&] { return b.received_count(41, KVS_LANE_LOG) == 1; }));
 }
 
-TEST_CASE("hellos are opaque bytes of up to 4 KiB") {
+TEST_CASE("handshakes are opaque bytes of up to 4 KiB") {
   Node b({.id = 2}), a({.id = 1});
   std::string hello = hello_of(1) + std::string(1, '\0') + std::string(4000, '\xff');
   hello.resize(4096, 'z');
@@ -119,7 +121,7 @@ TEST_CASE("hellos are opaque bytes of up to 4 KiB") {
   CHECK(api().set_hello(a.raw(), &too_large) == KVS_E_INVALID);
 }
 
-TEST_CASE("a provisional peer learns who answers, and makes way for the real one") {
+TEST_CASE("a provisional peer learns who answers, and is replaced by the real one") {
   const kvs_node_id provisional = (1ull << 63) | 5;
   Node b({.id = 2}), a({.id = 1});
   a.set_peer(provisional, b.address());

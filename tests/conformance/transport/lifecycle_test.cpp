@@ -1,6 +1,6 @@
-// Goal: an instance can be opened, started, stopped and closed in every legal order, tells clearly
-// what is wrong with its options, and leaves nothing behind.  Method: the ABI calls themselves,
-// counting threads and descriptors of this process.
+// Goal: an instance can be opened, started, stopped and closed in every legal order, reports
+// invalid options clearly, and leaks nothing.
+// Method: the ABI calls themselves, counting threads and descriptors of this process.
 #include <filesystem>
 
 #include <kvstore/sdk/slice.hpp>
@@ -69,7 +69,7 @@ TEST_CASE(
   CHECK(std::string(err.message).find("in use") != std::string::npos);
 }
 
-TEST_CASE("port 0 gives each instance an address of its own") {
+TEST_CASE("port 0 gives each instance its own address") {
   Node a({}), b({});
   CHECK(a.address() != b.address());
   CHECK(a.address().find(":0") == std::string::npos);
@@ -81,7 +81,8 @@ TEST_CASE("bound_address before start is refused") {
   CHECK(api().bound_address(node.raw(), sdk::append_to_string, &out) != KVS_OK);
 }
 
-TEST_CASE("an unknown option is refused by its path, and a NULL or short error is no problem") {
+TEST_CASE(
+    "an unknown option is refused by its path, and a NULL or short error buffer is accepted") {
   NodeOptions options;
   options.config = R"({"no_such_option": 1})";
   kvs_error err = new_error();

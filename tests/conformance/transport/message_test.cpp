@@ -1,4 +1,4 @@
-// Goal: what is accepted arrives whole, once, in order per lane, and on the lane it was sent on.
+// Goal: an accepted message arrives whole, once, in order per lane, and on the lane it was sent on.
 // Method: numbered messages of many sizes and shapes between two instances.
 #include <algorithm>
 #include <chrono>
@@ -85,7 +85,8 @@ TEST_CASE("gather parts are joined exactly, empty ones included") {
   CHECK(pair.a.wait([&] { return pair.a.outbox().released() == pair.a.outbox().made(); }));
 }
 
-TEST_CASE("every size from 0 to the limit passes; above it is INVALID and stays untouched") {
+TEST_CASE(
+    "every size up to the limit is sent, and a larger message is INVALID and stays untouched") {
   const size_t limit = 300'000;
   NodeOptions options;
   options.message_bytes_max = limit;
@@ -110,7 +111,9 @@ TEST_CASE("every size from 0 to the limit passes; above it is INVALID and stays 
   CHECK(pair.a.wait([&] { return pair.a.outbox().released() == made + 1; }));
 }
 
-TEST_CASE("unknown peer: UNREACHABLE; unknown lane: INVALID; nothing taken; no messages: OK") {
+TEST_CASE(
+    "send takes nothing for an unknown peer (UNREACHABLE), a bad lane (INVALID) or no messages "
+    "(OK)") {
   Pair pair;
   kvs_tx_message m = pair.a.outbox().make({"x"});
   uint32_t accepted = 9;
@@ -142,7 +145,7 @@ TEST_CASE("more than 300 MiB through one connection without a reconnect") {
   CHECK(pair.a.events(KVS_PEER_DISCONNECTED).empty());
 }
 
-TEST_CASE("three nodes, everybody to everybody") {
+TEST_CASE("three nodes in a full mesh") {
   Node a({.id = 1}), b({.id = 2}), c({.id = 3});
   std::vector<Node*> nodes = {&a, &b, &c};
   for (Node* from : nodes) {

@@ -84,7 +84,7 @@ kvs_tx_message Outbox::make(std::vector<std::string> parts) {
 void Outbox::release(void* owner) noexcept {
   auto* item = static_cast<Item*>(owner);
   if (item->releases.fetch_add(1) != 0) item->outbox->twice_++;
-  // The bytes are gone for the transport: reading them again must show.
+  // Free the bytes, so that a use after release is detected.
   for (std::string& s : item->bytes) std::string().swap(s);
   item->outbox->released_++;
 }

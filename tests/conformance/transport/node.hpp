@@ -1,8 +1,6 @@
-// A host with one transport instance, for tests: it records every callback, and can be told how to
-// behave.
+// A configurable test host with one transport instance. It records every callback.
 //
-// Waiting: wait(condition) is the only way the tests wait; it gives up after a time that no healthy
-// run needs, so that a failure is a failed check and not a hang.
+// Tests wait only through wait(condition). Its generous timeout turns a hang into a failed check.
 #pragma once
 
 #include <atomic>
@@ -40,7 +38,7 @@ struct Greeting {
   std::string remote_address;
 };
 
-// What became of one incoming stream.
+// The outcome of one incoming stream.
 struct Received {
   std::string header;
   kvs_node_id from = 0;
@@ -106,12 +104,11 @@ class Node {
 
   // Sends one message; BUSY and so on are returned.
   kvs_status send(kvs_node_id to, uint32_t lane, const std::string& text);
-  // Sends it however often the lane is full; false when it was refused for another reason or for
-  // ever.
+  // Retries while the lane is full. Returns false on any other error or if the lane stays full.
   bool send_surely(kvs_node_id to, uint32_t lane, const std::string& text);
   Outbox& outbox() { return outbox_; }
 
-  // What happened.  Thread-safe copies.
+  // Recorded callbacks, returned as copies. Thread-safe.
   std::vector<Event> events(uint32_t kind = 0) const;
   std::vector<Greeting> greetings() const;
   std::vector<std::string> received(kvs_node_id from, uint32_t lane) const;
@@ -119,11 +116,11 @@ class Node {
   std::vector<std::shared_ptr<Received>> streams() const;
   uint64_t late_callbacks() const { return late_.load(); }
 
-  // How to behave.  Set before start, or while nothing can call them.
+  // Behaviour hooks.  Set before start, or while nothing can call them.
   std::function<kvs_status(const kvs_hello&, std::string* why)> judge;
   std::function<kvs_status(Received&)> accept_stream;
   bool keep_messages = true;
-  // A closed gate holds on_messages of that lane.
+  // A closed gate blocks on_messages of that lane.
   void close_gate(uint32_t lane);
   void open_gate(uint32_t lane);
 
@@ -154,7 +151,7 @@ class Node {
   std::atomic<uint64_t> late_{0};
 };
 
-// The hello of a node as these tests write it.
+// The handshake of a node as these tests write it.
 std::string hello_of(kvs_node_id id);
 
 // Two nodes, 1 and 2, that know each other and are connected both ways.

@@ -1,6 +1,6 @@
-// Goal: a receiver that takes nothing costs the sender a bounded queue and nothing else: no blocked
-// thread, no other lane, no lost release.  Method: the receiving host holds its callback until told
-// otherwise.
+// Goal: a blocked receiver costs the sender only a bounded queue. It blocks no thread and no other
+// lane, and no release is lost.
+// Method: the receiving host blocks in its callback until released.
 #include <algorithm>
 #include <chrono>
 #include <thread>
@@ -18,8 +18,8 @@ NodeOptions small_queue() {
   return options;
 }
 
-// Sends until the lane refuses; how many were taken.  That this returns at all shows that send
-// never waits.
+// Sends until the lane is full and returns the number accepted. Returning shows that send does not
+// block.
 uint64_t fill(Node& from, kvs_node_id to, uint32_t lane) {
   const std::string message(16 << 10, 'm');
   for (uint64_t taken = 0;; ++taken) {
@@ -38,8 +38,7 @@ size_t writables(const Node& node, uint32_t lane) {
 
 }  // namespace
 
-TEST_CASE(
-    "a receiver that takes nothing: send never waits, says BUSY, and later exactly one WRITABLE") {
+TEST_CASE("with a blocked receiver, send returns BUSY and exactly one WRITABLE follows") {
   Pair pair(small_queue(), small_queue());
   pair.b.close_gate(KVS_LANE_LOG);
   // The network between the two may take a while to fill: BUSY must stay at the end.
@@ -99,7 +98,8 @@ TEST_CASE("empty messages are bounded too") {
 }
 
 TEST_CASE(
-    "every accepted message is released exactly once when its session, its peer or all ends") {
+    "every accepted message is released exactly once when its session, its peer or the transport "
+    "ends") {
   SUBCASE("the other node goes away") {
     Node a({.id = 1, .lane_queue_bytes_max = 256 << 10});
     {

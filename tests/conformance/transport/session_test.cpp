@@ -1,5 +1,5 @@
-// Goal: connections end and begin as told: restarts, moves, removals and stops under load.  Method:
-// do each of them while messages flow, and look at the events and the releases.
+// Goal: connections open and close correctly on restarts, moves, removals and stops under load.
+// Method: do each of them while messages flow, and look at the events and the releases.
 #include <algorithm>
 #include <atomic>
 #include <thread>

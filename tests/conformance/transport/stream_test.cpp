@@ -33,7 +33,7 @@ int ends(const Received& r) {
 
 }  // namespace
 
-TEST_CASE("header, total and every byte arrive; finish is told the receiver's verdict") {
+TEST_CASE("header, total and every byte arrive, and finish returns the receiver's status") {
   Pair pair;
   kvs_tx_stream* st = nullptr;
   const std::string header("meta\0data", 9);
@@ -87,7 +87,7 @@ TEST_CASE("64 MiB into a slow sink: the sender is never far ahead") {
   CHECK(furthest <= 4 << 20);
 }
 
-TEST_CASE("the lanes go on while a sink holds a stream") {
+TEST_CASE("the lanes continue while a sink holds a stream") {
   Pair pair;
   std::atomic<bool> hold{true};
   pair.b.accept_stream = [&](Received& r) {
@@ -186,7 +186,7 @@ TEST_CASE(
   CHECK(r->aborted == 1);
 }
 
-TEST_CASE("stop of the sender ends a write that waits; the handle must still be given back") {
+TEST_CASE("stopping the sender ends a blocked write, and the handle must still be released") {
   Pair pair;
   std::atomic<bool> hold{true};
   std::atomic<bool> inside{false};
@@ -243,7 +243,7 @@ TEST_CASE("a header of 4 KiB passes, a larger one is INVALID") {
   api().stream_abort(st);
 }
 
-TEST_CASE("a refused hello refuses the stream") {
+TEST_CASE("a refused handshake refuses the stream") {
   Node a({.id = 1});
   Node b({.id = 2}, false);
   b.judge = [](const kvs_hello&, std::string*) -> kvs_status { return KVS_E_INCOMPATIBLE; };
