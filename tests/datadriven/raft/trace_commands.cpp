@@ -72,7 +72,7 @@ void TraceRunner::add_node(const Arguments& arguments) {
   start(added);
 }
 
-// crash <id> [whole writes that survive] [parts of the next one]: the power goes.
+// crash <id> [whole writes that survive] [parts of the next one]: a power cut.
 // crash <id> killed: all writes are in the page cache.
 void TraceRunner::crash(const Arguments& arguments) {
   Node& crashed = node(argument(arguments, 0));
@@ -86,7 +86,7 @@ void TraceRunner::crash(const Arguments& arguments) {
   crashed.installing.reset();
 }
 
-// restart <id> [unsynced]: without the word, what the node found is durable when the command ends.
+// restart <id> [unsynced]: without `unsynced`, the recovered log is durable when the command ends.
 void TraceRunner::restart(const Arguments& arguments) {
   Node& restarted = node(argument(arguments, 0));
   start(restarted);
@@ -152,7 +152,7 @@ void TraceRunner::drop(const Arguments& arguments) {
   for (const Message& message : take(arguments, 0)) line("dropped " + describe(message));
 }
 
-// inject <from>-><to> <Type> key=value...: a message made by hand, delivered at once.
+// inject <from>-><to> <Type> key=value...: delivers a custom message immediately.
 void TraceRunner::inject(const Arguments& arguments) {
   std::optional<uint64_t> from, to;
   if (arguments.size() < 2 || !parse_link(arguments[0], &from, &to) || !from || !to)
@@ -347,10 +347,10 @@ void TraceRunner::snapshot_sent(const Arguments& arguments) {
   step(node(std::to_string(*from)), SnapshotSent{{*to}, ok, snapshots_[{*from, *to}].last});
 }
 
-// --- Whole.
+// --- Whole cluster.
 
-// stabilize [ids]: the named nodes' (all: none named) disks, state machines and messages between
-// them move until nothing is left to do.
+// stabilize [ids]: runs the disks, state machines and messages of these nodes (default all) until
+// no work is left.
 void TraceRunner::stabilize(const Arguments& arguments) {
   std::vector<uint64_t> ids;
   for (const std::string& name : arguments) ids.push_back(number(name));

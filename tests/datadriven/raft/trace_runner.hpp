@@ -83,7 +83,7 @@ class TraceRunner {
   void stage(const Arguments&);
   void install(const Arguments&);
   void snapshot_sent(const Arguments&);
-  // Whole.
+  // Whole cluster.
   void stabilize(const Arguments&);
   void status(const Arguments&);
   void log(const Arguments&);

@@ -1,6 +1,6 @@
 // Goal: the observable behaviour of the raft core, written down step by step and reviewed as text.
 // Method: every file in traces/ is run by TraceRunner and compared with the output it holds.  With
-// KVS_REWRITE=1 in the environment the files are rewritten instead; read the difference before
+// KVS_REWRITE=1 in the environment the files are rewritten instead; review the diff before
 // committing it.
 #include <cstdlib>
 #include <fstream>
