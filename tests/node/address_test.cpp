@@ -35,7 +35,7 @@ void check_no_contact(SimCluster& cluster, const ControlCallPtr& call, const cha
   CHECK_MESSAGE(call->outcome->message.find(words) != std::string::npos, call->outcome->message);
 }
 
-TEST_CASE("a member stays where it is until it answers at another address") {
+TEST_CASE("a member keeps its address until it answers at the new one") {
   SimCluster cluster(60);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
@@ -64,7 +64,7 @@ TEST_CASE("a member stays where it is until it answers at another address") {
   check_no_contact(cluster, add(cluster, third, name, cluster[stranger].address()),
                    "belongs to cluster");
   CHECK(stands());
-  // As a new member it stays pending, and the answer says why.
+  // As a new member it stays pending, and the response says why.
   const ControlCallPtr pending =
       add(cluster, third, cluster[stranger].name(), cluster[stranger].address());
   REQUIRE(cluster.wait(pending) == Code::kOk);
@@ -74,7 +74,7 @@ TEST_CASE("a member stays where it is until it answers at another address") {
         std::string::npos);
 }
 
-TEST_CASE("a member that is dead or wiped is not added with OK") {
+TEST_CASE("adding a dead or wiped member does not return OK") {
   SimCluster cluster(61);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
@@ -88,7 +88,7 @@ TEST_CASE("a member that is dead or wiped is not added with OK") {
   CHECK(json_of(status)["members"][follower]["problem"].get<std::string>().find("wiped") !=
         std::string::npos);
   CHECK_FALSE(json_of(status)["members"][leader].contains("problem"));
-  // Its vote can still be taken away.
+  // It can still be demoted.
   CHECK(cluster.wait(cluster.add_member(leader, follower, true)) == Code::kOk);
 }
 

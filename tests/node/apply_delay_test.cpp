@@ -7,7 +7,7 @@
 namespace kvstore::node::apply_delay_test {
 namespace {
 
-TEST_CASE("the oldest entry that is not applied counts") {
+TEST_CASE("the delay is that of the oldest unapplied entry") {
   ApplyDelay delay;
   delay.look({5}, {5}, 100);
   CHECK(delay.oldest_ms(200) == 0);

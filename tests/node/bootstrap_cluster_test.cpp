@@ -202,7 +202,7 @@ TEST_CASE("an address that only one node can use does not get into the configura
   }
 }
 
-TEST_CASE("nodes join by the pattern of their names, and silent ones leave") {
+TEST_CASE("nodes join by name pattern, and silent ones are removed") {
   Trio trio(10, 5);
   SimCluster& cluster = trio.cluster;
   for (size_t i = 0; i < 5; ++i) {
@@ -215,7 +215,7 @@ TEST_CASE("nodes join by the pattern of their names, and silent ones leave") {
   cluster.run_for(5 * kSecond);
   CHECK_FALSE(cluster.is_voter(4));
   CHECK(trio.check(4, "membership").find("not admitted yet") != std::string::npos);
-  // Of four voters one may go; with three left, another one stays.
+  // One of four voters may be removed, but not one of the remaining three.
   const size_t gone = *cluster.leader() == 1 ? 2 : 1;
   cluster.crash(gone);
   REQUIRE(cluster.run_until([&] { return cluster.leader() && !cluster.is_voter(gone); }));
@@ -224,7 +224,7 @@ TEST_CASE("nodes join by the pattern of their names, and silent ones leave") {
   CHECK(cluster.is_voter(3));
 }
 
-TEST_CASE("a node that was never added says what to do, also to refused requests") {
+TEST_CASE("a node that was never added explains the remedy, including in request errors") {
   SimCluster cluster(11);
   cluster.add_node();
   cluster[0].config.options.peers = {"host-dead:7000"};

@@ -1,4 +1,4 @@
-// Goal: a cluster is created by one node only, and never beside data that survived.
+// Goal: a cluster is created by one node only, and never while old data survives.
 // Method: decisions for what the other nodes answered, one rule per case.
 #include "node/bootstrap.hpp"
 
@@ -42,7 +42,7 @@ struct Fixture {
   Bootstrap::Decision decide(Bootstrap& bootstrap) {
     return bootstrap.decide(self, contacts, now_ms);
   }
-  // What keeps the first node of the list from creating the cluster.
+  // Returns why the first listed node cannot create the cluster.
   std::string obstacle() {
     Bootstrap bootstrap("n1", false, kList, {});
     Bootstrap::Decision decision;
@@ -58,11 +58,11 @@ struct Fixture {
   }
 };
 
-TEST_CASE_FIXTURE(Fixture, "the first node of the list creates the cluster of all") {
+TEST_CASE_FIXTURE(Fixture, "the first listed node creates the cluster with all members") {
   Bootstrap bootstrap("n1", false, kList, {});
   CHECK(decide(bootstrap).voters.empty());
   answer_all();
-  // All are asked once more: the first answers may be of different moments.
+  // All are asked once more: the first responses may be from different times.
   Bootstrap::Decision decision = decide(bootstrap);
   CHECK(decision.voters.empty());
   CHECK(decision.ask_again == std::vector{provisional_id("h2:1"), provisional_id("h3:1")});
@@ -75,7 +75,8 @@ TEST_CASE_FIXTURE(Fixture, "the first node of the list creates the cluster of al
   CHECK(decision.voters[1].address == "h2:1");
 }
 
-TEST_CASE_FIXTURE(Fixture, "the second answers count only while everybody stays ready") {
+TEST_CASE_FIXTURE(Fixture,
+                  "the second round of responses counts only while every node stays ready") {
   Bootstrap bootstrap("n1", false, kList, {});
   answer_all();
   CHECK(decide(bootstrap).voters.empty());
@@ -105,7 +106,7 @@ TEST_CASE_FIXTURE(Fixture, "the others wait for the first one, and name who is m
   CHECK(decide(bootstrap).waiting == "waiting for 'n1' to create the cluster");
 }
 
-TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
+TEST_CASE_FIXTURE(Fixture, "every obstacle is reported") {
   answer_all();
   SUBCASE("data") {
     at("h3:1").hello.empty = false;
@@ -134,7 +135,7 @@ TEST_CASE_FIXTURE(Fixture, "whatever stands in the way is named") {
     at("h2:1").refusal = "because";
     CHECK(obstacle() == "n2 at h2:1 rejects this node: because");
   }
-  SUBCASE("an answer that is too old") {
+  SUBCASE("a response that is too old") {
     at("h2:1").connected = false;
     now_ms += Bootstrap::kAnswerMs - 1;
     Bootstrap bootstrap("n1", false, kList, {});
@@ -168,7 +169,8 @@ TEST_CASE_FIXTURE(Fixture, "a node alone creates its cluster once every peer has
   CHECK(decide(bootstrap).voters.size() == 1);
 }
 
-TEST_CASE_FIXTURE(Fixture, "of two nodes that bootstrap alone and wait for each other one does") {
+TEST_CASE_FIXTURE(Fixture,
+                  "one of two bootstrapping nodes that wait for each other creates the cluster") {
   const uint64_t asks = Bootstrap("n2", true, {}, {"h1:1"}).list_hash();
   const uint64_t asks_no_peer = Bootstrap("n2", true, {}, {}).list_hash();
   const auto creates = [&](uint64_t announced, uint64_t id, uint64_t called_ms_ago = 1'000) {
@@ -201,7 +203,7 @@ TEST_CASE_FIXTURE(Fixture, "a node that is among its own peers does not wait for
   CHECK(decide(bootstrap).voters.size() == 1);
 }
 
-TEST_CASE_FIXTURE(Fixture, "peers beside the list have to answer and to be without a cluster") {
+TEST_CASE_FIXTURE(Fixture, "unlisted peers must respond and have no cluster") {
   Bootstrap bootstrap("n1", false, kList, {"h1:1", "h2:1", "h4:1"});
   const auto voters = [&] {
     size_t count = 0;
@@ -221,7 +223,7 @@ TEST_CASE_FIXTURE(Fixture, "peers beside the list have to answer and to be witho
   CHECK(voters() == 3);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a node that is not listed joins only") {
+TEST_CASE_FIXTURE(Fixture, "an unlisted node can only join") {
   Bootstrap bootstrap("n9", false, kList, {"h4:1"});
   CHECK_FALSE(bootstrap.takes_part());
   answer_all();

@@ -1,4 +1,4 @@
-// Goal: three nodes form a cluster, take requests anywhere and survive what happens to machines.
+// Goal: three nodes form a cluster, accept requests on any node and survive machine failures.
 // Method: whole nodes on the simulated ports, one seed per case, states compared pair by pair.
 #include "sim_testing.hpp"
 
@@ -60,7 +60,7 @@ TEST_CASE("every node takes writes and linearizable reads") {
   CHECK(forwarded >= 10);
 }
 
-TEST_CASE("a request that may not be forwarded is refused by a follower with a definite no") {
+TEST_CASE("a follower definitely rejects a request that may not be forwarded") {
   SimCluster cluster(4);
   REQUIRE(cluster.form(3));
   size_t follower = *cluster.some_follower();
@@ -69,7 +69,7 @@ TEST_CASE("a request that may not be forwarded is refused by a follower with a d
   CHECK(write->outcome->committed == node::Committed::kNo);
 }
 
-TEST_CASE("status of a follower carries the leader's figures") {
+TEST_CASE("status of a follower carries the leader's statistics") {
   SimCluster cluster(5);
   REQUIRE(cluster.form(3));
   REQUIRE(cluster.wait(cluster.put(0, "k", "v")) == Code::kOk);
@@ -86,8 +86,7 @@ TEST_CASE("status of a follower carries the leader's figures") {
   CHECK(json["leader"]["node_id"] == cluster[*cluster.leader()].name());
 }
 
-TEST_CASE(
-    "status names every member's plugins, and shows what others say whatever bytes it holds") {
+TEST_CASE("status lists every member's plugins and tolerates any bytes in peer messages") {
   SimCluster cluster(7);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
@@ -120,7 +119,7 @@ TEST_CASE(
         std::string::npos);
 }
 
-TEST_CASE("the cluster goes on after the leader crashed, and the leader comes back") {
+TEST_CASE("the cluster continues after the leader crashed, and the leader comes back") {
   for (SimNode::Crash how : {SimNode::Crash::kProcess, SimNode::Crash::kPower}) {
     SimCluster cluster(6);
     REQUIRE(cluster.form(3));
@@ -185,7 +184,7 @@ TEST_CASE("writes of a leader that was cut off are never acknowledged unless the
   for (int i = 0; i < 20; ++i) check_everywhere(cluster, "lost" + std::to_string(i), "(absent)");
 }
 
-TEST_CASE("without a leader, requests end at their deadlines with a definite no") {
+TEST_CASE("without a leader, requests end at their deadlines with a definite failure") {
   SimCluster cluster(9);
   REQUIRE(cluster.form(3));
   size_t left = *cluster.some_follower();
@@ -204,8 +203,8 @@ TEST_CASE("without a leader, requests end at their deadlines with a definite no"
 
 TEST_CASE("a lost quorum is named with the voters that are missing and with the remedy") {
   bool hang = false;
-  SUBCASE("they have ended") {}
-  SUBCASE("they hang") {
+  SUBCASE("the voters have exited") {}
+  SUBCASE("the voters hang") {
     hang = true;
   }
   SimCluster cluster(22);
@@ -257,7 +256,7 @@ TEST_CASE("a lost quorum is named with the voters that are missing and with the 
   CHECK_FALSE(json_of(status).contains("problem"));
 }
 
-TEST_CASE("a node that shuts down hands its leadership over before it goes") {
+TEST_CASE("a leader transfers leadership before it shuts down") {
   SimCluster cluster(10);
   REQUIRE(cluster.form(3));
   size_t old = *cluster.leader();
@@ -273,8 +272,7 @@ TEST_CASE("a node that shuts down hands its leadership over before it goes") {
   for (const WritePtr& write : writes) CHECK(cluster.wait(write) == Code::kOk);
 }
 
-TEST_CASE(
-    "a node that shuts down hands its leadership to another when the first does not take it") {
+TEST_CASE("a leader that shuts down tries another transfer target if the first fails") {
   for (bool first : {true, false}) {
     SimCluster cluster(14);
     REQUIRE(cluster.form(3));
@@ -303,7 +301,7 @@ TEST_CASE("a draining node refuses new requests") {
   CHECK(cluster.wait(cluster.control(0, "cluster.remove", R"({"node_id":"x"})")) == Code::kClosed);
 }
 
-TEST_CASE("an answer to an earlier life of a node is not taken for one to this life") {
+TEST_CASE("a response to a request from before a restart is ignored") {
   SimCluster cluster(13);
   REQUIRE(cluster.form(3));
   REQUIRE(cluster.wait(cluster.put(0, "first", "v")) == Code::kOk);
@@ -316,7 +314,7 @@ TEST_CASE("an answer to an earlier life of a node is not taken for one to this l
   REQUIRE(cluster.run_until([&] { return cluster[leads].raft().log().last().index > last; }));
   cluster.crash(forwards, SimNode::Crash::kPower);
   CHECK(old->outcome->committed == node::Committed::kUnknown);
-  // It comes back and forwards its first write while the answer to the old one is on its way.
+  // It comes back and forwards its first write while the response to the old one is in flight.
   cluster[forwards].start();
   WritePtr fresh = cluster.put(forwards, "fresh", "v");
   REQUIRE(cluster.wait(fresh) == Code::kOk);
@@ -325,7 +323,7 @@ TEST_CASE("an answer to an earlier life of a node is not taken for one to this l
   CHECK(fresh->outcome->result.revision == cluster[leads].local_revision("fresh"));
 }
 
-TEST_CASE("uploads that nobody finishes are swept") {
+TEST_CASE("abandoned uploads are swept") {
   SimCluster cluster(12);
   cluster.add_node();
   cluster[0].config.options.upload_idle_ms = 60'000;
@@ -333,7 +331,7 @@ TEST_CASE("uploads that nobody finishes are swept") {
   REQUIRE(cluster.wait(cluster.propose(0, kv::UploadPart{7, 0, "part"})) == Code::kOk);
   cluster.run_for(30 * kSecond);
   CHECK(cluster[0].node().applied().open_uploads == 1);
-  // Parts that come keep it alive.
+  // New parts keep the upload alive.
   REQUIRE(cluster.wait(cluster.propose(0, kv::UploadPart{8, 0, "part"})) == Code::kOk);
   CHECK(cluster.run_until([&] { return cluster[0].node().applied().open_uploads == 1; },
                           45 * kSecond));

@@ -1,4 +1,5 @@
-// Goal: the log loses only what the state made durable and no peer is about to need.
+// Goal: compaction removes only entries that are durable in the state and that no peer is about to
+// need.
 // Method: a log of known entries; each bound alone and the strictest of several.
 #include "node/compaction.hpp"
 
@@ -22,7 +23,7 @@ raft::Index upto(CompactionPolicy& policy, const raft::RaftLog& log, uint64_t du
   return policy.upto(log, {durable}, log.last().index, now_ms);
 }
 
-TEST_CASE("a tail of entries stays, and all that is not durable") {
+TEST_CASE("trailing entries and entries not durable in the state are kept") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(20, 1 << 30);
   CHECK(upto(policy, log, 100) == raft::Index{80});
@@ -34,7 +35,7 @@ TEST_CASE("a tail of entries stays, and all that is not durable") {
   CHECK(upto(long_tail, log, 100) == raft::Index{50});  // the base: nothing to drop
 }
 
-TEST_CASE("large entries make the tail shorter than its number") {
+TEST_CASE("large entries shorten the retained tail") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(1'000, 10 << 20);
   for (uint64_t i = 1; i <= 100; ++i) policy.on_appended({i}, 1 << 20);
@@ -43,7 +44,7 @@ TEST_CASE("large entries make the tail shorter than its number") {
   CHECK(target <= raft::Index{90});
 }
 
-TEST_CASE("what a stream to a peer will need is held until it ends or is too old") {
+TEST_CASE("entries for a snapshot stream are kept until it ends or is too old") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(0, 1 << 30);
   policy.hold({1}, {40}, 1'000);
@@ -54,7 +55,7 @@ TEST_CASE("what a stream to a peer will need is held until it ends or is too old
   CHECK(upto(policy, log, 100, 500) == raft::Index{100});
 }
 
-TEST_CASE("another stream to a peer leaves what is held for the one before") {
+TEST_CASE("a second stream to a peer keeps the entries retained for the first") {
   const raft::RaftLog log = log_of(100);
   CompactionPolicy policy(0, 1 << 30);
   policy.hold_again({1}, {40}, 0, 1'000);
@@ -64,7 +65,7 @@ TEST_CASE("another stream to a peer leaves what is held for the one before") {
   CHECK(upto(policy, log, 100, 1'999) == raft::Index{80});
 }
 
-TEST_CASE("what a receiver has taken is not held any more") {
+TEST_CASE("entries are released once the receiver has them") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(0, 1 << 30);
   policy.hold({1}, {40}, 1'000);
@@ -77,7 +78,7 @@ TEST_CASE("what a receiver has taken is not held any more") {
   CHECK(upto(policy, log, 100) == raft::Index{100});
 }
 
-TEST_CASE("a peer that takes part finds what it lacks, up to a number of bytes") {
+TEST_CASE("entries that an active peer lacks are kept up to a byte limit") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(20, 10 << 20);
   for (uint64_t i = 1; i <= 100; ++i) policy.on_appended({i}, 256 << 10);

@@ -1,7 +1,6 @@
-// Goal: a node that its cluster contradicts ends and says that its data are damaged; what a peer
-// merely sends in a malformed way does nothing to it.
-// Method: whole nodes on the simulated ports; the leader's identity is used for messages made by
-// hand.
+// Goal: a node that its cluster contradicts stops and reports damaged data. A merely malformed
+// message has no effect.
+// Method: whole nodes on the simulated ports; forged messages use the leader's identity.
 #include <optional>
 #include <vector>
 
@@ -71,7 +70,7 @@ std::optional<size_t> lead_one_term_twice(SimCluster& cluster) {
 
 }  // namespace
 
-TEST_CASE("a node with other entries of the leader's term ends, and its data are damaged") {
+TEST_CASE("a node with conflicting entries of the leader's term stops and reports damage") {
   // The leader sends the different entries; or only the last of them, as the one before the next.
   for (const bool later_leader : {false, true}) {
     int shown = 0;
@@ -99,7 +98,7 @@ TEST_CASE("a node with other entries of the leader's term ends, and its data are
   }
 }
 
-TEST_CASE("a node whose committed entry the leader replaces ends, and its data are damaged") {
+TEST_CASE("a node whose committed entry the leader replaces stops and reports damage") {
   SimCluster cluster(41);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();

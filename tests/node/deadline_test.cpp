@@ -1,4 +1,4 @@
-// Goal: a request ends by its deadline, also while the state's disk is slow; the node says so.
+// Goal: a request ends by its deadline, even while the state's disk is slow; the node says so.
 // Method: simulated nodes whose state applies nothing for a while.
 #include "sim_testing.hpp"
 
@@ -44,7 +44,7 @@ TEST_CASE("a node whose state is slow is not ready, and says why") {
   CHECK(toString(cluster.wait(cluster.control(leader, "health", "{}"))) == toString(Code::kOk));
 }
 
-TEST_CASE("the keys of a lease are asked for until the deadline") {
+TEST_CASE("a request for the keys of a lease waits until its deadline") {
   SimCluster cluster(73);
   REQUIRE(cluster.form(1));
   REQUIRE(cluster.wait(cluster.control(0, "lease.grant", R"({"id": 7, "ttl_ms": 60000})")) ==

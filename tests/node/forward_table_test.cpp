@@ -1,5 +1,5 @@
 // Goal: a forwarded request ends exactly once, and is repeated only when nothing was proposed.
-// Method: answers of every kind, lost connections, deadlines and answers that are not for us.
+// Method: responses of every kind, lost connections, deadlines and responses that are not for us.
 #include "node/forward_table.hpp"
 
 #include "table_testing.hpp"
@@ -27,7 +27,7 @@ struct Fixture {
   }
 };
 
-TEST_CASE_FIXTURE(Fixture, "an answer ends the request with what the leader said") {
+TEST_CASE_FIXTURE(Fixture, "a response completes the request with the leader's result") {
   kv::CommandResult result;
   result.revision = 9;
   result.succeeded = true;
@@ -41,7 +41,7 @@ TEST_CASE_FIXTURE(Fixture, "an answer ends the request with what the leader said
   CHECK(ends.proposals[0].committed == Committed::kYes);
   CHECK(ends.proposals[0].result == result);
   CHECK(ends.proposals[0].at == raft::LogId{{3}, {8}});
-  table.on_response(kLeader, ok);  // again: nobody waits
+  table.on_response(kLeader, ok);  // duplicate: no request is waiting
   CHECK(ends.proposals.size() == 1);
 }
 
@@ -82,7 +82,7 @@ TEST_CASE_FIXTURE(Fixture, "NOT_LEADER waits for the next leader") {
   CHECK(ends.controls.size() == 1);
 }
 
-TEST_CASE_FIXTURE(Fixture, "answers of another kind, number or node change nothing") {
+TEST_CASE_FIXTURE(Fixture, "responses of another kind, number or node change nothing") {
   uint64_t number = sent(make_proposal(&ends, 100));
   wire::ControlResponse control;
   control.request = number;
@@ -94,12 +94,12 @@ TEST_CASE_FIXTURE(Fixture, "answers of another kind, number or node change nothi
   CHECK(ends.proposals.size() == 1);
 }
 
-TEST_CASE_FIXTURE(Fixture, "numbers go on from where the life was told to start") {
+TEST_CASE_FIXTURE(Fixture, "request numbers start at the configured value") {
   CHECK(table.next_number() == 1'001);
   CHECK(table.next_number() == 1'002);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a lost connection leaves what was sent over it unknown") {
+TEST_CASE_FIXTURE(Fixture, "requests sent over a lost connection have an unknown outcome") {
   sent(make_proposal(&ends, 100));
   sent(make_control(&ends, 100));
   table.on_disconnected({6});
@@ -112,7 +112,7 @@ TEST_CASE_FIXTURE(Fixture, "a lost connection leaves what was sent over it unkno
   CHECK(table.size() == 0);
 }
 
-TEST_CASE_FIXTURE(Fixture, "deadlines: a no for what was never sent, unknown for the rest") {
+TEST_CASE_FIXTURE(Fixture, "at the deadline, unsent requests fail and sent ones are unknown") {
   table.wait_for_leader(make_proposal(&ends, 100));
   sent(make_proposal(&ends, 100));
   table.wait_for_leader(make_proposal(&ends, 200));
@@ -130,7 +130,7 @@ TEST_CASE_FIXTURE(Fixture, "deadlines: a no for what was never sent, unknown for
   CHECK(ends.proposals[2].committed == Committed::kNo);
 }
 
-TEST_CASE_FIXTURE(Fixture, "what was not sent after all is taken back whole") {
+TEST_CASE_FIXTURE(Fixture, "a request that could not be sent is returned intact") {
   uint64_t number = sent(make_proposal(&ends, 100));
   ForwardTable::Request request = table.take_back(number);
   table.on_response(kLeader, response(number, Code::kBusy));

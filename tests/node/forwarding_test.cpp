@@ -1,7 +1,7 @@
-// Goal: a request travels one hop at most, is tried again only so often, ends at its deadline, and
-// the leader takes so many requests of others at a time.
-// Method: whole nodes on the simulated ports; a node is asked as the leader although it does not
-// lead, for once and for as long as the asker cannot know better; a leader that cannot commit.
+// Goal: a request is forwarded at most one hop, is retried at a limited rate and ends at its
+// deadline. The leader limits concurrent forwarded requests.
+// Method: whole nodes on the simulated ports. Requests go to a former leader, once or for as long
+// as the sender cannot know better, and to a leader that cannot commit.
 #include "kv/commands/command_codec.hpp"
 #include "sim_testing.hpp"
 #include "wire/peer_codec.hpp"
@@ -33,14 +33,14 @@ uint64_t forwarded(SimCluster& cluster, size_t i) {
   return cluster[i].node().counters().forwarded;
 }
 
-// The one that is neither.
+// Returns the node that is neither `a` nor `b`.
 size_t third(size_t a, size_t b) {
   return 3 - a - b;
 }
 
 }  // namespace
 
-TEST_CASE("a follower that is asked as the leader does not pass the request on") {
+TEST_CASE("a follower does not forward a forwarded request") {
   SimCluster cluster(11);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), asked = *cluster.some_follower();
@@ -61,8 +61,8 @@ TEST_CASE("a follower that is asked as the leader does not pass the request on")
   for (size_t i = 0; i < 3; ++i) CHECK_FALSE(cluster[i].local_value("k"));
 }
 
-// The asker hears only the node that it takes for the leader, which has a leader to name.
-TEST_CASE("who asks a node that does not lead any more asks seldom, and the request ends in time") {
+// The sender can reach only the former leader, which knows the new one.
+TEST_CASE("retries to a former leader are rate-limited and end at the deadline") {
   uint64_t asked_at_all = 0;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     CAPTURE(seed);
@@ -79,7 +79,7 @@ TEST_CASE("who asks a node that does not lead any more asks seldom, and the requ
     WritePtr write = cluster.put(asker, "k", "v", kTimeoutMs);
     const uint64_t began_us = cluster.world.now_us();
     const Code code = cluster.wait(write);
-    // Once the asker has unseated the new leader it may be done after all.
+    // The request may still succeed once the sender has deposed the new leader.
     CHECK((code == Code::kUnreachable || code == Code::kIndeterminate || code == Code::kOk));
     CHECK(cluster.world.now_us() - began_us <= (kTimeoutMs + 200) * kMs);
     const uint64_t tries = forwarded(cluster, asker) - before;
@@ -90,7 +90,7 @@ TEST_CASE("who asks a node that does not lead any more asks seldom, and the requ
   CHECK(asked_at_all > 0);
 }
 
-TEST_CASE("a leader serves so many requests of others at a time, and so many bytes of them") {
+TEST_CASE("a leader limits forwarded requests by count and bytes") {
   for (const bool by_bytes : {false, true}) {
     CAPTURE(by_bytes);
     SimCluster cluster(by_bytes ? 31 : 30);
@@ -125,7 +125,7 @@ TEST_CASE("a leader serves so many requests of others at a time, and so many byt
     for (const WritePtr& write : writes) {
       if (!write->outcome) CHECK(cluster.wait(write) == Code::kOk);
     }
-    // The places are given back.
+    // The slots are released.
     CHECK(cluster.run_until([&] { return cluster[leader].node().forwarded_requests() == 0; }));
     CHECK(cluster.wait(cluster.put(asker, "k", "v")) == Code::kOk);
   }

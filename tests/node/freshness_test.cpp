@@ -1,5 +1,6 @@
-// Goal: a state is never taken for newer than what a leader's heartbeat proves.
-// Method: tokens come back early, late, twice, from another life, and before the state is there.
+// Goal: a state is never considered fresher than a leader's heartbeat proves.
+// Method: tokens come back early, late, twice, from before a restart, and before the state has
+// caught up.
 #include "node/freshness.hpp"
 
 #include <doctest/doctest.h>
@@ -9,7 +10,7 @@ namespace {
 
 constexpr uint64_t kBase = 1'000'000;
 
-TEST_CASE("a token that comes back counts from when it was given, once the state is there") {
+TEST_CASE("an echoed token counts from when it was issued, once the state catches up") {
   Freshness fresh(kBase, 500);
   CHECK(fresh.fresh_ms() == 0);
   const uint64_t token = fresh.token(600);
@@ -24,7 +25,7 @@ TEST_CASE("a token that comes back counts from when it was given, once the state
   CHECK(fresh.fresh_ms() == 700);
 }
 
-TEST_CASE("tokens of other lives and none at all say nothing") {
+TEST_CASE("missing tokens and tokens from before a restart are ignored") {
   Freshness fresh(kBase, 500);
   fresh.on_applied({9});
   for (uint64_t token : {uint64_t{0}, kBase - 1, fresh.token(2'001), UINT64_MAX}) {

@@ -1,5 +1,5 @@
 // Goal: every refusal between two nodes, and the message their operators get.
-// Method: one judged hello per rule, around a small membership.
+// Method: one handshake per rule, around a small membership.
 #include <doctest/doctest.h>
 
 #include "node/identity.hpp"
@@ -34,7 +34,7 @@ struct Fixture {
   }
 };
 
-TEST_CASE_FIXTURE(Fixture, "members are welcome, dialled or incoming") {
+TEST_CASE_FIXTURE(Fixture, "members are accepted, dialled or incoming") {
   CHECK(judge().is_ok());
   CHECK(judge({12}).is_ok());
 }
@@ -49,7 +49,7 @@ TEST_CASE_FIXTURE(Fixture, "impossible ids are invalid") {
   CHECK(judge().message().find("copied") != std::string::npos);
 }
 
-TEST_CASE_FIXTURE(Fixture, "another node than the dialled one is a conflict") {
+TEST_CASE_FIXTURE(Fixture, "reaching a node other than the dialled one is a conflict") {
   remote.node = 13;
   CHECK(judge({12}).code() == Code::kConflict);
 }
@@ -78,7 +78,7 @@ TEST_CASE_FIXTURE(Fixture, "another cluster is incompatible, both named") {
   CHECK(judge().message().find(cluster_id_text(cluster_of(2))) != std::string::npos);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a removed id stays out, with or without a cluster") {
+TEST_CASE_FIXTURE(Fixture, "a removed id is rejected, with or without a cluster") {
   remote.node = 99;
   CHECK(judge().code() == Code::kClosed);
   remote.cluster = {};
@@ -92,7 +92,7 @@ TEST_CASE_FIXTURE(Fixture, "a bound name with another id is a wiped or duplicate
   CHECK(judge().message().find("remove 'n2' and add it again") != std::string::npos);
 }
 
-TEST_CASE_FIXTURE(Fixture, "admitted names may come, others wait") {
+TEST_CASE_FIXTURE(Fixture, "admitted names may connect, others wait") {
   remote.cluster = {};
   remote.node = 13;
   remote.name = "n3";
@@ -102,7 +102,7 @@ TEST_CASE_FIXTURE(Fixture, "admitted names may come, others wait") {
   CHECK(judge().message().find("not admitted") != std::string::npos);
 }
 
-TEST_CASE_FIXTURE(Fixture, "members of our cluster that we do not know yet are let in") {
+TEST_CASE_FIXTURE(Fixture, "members of our cluster that we do not know yet are accepted") {
   remote.node = 13;
   remote.name = "n4";
   CHECK(judge().is_ok());
@@ -157,7 +157,7 @@ TEST_CASE_FIXTURE(Fixture, "a foreign cluster claims us by address only") {
   CHECK_FALSE(claims_us(self, remote));
 }
 
-TEST_CASE_FIXTURE(Fixture, "a hello tells who we are and whom we know") {
+TEST_CASE_FIXTURE(Fixture, "a handshake carries the node's identity and known members") {
   wire::Hello hello = make_hello(self, membership);
   CHECK(hello.cluster == self.cluster);
   CHECK(hello.node == 11);
@@ -169,7 +169,7 @@ TEST_CASE_FIXTURE(Fixture, "a hello tells who we are and whom we know") {
   CHECK(wire::decode_hello(*bytes).value() == hello);
 }
 
-TEST_CASE("provisional ids are stable and apart from real ones") {
+TEST_CASE("provisional ids are stable and distinct from real ones") {
   CHECK(provisional_id("h1:1") == provisional_id("h1:1"));
   CHECK(provisional_id("h1:1") != provisional_id("h1:2"));
   CHECK(is_provisional(provisional_id("h1:1")));

@@ -1,4 +1,4 @@
-// Goal: every member keeps the same history, through snapshots, and gives it up alike.
+// Goal: every member keeps the same history, through snapshots, and compacts it identically.
 // Method: simulated clusters; old revisions and changes are read from every member's state.
 #include <algorithm>
 
@@ -86,7 +86,7 @@ TEST_CASE("a node that got a snapshot has the whole history") {
   }
 }
 
-TEST_CASE("the leader gives old history up by itself, on every node") {
+TEST_CASE("the leader compacts old history automatically on every node") {
   SimCluster cluster(52);
   for (size_t i = 0; i < 3; ++i) {
     cluster.add_node();
@@ -111,7 +111,7 @@ TEST_CASE("the leader gives old history up by itself, on every node") {
   CHECK(cluster[0].raft().log().last().index == last);
 }
 
-TEST_CASE("history stays within its bytes, however young") {
+TEST_CASE("history stays within its byte limit regardless of age") {
   SimCluster cluster(53);
   cluster.add_node();
   cluster[0].config.options.history = {10'000, 3'600'000, 40'000};

@@ -1,6 +1,7 @@
-// Goal: history stays as long as it is among the newest revisions or young, and never takes more
-// than its bytes; what goes, goes in pieces.
-// Method: states as the machine would report them, one revision a second unless a case says else.
+// Goal: a revision is kept while it is among the newest or is recent, within a byte limit. History
+// is removed in chunks.
+// Method: states as the machine would report them, one revision a second unless a case says
+// otherwise.
 #include "node/history_retention.hpp"
 
 #include <doctest/doctest.h>
@@ -15,7 +16,7 @@ HistoryState at(uint64_t revision, uint64_t time_ms, uint64_t compacted = 0) {
   return {revision, time_ms, compacted, compacted + 1, (revision - compacted) * 100};
 }
 
-// The revision that is due to be given up; 0: nothing.
+// Returns the revision to compact to, or 0.
 uint64_t due(HistoryRetention& retention, uint64_t now_ms) {
   auto compact = retention.due(now_ms);
   return compact ? compact->revision : 0;
@@ -27,7 +28,7 @@ uint64_t write(HistoryRetention& retention, uint64_t n) {
   return kStartMs + n * kSecondMs;
 }
 
-TEST_CASE("a revision goes when it is neither among the newest nor young") {
+TEST_CASE("a revision is compacted once it exceeds both the count and the age limit") {
   HistoryRetention retention({1'000, 640 * kSecondMs, 1 << 30});
   const uint64_t end_ms = write(retention, 5'000);
   // By count 4000 could go, by age those of 640 s ago; ages are known to 10 s.
@@ -41,7 +42,7 @@ TEST_CASE("a revision goes when it is neither among the newest nor young") {
   CHECK(by_age >= 5'000 - 640 - 11);
 }
 
-TEST_CASE("few or young revisions stay") {
+TEST_CASE("revisions within the count or age limit are kept") {
   HistoryRetention few({1'000, 640 * kSecondMs, 1 << 30});
   const uint64_t end_ms = write(few, 1'000);
   CHECK(due(few, end_ms) == 0);
@@ -52,7 +53,7 @@ TEST_CASE("few or young revisions stay") {
   CHECK(due(young, kStartMs + 639 * kSecondMs) == 0);
 }
 
-TEST_CASE("with nothing to be kept only the newest state stays") {
+TEST_CASE("with zero retention only the newest state is kept") {
   HistoryRetention retention({0, 0, 1 << 30});
   const uint64_t end_ms = write(retention, 50);
   CHECK(due(retention, end_ms) == 50);
@@ -84,7 +85,7 @@ TEST_CASE("a clock that goes back makes nothing older or younger") {
   CHECK(due(retention, 5) != 0);
 }
 
-TEST_CASE("above its bytes the oldest history goes, however young") {
+TEST_CASE("above the byte limit the oldest history is compacted regardless of age") {
   HistoryRetention retention({1'000'000, 3'600 * kSecondMs, 80'000});
   retention.on_applied(at(800, kStartMs));
   CHECK(due(retention, kStartMs) == 0);
@@ -95,7 +96,7 @@ TEST_CASE("above its bytes the oldest history goes, however young") {
   CHECK(due(retention, kStartMs) == 0);
 }
 
-TEST_CASE("one heavy revision goes by itself when nothing else is left") {
+TEST_CASE("a single large revision is compacted when nothing else is left") {
   HistoryRetention retention({10, 3'600 * kSecondMs, 1'000});
   HistoryState state = at(7, kStartMs, 6);
   state.history_bytes = 5'000;
@@ -103,7 +104,7 @@ TEST_CASE("one heavy revision goes by itself when nothing else is left") {
   CHECK(due(retention, kStartMs) == 7);
 }
 
-TEST_CASE("what is given up is removed in pieces, larger ones when it falls behind") {
+TEST_CASE("compacted history is removed in chunks, which grow with the backlog") {
   HistoryRetention retention({10, 0, 1 << 30});
   HistoryState state = at(50'000, kStartMs);
   retention.on_applied(state);
@@ -125,7 +126,7 @@ TEST_CASE("what is given up is removed in pieces, larger ones when it falls behi
   CHECK_FALSE(retention.due(kStartMs).has_value());
 }
 
-TEST_CASE("a few revisions wait for more, but not for long") {
+TEST_CASE("small compactions are deferred for a bounded time") {
   HistoryRetention retention({1'600, 0, 1 << 30});
   retention.on_applied(at(2'000, kStartMs));
   CHECK(due(retention, kStartMs) == 400);

@@ -1,5 +1,5 @@
-// Goal: a lease is counted from before its round's first message could leave, and ends at once with
-// what it stands on.
+// Goal: a lease is counted from before its round's first message could leave, and ends as soon as
+// its conditions no longer hold.
 // Method: the rounds of a leader are shown one by one with the time at which they are seen.
 #include "node/leadership_clock.hpp"
 
@@ -20,7 +20,7 @@ LeadershipState sight(uint64_t round, uint64_t lease_round, uint64_t confirmed =
   return s;
 }
 
-TEST_CASE("the lease begins with its round, however late the answers come, and is shortened") {
+TEST_CASE("the lease begins with its round, however late the responses come, and is shortened") {
   LeadershipClock clock(10);
   clock.look(sight(1, 0), 1'000);
   CHECK(clock.until_ms() == 0);
@@ -31,7 +31,7 @@ TEST_CASE("the lease begins with its round, however late the answers come, and i
   CHECK(clock.until_ms() == 1'100 + 540);
 }
 
-TEST_CASE("it ends with leadership, with the term and when consensus takes it back") {
+TEST_CASE("the lease ends with leadership, with the term and when Raft revokes it") {
   for (int way = 0; way < 3; ++way) {
     LeadershipClock clock(10);
     clock.look(sight(1, 1), 1'000);
@@ -53,7 +53,7 @@ TEST_CASE("a single voter's lease has no end") {
   CHECK(clock.until_ms() == UINT64_MAX);
 }
 
-TEST_CASE("a confirmed round says when this node certainly led, with the commit index of then") {
+TEST_CASE("a confirmed round gives a time of certain leadership and its commit index") {
   LeadershipClock clock(10);
   clock.look(sight(1, 0, 0), 1'000);
   CHECK_FALSE(clock.confirmed());
@@ -71,7 +71,7 @@ TEST_CASE("a confirmed round says when this node certainly led, with the commit 
   CHECK_FALSE(clock.confirmed());
 }
 
-TEST_CASE("many rounds without an answer are not remembered without bound") {
+TEST_CASE("the number of tracked unanswered rounds is bounded") {
   LeadershipClock clock(10);
   for (uint64_t round = 1; round <= 10'000; ++round) clock.look(sight(round, 0), 1'000 + round);
   clock.look(sight(10'000, 9'999, 9'999), 20'000);

@@ -1,7 +1,7 @@
-// Goal: a lease is never due before its time, always soon after, and not any more once it was kept
-// alive; what may be ending is not kept alive.
-// Method: a table that is told times and changes, step by step; and random lives against a plain
-// reckoning.
+// Goal: a lease expires soon after its TTL and never before. A keep-alive renews it unless it may
+// already be ending.
+// Method: feed the table times and changes step by step, and compare random lifetimes with a simple
+// model.
 #include "node/lease_clock.hpp"
 
 #include <map>
@@ -34,7 +34,7 @@ struct Fixture {
   void apply(std::vector<kv::LeaseChange> changes, bool reset = false) {
     clock.apply({reset, std::move(changes)});
   }
-  // In steps as ticks make them.
+  // Advances time tick by tick.
   void pass(uint64_t ms) {
     while (ms > 0) {
       const uint64_t step = std::min<uint64_t>(ms, 100);
@@ -55,7 +55,7 @@ TEST_CASE("a lease is due after its time and not before") {
   CHECK(f.due().empty());  // once
 }
 
-TEST_CASE("TTLs of keys are counted apart") {
+TEST_CASE("TTLs of keys are counted separately") {
   Fixture f;
   const uint64_t own = kv::private_lease_id(5, 0), other = kv::private_lease_id(5, 1);
   f.apply({granted(7, 3), granted(own, 5), granted(other, 5)});
@@ -71,7 +71,7 @@ TEST_CASE("TTLs of keys are counted apart") {
   CHECK(f.clock.own_count() == 0);
 }
 
-TEST_CASE("what ends because of its time is counted, and nothing else") {
+TEST_CASE("only leases that time out are counted as expired") {
   Fixture f;
   f.apply({granted(7, 3), granted(8, 4), granted(9, 5, 5 * kTtlMs), granted(10, 6, 5 * kTtlMs)});
   f.pass(kTtlMs + 1);
@@ -90,7 +90,7 @@ TEST_CASE("what ends because of its time is counted, and nothing else") {
   CHECK(f.clock.ended() == 1);
 }
 
-TEST_CASE("a lease that somebody else ends is not due meanwhile") {
+TEST_CASE("a lease that is being revoked is not due") {
   Fixture f;
   f.apply({granted(7, 3)});
   f.clock.hold(7);
@@ -110,7 +110,7 @@ TEST_CASE("a lease that somebody else ends is not due meanwhile") {
   CHECK(f.due() == std::vector<kv::LeaseRef>{{8, 4}});
 }
 
-TEST_CASE("a lease that is kept alive has its full time again") {
+TEST_CASE("a keep-alive restores the full TTL") {
   Fixture f;
   f.apply({granted(7, 3)});
   f.pass(900);
@@ -124,7 +124,7 @@ TEST_CASE("a lease that is kept alive has its full time again") {
   CHECK_FALSE(f.clock.renew(8));
 }
 
-TEST_CASE("a lease whose end is on its way is not kept alive, unless no log has the command") {
+TEST_CASE("a lease whose end is in flight is not kept alive, unless no log has the command") {
   Fixture f;
   f.apply({granted(7, 3)});
   f.pass(kTtlMs + 1);
@@ -137,7 +137,7 @@ TEST_CASE("a lease whose end is on its way is not kept alive, unless no log has 
     f.pass(kTtlMs + 1);
     CHECK(f.due() == due);
   }
-  SUBCASE("refused, and nobody keeps it alive") {
+  SUBCASE("refused, with no keep-alive") {
     f.clock.end_not_proposed(due);
     CHECK(f.due() == due);
   }
@@ -147,13 +147,13 @@ TEST_CASE("a lease whose end is on its way is not kept alive, unless no log has 
     CHECK(f.due().empty());
     CHECK(f.clock.renew(7));
   }
-  SUBCASE("a list of all leases does not make it live again") {
+  SUBCASE("reloading all leases does not revive it") {
     f.apply({granted(7, 3)}, true);
     CHECK_FALSE(f.clock.renew(7));
   }
 }
 
-TEST_CASE("a lease that is granted anew begins anew") {
+TEST_CASE("granting a lease again restarts its TTL") {
   Fixture f;
   f.apply({granted(7, 3)});
   f.pass(900);
@@ -164,7 +164,7 @@ TEST_CASE("a lease that is granted anew begins anew") {
   CHECK(f.due() == std::vector<kv::LeaseRef>{{7, 9}});
 }
 
-TEST_CASE("who begins to lead gives every lease its full time, and tries each end again") {
+TEST_CASE("a new leader resets every TTL and retries each revocation") {
   Fixture f;
   f.apply({granted(7, 3), granted(8, 4, 10 * kTtlMs)});
   f.pass(5000);
@@ -193,7 +193,7 @@ TEST_CASE("a lease with keys left is due again as soon as a piece is gone") {
   CHECK(f.clock.size() == 0);
 }
 
-TEST_CASE("a stopped node does not find everything over when it goes on") {
+TEST_CASE("a paused node does not expire every lease when it resumes") {
   Fixture f;
   f.apply({granted(7, 3, 60'000)});
   f.clock.advance(f.now_ms += 3'600'000);
@@ -204,7 +204,7 @@ TEST_CASE("a stopped node does not find everything over when it goes on") {
   CHECK(f.due().size() == 1);
 }
 
-TEST_CASE("at most as many as asked for are due at once") {
+TEST_CASE("the number of due leases returned is limited") {
   Fixture f;
   for (uint64_t id = 1; id <= 10; ++id) f.apply({granted(id, id)});
   f.pass(kTtlMs + 1);
@@ -226,7 +226,7 @@ TEST_CASE("lists are pages of granted leases in order") {
   CHECK(f.clock.list(9, 10).empty());
 }
 
-TEST_CASE("random lives end when they should") {
+TEST_CASE("leases with random lifetimes expire on time") {
   std::mt19937_64 random(5);
   const auto below = [&random](uint64_t n) { return random() % n; };
   Fixture f;

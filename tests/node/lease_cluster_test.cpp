@@ -1,7 +1,7 @@
-// Goal: keys go with their leases, within a second of their time and never early, through
-// elections, restarts and snapshots, and the verbs of leases say so on any node. Method: simulated
-// clusters in virtual time; moments at which keys vanish are compared with the moments at which
-// requests were sent.
+// Goal: keys are deleted with their leases, within a second of expiry and never early, through
+// elections, restarts and snapshots, and the lease verbs report this on any node.
+// Method: simulated clusters in virtual time; moments at which keys vanish are compared with the
+// moments at which requests were sent.
 #include <algorithm>
 
 #include "sim_testing.hpp"
@@ -46,7 +46,7 @@ struct Leases {
     op.ttl_ms = ttl_ms;
     WritePtr write = cluster.propose(node, txn);
     REQUIRE(cluster.wait(write) == Code::kOk);
-    // Where it is seen to vanish it was there.
+    // Wait until every node has the key, so that a later absence means expiry.
     REQUIRE(cluster.run_until([&] { return everywhere(key); }));
   }
   bool everywhere(const std::string& key) {
@@ -59,7 +59,7 @@ struct Leases {
       if (cluster[i].running() && !cluster[i].local_value(key)) return true;
     return false;
   }
-  // When the key vanishes first.
+  // Returns when the key first disappears.
   uint64_t gone_us(const std::string& key, uint64_t limit_us = 60 * kSecond) {
     REQUIRE(cluster.run_until([&] { return anywhere_gone(key); }, limit_us));
     return cluster.world.now_us();
@@ -74,7 +74,7 @@ void check_time(uint64_t since_us, uint64_t gone_us, uint64_t ttl_ms) {
   CHECK(gone_us <= since_us + (ttl_ms + 1'000) * kMs);
 }
 
-TEST_CASE("keys go with their lease, TTLs by themselves, in time on every node") {
+TEST_CASE("leased keys and TTL keys expire on time on every node") {
   Leases f(71);
   const uint64_t sent_us = f.cluster.world.now_us();
   const uint64_t id = f.grant(f.follower());
@@ -91,7 +91,7 @@ TEST_CASE("keys go with their lease, TTLs by themselves, in time on every node")
   CHECK(f.code_of(0, "lease.get", {{"id", id}}) == Code::kNotFound);
 }
 
-TEST_CASE("a lease lives as long as it is kept alive, over any node") {
+TEST_CASE("a lease lives as long as it is kept alive, through any node") {
   Leases f(72);
   const uint64_t id = f.grant(0);
   f.put(0, "a", id);
@@ -106,7 +106,7 @@ TEST_CASE("a lease lives as long as it is kept alive, over any node") {
   CHECK(f.code_of(1, "lease.keepalive", {{"id", id}}) == Code::kNotFound);
 }
 
-TEST_CASE("a new leader gives every lease its full time again") {
+TEST_CASE("a new leader resets the TTL of every lease") {
   Leases f(73);
   const uint64_t id = f.grant(0);
   f.put(0, "a", id);
@@ -122,7 +122,7 @@ TEST_CASE("a new leader gives every lease its full time again") {
   CHECK(f.gone_us("own") <= elected_us + (kTtlMs + 1'000) * kMs);
 }
 
-TEST_CASE("leases survive the restart of all and snapshots") {
+TEST_CASE("leases survive snapshots and a restart of all nodes") {
   Leases f(74);
   const uint64_t id = f.grant(0, 5'000);
   f.put(0, "a", id);
@@ -139,7 +139,7 @@ TEST_CASE("leases survive the restart of all and snapshots") {
   for (size_t i = 0; i < 3; ++i) f.cluster.crash(i, SimNode::Crash::kPower);
   f.cluster.run_for(10 * kSecond);
   for (size_t i = 0; i < 3; ++i) f.cluster[i].start();
-  // The one that got the snapshot leads, and knows what it came with.
+  // The one that got the snapshot leads, and knows the leases in it.
   REQUIRE(f.cluster.wait_for_leader());
   if (f.lead() != behind) {
     ControlCallPtr call = f.cluster.control(0, "cluster.transfer",
@@ -155,7 +155,7 @@ TEST_CASE("leases survive the restart of all and snapshots") {
   CHECK(f.gone_us("own") <= led_us + 6'000 * kMs);
 }
 
-TEST_CASE("a leader that was cut off ends nothing and keeps nothing alive") {
+TEST_CASE("an isolated leader neither expires nor renews leases") {
   Leases f(75);
   const uint64_t id = f.grant(0, 4'000);
   f.put(0, "a", id);
@@ -178,12 +178,12 @@ TEST_CASE("a leader that was cut off ends nothing and keeps nothing alive") {
   CHECK_FALSE(f.cluster[old].local_value("a").has_value());
 }
 
-TEST_CASE("a keep-alive is not answered once the end is on its way") {
+TEST_CASE("a keep-alive is not answered once the revocation is in flight") {
   Leases f(76, 10'000);  // a compaction of the log would end a stall
   const uint64_t id = f.grant(0);
   f.put(0, "a", id);
   const size_t leads = f.lead();
-  // Nothing is committed any more, so that the end stays on its way; reads go on.
+  // Nothing is committed any more, so that the end stays in flight; reads continue.
   for (size_t i = 0; i < 3; ++i) {
     if (i != leads)
       f.cluster[i].disk_faults.stalled_until_us = f.cluster.world.now_us() + 4 * kSecond;
@@ -196,7 +196,7 @@ TEST_CASE("a keep-alive is not answered once the end is on its way") {
   REQUIRE(f.cluster.run_until([&] { return !f.cluster[leads].local_value("a"); }));
 }
 
-TEST_CASE("a lease with many keys is revoked in pieces, and all of them go") {
+TEST_CASE("a lease with many keys is revoked in chunks until all are deleted") {
   Leases f(77);
   const uint64_t id = f.grant(0, 60'000);
   constexpr size_t kKeys = 3 * kv::kLeaseEndKeysMax + 500;
@@ -225,7 +225,7 @@ TEST_CASE("a lease with many keys is revoked in pieces, and all of them go") {
 }
 
 // Neither "not leader" nor, from the next leader, "not found": a part of the keys is deleted.
-TEST_CASE("a revocation that a change of leader interrupts has an unknown end") {
+TEST_CASE("a revocation that a change of leader interrupts has an unknown outcome") {
   uint64_t interrupted = 0;
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     CAPTURE(seed);
@@ -257,7 +257,7 @@ TEST_CASE("a revocation that a change of leader interrupts has an unknown end") 
   CHECK(interrupted > 0);
 }
 
-TEST_CASE("a lease with many keys ends in pieces that follow at once, and lets writes through") {
+TEST_CASE("a large lease ends in back-to-back chunks without blocking writes") {
   Leases f(80);
   const uint64_t id = f.grant(0, 10'000);
   const uint64_t sent_us = f.cluster.world.now_us();
@@ -292,7 +292,7 @@ TEST_CASE("a lease with many keys ends in pieces that follow at once, and lets w
   CHECK(f.cluster[leads].node().lease_clock().ended() == 1);
 }
 
-TEST_CASE("what becomes of leases is counted by the leader") {
+TEST_CASE("the leader counts lease events") {
   Leases f(81);
   const uint64_t id = f.grant(f.follower(), 60'000);
   CHECK(f.code_of(0, "lease.grant", {{"id", id}, {"ttl_ms", 60'000}}) == Code::kConflict);
@@ -341,7 +341,7 @@ TEST_CASE("lists of leases, chosen ids, and what is refused") {
   CHECK(json_of(missing)["code"] == "lease_not_found");
 }
 
-TEST_CASE("thousands of leases that end together end in time") {
+TEST_CASE("thousands of leases with the same expiry end on time") {
   Leases f(79);
   const uint64_t sent_us = f.cluster.world.now_us();
   std::vector<WritePtr> writes;

@@ -1,4 +1,5 @@
-// Goal: members of different versions work together, and what is new begins when all support it.
+// Goal: members of different versions work together, and a new feature is enabled once all support
+// it.
 // Method: simulated clusters of nodes whose highest feature level is set, upgraded one by one.
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
@@ -98,7 +99,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
   CHECK(cluster.states_agree());
 }
 
-TEST_CASE("a member that is away keeps the level, as it may return with an older version") {
+TEST_CASE("an absent member holds the level back, as it may return with an older version") {
   SimCluster cluster(4);
   form_old(cluster, 3);
   cluster.crash(2);
@@ -110,7 +111,7 @@ TEST_CASE("a member that is away keeps the level, as it may return with an older
   check_everywhere(cluster, "a", "1");
 }
 
-TEST_CASE("an old node is not let into a cluster of a higher level") {
+TEST_CASE("an old node cannot join a cluster of a higher level") {
   SimCluster cluster(5);
   REQUIRE(cluster.form(1));
   const size_t old = cluster.add_node();

@@ -1,6 +1,6 @@
-// Goal: leaders answer under a lease and followers within an age exactly while they may.
-// Method: whole nodes on the simulated ports; the leader is cut off, hands over, and followers lose
-// sight of it.
+// Goal: lease reads and bounded-staleness reads are served exactly while they are safe.
+// Method: whole nodes on the simulated ports; the leader is cut off, transfers leadership, and
+// followers lose contact with it.
 #include "sim_testing.hpp"
 
 namespace kvstore::sim::local_reads_test {
@@ -46,7 +46,7 @@ uint64_t lease_reads(SimNode& node) {
   return node.node().counters().lease_reads;
 }
 
-TEST_CASE("a leader answers at once under its lease, until it is cut off for as long as that") {
+TEST_CASE("a leader serves lease reads locally until it is isolated for the lease duration") {
   Three cluster(1);
   SimNode& leader = cluster[*cluster.leader()];
   CHECK(ask(leader, node::Consistency::kLease)->code == Code::kOk);
@@ -61,7 +61,7 @@ TEST_CASE("a leader answers at once under its lease, until it is cut off for as 
   CHECK(lease_reads(leader) == before);
 }
 
-TEST_CASE("without leases, and on a follower, a lease read asks as a linearizable one") {
+TEST_CASE("without leases, and on a follower, a lease read falls back to a linearizable one") {
   Three cluster(2, false);
   SimNode& leader = cluster[*cluster.leader()];
   LocalPtr read = ask(leader, node::Consistency::kLease);
@@ -76,7 +76,7 @@ TEST_CASE("without leases, and on a follower, a lease read asks as a linearizabl
   CHECK(follower->code == Code::kOk);
 }
 
-TEST_CASE("a leader that hands over has no lease any more") {
+TEST_CASE("a leadership transfer ends the lease") {
   Three cluster(4);
   const size_t old = *cluster.leader();
   const size_t next = *cluster.some_follower();
@@ -90,7 +90,7 @@ TEST_CASE("a leader that hands over has no lease any more") {
   CHECK(cluster.run_until([&] { return read->ended; }));
 }
 
-TEST_CASE("a follower answers within an age while it hears the leader, and refuses beyond it") {
+TEST_CASE("a follower serves stale reads within the age limit and rejects them beyond it") {
   Three cluster(5, false);
   const size_t follower = *cluster.some_follower();
   SimNode& node = cluster[follower];
@@ -107,7 +107,7 @@ TEST_CASE("a follower answers within an age while it hears the leader, and refus
   CHECK(ask(node, node::Consistency::kStale)->code == Code::kOk);  // any age
 }
 
-TEST_CASE("a node that has just started knows no age") {
+TEST_CASE("a newly started node cannot bound its staleness") {
   Three cluster(6, false);
   const size_t follower = *cluster.some_follower();
   cluster.crash(follower);
@@ -116,7 +116,7 @@ TEST_CASE("a node that has just started knows no age") {
   CHECK(ask(cluster[follower], node::Consistency::kStale, 60'000)->reason == "too_stale");
 }
 
-TEST_CASE("a node that failed vouches for nothing") {
+TEST_CASE("a failed node gives no freshness guarantee") {
   SimCluster cluster(8);
   node::Options& options = cluster[cluster.add_node()].config.options;
   options.raft.vote_promise_ms = (options.raft.election_ticks - 2) * 25;
@@ -132,7 +132,7 @@ TEST_CASE("a node that failed vouches for nothing") {
   CHECK(cluster[0].local_reads().fresh_ms == 0);
 }
 
-TEST_CASE("min_revision is waited for, by so many reads at a time, and no longer than allowed") {
+TEST_CASE("reads that wait for min_revision are limited in number and time") {
   SimCluster cluster(7);
   cluster.add_node();
   cluster[0].config.options.revision_waiters_max = 1;
@@ -151,12 +151,12 @@ TEST_CASE("min_revision is waited for, by so many reads at a time, and no longer
   CHECK(never->reason == "revision_not_reached");
 }
 
-TEST_CASE("a follower's read is served when the leader's answer takes longer than the retry") {
+TEST_CASE("a follower's read is served when the leader's response takes longer than the retry") {
   SimCluster cluster(8);
   REQUIRE(cluster.form(3));
   REQUIRE(cluster.wait(cluster.put(0, "k", "v")) == Code::kOk);
   const uint64_t retry_us = cluster[0].config.options.read_retry_ms * kMs;
-  // The question, the leader's round and the answer take four times as long.
+  // The request, the leader's round and the response take four times as long.
   cluster.network.faults.delay_min_us = retry_us * 2 / 5;
   cluster.network.faults.delay_max_us = retry_us * 2 / 5 + kMs;
   cluster.run_for(5 * kSecond);

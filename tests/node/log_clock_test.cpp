@@ -1,5 +1,5 @@
-// Goal: the time of the log passes as elapsed time does, on whichever node leads.
-// Method: clocks of nodes that started at different moments, by hand.
+// Goal: log time advances with elapsed time, on whichever node leads.
+// Method: manually driven clocks of nodes that started at different moments.
 #include "node/log_clock.hpp"
 
 #include <doctest/doctest.h>
@@ -7,12 +7,12 @@
 namespace kvstore::node::log_clock_test {
 namespace {
 
-TEST_CASE("the time of the log begins with the first command and passes with elapsed time") {
+TEST_CASE("log time starts at the first command and advances with elapsed time") {
   LogClock clock;
   clock.on_applied(0, 1'000'000);  // a node that has waited for its cluster for long
   CHECK(clock.read(5'000'000) == 1);
   CHECK(clock.read(5'000'250) == 251);
-  clock.on_applied(1, 5'000'300);  // an old command, applied late, takes nothing back
+  clock.on_applied(1, 5'000'300);  // an old command applied late does not rewind it
   CHECK(clock.read(5'000'300) == 301);
 }
 
@@ -22,7 +22,7 @@ TEST_CASE("a new leader adds what passed since it applied the newest command") {
   CHECK(follower.read(3'600'010) == 3'670'000);
 }
 
-TEST_CASE("a node that restarts continues from the log and does not count its own age") {
+TEST_CASE("a node that restarts continues from the log and does not count its own uptime") {
   LogClock clock;
   clock.on_applied(70'000, 999'999'999);
   CHECK(clock.read(999'999'999) == 70'000);

@@ -1,4 +1,4 @@
-// Goal: nodes come, lag, leave and are refused as the membership rules say.
+// Goal: nodes join, lag, leave and are refused as the membership rules say.
 // Method: simulated clusters; refusals are read from what the refused node reports.
 #include "sim_testing.hpp"
 
@@ -19,7 +19,7 @@ std::string refusal_of(SimCluster& cluster, size_t node) {
   return health->outcome->message;
 }
 
-TEST_CASE("a node behind the compacted log gets a snapshot while writes go on") {
+TEST_CASE("a node behind the compacted log gets a snapshot while writes continue") {
   SimCluster cluster(21);
   compact_early(cluster, 3);
   REQUIRE(cluster.form(3));
@@ -71,14 +71,14 @@ TEST_CASE("one snapshot is enough, however long it takes and however much is wri
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
   CHECK(cluster[behind].snapshots_received() == 1);
   CHECK(cluster.states_agree());
-  // What was kept for it goes when it has caught up.
+  // The entries retained for it are compacted once it has caught up.
   write(20);
   cluster.run_for(kSecond);
   const raft::RaftLog& kept = cluster[*cluster.leader()].raft().log();
   CHECK(kept.last().index.value - kept.base().index.value < 50);
 }
 
-TEST_CASE("one snapshot is enough when its install outlasts the sender's patience") {
+TEST_CASE("one snapshot is enough when its install outlasts the sender's timeout") {
   SimCluster cluster(28);
   compact_early(cluster, 3);
   for (size_t i = 0; i < 3; ++i) cluster[i].config.options.trailing_bytes = 1'000;
@@ -173,7 +173,7 @@ TEST_CASE("a learner stays one, and becomes a voter when it is added again") {
   CHECK(json_of(again)["state"] == "voter");
 }
 
-TEST_CASE("a removed node cannot come back with its old data, but with an empty directory it can") {
+TEST_CASE("a removed node can rejoin only with an empty directory") {
   SimCluster cluster(24);
   REQUIRE(cluster.form(3));
   size_t gone = *cluster.some_follower();
@@ -185,7 +185,7 @@ TEST_CASE("a removed node cannot come back with its old data, but with an empty 
   cluster[gone].start();
   cluster.run_for(5 * kSecond);
   CHECK(refusal_of(cluster, gone).find("was removed") != std::string::npos);
-  // Even when it is added again under its name: its id is dead.
+  // Even when it is added again under its name: its id is retired.
   ControlCallPtr pending =
       cluster.control(via, "cluster.add",
                       R"({"node_id":")" + cluster[gone].name() + R"(","address":")" +
@@ -211,7 +211,7 @@ TEST_CASE("a leader can remove itself") {
   CHECK(cluster[other].raft().configuration().voter_count() == 2);
 }
 
-TEST_CASE("what would lose the quorum is refused, unless it is forced") {
+TEST_CASE("a change that would lose the quorum is rejected unless forced") {
   SimCluster cluster(26);
   REQUIRE(cluster.form(3));
   size_t down = *cluster.some_follower();
@@ -235,7 +235,7 @@ TEST_CASE("what would lose the quorum is refused, unless it is forced") {
   CHECK(json_of(last)["code"] == "quorum_loss");
 }
 
-// The leader still takes the dead one for healthy, as it heard it within an election timeout.
+// The leader heard from the dead node within an election timeout, so it still considers it healthy.
 TEST_CASE("a removal right after a crash does not leave a majority of dead voters") {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     CAPTURE(seed);
@@ -249,7 +249,7 @@ TEST_CASE("a removal right after a crash does not leave a majority of dead voter
     CHECK(cluster.wait(removed) == Code::kConflict);
     CHECK(json_of(removed)["code"] == "quorum_loss");
     CHECK(cluster.wait(cluster.put(leads, "k", "v")) == Code::kOk);
-    // The dead one may go at once, and then the other.
+    // The dead one may be removed at once, and then the other.
     CHECK(cluster.wait(cluster.remove_member(leads, cluster[dead].name())) == Code::kOk);
     CHECK(cluster.wait(cluster.remove_member(leads, cluster[healthy].name())) == Code::kOk);
   }
@@ -296,7 +296,7 @@ TEST_CASE("a dead learner is not promoted") {
   CHECK(cluster.run_until([&] { return cluster.is_voter(learner); }));
 }
 
-TEST_CASE("a voter that is added as a learner becomes one, the leader too") {
+TEST_CASE("adding a voter as a learner demotes it, even the leader") {
   SimCluster cluster(38);
   REQUIRE(cluster.form(3));
   const size_t leads = *cluster.leader();
@@ -317,7 +317,7 @@ TEST_CASE("a voter that is added as a learner becomes one, the leader too") {
   CHECK(json_of(refused)["code"] == "quorum_loss");
 }
 
-TEST_CASE("a learner on its way to a vote stays one when it is added as a learner") {
+TEST_CASE("adding a node as a learner cancels its pending promotion") {
   SimCluster cluster(39);
   REQUIRE(cluster.form(1));
   const size_t joiner = cluster.add_node();
@@ -397,16 +397,16 @@ TEST_CASE("a wiped node under its old name is refused") {
   CHECK(refusal_of(cluster, wiped).find("bound to another node") != std::string::npos);
   size_t other = wiped == 0 ? 1 : 0;
   CHECK(cluster.wait(cluster.put(other, "k", "v")) == Code::kOk);
-  // The way back that the message names.
+  // Follow the remedy given in the message.
   REQUIRE(cluster.wait(cluster.remove_member(other, cluster[wiped].name())) == Code::kOk);
   ControlCallPtr added = cluster.add_member(other, wiped);
   REQUIRE(cluster.wait(added) == Code::kOk);
   CHECK(json_of(added)["state"] == "voter");
 }
 
-// A removal that is not committed may never be: whoever has it in its log must not turn the member
-// away, which may lead the others and be the only one that can end the matter.
-TEST_CASE("a removal that is not committed turns nobody away") {
+// An uncommitted removal may never commit. A node that has it in its log must still accept the
+// member, which may be the leader and the only node that can resolve the entry.
+TEST_CASE("an uncommitted removal does not lock the member out") {
   SimCluster cluster(35);
   REQUIRE(cluster.form(3));
   const size_t old_leader = *cluster.leader();
@@ -441,14 +441,14 @@ TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving")
   cluster[stranger].bootstrap(other);
   cluster[stranger].start();
   REQUIRE(cluster.run_until([&] { return cluster[stranger].raft().leader_ready(); }));
-  // The stranger's cluster admits n2, which belongs to ours: n2 refuses to become its member.
+  // The foreign cluster admits n2, which belongs to ours: n2 refuses to become its member.
   ControlCallPtr added = cluster.control(
       stranger, "cluster.add", R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":2000})");
   REQUIRE(cluster.wait(added) == Code::kOk);
   CHECK(json_of(added)["state"] == "pending");
   CHECK(cluster[1].cluster() == cluster[0].cluster());
   CHECK(cluster.wait(cluster.put(0, "k", "v")) == Code::kOk);
-  // A second brain with our own address among its members: no service until an operator looks.
+  // Split brain: another cluster lists our address as a member, so the node stops serving.
   wire::Hello twin;
   twin.cluster = other;
   twin.node = 99;
@@ -472,7 +472,7 @@ TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving")
   CHECK(cluster.wait(cluster.put(1, "k", "x")) == Code::kOk);
 }
 
-TEST_CASE("a member that was removed while it hung says so when it goes on") {
+TEST_CASE("a member removed while paused reports its removal when it resumes") {
   SimCluster cluster(36);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), removed = *cluster.some_follower();
@@ -496,7 +496,7 @@ TEST_CASE("a leader's removal of itself is answered by the follower that forward
     const size_t follower = *cluster.some_follower();
     const std::string name = cluster[leader].name();
     ControlCallPtr removed = cluster.remove_member(follower, name);
-    // The old leader dies as soon as the follower knows that it is out: its answer may be lost.
+    // The old leader dies as soon as the follower knows that it is out: its response may be lost.
     REQUIRE(cluster.run_until([&] {
       return cluster[follower].node().membership().find_name(name) == nullptr &&
              !cluster[follower].raft().configuration_change_pending();
@@ -507,7 +507,7 @@ TEST_CASE("a leader's removal of itself is answered by the follower that forward
   }
 }
 
-TEST_CASE("a leader that another cluster claims hands leadership over") {
+TEST_CASE("a leader that another cluster claims transfers leadership") {
   SimCluster cluster(30);
   REQUIRE(cluster.form(3));
   size_t leader = *cluster.leader();
@@ -520,7 +520,7 @@ TEST_CASE("a leader that another cluster claims hands leadership over") {
   REQUIRE(
       cluster.run_until([&] { return cluster.leader() && *cluster.leader() != leader; }, kSecond));
   CHECK(cluster.wait(cluster.put(*cluster.leader(), "k", "v")) == Code::kOk);
-  // Elected again while it is claimed, it hands over again.
+  // Elected again while it is claimed, it transfers leadership again.
   REQUIRE(cluster.wait(cluster.control(*cluster.leader(), "cluster.transfer",
                                        R"({"node_id":")" + cluster[leader].name() + R"("})")) ==
           Code::kOk);
@@ -528,7 +528,7 @@ TEST_CASE("a leader that another cluster claims hands leadership over") {
                             2 * kSecond));
 }
 
-TEST_CASE("malformed verbs are refused by name") {
+TEST_CASE("malformed verbs are refused with a specific error") {
   SimCluster cluster(30);
   REQUIRE(cluster.form(1));
   for (const char* json :

@@ -1,4 +1,4 @@
-// Goal: membership edits go one at a time and each caller hears how its own ended.
+// Goal: membership edits run one at a time and each caller gets its own result.
 // Method: the manager drives a real consensus core of one voter, whose disk answers when told to.
 #include "node/membership_manager.hpp"
 
@@ -111,7 +111,8 @@ TEST_CASE_FIXTURE(Fixture, "a node that does not lead ends what is queued with N
   CHECK(ends[0].code() == Code::kNotLeader);
 }
 
-TEST_CASE_FIXTURE(Fixture, "leadership lost under way leaves the edit unknown, the queue refused") {
+TEST_CASE_FIXTURE(Fixture,
+                  "losing leadership leaves the active edit unknown and rejects queued ones") {
   lead();
   admit("n2");
   pump();
@@ -130,7 +131,7 @@ TEST_CASE_FIXTURE(Fixture, "leadership lost under way leaves the edit unknown, t
   CHECK(ends[1].code() == Code::kNotLeader);
 }
 
-TEST_CASE_FIXTURE(Fixture, "an edit ends at its deadline: not made, or unknown when under way") {
+TEST_CASE_FIXTURE(Fixture, "an edit ends at its deadline: not made, or unknown when in progress") {
   lead();
   admit("n2", 100);
   pump();
@@ -158,7 +159,7 @@ TEST_CASE_FIXTURE(Fixture, "the queue is bounded") {
   CHECK(ends.size() == MembershipManager::kQueueMax + 1);
 }
 
-TEST_CASE_FIXTURE(Fixture, "callers wait for a role until it is there, gone, or late") {
+TEST_CASE_FIXTURE(Fixture, "callers wait for a role until it is reached, removed or timed out") {
   lead();
   admit("n2");
   settle();
@@ -185,7 +186,7 @@ TEST_CASE_FIXTURE(Fixture, "callers wait for a role until it is there, gone, or 
   REQUIRE(callers.controls.size() == 3);
   CHECK(callers.controls[2].code == Code::kOk);
   CHECK(callers.controls[2].json.find("pending") != std::string::npos);
-  // A member that is not reached is not added; an admitted node may be, and its answer says why.
+  // A member that is not reached is not added; an admitted node may be, and its response says why.
   obstacles = {{"n1", {"no answer", false}}, {"n2", {"another cluster", true}}};
   wait("n1", false);
   wait("n2", false);

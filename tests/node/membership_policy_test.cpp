@@ -1,6 +1,6 @@
 // Goal: a leader changes the membership automatically only where the operator allowed it, and never
 // below three voters.
-// Method: names against patterns; peers that fall silent on a clock of the test's own.
+// Method: names against patterns; peers that fall silent on a fake clock.
 #include "node/membership_policy.hpp"
 
 #include <doctest/doctest.h>
@@ -18,7 +18,7 @@ TEST_CASE("names are admitted by pattern") {
   CHECK_FALSE(policy.admits("my-kv-1"));
 }
 
-TEST_CASE("a voter is removed after its time, while three others stay") {
+TEST_CASE("a silent voter is removed after the timeout if three others remain") {
   MembershipPolicy policy;
   policy.remove_silent_ms = 1'000;
   raft::Configuration configuration;
@@ -44,7 +44,7 @@ TEST_CASE("a voter is removed after its time, while three others stay") {
   CHECK(silent.silent_ms({4}) == 0);
 }
 
-TEST_CASE("time in which the leader was suspended is no silence of others") {
+TEST_CASE("time during which the leader was suspended does not count as peer silence") {
   std::vector<raft::PeerStatus> peers(1);
   peers[0].id = {2};
   peers[0].recently_active = true;

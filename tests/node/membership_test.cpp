@@ -1,4 +1,4 @@
-// Goal: the record of who belongs to the cluster keeps its rules and survives its own encoding.
+// Goal: the membership record keeps its invariants and survives an encoding round trip.
 // Method: rules one by one; decoding of every truncation and of contexts that do not fit.
 #include "node/membership.hpp"
 
@@ -35,7 +35,7 @@ TEST_CASE("bootstrap names one voter") {
   CHECK(decoded->admissions().empty());
 }
 
-TEST_CASE_FIXTURE(Fixture, "what is encoded is decoded") {
+TEST_CASE_FIXTURE(Fixture, "a membership survives an encoding round trip") {
   Result<Membership> decoded = Membership::decode(configuration);
   REQUIRE(decoded.is_ok());
   CHECK(*decoded == membership);

@@ -1,6 +1,7 @@
-// Goal: a message that a member cannot receive is never made, whatever each node is configured to
-// send.  Method: simulated clusters with small limits; the network ends a connection over which a
-// larger message comes, as the transport plugins do.
+// Goal: no node sends a message that a member cannot receive, whatever each node is configured to
+// send.
+// Method: simulated clusters with small limits; the network ends a connection over which a larger
+// message comes, as the transport plugins do.
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
 
@@ -69,7 +70,7 @@ TEST_CASE(
   CHECK(cluster.network.counts().too_large == 0);
 }
 
-TEST_CASE("a command that no message can carry is invalid, and later ones go on") {
+TEST_CASE("a command that no message can carry is invalid, and later ones continue") {
   SimCluster cluster(4);
   add_nodes(cluster, wire::kVersionMax);
   for (size_t via : {0, 1, 2}) {

@@ -1,4 +1,4 @@
-// Goal: what a leader says of a snapshot is what a follower accepts, or nothing is sent.
+// Goal: a leader sends only snapshot headers that a follower accepts.
 // Method: the header of one mark, in its own term and in others, through the codec.
 #include "node/outgoing_snapshot.hpp"
 
@@ -23,7 +23,7 @@ kv::AppliedMark mark() {
   return {5, 40, Membership::bootstrap({kSelf, "n1", "h1:1"}).encode()};
 }
 
-TEST_CASE("the header tells the sender's term and the state's last entry") {
+TEST_CASE("the header carries the sender's term and the state's last entry") {
   for (const raft::Term term : {raft::Term{5}, raft::Term{6}}) {
     Result<wire::SnapshotHeader> sent = header_in(term, mark());
     REQUIRE(sent.is_ok());
@@ -37,7 +37,7 @@ TEST_CASE("the header tells the sender's term and the state's last entry") {
   }
 }
 
-TEST_CASE("the largest configuration fits, but for clusters of the lowest feature level") {
+TEST_CASE("the largest configuration fits, except in clusters of the lowest feature level") {
   Membership membership = Membership::decode(Membership::bootstrap({kSelf, "n1", "h1:1"})).value();
   raft::Configuration configuration;
   configuration.set({.id = kSelf, .voter = true});
@@ -72,7 +72,7 @@ TEST_CASE("the largest configuration fits, but for clusters of the lowest featur
   CHECK((received.meta.configuration == configuration));
 }
 
-TEST_CASE("an order from before the state's term is not carried out") {
+TEST_CASE("a send request from before the state's term is dropped") {
   Result<wire::SnapshotHeader> header = header_in({4}, mark());
   CHECK(header.status().code() == Code::kNotLeader);
   CHECK(header.status().message() ==
@@ -101,7 +101,7 @@ TEST_CASE("a file's header names the node, the state and the members of that mom
   CHECK(header->compacted_revision == 12);
   REQUIRE(header->members.size() == 1);
   CHECK((header->members[0] == wire::SnapshotFileMember{kSelf.value, "n1", "h1:1", true}));
-  // Nothing to give away, or not to be trusted.
+  // The state is empty or cannot be trusted.
   CHECK(file_header({}, {}, self, 1).status().code() == Code::kUnreachable);
   CHECK(file_header({5, 40, "junk"}, {}, self, 1).status().code() == Code::kCorrupt);
   self.cluster = {};

@@ -1,4 +1,4 @@
-// Goal: every wanted peer is dialled in the end, also when the transport had no room for it.
+// Goal: every wanted peer is dialled in the end, even when the transport had no room for it.
 // Method: a transport that counts.
 #include "node/peer_directory.hpp"
 
@@ -38,7 +38,7 @@ TEST_CASE("a peer that the transport refused is dialled once there is room") {
   CHECK(transport.peers == wanted);
 }
 
-TEST_CASE("a contact that opens a connection to this node is known to do so") {
+TEST_CASE("an incoming connection from a contact is recorded") {
   SmallTransport transport;
   PeerDirectory directory(&transport);
   const raft::NodeId contact = provisional_id("a:1");

@@ -1,4 +1,5 @@
-// Goal: a proposal in the log ends exactly once, and with a "no" only when that is certain.
+// Goal: a proposal in the log completes exactly once, and reports failure only when that is
+// certain.
 // Method: entries are committed, displaced, truncated, expired and skipped by snapshots.
 #include "node/proposal_table.hpp"
 
@@ -11,7 +12,7 @@ raft::LogId at(uint64_t term, uint64_t index) {
   return {{term}, {index}};
 }
 
-TEST_CASE("a committed entry gives its proposal back") {
+TEST_CASE("a committed entry returns its proposal") {
   Ends ends;
   ProposalTable table;
   table.add(at(1, 5), make_proposal(&ends, 100));
@@ -46,7 +47,7 @@ TEST_CASE("a committed write that is not applied in time ends as unknown, once")
   CHECK(table.size() == 0);
 }
 
-TEST_CASE("an entry of another term in its place is a definite no") {
+TEST_CASE("an entry of another term in its place is a definite failure") {
   Ends ends;
   ProposalTable table;
   table.add(at(1, 5), make_proposal(&ends, 100));
@@ -56,7 +57,7 @@ TEST_CASE("an entry of another term in its place is a definite no") {
   CHECK(ends.proposals[0].committed == Committed::kNo);
 }
 
-TEST_CASE("what a new entry of ours overwrote is unknown") {
+TEST_CASE("a proposal overwritten by a new local entry is unknown") {
   Ends ends;
   ProposalTable table;
   table.add(at(1, 5), make_proposal(&ends, 100));
@@ -70,7 +71,7 @@ TEST_CASE("what a new entry of ours overwrote is unknown") {
   CHECK(table.size() == 1);
 }
 
-TEST_CASE("a snapshot leaves those it may hold unknown") {
+TEST_CASE("proposals that a snapshot may cover are unknown") {
   Ends ends;
   ProposalTable table;
   table.add(at(1, 5), make_proposal(&ends, 100));
@@ -81,7 +82,7 @@ TEST_CASE("a snapshot leaves those it may hold unknown") {
   CHECK(table.size() == 1);
 }
 
-TEST_CASE("the late ones end as unknown, once, and are ignored when they commit") {
+TEST_CASE("expired proposals end as unknown, once, and are ignored when they commit") {
   Ends ends;
   ProposalTable table;
   table.add(at(1, 5), make_proposal(&ends, 100));
@@ -100,7 +101,7 @@ TEST_CASE("the late ones end as unknown, once, and are ignored when they commit"
   CHECK(ends.proposals.size() == 2);
 }
 
-TEST_CASE("what is late before it reaches the log was certainly not done") {
+TEST_CASE("a proposal that expires before it reaches the log definitely fails") {
   Ends ends;
   std::vector<ProposalPtr> proposals;
   for (uint64_t deadline_ms : {100u, 50u, 99u}) {
@@ -118,7 +119,7 @@ TEST_CASE("what is late before it reaches the log was certainly not done") {
   CHECK(ends.proposals.size() == 3);
 }
 
-TEST_CASE("the end of the table ends what is in it as unknown") {
+TEST_CASE("shutting the table down ends its proposals as unknown") {
   Ends ends;
   {
     ProposalTable table;

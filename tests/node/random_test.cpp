@@ -1,8 +1,9 @@
 // Goal: no acknowledged write is lost and no read is stale, whatever happens to machines and
-// network. Method: a seed decides crashes, power cuts, partitions, drops, full lanes and delays
-// while clients write and read on every node; then everything heals, and all nodes must converge to
-// one state that holds every acknowledged write and none that was denied.  Keys are written once,
-// each with its own value, so that every answer, also of a read, can be judged by itself.
+// network.
+// Method: a seed decides crashes, power cuts, partitions, drops, full lanes and delays while
+// clients write and read on every node; then everything heals, and all nodes must converge to one
+// state that holds every acknowledged write and none that was denied.  Keys are written once, each
+// with its own value, so that every response, also of a read, can be checked on its own.
 // KVS_SIM_SEED=n runs that seed alone; KVS_SIM_SEEDS=n that many.
 #include <cstdlib>
 
@@ -90,7 +91,7 @@ class Run {
       writes_.push_back(cluster_.put(i, "k" + number, number, timeout_ms));
       return;
     }
-    // What was acknowledged before the read began must be seen by it.
+    // A read must see every write acknowledged before it began.
     if (writes_.empty()) return;
     const WritePtr& write = writes_[cluster_.world.below(writes_.size())];
     bool known = write->outcome && write->outcome->code == Code::kOk;
@@ -106,7 +107,7 @@ class Run {
     }
     REQUIRE(
         cluster_.run_until([&] { return all_answered() && cluster_.converged(); }, 120 * kSecond));
-    // An answer may be lost once more with a connection that is being dialled.
+    // A response may be lost once more with a connection that is being dialled.
     bool served = false;
     for (int i = 0; i < 5 && !served; ++i) {
       served = cluster_.wait(cluster_.put(0, "last", "1")) == Code::kOk;
@@ -164,7 +165,7 @@ TEST_CASE("random faults lose nothing that was acknowledged") {
     INFO("KVS_SIM_SEED=" << seed);
     done += Run(seed).run();
   }
-  // Not every run is spared long enough, but most are.
+  // Some runs have too many faults to make progress, but most do not.
   if (only == 0) CHECK(done > 10 * count);
 }
 

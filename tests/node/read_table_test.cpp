@@ -1,5 +1,5 @@
 // Goal: a read is served only at an index that was confirmed for it, and always ends.
-// Method: questions are answered, lost, refused and late, in every order that matters.
+// Method: read index requests are answered, lost, refused and late, in every order that matters.
 #include "node/read_table.hpp"
 
 #include "table_testing.hpp"
@@ -11,7 +11,7 @@ raft::ReadResult answer(uint64_t token, uint64_t index) {
   return {token, Code::kOk, {index}};
 }
 
-TEST_CASE("a read waits for its answer and then for the state") {
+TEST_CASE("a read waits for its response and then for the state") {
   Ends ends;
   ReadTable table;
   table.on_applied({5}, {1}, 50);
@@ -28,14 +28,14 @@ TEST_CASE("a read waits for its answer and then for the state") {
   CHECK(ends.reads[0].at.index == raft::Index{7});
 }
 
-TEST_CASE("an index that is applied already serves at once, and one answer serves all it was for") {
+TEST_CASE("an applied index serves immediately, and one response serves all its reads") {
   Ends ends;
   ReadTable table;
   table.on_applied({5}, {1}, 50);
   table.add(make_read(&ends, 1'000), 50);
   table.add(make_read(&ends, 1'000), 50);
   table.ask(1, 0);
-  table.add(make_read(&ends, 1'000), 50);  // came after the question
+  table.add(make_read(&ends, 1'000), 50);  // came after the request
   table.on_result(answer(1, 5), {1});
   CHECK(ends.reads.size() == 2);
   CHECK(table.has_unasked());
@@ -43,7 +43,7 @@ TEST_CASE("an index that is applied already serves at once, and one answer serve
   CHECK(ends.reads.size() == 3);
 }
 
-TEST_CASE("a refused or lost question is asked again under another token") {
+TEST_CASE("a rejected or lost read index request is retried with a new token") {
   Ends ends;
   ReadTable table;
   table.add(make_read(&ends, 1'000), 0);
@@ -61,7 +61,7 @@ TEST_CASE("a refused or lost question is asked again under another token") {
   CHECK(ends.reads.size() == 1);
 }
 
-TEST_CASE("an answer that takes longer than the retry interval still counts") {
+TEST_CASE("a response that takes longer than the retry interval still counts") {
   Ends ends;
   ReadTable table;
   table.add(make_read(&ends, 10'000), 0);
@@ -71,7 +71,7 @@ TEST_CASE("an answer that takes longer than the retry interval still counts") {
     if (table.has_unasked()) table.ask(++token, now_ms);
   }
   REQUIRE(token > 2);
-  table.add(make_read(&ends, 10'000), 0);  // came after every question
+  table.add(make_read(&ends, 10'000), 0);  // came after every request
   table.on_result(answer(1, 0), {1});
   CHECK(ends.reads.size() == 1);
   table.on_result(answer(token, 0), {1});
@@ -88,7 +88,7 @@ TEST_CASE("reads end at their deadlines wherever they wait") {
   table.on_result(answer(1, 9), {1});                           // waits for the state
   table.add(make_read(&ends, 100, 7, Consistency::kStale), 0);  // waits for a revision
   table.add(make_read(&ends, 100), 0);
-  table.ask(2, 0);                      // waits for an answer
+  table.ask(2, 0);                      // waits for a response
   table.add(make_read(&ends, 100), 0);  // waits for a leader
   table.tick(99, 350, "no leader");
   CHECK(ends.reads.empty());
@@ -105,7 +105,7 @@ TEST_CASE("reads end at their deadlines wherever they wait") {
   CHECK(ends.reads.size() == 4);
 }
 
-TEST_CASE("min_revision is waited for, by local reads and by confirmed ones") {
+TEST_CASE("local and confirmed reads wait for min_revision") {
   Ends ends;
   ReadTable table;
   table.on_applied({5}, {1}, 50);
@@ -139,7 +139,7 @@ TEST_CASE("a read that is confirmed already waits for its index alone") {
   CHECK(ends.reads.size() == 2);
 }
 
-TEST_CASE("so many reads wait for a revision at a time") {
+TEST_CASE("the number of reads that wait for a revision is limited") {
   Ends ends;
   ReadTable table(1);
   table.add(make_read(&ends, 1'000, 7, Consistency::kStale), 0);

@@ -1,7 +1,7 @@
 // Goal: a write under a request id takes effect once on the cluster, wherever and whenever it is
 // repeated.
-// Method: simulated clusters; the answer is lost at every moment of a write's way, leaders are cut
-// off, nodes lose power, the log is compacted away, and the request is sent again.
+// Method: simulated clusters; the response is lost at every stage of a write, leaders are cut off,
+// nodes lose power, the log is compacted away, and the request is sent again.
 #include "kv/commands/fingerprint.hpp"
 #include "sim_testing.hpp"
 
@@ -40,7 +40,7 @@ WritePtr settle(SimCluster& cluster, size_t node, const kv::Txn& txn) {
 }
 
 TEST_CASE(
-    "a write whose answer was lost is sent again, at whatever moment the leader was cut off") {
+    "a write whose response was lost is sent again, at whatever moment the leader was cut off") {
   int replayed = 0, executed = 0;
   for (uint64_t moment_us = 0; moment_us <= 8 * kMs; moment_us += kMs / 4) {
     CAPTURE(moment_us);
@@ -52,7 +52,7 @@ TEST_CASE(
     WritePtr lost = cluster.propose(moment_us % kMs < kMs / 2 ? via : old_leader, once, 300);
     cluster.run_for(moment_us);
     cluster.isolate(old_leader);
-    if (cluster.wait(lost) == Code::kOk) continue;  // it was answered all the same
+    if (cluster.wait(lost) == Code::kOk) continue;  // it was answered anyway
     WritePtr again = settle(cluster, via, once);
     (again->outcome->result.replayed ? replayed : executed)++;
     WritePtr third = settle(cluster, via, once);
@@ -67,7 +67,7 @@ TEST_CASE(
   CHECK(executed > 0);
 }
 
-TEST_CASE("the answer outlives power cuts of all nodes, and snapshots carry it") {
+TEST_CASE("the response outlives power cuts of all nodes, and snapshots carry it") {
   SimCluster cluster(82);
   for (size_t i = 0; i < 3; ++i) {
     cluster.add_node();
@@ -140,7 +140,7 @@ TEST_CASE("a wrong wall clock of the leader neither forgets requests nor keeps a
   }
 }
 
-TEST_CASE("ages count on over a change of leader, also while nothing is written") {
+TEST_CASE("ages keep advancing across a leader change, even without writes") {
   SimCluster cluster(86);
   for (size_t i = 0; i < 3; ++i) cluster[cluster.add_node()].config.options.upload_idle_ms = 50'000;
   REQUIRE(cluster.form(3));
@@ -155,7 +155,7 @@ TEST_CASE("ages count on over a change of leader, also while nothing is written"
                           25 * kSecond));
 }
 
-// As it happens when a connection is slow, or the leader changes between two parts.
+// This happens when a connection is slow, or the leader changes between two parts.
 TEST_CASE("a part of a value that overtakes another one can be sent again, with its value") {
   SimCluster cluster(87);
   REQUIRE(cluster.form(3));

@@ -1,4 +1,4 @@
-// What the tests on simulated clusters share.
+// Helpers for tests on simulated clusters.
 #pragma once
 
 #include <string>

@@ -1,5 +1,6 @@
-// Goal: admin.snapshot makes the asked node's state durable and its log short, now, whoever leads.
-// Method: simulated clusters that would neither sync nor compact for a long time by themselves.
+// Goal: admin.snapshot immediately syncs the state and compacts the log of the receiving node,
+// leader or not.
+// Method: simulated clusters that would neither sync nor compact for a long time on their own.
 #include <nlohmann/json.hpp>
 
 #include "sim_testing.hpp"
@@ -7,7 +8,7 @@
 namespace kvstore::sim::snapshot_verb_test {
 namespace {
 
-// Syncs come by themselves only after the test.
+// Postpones automatic syncs until after the test.
 void never_sync(SimCluster& cluster, size_t count) {
   while (cluster.size() < count) cluster.add_node();
   for (size_t i = 0; i < count; ++i) {
@@ -45,7 +46,7 @@ TEST_CASE("every node takes its own snapshot, and may take it again") {
     const nlohmann::json again = take(cluster, i);
     CHECK(again["index"].get<uint64_t>() >= first["index"].get<uint64_t>());
   }
-  // What was given up is not needed: for what comes, or for a start.
+  // Neither later writes nor a restart need the compacted entries.
   const size_t follower = *cluster.some_follower();
   cluster.crash(follower);
   write_some(cluster, 10);
@@ -55,7 +56,7 @@ TEST_CASE("every node takes its own snapshot, and may take it again") {
   CHECK(cluster.states_agree());
 }
 
-TEST_CASE("what a peer is about to need stays in the log") {
+TEST_CASE("entries that a peer is about to need stay in the log") {
   SimCluster cluster(62);
   never_sync(cluster, 3);
   REQUIRE(cluster.form(3));
@@ -66,7 +67,7 @@ TEST_CASE("what a peer is about to need stays in the log") {
   for (int i = 0; i < 20; ++i) {
     REQUIRE(cluster.wait(cluster.put(leader, "more" + std::to_string(i), "v")) == Code::kOk);
   }
-  // So short after its end it still counts as one that takes part.
+  // So soon after stopping, the peer still counts as active.
   const nlohmann::json taken = take(cluster, leader);
   CHECK(taken["first_index"].get<uint64_t>() <= taken["index"].get<uint64_t>());
   cluster[follower].start();
@@ -74,7 +75,7 @@ TEST_CASE("what a peer is about to need stays in the log") {
   CHECK(cluster[follower].snapshots_received() == 0);
 }
 
-TEST_CASE("a wrong document and a node without a state are told") {
+TEST_CASE("an invalid document and a node without a state return errors") {
   SimCluster cluster(63);
   never_sync(cluster, 1);
   cluster[0].start();

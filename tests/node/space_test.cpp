@@ -1,5 +1,5 @@
-// Goal: while a member's disk is nearly full, what grows is refused before it reaches the log, and
-// all else goes on (reliability.md, full disk).
+// Goal: while a member's disk is nearly full, writes that add data are rejected before they reach
+// the log, and everything else continues.
 // Method: simulated nodes are told how much is free.
 #include "sim_testing.hpp"
 
@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint64_t kReserve = 256 << 20;
 
-// As its disk monitor reports it.
+// Reports free space to the node, as its disk monitor would.
 void set_free(SimCluster& cluster, size_t node, uint64_t bytes) {
   cluster[node].disk_faults.free_bytes = bytes;
   cluster.run_for(100 * kMs);
@@ -54,7 +54,7 @@ TEST_CASE("the leader's full disk refuses puts, from any node, until there is sp
   CHECK(cluster.wait(cluster.put(leader, "k", "w")) == Code::kOk);
 }
 
-TEST_CASE("a follower's full disk refuses puts while the follower is heard") {
+TEST_CASE("a follower's full disk refuses puts while the follower is reachable") {
   SimCluster cluster(42);
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader();
@@ -76,7 +76,7 @@ TEST_CASE("a follower's full disk refuses puts while the follower is heard") {
 
 // A deleted value becomes history first.  Deleting everything at once would need the space of
 // everything.
-TEST_CASE("deletions on a full disk wait for the history of those before them") {
+TEST_CASE("deletions on a full disk wait until earlier history is compacted") {
   constexpr uint64_t kSmallReserve = 64 << 10;
   constexpr size_t kKeys = 40;
   SimCluster cluster(43);

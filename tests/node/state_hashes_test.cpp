@@ -1,4 +1,4 @@
-// Goal: whoever asks for the hash at an index gets it, or hears that it will not come.
+// Goal: a request for the hash at an index returns it or reports that it is unavailable.
 // Method: hashes and callers in every order.
 #include "node/state_hashes.hpp"
 
@@ -11,7 +11,7 @@ kv::StateHash hash_at(uint64_t index) {
   return {1, index, 5, 9, 0xabcd};
 }
 
-TEST_CASE("a hash that is known or comes answers") {
+TEST_CASE("a known or later computed hash is returned") {
   Ends ends;
   StateHashes hashes;
   hashes.wait(10, make_control(&ends, 100));
@@ -26,7 +26,7 @@ TEST_CASE("a hash that is known or comes answers") {
   CHECK(ends.controls[1].code == Code::kOk);
 }
 
-TEST_CASE("one that was passed over or forgotten will not come") {
+TEST_CASE("a skipped or evicted hash is unavailable") {
   Ends ends;
   StateHashes hashes;
   hashes.wait(5, make_control(&ends, 100));
@@ -39,7 +39,7 @@ TEST_CASE("one that was passed over or forgotten will not come") {
   CHECK(ends.controls[1].code == Code::kNotFound);
 }
 
-TEST_CASE("waiting ends at the deadline, at the bound and with the node") {
+TEST_CASE("waiting ends at the deadline, at the bound and at shutdown") {
   Ends ends;
   {
     StateHashes hashes;

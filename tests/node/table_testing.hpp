@@ -1,4 +1,4 @@
-// Requests whose ends are recorded, for the tests of the tables.
+// Requests that record their completions, for the table tests.
 #pragma once
 
 #include <memory>
