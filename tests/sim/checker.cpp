@@ -80,7 +80,7 @@ void Checker::look() {
   for (auto& invariant : invariants_) invariant->on_step(*this);
 }
 
-// Whoever says first that an entry is committed says what it is.
+// The first node to report an entry as committed defines its content.
 void Checker::note_commits(size_t i, const Sight& before, const Sight& now) {
   const uint64_t from = before.same_life(now) ? before.commit.value : now.base.index.value;
   for (uint64_t index = from + 1; index <= now.commit.value; ++index) {

@@ -1,5 +1,5 @@
-// Watches a cluster step by step: what every node shows, what was committed and applied, and the
-// invariants over both.
+// Observes every node after each step, tracks committed and applied entries, and checks the
+// invariants.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@
 
 namespace kvstore::sim {
 
-// What one node shows between two steps.
+// The observable state of one node between two steps.
 struct Sight {
   bool running = false;
   uint64_t life = 0;
@@ -33,7 +33,7 @@ struct Sight {
   bool operator==(const Sight&) const = default;
 };
 
-// The one history of the cluster, as the first node that knew it told it.
+// The cluster's canonical history. Each fact is recorded from the first node that reports it.
 struct Ledger {
   struct Committed {
     raft::Term term;
@@ -44,9 +44,9 @@ struct Ledger {
   std::map<uint64_t, uint64_t> state_digests;  // of the whole state, by applied index
   std::map<uint64_t, uint64_t> revisions;      // of the store, by applied index
   std::map<uint64_t, size_t> results;          // hashes of results, by index
-  uint64_t acked_revision = 0;                 // the highest that a client was told
+  uint64_t acked_revision = 0;                 // the highest acknowledged to a client
   std::set<raft::NodeId> lost_disks;           // or replaced by an old copy
-  // When it was first asked to take the vote of this member away.
+  // When the removal or demotion of each voter was first requested.
   std::map<raft::NodeId, uint64_t> vote_losses_us;
 };
 
@@ -59,12 +59,12 @@ struct StaleRead {
   uint64_t since_us = 0;      // nothing acknowledged before may be missing; 0: anything may
 };
 
-// One promise.  Every function is called for everything that happens; most look at one thing.
+// One invariant. Every hook is called for every event, but most invariants need only one.
 class Invariant {
  public:
   virtual ~Invariant() = default;
   virtual const char* name() const = 0;
-  // The node differs from what it showed before.
+  // Called when a node's observable state changes.
   virtual void on_change(Checker&, size_t /*node*/, const Sight& /*before*/, const Sight& /*now*/) {
   }
   virtual void on_send(Checker&, SimNode&, const raft::Message&) {}
@@ -84,7 +84,7 @@ class Checker final : public Probe {
  public:
   Checker(SimCluster* cluster, Coverage* coverage);
 
-  // After every step of the world.
+  // Call after every simulation step.
   void look();
   void acknowledged(raft::LogId at, uint64_t revision);
   void read_answered(uint64_t revision, uint64_t floor);
@@ -104,7 +104,7 @@ class Checker final : public Probe {
   const raft::Configuration& configuration_before(size_t node) const { return before_[node]; }
   // Entry `index` of the node's log as it would be read; none below its base.
   std::optional<raft::Entry> entry(size_t node, raft::Index index) const;
-  // What this node promised before does not bind it.
+  // A node that lost its disk is not bound by its earlier votes and acknowledgements.
   bool is_disk_lost(size_t node) const {
     return ledger_.lost_disks.count((*cluster_)[node].id()) != 0;
   }

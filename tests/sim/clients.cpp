@@ -15,7 +15,7 @@ namespace {
 using history::Outcome;
 using history::Step;
 
-constexpr uint64_t kKeys = 4;           // k0.. : few, so that clients meet
+constexpr uint64_t kKeys = 4;           // k0.. : few, so that clients conflict
 constexpr const char* kBigKey = "big";  // only ever holds values in parts
 constexpr uint64_t kTimeoutMaxMs = 3'000;
 constexpr int kAttemptsMax = 8;
@@ -97,7 +97,7 @@ std::string Clients::fresh_value() {
   return value;
 }
 
-// Mostly the newest version that was heard of, sometimes one that cannot be right.
+// Mostly the newest version that was seen, sometimes one that cannot be right.
 uint64_t Clients::draw_version(const std::string& key) {
   const uint64_t known = last_version_[key];
   return cluster_->world.chance(80) ? known : cluster_->world.below(known + 1);
@@ -169,7 +169,7 @@ void Clients::transact(const CallPtr& call) {
   write(call, std::move(txn));
 }
 
-// Part by part, as the HTTP front does; here one part is the whole value.
+// Part by part, as the HTTP server does; here one part is the whole value.
 void Clients::upload(const CallPtr& call) {
   call->upload = fresh_value() + std::string(cluster_->world.below(200), '.');
   call->op.steps = {history::put(kBigKey, call->upload)};
@@ -244,7 +244,7 @@ void Clients::attempt(const CallPtr& call) {
           });
 }
 
-// Under an id what may have been done is tried again somewhere else.
+// A request with an id and an unknown outcome is retried on another node.
 void Clients::attempt_failed(const CallPtr& call, bool maybe) {
   call->maybe = call->maybe || maybe;
   if (!call->maybe) return end(call, Outcome::kNotDone);
@@ -287,7 +287,7 @@ void Clients::take_write(const CallPtr& call, node::ProposalOutcome& outcome) {
   take_result(call, outcome.result);
 }
 
-// A request that was answered: its repetition, whenever it comes, has the same answer.
+// Resends an answered request. It must get the same response, however late.
 void Clients::send_again(const CallPtr& call, const kv::CommandResult& first) {
   auto again = std::make_shared<Call>(*call);
   kv::CommandResult expected = first;
@@ -328,7 +328,7 @@ void Clients::misuse_id(const CallPtr& call) {
   });
 }
 
-// What the answer to a write says, into the history.
+// Records the result of a write in the history.
 void Clients::take_result(const CallPtr& call, const kv::CommandResult& result) {
   history::Operation& op = call->op;
   op.revision = result.revision;

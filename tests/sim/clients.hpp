@@ -1,4 +1,4 @@
-// Clients that use the cluster all the time, on any node, and write down what they were told.
+// Clients that continuously send requests to any node and record the results.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +23,7 @@ class Clients {
  public:
   Clients(SimCluster* cluster, Checker* checker, const Plan& plan);
 
-  // Clients begin; each goes on until finish().
+  // Clients begin; each continues until finish().
   void start();
   // No new operations.
   void finish() { finishing_ = true; }
@@ -37,13 +37,13 @@ class Clients {
   uint64_t unknown() const { return unknown_; }
   uint64_t refused_for_space() const { return refused_for_space_; }
   uint64_t refused_for_size() const { return refused_for_size_; }
-  // Writes whose answer was that of an earlier attempt; those sent again on purpose.
+  // Counts of writes that got a replayed response, and of writes resent on purpose.
   uint64_t replayed() const { return replayed_; }
   uint64_t sent_again() const { return sent_again_; }
-  // Writes that were refused because the answer to an earlier attempt may have been dropped.
+  // Writes that were refused because the response to an earlier attempt may have been dropped.
   uint64_t too_old() const { return too_old_; }
 
-  // Shows every end of an operation.
+  // Called whenever an operation completes.
   std::function<void(const history::Operation&)> on_end;
 
  private:

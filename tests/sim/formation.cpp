@@ -1,5 +1,5 @@
-// How a cluster comes into being: nodes with the same `initial_members` start in any order while
-// processes, disks and links fail, lists differ and addresses change.
+// Cluster formation: nodes with the same `initial_members` start in any order while processes,
+// disks and links fail, lists differ and addresses change.
 #include <set>
 #include <vector>
 
@@ -119,7 +119,7 @@ class Formation {
     result_.coverage.count(Fault::kDiskLost);
   }
 
-  // With itself as the first, until it is given the right one again.
+  // Gives the node a list with itself first, until the correct list is restored.
   void give_other_list(size_t i) {
     say("another list for " + cluster_[i].name());
     stop(i);
@@ -186,9 +186,9 @@ class Formation {
     ++result_.operations;
   }
 
-  // ---- what must hold
+  // ---- invariants
 
-  // The disk of this node has a write that a client was told is done.
+  // Whether this node's disk holds an acknowledged write.
   bool has_acknowledged(size_t i) {
     const SimNode& node = cluster_[i];
     return acknowledged_.number != 0 && node.cluster() == acknowledged_.cluster &&
@@ -228,7 +228,7 @@ class Formation {
   }
 
   // With all faults gone the nodes are one cluster soon, unless a majority of the disks with data
-  // was lost: then nothing new begins before the operator gives up the rest.
+  // was lost: then no new cluster forms until the operator discards the remaining data.
   void settle() {
     say("all faults end");
     cluster_.network.heal();

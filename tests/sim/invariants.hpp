@@ -1,4 +1,4 @@
-// The makers of all invariants; one file in invariants/ for each.
+// Factories for all invariants; one file in invariants/ for each.
 #pragma once
 
 #include <memory>

@@ -26,7 +26,7 @@ size_t LeaseAttacks::other_than(size_t leader) {
   return (leader + 1 + cluster_->world.below(cluster_->size() - 1)) % cluster_->size();
 }
 
-// When it goes on, the answers that it finds are older than its successor's election.
+// When the leader resumes, the responses that it finds are older than its successor's election.
 void LeaseAttacks::pause_with_answers_on_the_way(size_t leader) {
   SimNode& node = (*cluster_)[leader];
   const uint64_t life = node.life();

@@ -1,5 +1,5 @@
-// What goes wrong around a leader's lease happens rarely by chance: its answers wait while it is
-// paused, or it is cut off from a successor that it named itself.
+// Targeted faults against the leader lease, which rarely occur by chance. The leader is paused with
+// responses in flight, or is cut off from its transfer target.
 #pragma once
 
 #include "sim/checker.hpp"
@@ -11,7 +11,7 @@ class LeaseAttacks {
  public:
   LeaseAttacks(SimCluster* cluster, Coverage* coverage) : cluster_(cluster), coverage_(coverage) {}
 
-  // Now and then one of them, from beginning to end, while clients work.
+  // Occasionally runs one complete attack while clients work.
   void act();
 
  private:

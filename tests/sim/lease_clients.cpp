@@ -12,10 +12,10 @@ namespace kvstore::sim {
 namespace {
 
 constexpr uint64_t kTimeoutMs = 1'500;
-// Every lease key begins so; other clients' keys do not.
+// The prefix of all lease keys. Other clients do not use it.
 constexpr const char* kPrefix = "lease-";
 
-// The number after "id": in an answer; 0 when there is none.
+// The number after "id": in a response; 0 when there is none.
 uint64_t id_in(const std::string& json) {
   const size_t at = json.find("\"id\":");
   return at == std::string::npos ? 0 : std::strtoull(json.c_str() + at + 5, nullptr, 10);
@@ -172,7 +172,7 @@ void LeaseClients::revoke(const LifePtr& life) {
     return grant_anew(life, *leads);
   call("lease.revoke", fmt::format("{{\"id\":{}}}", life->lease),
        [this, life](const node::ControlOutcome& outcome) {
-         // One that may still come could end the next lease.
+         // A revocation that is still in flight could end the next lease.
          if (outcome.code != Code::kOk && outcome.code != Code::kNotFound) {
            fixed_[life->client] = ++last_fixed_;
            return end(life);
@@ -183,7 +183,7 @@ void LeaseClients::revoke(const LifePtr& life) {
        });
 }
 
-// Both commands at once, one behind the other in the leader's log: when the second is done, so is
+// Both commands at once, one after the other in the leader's log: when the second is done, so is
 // the first.
 void LeaseClients::grant_anew(const LifePtr& life, size_t leader) {
   auto next = std::make_shared<Life>(*life);
@@ -221,7 +221,7 @@ void LeaseClients::go_on_with_ttl(const LifePtr& life) {
   if (life->turns == 0) return end(life);
   --life->turns;
   later((life->ttl_ms - 60 + cluster_->world.below(120)) * kMs, [this, life] {
-    // The last value may have none: it has to stay, until somebody deletes it.
+    // The last value may have no TTL. It must then stay until it is deleted.
     const bool stays = life->turns == 0 && cluster_->world.chance(50);
     const uint64_t sent_us = cluster_->world.now_us();
     put(life, stays ? 0 : life->ttl_ms, [=, this](const node::ProposalOutcome& outcome) {
@@ -243,7 +243,7 @@ void LeaseClients::go_on_with_ttl(const LifePtr& life) {
   });
 }
 
-// Whatever there is gets a TTL, so that it ends.
+// Gives any remaining key a TTL, so that it expires.
 void LeaseClients::clean(const LifePtr& life) {
   forget(life);
   later(100 * kMs, [this, life] {
@@ -254,7 +254,7 @@ void LeaseClients::clean(const LifePtr& life) {
   });
 }
 
-// ---- what was promised
+// ---- guarantees
 
 void LeaseClients::keep(Watched* watched, uint64_t sent_us, uint64_t ttl_ms) {
   for (size_t i = 0; i < cluster_->size(); ++i)
@@ -269,13 +269,13 @@ void LeaseClients::forget(const LifePtr& life) {
 }
 
 void LeaseClients::judge(const Watched& watched) {
-  // A clock that is read in milliseconds and runs at another speed is one of them off.
+  // Allow for millisecond rounding on a clock that runs at a different speed.
   if (watched.gone_us == 0 || watched.gone_us + 2 * kMs >= watched.safe_until_us) return;
   checker_->violated("leases live", fmt::format("{} vanished {} us before its time", watched.key,
                                                 watched.safe_until_us - watched.gone_us));
 }
 
-// An answer says that the lease is not there any more.
+// A response says that the lease is not there any more.
 void LeaseClients::require_end(const Watched& watched) {
   const uint64_t now_us = cluster_->world.now_us();
   if (now_us + 2 * kMs >= watched.safe_until_us) return;

@@ -1,5 +1,5 @@
-// Clients that use leases and TTLs all the time, and what they may rely on: a key does not vanish
-// before its time, counted from when the last answered request was sent, and vanishes at last.
+// Clients that continuously use leases and TTLs. They check that each key expires eventually but
+// never early, measured from when the last answered request was sent.
 #pragma once
 
 #include <cstdint>
@@ -15,19 +15,20 @@
 
 namespace kvstore::sim {
 
-// Each client lives one life after another: of a lease with a key (granted, kept alive, left alone
-// or revoked and granted anew), or of a key with a TTL (put, overwritten with and without one).
+// Each client runs one lifecycle after another: of a lease with a key (granted, kept alive, left
+// alone or revoked and granted again), or of a key with a TTL (put, overwritten with and without
+// one).
 class LeaseClients {
  public:
   LeaseClients(SimCluster* cluster, Checker* checker, uint64_t count);
 
   void start();
-  // No new lives.
+  // Stops starting new lifecycles.
   void finish() { finishing_ = true; }
   bool idle() const { return open_ == 0; }
-  // After every step of the world.
+  // Call after every simulation step.
   void look();
-  // Nothing that had an end is left on any member.
+  // Whether everything that should expire is gone from every member.
   bool all_ended();
   std::string standing() const;
 
@@ -82,9 +83,9 @@ class LeaseClients {
   uint64_t last_key_ = 0;
   uint64_t fastest_percent_ = 100;  // of the nodes' clocks
   std::vector<std::shared_ptr<Watched>> watched_;
-  // Keys whose last put has no TTL and an unknown outcome: it may be applied after what cleans up.
+  // Keys whose last put has no TTL and an unknown outcome: it may be applied after the cleanup.
   std::set<std::string> may_stay_;
-  std::map<size_t, std::pair<uint64_t, raft::Index>> seen_;  // by node: life and applied index
+  std::map<size_t, std::pair<uint64_t, raft::Index>> seen_;  // by node: incarnation, applied index
 };
 
 }  // namespace kvstore::sim

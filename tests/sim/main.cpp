@@ -1,10 +1,11 @@
-// Goal: no schedule of faults breaks a promise.  Method: each seed is one run of a whole cluster in
-// virtual time (run.hpp); seeds that failed once are run always, then as many as asked.
+// Goal: no schedule of faults violates an invariant.
+// Method: each seed is one run of a whole cluster in virtual time (run.hpp); seeds that failed once
+// always run first, followed by the requested number.
 //
 //   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
-// --formation: only how clusters come into being.
+// --formation: only cluster formation.
 #include <chrono>
 #include <csignal>
 #include <cstdio>

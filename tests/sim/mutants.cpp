@@ -50,7 +50,7 @@ const std::vector<Mutant>& mutants() {
   return all;
 }
 
-// What a run of this seed shows with the bug on; empty: nothing.
+// Runs this seed with the bug enabled. Returns the violation, or "".
 std::string find(const Mutant& mutant, uint64_t seed) {
   int ends[2];
   if (pipe(ends) != 0) return "(no pipe)";

@@ -30,7 +30,7 @@ bool Nemesis::is_member(size_t i) {
   return leads && (*cluster_)[*leads].raft().configuration().find((*cluster_)[i].id()) != nullptr;
 }
 
-// Whether any node may take this one for a member; a node that is down may.
+// Whether any node may consider this one a member; a node that is down may.
 bool Nemesis::known_to_any(size_t wanted) {
   for (size_t i = 0; i < cluster_->size(); ++i) {
     if (i == wanted) continue;
@@ -58,7 +58,7 @@ void Nemesis::cut_power(size_t i) {
   node.crash(SimNode::Crash::kPower);
 }
 
-// The process ends in order or not, and a newer version starts on what it left.
+// Stops or crashes the process, then starts a newer version on its data.
 void Nemesis::upgrade(size_t i) {
   SimNode& node = (*cluster_)[i];
   uint32_t& supported = node.config.options.feature_level_max;
@@ -100,7 +100,7 @@ void Nemesis::act() {
   }
 }
 
-// Crashes while a snapshot arrives, is installed or is sent are rare by themselves.
+// Crashes while a snapshot arrives, is installed or is sent rarely occur by chance.
 void Nemesis::watch_installs() {
   if (!plan_.crashes && !plan_.power_cuts) return;
   for (size_t i = 0; i < cluster_->size(); ++i) {
@@ -147,7 +147,7 @@ void Nemesis::pause(size_t i) {
   });
 }
 
-// Two groups that do not hear each other; often the leader is with the smaller one.
+// Partitions the cluster in two, often with the leader in the minority.
 void Nemesis::split() {
   std::vector<size_t> group(cluster_->size());
   for (size_t& side : group) side = world_.below(2);
@@ -216,8 +216,8 @@ void Nemesis::act_on_network(size_t i) {
   }
 }
 
-// What the isolated leader wrote alone must not win against what its successor committed, even when
-// the successor is gone at the moment of the return.
+// The isolated leader's unreplicated entries must not replace those that its successor committed,
+// even if the successor is down when it returns.
 void Nemesis::bring_back_without_successor(size_t isolated) {
   world_.after(world_.between(300, 3'000) * kMs, [this, isolated] {
     const std::optional<size_t> successor = cluster_->leader();
@@ -396,8 +396,8 @@ void Nemesis::lose_disk(size_t i) {
   rescue_call_ = nullptr;
 }
 
-// An image of the disk is taken, and put back once every other member has written down that this
-// one acknowledged more: from then on, whoever leads has to notice.
+// An image of the disk is taken, and put back once every other member has persisted that this one
+// acknowledged more: from then on, any leader must detect the loss.
 void Nemesis::revert_disk(size_t i) {
   if (!copy_) {
     copy_ = {i, (*cluster_)[i].disk_image()};
@@ -423,7 +423,7 @@ void Nemesis::revert_disk(size_t i) {
   rescue_call_ = nullptr;
 }
 
-// Or it is whole again, by a snapshot that was due before.
+// Also true if an already pending snapshot has repaired the node.
 bool Nemesis::is_noticed(size_t reverted) {
   if ((*cluster_)[reverted].raft().applied_index() >= held_before_) return true;
   const std::optional<size_t> leads = cluster_->leader();
@@ -434,7 +434,7 @@ bool Nemesis::is_noticed(size_t reverted) {
   });
 }
 
-// Takes the member with the lost disk out of the cluster and its machine in as a new one.
+// Removes the member with the lost disk and adds its machine as a new member.
 bool Nemesis::settle() {
   if (!lost_) return true;
   start(*lost_);

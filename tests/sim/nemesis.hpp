@@ -13,21 +13,21 @@
 
 namespace kvstore::sim {
 
-// What must be survivable: any number of crashes, power cuts, pauses, partitions and errors; of
-// whole disks one at a time, in clusters of three voters or more, and only in runs whose membership
-// is not changed by anything else.
+// A cluster must survive any number of crashes, power cuts, pauses, partitions and errors. Whole
+// disks are lost one at a time, in clusters of three voters or more, and only in runs whose
+// membership is not changed by anything else.
 class Nemesis {
  public:
   Nemesis(SimCluster* cluster, Checker* checker, const Plan& plan, Coverage* coverage);
 
-  // One more fault, or the end of one, or nothing.
+  // Starts a fault, ends one, or does nothing.
   void act();
   // Ends all faults and starts every node that has a disk.
   void heal();
-  // While healing: brings membership to an end; whether nothing is left to do.
+  // Completes membership changes while healing. Returns true when none is left.
   bool settle();
 
-  // Shows what it does.
+  // Called with a description of each action.
   std::function<void(const std::string&)> on_act;
 
  private:

@@ -7,7 +7,7 @@
 namespace kvstore::sim {
 namespace {
 
-// Little enough for what the clients write to matter.
+// Small enough that client writes affect it.
 constexpr uint64_t kDiskReserveBytes = 16'000;
 
 // Small clusters most of the time: they lose their quorum soonest.
@@ -81,8 +81,8 @@ void draw_network(World& world, NetworkFaults* faults) {
 
 }  // namespace
 
-// Every member promises, some with clocks that run apart by nearly what is allowed, and answers may
-// take longer than a lease lasts.
+// Enables leases on every member. Some clocks drift by almost the allowed amount, and responses may
+// take longer than a lease.
 void draw_leases(World& world, SimCluster* cluster, NetworkFaults* faults) {
   for (size_t i = 0; i < cluster->size(); ++i) {
     SimConfig& config = (*cluster)[i].config;

@@ -1,4 +1,4 @@
-// What a seed decides before anything runs.
+// The parameters of a run, derived from its seed.
 #pragma once
 
 #include <cstdint>
@@ -9,16 +9,16 @@
 namespace kvstore::sim {
 
 struct Plan {
-  uint64_t voters = 3;   // at first
-  uint64_t steps = 100;  // between which faults come
+  uint64_t voters = 3;   // initial count
+  uint64_t steps = 100;  // faults are injected between steps
   uint64_t step_max_us = 150 * kMs;
   uint64_t clients = 4;
   uint64_t client_pause_us = 100 * kMs;
-  uint64_t value_bytes_max = 0;  // some values are as large; 0: all are tiny
+  uint64_t value_bytes_max = 0;  // largest value; 0: all are tiny
   uint64_t lease_clients = 0;
   bool range_writes = false;
   uint64_t upload_idle_ms = 600'000;  // of every node
-  bool forgets_requests = false;      // few answers are kept, so clients tell revisions
+  bool forgets_requests = false;      // few responses are kept, so clients send revisions
   // Which families of faults this run has; each run has some.
   bool crashes = false;
   bool power_cuts = false;

@@ -11,7 +11,7 @@ namespace {
 constexpr uint64_t kBurstPauseUs = 200 * kMs;
 constexpr uint64_t kBurstMax = 12;
 constexpr uint64_t kBurstTimeoutMs = 1'000;
-// Other clients' keys do not begin so.
+// Other clients do not use this prefix.
 constexpr const char* kRangePrefix = "range-";
 constexpr uint64_t kRangeKeys = 12;
 constexpr uint64_t kRangeValues = 2;  // few, so that compares hold

@@ -1,5 +1,5 @@
-// Raises the revision while everything happens, as an operator does whose cluster replaces another
-// one: afterwards no node accepts an older revision.
+// Raises the revision during the run, as an operator does when one cluster replaces another:
+// afterwards no node accepts an older revision.
 #pragma once
 
 #include <string>

@@ -113,7 +113,7 @@ class Runner {
       if (cluster_.world.now_us() > end_us) return fail("liveness: the lost disk is replaced", "");
       cluster_.run_for(200 * kMs);
     }
-    // The clients meet a leader again before they end.  Without faults they work so fast that most
+    // The clients reach a leader again before they end.  Without faults they work so fast that most
     // of a longer run would go into this phase.
     cluster_.run_for(500 * kMs);
     clients_.finish();
@@ -154,7 +154,7 @@ class Runner {
     return leads && cluster_[*leads].node().applied().feature_level == wire::kVersionMax;
   }
 
-  // According to the leader.  While there is none, nobody is removed.
+  // According to the leader.  While there is none, no node counts as removed.
   bool is_removed(size_t i) {
     const std::optional<size_t> leads = cluster_.leader();
     return leads && cluster_[*leads].raft().configuration().find(cluster_[i].id()) == nullptr;
@@ -163,7 +163,7 @@ class Runner {
   // A write and a read of everything on each member.
   void serve(size_t i) {
     Code code = Code::kOk;
-    // Membership calls of before may wait a while yet and hold a tiny budget of requests.
+    // Earlier membership calls may still be pending and exhaust a tiny request budget.
     for (int attempt = 0; attempt < 30; ++attempt) {
       if (is_removed(i)) return;  // such a call can also remove it meanwhile
       code = cluster_.wait(cluster_.put(i, "last", cluster_[i].name()));

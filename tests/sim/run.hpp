@@ -1,4 +1,4 @@
-// One simulated run: a cluster, clients, faults, then peace, and the judgement.
+// One simulated run: start a cluster and clients, inject faults, heal, and check the result.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +32,7 @@ struct RunResult {
 
 // Every fourth seed is a run of run_formation.
 RunResult run(const RunOptions& options);
-// Only how a cluster comes into being.
+// Simulates only cluster formation.
 RunResult run_formation(const RunOptions& options);
 
 }  // namespace kvstore::sim

@@ -7,7 +7,7 @@ namespace kvstore::sim {
 namespace {
 
 constexpr uint64_t kPauseUs = 60 * kMs;
-// Both ends of an age are told in whole milliseconds.
+// Both ends of an age are measured in whole milliseconds.
 constexpr uint64_t kRoundingUs = 3 * kMs;
 
 }  // namespace

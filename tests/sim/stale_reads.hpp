@@ -1,4 +1,4 @@
-// Reads of whatever a node has: within an age, from a revision on, or both.
+// Local reads with a maximum age, a minimum revision, or both.
 #pragma once
 
 #include "sim/checker.hpp"

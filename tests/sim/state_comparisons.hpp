@@ -1,5 +1,5 @@
-// Asks members to compare their states while everything happens, as an operator does with
-// `GET /api/v1/admin/hash`: the answer must never be that they differ.
+// Asks members to compare their states during the run, as an operator does with `GET
+// /api/v1/admin/hash`: the response must never be that they differ.
 #pragma once
 
 #include <vector>

@@ -1,5 +1,5 @@
-// What a client was told to be done is the committed entry at its place: it can be lost only
-// together with a majority of the disks.
+// An acknowledged write is the committed entry at its index: it can be lost only together with a
+// majority of the disks.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

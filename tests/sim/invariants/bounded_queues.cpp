@@ -29,7 +29,7 @@ class BoundedQueues final : public Invariant {
       if (queued > kQueuedWritesMax)
         checker.violated(name(),
                          fmt::format("{} has {} log writes under way", checker.name(i), queued));
-      // Beyond the bound there is nothing but what the log cannot give back.
+      // The cache may exceed its limit only by entries that cannot be read back from the log.
       const uint64_t cached = raft.log().cached_bytes();
       if (cached > cluster[i].config.options.raft.entry_cache_bytes &&
           raft.log().first_cached() <= raft.durable_index())

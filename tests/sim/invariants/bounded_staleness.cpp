@@ -1,5 +1,5 @@
-// A read that allows an age is answered from a state that holds every write that was acknowledged
-// before then, and one that names a revision from a state that has reached it.
+// A read with a maximum age sees every write acknowledged longer ago than that. A read with a
+// minimum revision sees at least that revision.
 #include <algorithm>
 #include <vector>
 

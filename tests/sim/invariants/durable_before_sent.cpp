@@ -1,4 +1,4 @@
-// Nothing is said that a power cut could make untrue: the term of a message, a vote and what an
+// No message claims anything that a power cut could undo: the term of a message, a vote and what an
 // acknowledgement claims are on the sender's disk when it leaves.
 #include <fmt/format.h>
 

@@ -1,6 +1,6 @@
 // An index is committed by a leader only when a quorum of the voters has it on disk, and only
-// through an entry of the leader's own term (§5.4.2).  A disk that
-// was lost for good counts as one that has it: it may have answered for it before.
+// through an entry of the leader's own term (§5.4.2).  A disk that was lost permanently counts as
+// one that has it: it may have acknowledged it before.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

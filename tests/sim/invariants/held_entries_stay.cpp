@@ -1,7 +1,7 @@
-// A node never loses an entry that it holds and that was committed in its term or an earlier one,
-// unless its log begins behind it (a leader of an older term, late, may still replace it on a node
-// that the commitment did not need); and no
-// restart loses what the node has acknowledged, unless a later leader replaced it.
+// A node never loses an entry that was committed in its term or an earlier one, unless its log now
+// starts after it. (A delayed leader of an older term may still replace the entry on a node that
+// the commit did not need.) A restart never loses an acknowledged entry, unless a later leader
+// replaced it.
 #include <map>
 
 #include <fmt/format.h>

@@ -1,5 +1,5 @@
-// While a disk is nearly full, deletions do not pile up history: a leader that knows of it lets the
-// next ones in when the history of those before has gone.
+// While a disk is nearly full, deletions do not pile up history: a leader that knows of it admits
+// further deletions only after the history of earlier ones is compacted.
 #include <map>
 
 #include <fmt/format.h>
@@ -9,8 +9,7 @@
 namespace kvstore::sim {
 namespace {
 
-// What one command of the simulated clients leaves behind at most: an end of leases with their
-// keys.
+// The most history that one simulated command creates: ending leases with their keys.
 constexpr uint64_t kOneCommandBytes = 1'500;
 
 class HistorySparesDisks final : public Invariant {

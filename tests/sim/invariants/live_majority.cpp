@@ -1,5 +1,5 @@
-// A leader takes a vote away only while a majority of the remaining voters is alive: each of them
-// ran at some time after the change was asked for.
+// A leader removes or demotes a voter only while a majority of the remaining voters is alive: each
+// of them ran at some time after the change was asked for.
 #include <map>
 
 #include <fmt/format.h>

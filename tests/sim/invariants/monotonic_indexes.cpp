@@ -1,5 +1,5 @@
-// Within a life term, commit and applied index never decrease, and applied <= commit <= last.  Over
-// restarts of one identity the term never falls below what other nodes were told.
+// Between restarts, term, commit and applied index never decrease, and applied <= commit <= last.
+// Across restarts of one identity the term never falls below what other nodes were told.
 #include <map>
 
 #include <fmt/format.h>

@@ -1,5 +1,5 @@
-// A leader takes a peer for one that lost what it had acknowledged only if an old copy of its disk
-// was put back.
+// A leader concludes that a peer lost acknowledged entries only if an old copy of its disk was put
+// back.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

@@ -11,7 +11,7 @@
 namespace kvstore::sim {
 namespace {
 
-// Order matters and nothing of it may be lost.
+// An order-sensitive digest of all input.
 class PastDigest {
  public:
   void add(Bytes bytes) {
@@ -49,7 +49,7 @@ class OnePast final : public Invariant {
       checker.coverage().count(Fault::kHistoryCompacted);
     }
     check_items(checker, node, view, revisions, revisions.current);
-    // Another old one each time.
+    // Check a different old revision each time.
     const uint64_t oldest = std::max<uint64_t>(revisions.compacted, 1);
     const uint64_t old = oldest + turn_++ * 7919 % (revisions.current - oldest + 1);
     if (old == revisions.current) return;

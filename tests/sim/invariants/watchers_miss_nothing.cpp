@@ -1,5 +1,5 @@
 // A watcher sees each change of its range once and in order, whichever nodes serve it one after the
-// other: over crashes, snapshot installs and compactions, also when it is slow.
+// other, across crashes, snapshot installs and compactions, even when it is slow.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -12,7 +12,7 @@
 namespace kvstore::sim {
 namespace {
 
-// One change as the first node that had it told it.
+// One change, as first reported by any node.
 struct Told {
   std::string key;
   uint64_t digest = 0;
@@ -26,7 +26,7 @@ uint64_t digest_of(const kv::ChangeView& change) {
 
 class WatchersMissNothing;
 
-// Goes from node to node with the revision that it has.
+// A watcher that moves between nodes and resumes from its revision.
 struct Client final : kv::WatchListener {
   WatchersMissNothing* owner = nullptr;
   std::string name;
@@ -104,7 +104,7 @@ class WatchersMissNothing final : public Invariant {
     uint64_t life = 0;
   };
 
-  // Not the world's numbers: looking must not change what happens.
+  // Uses its own random numbers, so that observing does not change the run.
   uint64_t draw() {
     random_ = random_ * 6364136223846793005u + 1442695040888963407u;
     return random_ >> 33;
@@ -116,8 +116,8 @@ class WatchersMissNothing final : public Invariant {
     return number;
   }
 
-  // What this node is the first to tell.  A revision that is compacted with the batch that made it
-  // may still be told by a node that is behind.
+  // Records the changes that this node is the first to report.  A revision that is compacted with
+  // the batch that made it may still be reported by a node that is behind.
   void learn(SimNode& node) {
     auto view = node.store().open_view();
     const kv::Revisions revisions = *kv::read_revisions(**view);
@@ -155,7 +155,7 @@ class WatchersMissNothing final : public Invariant {
     if (here && client->watcher != nullptr && (client->ended || draw() % 64 == 0)) {
       server->hub->close(client->watcher);
       client->watcher = nullptr;
-      // To whichever node shows itself next.
+      // Move to the next node that is observed.
       client->node = SIZE_MAX;
       coverage().count(Fault::kWatchMoved);
       return;
@@ -183,7 +183,7 @@ class WatchersMissNothing final : public Invariant {
   Checker* checker_ = nullptr;
   std::map<uint64_t, std::vector<Told>> told_;  // by revision
   uint64_t learnt_ = 0;                         // the newest revision of all nodes
-  std::set<uint64_t> unknown_;                  // up to it, those that nobody told of yet
+  std::set<uint64_t> unknown_;  // revisions up to learnt_ that no node has reported yet
   std::map<size_t, Server> servers_;
   std::vector<std::unique_ptr<Client>> clients_;
   uint64_t random_ = 7;
@@ -210,7 +210,7 @@ void Client::on_progress(uint64_t revision) {
 void Client::on_end(const Status& why, uint64_t revision) {
   ended = true;
   if (why.code() == Code::kCompacted) {
-    // It reads the present, and goes on from there.
+    // It reads the current state, and continues from there.
     owner->coverage().count(Fault::kWatchCompacted);
     next = std::max(next, revision + 1);
     seen = 0;
@@ -219,7 +219,7 @@ void Client::on_end(const Status& why, uint64_t revision) {
   reach(revision);
 }
 
-// Everything up to the revision is said to be delivered.
+// The server reports that everything up to `revision` has been delivered.
 void Client::reach(uint64_t revision) {
   if (revision < next) return;
   const bool missed = owner->expected(*this, next) != nullptr;
