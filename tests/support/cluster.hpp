@@ -11,8 +11,8 @@
 //
 // Concurrency: Cluster and Node belong to the test's main thread (a process started by another
 // thread would die with that thread); Load has threads of its own.  Everything that waits has a
-// generous limit and fails the test with the ends of the nodes' logs.  Logs and data stay, and are
-// named, when the test failed.
+// generous limit and fails the test with the ends of the nodes' logs.  A failed test keeps its logs
+// and data and prints their location.
 #pragma once
 
 #include <atomic>
@@ -44,15 +44,14 @@ inline constexpr std::chrono::milliseconds kPatience{60'000};
 // Whether an assertion of the running case has failed so far.
 bool test_failed();
 
-// A port of 127.0.0.1 that nobody uses at the moment, outside the range that outgoing connections
-// take.
+// Returns an unused port of 127.0.0.1 outside the ephemeral range.
 uint16_t free_port();
 
 inline bool contains(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
-// Bytes that differ at every offset in a way that a lost or swapped block shows.
+// Returns offset-dependent bytes, so that a lost or swapped block is detected.
 std::string pattern(size_t bytes, uint32_t seed);
 
 // The headers of a request whose body is JSON.
@@ -73,7 +72,7 @@ class Node {
 
   const std::string& name() const { return name_; }
   std::string url() const { return "http://" + host_ + ":" + std::to_string(http_port_); }
-  // What other nodes are told.
+  // The address advertised to other nodes.
   std::string raft_address() const {
     return advertised_.empty() ? host_ + ":" + std::to_string(raft_port_) : advertised_;
   }
@@ -84,23 +83,24 @@ class Node {
   std::string log() const;
   pid_t pid() const { return pid_; }
 
-  // Where the node lives, from its next start on: another address in another network namespace (a
-  // file descriptor that outlives the node), another address that its peers are told, another
-  // directory for its data, environment variables beside those of the test.
+  // These setters take effect at the next start. They set the address and network namespace (a file
+  // descriptor that must outlive the node), the advertised address, the data directory and
+  // additional environment variables.
   void set_place(std::string host, int network);
   void set_advertised(std::string address);
   void set_data_dir(std::filesystem::path dir);
   void set_environment(const std::string& name, const std::string& value) {
     environment_[name] = value;
   }
-  // What stores log and state: "leveldb", "sqlite", or "default": log-file and LevelDB.
+  // The engine for log and state: "leveldb", "sqlite", or "default": log-file and LevelDB.
   const std::string& engine() const { return engine_; }
   void set_engine(std::string engine) { engine_ = std::move(engine); }
-  // Flags of every start from now on, beside those that name the node and its places.
+  // Sets flags for all later starts, in addition to those for the node's name, addresses and
+  // directory.
   void set_flags(Flags flags) { flags_ = std::move(flags); }
   // "--set KEY=VALUE" at every start.
   void set(const std::string& key_value);
-  // Another value for one of the flags that name the node and its places ("--http-port").
+  // Overrides a name, address or directory flag, such as "--http-port".
   void replace(const std::string& flag, const std::string& value) { places_[flag] = value; }
 
   // Starts the process and returns at once.
@@ -108,20 +108,20 @@ class Node {
   bool is_running();
   // How the process before this one ended: its exit code, or -SIGNAL.
   int last_exit() const { return exit_code_; }
-  // SIGTERM; the exit code, or -SIGNAL.  Killed, and a failed test, when it does not end within 20
-  // s.
+  // Sends SIGTERM and returns the exit code, or -SIGNAL. After 20 s, kills the process and fails
+  // the test.
   int stop();
-  // SIGKILL, and the process is gone.
+  // Sends SIGKILL and waits for the process to exit.
   void kill();
   void pause();
   void resume();
-  // Waits for a process that ends by itself; the exit code, or -SIGNAL.
+  // Waits for a process that ends on its own; the exit code, or -SIGNAL.
   int wait_exit();
   void wipe();
 
   // A client that talks to this node only.
   client::Client client(std::chrono::milliseconds timeout = std::chrono::seconds(5)) const;
-  // One plain request, as curl would send it; status 0 when there is no answer.
+  // One plain request, as curl would send it; status 0 when there is no response.
   HttpAnswer http(const std::string& method, const std::string& target,
                   const std::string& body = "",
                   const std::map<std::string, std::string>& headers = {}) const;
@@ -157,7 +157,7 @@ class Cluster {
   std::vector<std::string> urls() const;
   std::vector<Node*> running();
 
-  // Starts the made nodes, or makes `count` of them first, and makes voters of them all.
+  // Starts the existing nodes, or creates `count` nodes first, and makes them all voters.
   void boot(size_t count, const std::string& engine = "default");
   void boot();
   // The flags of a first start: node 0 bootstraps, the others name their predecessors as peers.
@@ -167,10 +167,10 @@ class Cluster {
 
   void wait_until(const std::string& what, const std::function<bool()>& done,
                   std::chrono::milliseconds limit = kPatience);
-  // The node that leads and that knows it; waits for there to be one.
+  // Waits for a node that reports being the leader and returns it.
   Node& leader();
   void wait_for_leader() { (void)leader(); }
-  // Every one of these has applied what the leader has committed, and is a healthy member.
+  // Waits until each node has applied what the leader has committed, and is a healthy member.
   void wait_caught_up(const std::vector<Node*>& nodes);
   void wait_healthy(Node& node);
   // "voter", "learner", "pending", or "" when there is no such member.
@@ -193,7 +193,7 @@ class Cluster {
   std::vector<std::unique_ptr<Node>> nodes_;
 };
 
-// Writers that put ever new keys through all nodes and remember what was acknowledged.
+// Writers that put new keys through all nodes and record the acknowledged writes.
 class Load {
  public:
   Load(const Cluster& cluster, std::string prefix, size_t writers, size_t value_bytes = 100);

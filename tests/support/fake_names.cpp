@@ -21,7 +21,7 @@ struct State {
   int waiting = 0;
 };
 
-// Never destroyed: a look-up may outlive the test.
+// Never destroyed: a lookup may outlive the test.
 State& state() {
   static State* const state = new State;
   return *state;

@@ -1,5 +1,5 @@
-// Host names for the tests of one program: its getaddrinfo() stands before that of the C library,
-// also for the shared objects that it loads.  Names that are not known here go to the C library.
+// Host names for the tests of one program: its getaddrinfo() overrides that of the C library, also
+// for the shared objects that it loads.  Names that are not known here go to the C library.
 #pragma once
 
 #include <chrono>
@@ -12,19 +12,19 @@ namespace kvstore::test {
 class FakeNames {
  public:
   FakeNames();
-  // Ends the look-ups that are held.
+  // Ends the lookups that are held.
   ~FakeNames();
   FakeNames(const FakeNames&) = delete;
   FakeNames& operator=(const FakeNames&) = delete;
 
   // The IP addresses of a name, in this order.
   void set(const std::string& name, std::vector<std::string> addresses);
-  // Each look-up of a name takes so long.
+  // Delays each name lookup by `time`.
   void delay(std::chrono::milliseconds time);
-  // Look-ups of names do not end until release(): a name server that is dead.
+  // Blocks name lookups until release(), like an unresponsive name server.
   void hold();
   void release();
-  // How many have begun, and how many have not ended.
+  // The numbers of started and of pending lookups.
   int begun() const;
   int waiting() const;
 };

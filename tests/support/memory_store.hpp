@@ -1,4 +1,4 @@
-// A kv::Store over maps: what the state machine's and the node's tests run on.
+// An in-memory kv::Store for the state machine and node tests.
 //
 // Views share the data; a write copies it first while there are any, so that they are point-in-time
 // like those of an engine.  Any thread may open views and ask for contents; one thread writes.

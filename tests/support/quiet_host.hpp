@@ -1,4 +1,4 @@
-// A plugin's host that listens to nothing.
+// A plugin host that ignores all calls.
 #pragma once
 
 #include <chrono>

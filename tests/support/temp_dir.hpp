@@ -1,4 +1,4 @@
-// A directory of a test's own, removed with everything in it at the end.
+// A temporary directory that is removed with its contents on destruction.
 #pragma once
 
 #include <cstdlib>

@@ -84,7 +84,7 @@ Result<History> read_json_lines(std::istream& in) {
     try {
       good = from_json(json::parse(line), &history.emplace_back());
     } catch (const json::exception&) {
-      // Said below.
+      // Reported below.
     }
     if (!good) return Status(Code::kInvalid, fmt::format("line {} is no operation", number));
   }

@@ -11,7 +11,7 @@ namespace kvstore::history {
 
 std::string to_json_line(const Operation& operation);
 void write_json_lines(std::ostream& out, const History& history);
-// INVALID with the number of the first line that is no operation.
+// INVALID with the number of the first line that is not an operation.
 Result<History> read_json_lines(std::istream& in);
 
 }  // namespace kvstore::history

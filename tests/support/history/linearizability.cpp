@@ -85,7 +85,7 @@ std::string keys_text(const std::vector<const Operation*>& operations) {
 
 constexpr size_t kShownMax = 100;  // operations in a report; `offending` has all
 
-// Numbers the operations and says how far an explanation came.
+// Numbers the operations and reports the longest valid order found.
 std::string explain(const History& offending) {
   std::vector<const Operation*> operations;
   for (const Operation& op : offending) operations.push_back(&op);
@@ -137,7 +137,7 @@ CheckResult check(const History& history, const CheckOptions& options) {
       result.verdict = Verdict::kGaveUp;
       result.report = fmt::format("gave up after {} steps on {} operations of keys {}",
                                   searched.steps, tasks.size(), keys_text(group));
-      continue;  // another group may hold a proof
+      continue;  // another group may prove a violation
     }
     History small = shrink(group, options.shrink_steps);
     std::string what = fmt::format("keys {}: {} operations are not linearizable; of them:\n",

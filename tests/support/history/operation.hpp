@@ -1,4 +1,4 @@
-// What a client did and what it was told: the material of which histories are made.
+// A client operation and its result: the element of a history.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,8 @@
 namespace kvstore::history {
 
 // One part of an operation.  All parts of an operation take effect at one instant, in three stages:
-// every kExpect is judged, every kGet sees the state before the writes, and if all kExpect held the
-// writes are done.
+// every kExpect is evaluated, every kGet sees the state before the writes, and if all kExpect held
+// the writes are done.
 struct Step {
   enum class Kind : uint8_t {
     kExpect,  // the key's version is `version`; 0: it is absent
@@ -18,7 +18,7 @@ struct Step {
     kDelete,
   };
   Kind kind = Kind::kGet;
-  std::string key;    // printable text, as values: whoever writes others records a digest
+  std::string key;    // printable, like values; record a digest of other data
   std::string value;  // kPut; kGet when it exists
   // A number that grows with every put of a key, also across its deletion (mod_revision).
   uint64_t version = 0;  // kGet, kPut: 0 is "not known"
@@ -29,18 +29,18 @@ struct Step {
 enum class Outcome : uint8_t {
   kOk,       // answered: what its steps say was seen
   kNotDone,  // answered with an error that rules out any effect, now and later
-  kUnknown,  // no answer, or one that leaves it open: it may take effect at any later time, or
+  kUnknown,  // no response, or one that leaves it open: it may take effect at any later time, or
              // never
 };
 
 struct Operation {
-  uint64_t client = 0;     // does one operation at a time; one that got no answer is not used again
-  std::string node;        // where it went; only for reports
-  uint64_t call_us = 0;    // on one clock for the whole history, just before it was sent
-  uint64_t return_us = 0;  // just after the answer; meaningless when there was none
+  uint64_t client = 0;   // does one operation at a time; one that got no response is not used again
+  std::string node;      // where it went; only for reports
+  uint64_t call_us = 0;  // on one clock for the whole history, just before it was sent
+  uint64_t return_us = 0;  // just after the response; meaningless when there was none
   Outcome outcome = Outcome::kUnknown;
   bool held = true;  // kOk with kExpect steps: all of them held, so the writes were done
-  // kOk: the store's revision after it, 0 when not told.  Grows with every operation that puts.
+  // kOk: the store's revision after it, 0 if not reported.  Grows with every operation that puts.
   uint64_t revision = 0;
   std::vector<Step> steps;
 
@@ -52,7 +52,7 @@ struct Operation {
 using History = std::vector<Operation>;
 
 // Steps for the usual operations.
-Step get(std::string key);  // the answer is filled in by absent() or present()
+Step get(std::string key);  // the response is filled in by absent() or present()
 Step absent(std::string key);
 Step present(std::string key, std::string value, uint64_t version = 0);
 Step put(std::string key, std::string value, uint64_t version = 0);

@@ -17,12 +17,12 @@ class Recorder {
   // Also appends each finished operation to this file as one line of JSON.
   explicit Recorder(const std::string& path);
 
-  // Takes call_us, client, node and steps; the number for finish().
+  // Takes call_us, client, node and steps. Returns the number for finish().
   size_t call(Operation operation);
-  // Replaces the called operation by its end, `operation` with outcome, return_us and answers.
+  // Completes the recorded call. `operation` has the outcome, return_us and results.
   void finish(size_t number, Operation operation);
 
-  // All operations so far; those without an end are unknown.
+  // All operations so far; unfinished ones are unknown.
   History history() const;
   size_t size() const;
 

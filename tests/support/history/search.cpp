@@ -12,7 +12,7 @@ namespace kvstore::history {
 namespace {
 
 constexpr uint64_t kNever = UINT64_MAX;
-constexpr uint32_t kAbsent = 0;  // the number of no value
+constexpr uint32_t kAbsent = 0;  // the value number of an absent key
 
 uint64_t mix(uint64_t x) {
   x += 0x9e3779b97f4a7c15u;
@@ -21,7 +21,7 @@ uint64_t mix(uint64_t x) {
   return x ^ (x >> 31);
 }
 
-// Two independent hashes: configurations are told apart by them alone.
+// Two independent hashes: configurations are distinguished by them alone.
 struct Digest {
   uint64_t a = 0;
   uint64_t b = 0;
@@ -222,7 +222,7 @@ std::vector<size_t> Searcher::candidates() const {
   std::vector<const std::vector<Step>*> optional;
   for (size_t t = after_[head]; t != head && tasks_[t].call_us <= first_return; t = after_[t]) {
     if (tasks_[t].optional) {
-      // Of equal ones the first called is as good as any other.
+      // Among equivalent tasks, trying the earliest is enough.
       const std::vector<Step>& steps = tasks_[t].operation->steps;
       auto equal = [&steps](const std::vector<Step>* other) { return *other == steps; };
       if (std::any_of(optional.begin(), optional.end(), equal)) continue;
@@ -299,8 +299,8 @@ SearchResult Searcher::run() {
     State state = frame.state;
     if (!apply(task, &state)) continue;
     const bool same = state == frame.state;
-    if (same && tasks_[task].optional) continue;  // as good as never
-    // A read that fits can as well come first: no other order need be tried here.
+    if (same && tasks_[task].optional) continue;  // equivalent to skipping it
+    // A matching read can safely come first, so no other order needs to be tried.
     if (same && !would_write(task)) frame.next = frame.candidates.size();
     descend(task, std::move(state));
   }
@@ -309,7 +309,7 @@ SearchResult Searcher::run() {
 
 using KeyValue = std::pair<std::string, std::string>;
 
-// Keys for which some answer depends on what was there without telling what it was.
+// Keys for which some response depends on the old value without revealing it.
 std::set<std::string> keys_with_blind_answers(const std::vector<const Operation*>& operations) {
   std::set<std::pair<std::string, uint64_t>> told;  // versions of keys
   for (const Operation* op : operations) {
@@ -335,7 +335,7 @@ std::set<std::string> keys_with_blind_answers(const std::vector<const Operation*
   return keys;
 }
 
-// Who saw a value: the earliest return, and the version that was shown with it.
+// The first observation of a value: the earliest return, and the version that was shown with it.
 struct Sighting {
   uint64_t return_us = kNever;
   uint64_t version = 0;
@@ -361,7 +361,7 @@ std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
     }
   }
   const std::set<std::string> blind = keys_with_blind_answers(operations);
-  // A value that nobody can have come across, whether it was put or not.
+  // A value that no operation can have observed, whether or not it was written.
   auto unseen = [&](const Step& step) {
     return step.kind != Step::Kind::kDelete &&
            (step.kind != Step::Kind::kPut ||
@@ -381,7 +381,7 @@ std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
                            puts[{step.key, step.value}] == 1;
       if (sighted) {
         task.optional = false;
-        // A value that was seen before it was asked for is a violation, not a put in the past.
+        // A value that was seen before its put was called is a violation, not a put in the past.
         task.return_us =
             std::max(task.call_us, std::min(task.return_us, sighting->second.return_us));
         version = sighting->second.version;

@@ -28,13 +28,13 @@ struct SearchResult {
 };
 
 // Wing and Gong's search: at each point every task that no other one must precede is tried; sets of
-// done tasks with the state they led to are remembered, as by Lowe, so that none is tried twice.
+// done tasks with the state they led to are memoized, following Lowe, so that none is tried twice.
 SearchResult search(const std::vector<Task>& tasks, uint64_t steps_max);
 
-// The operations that have to be explained: without those that were not done, and without unknown
-// ones that nobody can have noticed (reads, and puts of values that were never seen).  An unknown
-// operation that put a value nobody else put and that somebody saw is done, before the first who
-// saw it returned.  The history must outlive the tasks.
+// Returns the operations that must be ordered. Omits those that were not applied, and unknown ones
+// with no observable effect (reads, and puts of values never seen). An unknown put of a unique
+// value that was seen counts as applied before its first reader returned. The history must outlive
+// the tasks.
 std::vector<Task> make_tasks(const std::vector<const Operation*>& operations);
 
 }  // namespace kvstore::history

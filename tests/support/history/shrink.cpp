@@ -10,7 +10,7 @@
 namespace kvstore::history {
 namespace {
 
-// Whether taking `removed` away could by itself make `other` impossible to explain: it saw the
+// Whether taking `removed` away could on its own make `other` impossible to explain: it saw the
 // value or its version, or that the key was absent after a delete, or that an expectation failed.
 bool depends(const Operation& other, const Operation& removed) {
   for (const Step& gone : removed.steps) {
@@ -53,7 +53,7 @@ class Shrinker {
     return result.verdict == Verdict::kViolation;
   }
 
-  // What was known when `end_us` had just passed.
+  // Returns the history as known just after `end_us`.
   History until(uint64_t end_us) const {
     History cut;
     for (Operation op : history_) {
@@ -64,7 +64,7 @@ class Shrinker {
     return cut;
   }
 
-  // Everything after the first answer that cannot be explained.
+  // Drops everything after the first response that cannot be explained.
   void cut_end() {
     std::vector<uint64_t> ends;
     for (const Operation& op : history_) {
@@ -78,7 +78,7 @@ class Shrinker {
     if (fails(cut)) history_ = std::move(cut);
   }
 
-  // Tries to do without each run of `chunk` operations and what depends on them.
+  // Tries to remove each run of `chunk` operations and what depends on them.
   void remove_chunks(size_t chunk) {
     for (size_t begin = 0; begin < history_.size() && steps_left_ > 0;) {
       const size_t end = std::min(begin + chunk, history_.size());
@@ -90,7 +90,7 @@ class Shrinker {
         }
       }
       History rest;
-      bool closed = true;  // what goes along may itself be depended on
+      bool closed = true;  // dependents may have dependents of their own
       for (size_t k = 0; k < history_.size(); ++k) {
         if (gone.count(k) != 0) continue;
         for (size_t i : gone) closed = closed && !depends(history_[k], history_[i]);

@@ -1,4 +1,4 @@
-// Makes a history that cannot be explained small enough to be read; part of linearizability.
+// Shrinks a non-linearizable history to a readable counterexample.
 #pragma once
 
 #include <cstdint>

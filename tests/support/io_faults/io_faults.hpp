@@ -1,4 +1,4 @@
-// Orders to the io_faults library in one process: failing, slow, stalled and lying disks, wrong
+// Controls the io_faults library in one process: failing, slow, stalled and lying disks, wrong
 // clocks.
 //
 //   test::IoFaults faults(dir / "node1.faults");
@@ -31,30 +31,30 @@ class IoFaults {
   static std::string library();
   std::string file() const { return file_.string(); }
 
-  // The files that disk faults concern from now on.
+  // Selects the files that disk faults affect.
   void aim_at(const std::filesystem::path& part);
   void fail_syncs(int error, int64_t count);
   void fail_writes(int error, int64_t count);
   void stall(bool on) { set(orders_->stalled, on ? 1 : 0); }
   void pretend_syncs(bool on) { set(orders_->pretend_sync, on ? 1 : 0); }
   void shorten_writes(bool on) { set(orders_->short_writes, on ? 1 : 0); }
-  // The process dies (SIGKILL) in the place of its nth sync from now on; 0: of none.
+  // Kills the process (SIGKILL) at its nth sync from now, before it syncs. 0 disables this.
   void kill_at_sync(int64_t nth) { set(orders_->syncs_until_kill, nth); }
   void delay_syncs(std::chrono::microseconds delay);
-  // Each look-up of a host name takes so long, until clear().
+  // Delays each host name lookup by `time`, until clear().
   void delay_lookups(std::chrono::milliseconds time) {
     set(orders_->lookup_delay_ms, time.count());
   }
-  // The wall clock jumps to this distance from the true time.
+  // Sets the offset of the wall clock from the real time.
   void set_wall_offset(std::chrono::nanoseconds offset);
   // From now on the monotonic clock runs this fast: 2000 is double speed.
   void set_speed(int64_t permille);
-  // Ends every fault of disk and clock; what the counters say stays.  The monotonic clock keeps
+  // Ends every fault of disk and clock; the counters keep their values.  The monotonic clock keeps
   // what it gained: time never goes back.
   void clear();
 
   const kvs_io_faults& seen() const { return *orders_; }
-  // Calls that stand still at this moment.
+  // The number of calls that are currently stalled.
   int waiting() const { return __atomic_load_n(&orders_->waiting, __ATOMIC_ACQUIRE); }
 
  private:

@@ -1,7 +1,7 @@
-/* What a test orders from the io_faults library inside another process: a file of this layout that
- * both map.  The library reads it at every call, so that faults come and go while the process runs.
- * Values are read and written one by one, without a lock: set the details first, what switches them
- * on last.  All zero: no fault. */
+/* The control block of the io_faults library: a file that both the test and the target process
+ * map.  The library reads it at every call, so that faults come and go while the process runs.
+ * Values are read and written one by one, without a lock: set the details first, and the
+ * enabling field last.  All zero: no fault. */
 #ifndef KVS_TESTS_IO_FAULTS_ORDERS_H
 #define KVS_TESTS_IO_FAULTS_ORDERS_H
 
@@ -29,8 +29,8 @@ typedef struct kvs_io_faults {
   uint32_t sync_delay_us;
   /* While not 0, writes and syncs do not return: a disk that stalls. */
   int32_t stalled;
-  /* Not 0: the process is killed (SIGKILL) instead of its so many-th sync from now on; counts down
-   * to 0, and nothing more happens. */
+  /* If n > 0, the process is killed (SIGKILL) instead of making its nth sync from now. Counts
+   * down to 0. */
   int64_t syncs_until_kill;
   /* Not 0: a sync reports success and does nothing.  For controls that have to lose data. */
   int32_t pretend_sync;
@@ -40,20 +40,21 @@ typedef struct kvs_io_faults {
 
   /* Nanoseconds added to CLOCK_REALTIME, whatever the path. */
   int64_t wall_offset_ns;
-  /* Speed of CLOCK_MONOTONIC and CLOCK_BOOTTIME in thousandths; 0: as they are.  Runs from the two
-   * bases, so that a change of speed is no jump: base_real_ns is the true time of the change and
-   * base_shown_ns what the process saw then.  Read together: clock_changes is odd meanwhile. */
+  /* Speed of CLOCK_MONOTONIC and CLOCK_BOOTTIME in thousandths; 0: as they are.  Runs from the
+   * two bases, so that a change of speed causes no jump: base_real_ns is the true time of the
+   * change and base_shown_ns what the process saw then.  Read together: clock_changes is odd
+   * meanwhile. */
   uint32_t clock_changes;
   int64_t monotonic_permille;
   int64_t base_real_ns, base_shown_ns;
 
-  /* What happened so far. */
+  /* Counters. */
   uint64_t failed_writes, failed_syncs, delayed, pretended, shortened;
   /* Calls inside a stall at this moment. */
   int32_t waiting;
 
-  /* Milliseconds that each look-up of a host name takes, whatever the path; IP addresses take none.
-   * And how many look-ups have begun. */
+  /* Milliseconds that each lookup of a host name takes, whatever the path; IP addresses take
+   * none. And how many lookups have begun. */
   uint32_t lookup_delay_ms;
   uint64_t lookups;
 } kvs_io_faults;

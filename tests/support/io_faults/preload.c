@@ -1,6 +1,6 @@
-/* A library for LD_PRELOAD that makes files fail, wait or lie, and clocks run wrong, as the file
- * named by KVS_IO_FAULTS orders (orders.h).  It stands between the program and the C library, so it
- * sees LevelDB and SQLite as well as the program's own calls; the kernel and the data stay
+/* A library for LD_PRELOAD that makes files fail, wait or lie, and clocks run wrong, as set in
+ * the file named by KVS_IO_FAULTS (orders.h).  It sits between the program and the C library, so
+ * it sees LevelDB and SQLite as well as the program's own calls; the kernel and the data stay
  * untouched. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -35,7 +35,7 @@ __attribute__((constructor)) static void map_orders(void) {
                      : mmap(NULL, sizeof(kvs_io_faults), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
   if (mapped == MAP_FAILED) {
     fprintf(stderr, "io_faults: cannot map %s: %s\n", path, strerror(errno));
-    _exit(125); /* a fault that cannot be ordered must not look like one that was survived */
+    _exit(125); /* a fault that was never injected must not look like one that was survived */
   }
   close(fd);
   g_orders = mapped;
@@ -51,7 +51,7 @@ __attribute__((constructor)) static void map_orders(void) {
     *(void**)(&next) = dlsym(RTLD_NEXT, #name); \
   }
 
-/* One nap of a stall; not usleep, which a program might replace as well. */
+/* Sleeps briefly during a stall. Avoids usleep, which a program might also replace. */
 static void nap(long us) {
   const struct timespec time = {us / 1000000, us % 1000000 * 1000};
   (void)syscall(SYS_nanosleep, &time, NULL);
@@ -126,7 +126,7 @@ static enum sync_fate fate_of_sync(int fd) {
   return SYNC_PRETENDED;
 }
 
-/* What a write returns: with O_DSYNC it is a sync, too, which cannot be pretended. */
+/* Returns the result of a write. With O_DSYNC the write is also a sync, which cannot be faked. */
 static ssize_t written(int fd, ssize_t result) {
   if (result < 0 || !any_order() || (fcntl(fd, F_GETFL) & O_DSYNC) == 0) return result;
   return fate_of_sync(fd) == SYNC_FAILS ? -1 : result;
@@ -136,7 +136,7 @@ static size_t shortened(int fd, size_t bytes) {
   if (g_orders == NULL || LOAD(short_writes) == 0 || bytes < 2 || !is_concerned(fd)) return bytes;
   COUNT(shortened);
   if ((fcntl(fd, F_GETFL) & O_DIRECT) == 0) return bytes / 2;
-  /* Direct writes end between two sectors: the next one could not begin elsewhere. */
+  /* A short direct write must end on a sector boundary, so that the next one is aligned. */
   const size_t sectors = bytes / 2 / 512 * 512;
   return sectors == 0 ? bytes : sectors;
 }
@@ -199,7 +199,7 @@ int sync_file_range(int fd, off64_t offset, off64_t bytes, unsigned flags) {
   return fate == SYNC_REAL ? next(fd, offset, bytes, flags) : fate == SYNC_FAILS ? -1 : 0;
 }
 
-/* Polls the order, so that a test can end a long delay. */
+/* Polls the control block, so that a test can end a long delay. */
 int getaddrinfo(const char* host, const char* service, const struct addrinfo* hints,
                 struct addrinfo** out) {
   NEXT(getaddrinfo)
@@ -223,7 +223,7 @@ static void show(struct timespec* time, int64_t ns) {
   time->tv_nsec = (long)(ns % 1000000000);
 }
 
-/* What the orders say of the monotonic clock. */
+/* The configured settings of the monotonic clock. */
 struct speed {
   int64_t permille, base_real, base_shown;
 };
@@ -236,13 +236,13 @@ static struct speed load_speed(void) {
   }
 }
 
-/* The monotonic time that the orders show instead of `real`. */
+/* Converts the real monotonic time to the time that the process sees. */
 static int64_t shown_time(int64_t real) {
   const struct speed s = load_speed();
   return s.permille == 0 ? real : s.base_shown + (real - s.base_real) / 1000 * s.permille;
 }
 
-/* The opposite, rounded up: a wait must not end before its deadline. */
+/* The inverse, rounded up: a wait must not end before its deadline. */
 static int64_t real_time(int64_t shown) {
   const struct speed s = load_speed();
   return s.permille == 0 ? shown : s.base_real + ((shown - s.base_shown) / s.permille + 1) * 1000;
@@ -263,7 +263,7 @@ int clock_gettime(clockid_t clock, struct timespec* time) {
 }
 
 /* The program takes its deadline from the shown clock, and the kernel compares it with the real
- * one.  Behind a slow clock, every wait would end at once, and loops around them would spin. */
+ * one.  With a slow clock, every wait would end at once, and loops around them would spin. */
 int pthread_cond_clockwait(pthread_cond_t* condition, pthread_mutex_t* mutex, clockid_t clock,
                            const struct timespec* deadline) {
   NEXT(pthread_cond_clockwait)

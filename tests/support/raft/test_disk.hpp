@@ -10,7 +10,7 @@
 
 namespace kvstore::raft::testing {
 
-// The durable content.  Checks what abi.md demands of writes (contiguity, truncation above the
+// The durable content.  Checks the ABI's preconditions for writes (contiguity, truncation above the
 // base).
 struct DurableLog {
   HardState hard_state;
@@ -56,13 +56,13 @@ class TestDisk {
   void compact(Index upto);
 
   EntriesLoaded load(const LoadRequest& request) const;
-  // As a node finds it at start, with its state machine at `applied`.  Where the log does not hold
-  // the applied mark it is reset to it (abi.md §7 c).
+  // Returns the log as a node finds it at startup, with its state machine at `applied`.  Where the
+  // log does not hold the applied mark it is reset to it.
   Restored restore(LogId applied, Configuration configuration, uint64_t cache_bytes);
 
-  // What a disk must never do: the newest entry is gone; the queued writes are, whose highest
-  // sequence is returned; an entry that was truncated is back behind the last one.  The first and
-  // the last are for a node that does not run.
+  // Planted storage bugs: lose the newest entry; lose the queued writes and return their highest
+  // sequence; bring a truncated entry back after the last one. The first and third require a
+  // stopped node.
   void lose_last();
   uint64_t lose_queued();
   void bring_back(Entry entry);

@@ -20,7 +20,7 @@ SharedBytes join_parts(const wire::EncodedMessage& message) {
 
 }  // namespace
 
-// Answers a stream exactly once: the end of its last holder is an answer too.
+// Completes a stream exactly once, at the latest when its last owner is destroyed.
 class Network::Answer {
  public:
   Answer(const std::shared_ptr<Streams>& streams, uint64_t number)
@@ -287,7 +287,7 @@ void Network::cut(const std::string& a, const std::string& b) {
   notice_cuts();
 }
 
-// A connection over which nothing comes is given up after a while, by each side for itself.
+// Each side independently closes a silent connection after a timeout.
 void Network::notice_cuts() {
   for (const auto& [key, link] : links_) {
     if (link.to == nullptr) continue;

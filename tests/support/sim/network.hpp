@@ -1,5 +1,5 @@
-// What stands between the nodes: connections that are dialled, judged by hellos and lost, with
-// ordered lanes, delays, drops and partitions.
+// The simulated network: connections with handshakes and ordered lanes, subject to disconnects,
+// delays, drops and partitions.
 #pragma once
 
 #include <array>
@@ -23,9 +23,9 @@ class Endpoint {
   virtual ~Endpoint() = default;
   virtual const std::string& address() const = 0;
   virtual wire::Hello hello() const = 0;
-  // What it sends and accepts; a larger message ends the connection.
+  // The largest message that it sends and accepts; a larger message ends the connection.
   virtual uint64_t message_bytes_max() const = 0;
-  // Judges the other side's hello; `dialed` is kNoNode for an incoming connection.
+  // Checks the other side's handshake; `dialed` is kNoNode for an incoming connection.
   virtual Status meet(const wire::Hello& remote, raft::NodeId dialed) = 0;
   virtual void on_message(raft::NodeId from, SharedBytes payload) = 0;
   virtual void on_connected(raft::NodeId peer) = 0;
@@ -40,15 +40,15 @@ class Endpoint {
 struct NetworkFaults {
   uint64_t delay_min_us = kMs / 10;
   uint64_t delay_max_us = kMs;
-  uint64_t drop_percent = 0;  // of messages, without a word
-  // Of consensus messages, which assume nothing of the network; requests have a transport that
-  // neither repeats nor overtakes within a session.
+  uint64_t drop_percent = 0;  // of messages, dropped silently
+  // Applies only to Raft messages, which assume nothing about the network. Requests rely on a
+  // transport that neither duplicates nor reorders within a session.
   uint64_t duplicate_percent = 0;
   uint64_t reorder_percent = 0;
   uint64_t lane_bytes_max = 64 << 20;     // then BUSY
   uint64_t stream_flip_percent = 0;       // of streams arrive with a byte changed
   uint64_t stream_us_per_kib = 5;         // time that bulk streams take
-  uint64_t stream_patience_us = 0;        // how long a sender waits for the end; 0: for ever
+  uint64_t stream_patience_us = 0;        // how long a sender waits for the end; 0: forever
   uint64_t silence_max_us = 2'000 * kMs;  // a cut connection is noticed within it
 };
 
@@ -72,7 +72,7 @@ class Network {
 
   // From now on `endpoint` is reached at its address, until leave(); one per address.
   void join(Endpoint* endpoint);
-  // Every connection of it breaks.
+  // Breaks all connections of the endpoint.
   void leave(Endpoint* endpoint);
 
   // Keeps a connection from `endpoint` to this address, under this id, until hang_up().
@@ -104,7 +104,7 @@ class Network {
   void break_some_link();
 
   const NetworkCounts& counts() const { return counts_; }
-  // The most bytes that any lane holds at the moment, beside the message that filled it.
+  // The most bytes that any lane holds at the moment, excluding the message that filled it.
   uint64_t fullest_lane_bytes() const;
 
  private:
@@ -136,7 +136,7 @@ class Network {
   void attempt(const Key& key);
   // The node that `from` reaches at this address.
   Endpoint* resolve(const std::string& from, const std::string& address) const;
-  // Exchanges hellos; empty when both sides agree, else what the dialling side hears.
+  // Exchanges handshakes; returns OK if both sides accept, otherwise the dialling side's error.
   Status shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed);
   void break_link(const Key& key);
   void deliver(const Key& key, uint64_t session, size_t lane, const SharedBytes& payload);

@@ -54,7 +54,7 @@ class SimCluster {
 
   // n1 bootstraps, the others join: `count` running voters.  False when that takes too long.
   bool form(size_t count);
-  // cluster.add of node `joiner` over node `via`.
+  // cluster.add of node `joiner` through node `via`.
   ControlCallPtr add_member(size_t via, size_t joiner, bool learner = false);
   ControlCallPtr remove_member(size_t via, const std::string& name, bool force = false);
 

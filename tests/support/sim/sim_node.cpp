@@ -102,7 +102,7 @@ node::AppliedReport SimNode::report() const {
   return node::AppliedReport::of(machine_.get());
 }
 
-// What runtime/recovery does with real stores.
+// The simulated equivalent of runtime/recovery.
 node::Start SimNode::recover() {
   node::Start start;
   start.options = config.options;
@@ -123,7 +123,7 @@ node::Start SimNode::recover() {
   }
   // Such a node refuses to start: "the state lost data".
   KVS_ASSERT(found_.applied.index >= log_.visible().base.index.value);
-  // The log is reset to a mark that it does not hold: what it gives up must be durable.
+  // The log is reset to a mark that it does not hold: the state must be durable first.
   if (!log_.visible().contains(mark_of(found_))) {
     durable_ = found_;
     unsynced_.clear();
@@ -220,7 +220,7 @@ void SimNode::shut_down(uint64_t limit_us) {
 void SimNode::end_life() {
   ++life_;
   network_->leave(this);
-  // The ends of forwarded requests look at the node: it goes last.
+  // Completions of forwarded requests access the node, so destroy it last.
   for (ApplyTask& task : std::exchange(apply_queue_, {})) {
     auto* batch = std::get_if<node::ApplyBatch>(&task);
     if (batch == nullptr) continue;
@@ -461,7 +461,7 @@ void SimNode::run_batch(node::ApplyBatch* batch) {
   for (size_t i = 0; probe != nullptr && i < results.size(); ++i)
     probe->on_applied(*this, batch->entries[i], results[i]);
   if (probe != nullptr) probe->on_state(*this);
-  // The report and the ends race as those of two threads do; reports stay in order.
+  // The report and the completions race as those of two threads do; reports stay in order.
   report_due_us_ =
       std::max(report_due_us_, world_->now_us() + world_->below(disk_faults.apply_max_us));
   enter_later(report_due_us_ - world_->now_us(),
@@ -540,7 +540,7 @@ void SimNode::sync() {
   });
 }
 
-// In order with the batches, as on the apply thread, but that the answer comes at once.
+// In order with the batches, as on the apply thread, except that the response comes at once.
 void SimNode::read_lease_keys(uint64_t lease, uint64_t limit,
                               std::function<void(Result<kv::LeaseKeys>)> done) {
   later(world_->between(10, disk_faults.apply_max_us), [this, lease, limit, done] {

@@ -25,8 +25,8 @@ struct DiskFaults {
   uint64_t write_max_us = kMs;
   uint64_t apply_max_us = kMs / 2;
   uint64_t sync_max_us = 2 * kMs;
-  uint64_t stalled_until_us = 0;        // nothing of the log completes before
-  uint64_t state_stalled_until_us = 0;  // nothing is applied before
+  uint64_t stalled_until_us = 0;        // no log write completes before this time
+  uint64_t state_stalled_until_us = 0;  // nothing is applied before this time
   uint64_t free_bytes = uint64_t{1} << 40;
   // The next operation of this kind fails, which fences the node; its process ends soon after.
   bool fail_write = false;
@@ -40,7 +40,7 @@ enum class StateLoss {
   kAnyPrefix,  // the batches up to any point: the state may be ahead of the log, or behind it
 };
 
-// Mistakes of a storage plugin or of its caller, to show that they would be found.
+// Planted bugs of a storage plugin or of its caller, to show that they would be found.
 enum class StorageBug {
   kNone,
   kReportBeforeSync,  // writes are reported durable when they were only handed over
@@ -56,7 +56,7 @@ enum class StorageBug {
 
 class SimNode;
 
-// Sees what a node does, as it does it.
+// Observes a node's actions as they happen.
 class Probe {
  public:
   virtual ~Probe() = default;
@@ -65,11 +65,11 @@ class Probe {
   // The store holds everything up to its mark: after a batch, an install or a start.
   virtual void on_state(SimNode&) {}
   virtual void on_install(SimNode&) {}
-  // The node ended itself for this reason.
+  // The node stopped for this reason.
   virtual void on_fatal(SimNode&, const Status&) {}
 };
 
-// What a node is set up with; tests change it before start().
+// A node's configuration; tests change it before start().
 struct SimConfig {
   std::string name;
   std::string address;
@@ -79,7 +79,7 @@ struct SimConfig {
   uint64_t clock_percent = 100;  // the speed of its monotonic clock
   StateLoss state_loss = StateLoss::kToSync;
   StorageBug bug = StorageBug::kNone;
-  kv::Limits limits;  // but for those of a batch the same on every node
+  kv::Limits limits;  // the same on every node, except for the batch limits
 };
 
 // A received snapshot that waits for the node's decision.
@@ -109,8 +109,8 @@ class SimNode final : public Endpoint,
 
   // An empty data directory with a new id.
   void wipe();
-  // A copy of the disk, as a power failure would leave it now, and its return while the node does
-  // not run.
+  // A copy of the disk, as a power failure would leave it now. It can be restored while the node is
+  // stopped.
   struct DiskImage {
     raft::NodeId id;
     raft::testing::TestDisk log;
@@ -119,7 +119,7 @@ class SimNode final : public Endpoint,
   };
   DiskImage disk_image() const;
   void put_back(const DiskImage& image);
-  // The entry that this member is known to hold, as it is written down here.
+  // The entry that this member is known to hold, as persisted on this node.
   raft::Index saved_holding(raft::NodeId member) const;
   // Makes the node the first member of a new cluster at its first start; or one of these.
   void bootstrap(const wire::ClusterId& cluster);
@@ -127,10 +127,10 @@ class SimNode final : public Endpoint,
 
   void start();
   void crash(Crash how);
-  // As SIGTERM: hands over, waits until `limit_us` for what is open, ends.
+  // Like SIGTERM: transfers leadership, waits until `limit_us` for pending work, and stops.
   void shut_down(uint64_t limit_us);
   bool running() const { return node_ != nullptr; }
-  // As SIGSTOP and SIGCONT: everything waits, and then happens at once.
+  // Like SIGSTOP and SIGCONT: events queue up and all run on resume.
   void pause();
   void resume();
   bool paused() const { return paused_; }
@@ -161,7 +161,7 @@ class SimNode final : public Endpoint,
   // A snapshot is being received or installed; one is being sent.
   bool receiving() const { return receiving_; }
   bool streaming() const { return streams_ > 0; }
-  // What a power cut now, or the next start, would find.
+  // Whether the state has writes that a power cut could lose.
   bool has_unsynced_state() const {
     return running() && store_->share()->applied.index > durable_.applied.index;
   }
@@ -171,9 +171,9 @@ class SimNode final : public Endpoint,
   uint64_t life() const { return life_; }
   bool fenced() const { return fenced_; }
   const raft::testing::TestDisk& log_disk() const { return log_; }
-  // As clients of this node measure deadlines.
+  // The clock against which this node's clients set deadlines.
   uint64_t clock_ms() { return now_ms(); }
-  // The value, also when it is stored in parts, with its modification revision; and all of them.
+  // The value, even when it is stored in parts, with its modification revision; and all of them.
   struct Found {
     std::string value;
     uint64_t revision = 0;
@@ -181,7 +181,7 @@ class SimNode final : public Endpoint,
   std::optional<Found> find(const std::string& key);
   std::vector<std::pair<std::string, Found>> list(const std::string& prefix);
   uint64_t store_revision();
-  // What other threads of the node would answer by.
+  // The data that other threads of the node would use to serve local reads.
   const node::LocalReads& local_reads() const { return local_reads_; }
 
   // ---- Endpoint
@@ -247,7 +247,7 @@ class SimNode final : public Endpoint,
   using Turn = std::function<void(node::Node&)>;
   // Runs on the node's executor, followed by a flush.
   void enter(const Turn& turn);
-  // Later, unless this life ended.
+  // Runs the action after a delay, unless the node has stopped since.
   void later(uint64_t delay_us, std::function<void()> action);
   void enter_later(uint64_t delay_us, Turn turn);
 
@@ -258,7 +258,7 @@ class SimNode final : public Endpoint,
   void schedule_persist();
   void persist();
   void report_persisted(uint64_t sequence);
-  // A disk failed: the node takes part in nothing any more, and its process ends.
+  // A disk failed: the node stops participating, and its process ends.
   void fence(const char* what);
   test::MemoryData state_after_power_cut();
   void schedule_apply();
@@ -272,7 +272,7 @@ class SimNode final : public Endpoint,
   World* world_;
   Network* network_;
 
-  // ---- what the disk keeps
+  // ---- persistent state
   raft::NodeId id_;
   wire::ClusterId cluster_{};
   raft::testing::TestDisk log_;
@@ -282,13 +282,13 @@ class SimNode final : public Endpoint,
   std::vector<raft::Holding> holdings_;
   std::vector<raft::Entry> truncated_;  // for kIgnoreTruncation
 
-  // ---- one life
+  // ---- volatile state, reset at each start
   uint64_t life_ = 0;
   bool entered_ = false;
   bool paused_ = false;
   uint64_t awake_since_us_ = 0;
   bool fenced_ = false;
-  // While paused, and what clients asked meanwhile.
+  // Events and client requests queued while the node is paused.
   std::deque<std::function<void()>> held_;
   std::vector<node::ProposalPtr> held_proposals_;
   std::vector<node::ReadPtr> held_reads_;

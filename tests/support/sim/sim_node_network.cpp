@@ -1,4 +1,4 @@
-// What a simulated node says to others and hears from them.
+// The network ports of a simulated node.
 #include <algorithm>
 #include <utility>
 

@@ -43,7 +43,7 @@ class World {
 
   // Called after each action.
   std::function<void()> after_each;
-  // From now on nothing runs any more: what failed is looked at as it is.
+  // Stops running actions, so that a failure can be inspected unchanged.
   void stop() { stopped_ = true; }
   bool stopped() const { return stopped_; }
 
@@ -73,7 +73,7 @@ class World {
 
   raft::Random random_;
   std::priority_queue<Scheduled> schedule_;
-  uint64_t now_us_ = 1'000'000 * kMs;  // not 0, as no clock of a machine is
+  uint64_t now_us_ = 1'000'000 * kMs;  // nonzero, like a real clock
   uint64_t order_ = 0;
   bool stopped_ = false;
 };
