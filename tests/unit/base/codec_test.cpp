@@ -19,7 +19,7 @@ TEST_CASE("crc32c agrees with RFC 3720, B.4") {
   CHECK(crc32c(crc32c(0, "1234"), "56789") == crc32c(0, "123456789"));
 }
 
-TEST_CASE("numbers and bytes come back as they were written") {
+TEST_CASE("numbers and bytes survive a round trip") {
   std::string out;
   Encoder e(&out);
   e.u8(200);

@@ -11,7 +11,7 @@
 namespace kvstore::queue_test {
 using kvstore::BoundedQueue;
 
-TEST_CASE("items and bytes are bounded; one large item passes alone") {
+TEST_CASE("items and bytes are bounded, but one oversized item is accepted") {
   BoundedQueue<int> items(2, 100);
   CHECK(items.push(1, 10));
   CHECK(items.push(2, 10));
@@ -24,7 +24,7 @@ TEST_CASE("items and bytes are bounded; one large item passes alone") {
   CHECK(bytes.size() == 2);
 }
 
-TEST_CASE("a closed queue refuses, and gives out what it holds") {
+TEST_CASE("a closed queue rejects pushes and can still be drained") {
   BoundedQueue<int> queue(10, 100);
   CHECK(queue.push(1, 1));
   queue.close();
@@ -36,7 +36,7 @@ TEST_CASE("a closed queue refuses, and gives out what it holds") {
   CHECK(out.empty());
 }
 
-TEST_CASE("drain_for gives up without items and without closing") {
+TEST_CASE("drain_for times out on an empty, open queue") {
   BoundedQueue<int> queue(10, 100);
   std::vector<int> out{5};
   CHECK(queue.drain_for(&out, std::chrono::milliseconds(1)));

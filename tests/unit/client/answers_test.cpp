@@ -1,5 +1,6 @@
-// Goal: answers become results or the right kind of error, and nonsense is refused with a clear
-// message. Method: one scripted answer per case.
+// Goal: responses become results or the right kind of error, and malformed ones are refused with a
+// clear message.
+// Method: one scripted response per case.
 #include <kvstore/client/client.hpp>
 
 #include <doctest/doctest.h>
@@ -15,7 +16,7 @@ using test::Reply;
 using test::ScriptedServer;
 using test::SeenRequest;
 
-// A server with one answer for everything, and a client that gives up soon.
+// A server with one response for everything, and a client that gives up soon.
 struct Fixture {
   explicit Fixture(Reply reply)
       : server([reply](const SeenRequest&) { return reply; }), client(make(server)) {}
@@ -73,7 +74,7 @@ TEST_CASE("a failed condition carries the current revision") {
   CHECK(error.current_revision == 41);
 }
 
-TEST_CASE("an answer of something else than kvstore") {
+TEST_CASE("a response from a server that is not kvstore") {
   const Reply page{502, "<html>bad gateway</html>", {}, Reply::Action::kAnswer};
   CHECK(put_error(page).kind == ErrorKind::kUnknownOutcome);
   CHECK(get_error(page).kind == ErrorKind::kNoLeader);
@@ -101,7 +102,7 @@ TEST_CASE("malformed documents never become values") {
   }
 }
 
-TEST_CASE("a list whose cursor stands still ends instead of going on for ever") {
+TEST_CASE("a list whose cursor does not advance terminates") {
   Fixture f(json_reply(200, R"({"items":[{"key":"a"}],"cursor":"x"})"));
   ListOptions options;
   options.limit = 0;
@@ -133,7 +134,7 @@ TEST_CASE("cluster status") {
   CHECK_FALSE(status->members[1].healthy);
 }
 
-TEST_CASE("an unhealthy node answers; it is no error and nothing is repeated") {
+TEST_CASE("an unhealthy response is not an error and is not retried") {
   Fixture f(json_reply(503, R"({"status":"unavailable","node_id":"n1","role":"candidate",
     "checks":{"leader":{"ok":false,"message":"none known"},"disk":{"ok":true,"message":""}}})"));
   const auto health = f.client.health();

@@ -1,6 +1,6 @@
-// Goal: asynchronous calls are bounded, complete exactly once, and end early when they are told to;
-// a write that was sent is never called cancelled. Method: scripted servers that answer, hang, or
-// wait until the test lets them go.
+// Goal: asynchronous calls are bounded, complete exactly once, and end early when cancelled; a
+// write that was sent is never reported as cancelled.
+// Method: scripted servers that answer, hang, or wait until the test releases them.
 #include <condition_variable>
 #include <mutex>
 #include <thread>
@@ -106,7 +106,7 @@ TEST_CASE("callbacks run once each, on other threads, and may submit more") {
   CHECK(elsewhere);
 }
 
-TEST_CASE("what does not fit into the queue is refused at once, and never called back") {
+TEST_CASE("a call that does not fit the queue is rejected without a callback") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   Gate running, go;
   AsyncClient client = make(options_of(server.url(), 1, 2));
@@ -135,7 +135,7 @@ TEST_CASE("what does not fit into the queue is refused at once, and never called
   CHECK(server.requests().size() == 3);
 }
 
-TEST_CASE("the end of the client cancels what waits and finishes what runs") {
+TEST_CASE("destroying the client cancels queued calls and finishes running ones") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   Gate running, go;
   std::future<Result<GetResult>> first, second;
@@ -162,7 +162,7 @@ TEST_CASE("the end of the client cancels what waits and finishes what runs") {
   CHECK(cancelled.error().kind == ErrorKind::kCancelled);
 }
 
-TEST_CASE("a token ends a read that waits for its answer, and a write with an unknown outcome") {
+TEST_CASE("a token ends a read that waits for its response, and a write with an unknown outcome") {
   Gate asked;
   ScriptedServer server([&](const SeenRequest&) {
     asked.open();
@@ -185,7 +185,7 @@ TEST_CASE("a token ends a read that waits for its answer, and a write with an un
         },
         limits);
     asked.wait();
-    other.cancel();  // is nothing to this call
+    other.cancel();  // does not affect this call
     limits.cancel->cancel();
     const auto result = call.get();
     REQUIRE_FALSE(result);
@@ -219,7 +219,7 @@ TEST_CASE("a write that was seen by the server and is cancelled has an unknown o
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnknownOutcome);
   CHECK(result.error().code == "cancelled");
-  // Cancelled for good, until there are other limits.
+  // The client stays cancelled until it gets new limits.
   const auto next = client->get("k");
   REQUIRE_FALSE(next);
   CHECK(next.error().kind == ErrorKind::kCancelled);
@@ -235,7 +235,7 @@ TEST_CASE("a token ends the waiting between attempts") {
   AsyncClient client = make(options_of(server.url(), 1, 10, 3'600'000));
   CallLimits limits;
   limits.cancel.emplace();
-  auto call = client.get("k", {}, limits);  // a write could be under way, outcome unknown
+  auto call = client.get("k", {}, limits);  // a write could be in progress, outcome unknown
   asked.wait();
   limits.cancel->cancel();
   const auto result = call.get();
@@ -243,7 +243,7 @@ TEST_CASE("a token ends the waiting between attempts") {
   CHECK(result.error().kind == ErrorKind::kCancelled);
 }
 
-TEST_CASE("a deadline ends a call before its timeout, and one that is over sends nothing") {
+TEST_CASE("a deadline ends a call before its timeout, and an expired one sends nothing") {
   ScriptedServer server([](const SeenRequest&) { return hung(); });
   auto client = Client::create({{server.url()}, milliseconds(3'600'000)});
   REQUIRE(client);
@@ -261,7 +261,7 @@ TEST_CASE("a deadline ends a call before its timeout, and one that is over sends
   CHECK(server.requests().size() == 1);
 }
 
-TEST_CASE("a call that no thread took in time is not sent") {
+TEST_CASE("a call that expires in the queue is not sent") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   Gate running, go;
   AsyncClient client = make(options_of(server.url(), 1, 10));
@@ -285,7 +285,7 @@ TEST_CASE("a call that no thread took in time is not sent") {
   CHECK(server.requests().size() == 1);
 }
 
-TEST_CASE("limits are of the call, not of the thread that ran it") {
+TEST_CASE("limits belong to the call, not to the thread that ran it") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   AsyncClient client = make(options_of(server.url(), 1, 10));
   CallLimits limits;

@@ -1,6 +1,7 @@
 // Goal: a load test talks to real sockets as its configuration says, counts errors by kind and
-// never as latency, and its report and exit code say so. Method: the whole program runs `bench`
-// against scripted servers that answer, refuse, drop, hang or talk nonsense.
+// never as latency, and its report and exit code say so.
+// Method: the whole program runs `bench` against scripted servers that answer, refuse, drop, hang
+// or send garbage.
 #include <algorithm>
 #include <atomic>
 #include <set>
@@ -36,7 +37,7 @@ Reply ok() {
   return json_reply(200, "value");
 }
 
-TEST_CASE("exactly as many requests as asked for, over all servers, on connections that stay") {
+TEST_CASE("the requested number of requests is sent to all servers on persistent connections") {
   ScriptedServer a([](const SeenRequest&) { return ok(); });
   ScriptedServer b([](const SeenRequest&) { return ok(); });
   const auto result = run_cli(bench_of(a.url() + "," + b.url(), "200",
@@ -106,7 +107,7 @@ TEST_CASE("errors are counted by kind and have no latency") {
         0);
 }
 
-TEST_CASE("a server that says nothing costs timeouts") {
+TEST_CASE("a silent server causes timeouts") {
   ScriptedServer server([](const SeenRequest&) {
     return Reply{200, "", {}, Reply::Action::kHang};
   });
@@ -116,7 +117,7 @@ TEST_CASE("a server that says nothing costs timeouts") {
   CHECK(result.document()["errors"] == nlohmann::json({{"timeout", 3}}));
 }
 
-TEST_CASE("a body that is cut is no answer") {
+TEST_CASE("a truncated body does not count as a response") {
   ScriptedServer server([](const SeenRequest&) {
     return Reply{200, std::string(1000, 'x'), {}, Reply::Action::kCutBody};
   });
@@ -124,7 +125,7 @@ TEST_CASE("a body that is cut is no answer") {
   CHECK(document["errors"] == nlohmann::json({{"connection_lost", 2}}));
 }
 
-TEST_CASE("servers that end every connection are served all the same") {
+TEST_CASE("servers that close every connection can be benchmarked") {
   ScriptedServer server([](const SeenRequest&) {
     Reply reply = ok();
     reply.headers["Connection"] = "close";
@@ -148,7 +149,7 @@ TEST_CASE("all addresses of a name are tried, without an error for those that do
   CHECK(result.document()["error_count"] == 0);
 }
 
-TEST_CASE("nobody there is unreachable, and a name that does not exist is named") {
+TEST_CASE("a closed port is unreachable, and an unknown host name is reported") {
   const auto dead = run_cli(bench_of(test::dead_url(), "3", {"--timeout", "200ms"}));
   CHECK(dead.code == 3);
   CHECK(dead.err == "kvstore-client: bench: no server could be reached\n");

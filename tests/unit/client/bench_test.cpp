@@ -1,6 +1,7 @@
 // Goal: the load generator measures what it says: histograms, the schedule of an open loop, key
-// distributions, answers, requests. Method: pure parts on a virtual clock and with fixed seeds; the
-// expected numbers are computed by hand or by sorting.
+// distributions, responses, requests.
+// Method: pure parts on a virtual clock and with fixed seeds; the expected numbers are computed by
+// hand or by sorting.
 #include <algorithm>
 #include <cmath>
 #include <deque>
@@ -22,7 +23,7 @@ namespace {
 constexpr uint64_t kMs = 1'000'000;
 constexpr uint64_t kSecond = 1'000'000'000;
 
-TEST_CASE("a histogram knows every percentile to 1/1024") {
+TEST_CASE("histogram percentiles are accurate to 1/1024") {
   Random random(7);
   std::vector<uint64_t> values;
   Histogram histogram;
@@ -47,7 +48,7 @@ TEST_CASE("a histogram knows every percentile to 1/1024") {
   CHECK(histogram.mean() == doctest::Approx(sum / 20'000));
 }
 
-TEST_CASE("the ends of a histogram") {
+TEST_CASE("the extreme values of a histogram") {
   Histogram empty;
   CHECK(empty.percentile(99) == 0);
   CHECK(empty.mean() == 0);
@@ -129,7 +130,7 @@ TEST_CASE("a closed loop begins whenever it is asked") {
   CHECK(pacer.overdue(2 * kSecond) == 0);
 }
 
-TEST_CASE("requests that were due and not taken are known") {
+TEST_CASE("requests that were due but not sent are counted") {
   Pacer pacer(open_plan(1000, kSecond, kSecond), 0);
   for (int i = 0; i < 1250; ++i) REQUIRE(pacer.take(10 * kSecond));
   CHECK(pacer.overdue(kSecond + 300 * kMs) == 50);
@@ -139,7 +140,7 @@ TEST_CASE("requests that were due and not taken are known") {
   CHECK(untouched.overdue(10 * kSecond) == 1000);
 }
 
-// A server with one connection that answers in 1 ms, but for one stall of 500 ms at 1 s.
+// A server with one connection that answers in 1 ms, except for one stall of 500 ms at 1 s.
 Histogram latencies_of_stall(double rate) {
   Pacer pacer(open_plan(rate, 0, 2 * kSecond), 0);
   Histogram latencies;
@@ -180,7 +181,7 @@ double chi_square(const std::vector<double>& observed, const std::vector<double>
   return sum;
 }
 
-TEST_CASE("zipfian ranks come as often as 1 / k^theta says") {
+TEST_CASE("zipfian rank frequencies follow 1 / k^theta") {
   constexpr uint64_t kRanks = 50;
   constexpr int kSamples = 200'000;
   for (const double theta : {0.2, 0.99, 1.0, 1.5}) {
@@ -201,7 +202,7 @@ TEST_CASE("zipfian ranks come as often as 1 / k^theta says") {
     }
     // 49 degrees of freedom: 85.4 is exceeded once in a thousand times.
     CHECK(chi_square(observed, expected) < 85.4);
-    // The next theta would be noticed.
+    // The test is sensitive enough to detect a nearby theta.
     std::vector<double> other = expected;
     for (uint64_t k = 1; k <= kRanks; ++k) {
       other[k - 1] *= std::pow(static_cast<double>(k), -0.05);
@@ -230,7 +231,7 @@ TEST_CASE("uniform keys are even") {
   std::vector<double> observed(100), expected(100, 1000);
   for (int i = 0; i < 100'000; ++i) observed.at(chooser.next(random)) += 1;
   CHECK(chi_square(observed, expected) < 148.2);  // 99 degrees of freedom, one in a thousand
-  CHECK(chi_square(observed, expected) > 50);     // too even is no chance either
+  CHECK(chi_square(observed, expected) > 50);     // too even is not random either
 }
 
 TEST_CASE("sequential keys come in turn") {
@@ -298,7 +299,7 @@ TEST_CASE("requests are what the configuration says") {
   CHECK(*sizes.rbegin() == 20);
 }
 
-TEST_CASE("the same seed makes the same requests, another one others") {
+TEST_CASE("the seed determines the requests") {
   const auto heads = [](uint64_t seed) {
     Config config;
     config.seed = seed;
@@ -346,7 +347,7 @@ TEST_CASE("a batch is puts of different keys in one request") {
   CHECK(keys.size() == 10);
 }
 
-TEST_CASE("answers are read in pieces of any size") {
+TEST_CASE("responses are read in pieces of any size") {
   const std::string answer =
       "HTTP/1.1 404 Not Found\r\nX: y\r\ncontent-length: 5\r\nConnection: close\r\n\r\nhello";
   for (size_t step = 1; step <= answer.size(); ++step) {
@@ -366,7 +367,7 @@ TEST_CASE("answers are read in pieces of any size") {
   }
 }
 
-TEST_CASE("answers that are none are told apart") {
+TEST_CASE("malformed responses are detected") {
   for (const char* text :
        {"SSH-2.0\r\n\r\n", "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n",
         "HTTP/1.1 200 OK\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n",

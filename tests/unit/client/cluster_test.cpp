@@ -82,7 +82,7 @@ TEST_CASE("a server that cannot serve does not decide the cluster") {
   CHECK(ours == 2);
 }
 
-TEST_CASE("a server of another cluster is named with both clusters") {
+TEST_CASE("a cluster mismatch error names both clusters") {
   int other = 0;
   ScriptedServer b(member_of(kOther, &other));
   const std::string dead = dead_url();
@@ -97,7 +97,7 @@ TEST_CASE("a server of another cluster is named with both clusters") {
   CHECK(other == 0);
 }
 
-TEST_CASE("servers of the right cluster serve beside others") {
+TEST_CASE("servers of the right cluster are used when others are listed too") {
   int ours = 0, other = 0;
   ScriptedServer a(member_of(kOther, &other)), b(member_of(kOurs, &ours));
   Client client = connect(options_of({a.url(), b.url()}, kOurs));
@@ -108,7 +108,7 @@ TEST_CASE("servers of the right cluster serve beside others") {
   CHECK(a.requests().size() == 1);
 }
 
-TEST_CASE("a watch stays with the cluster of the calls") {
+TEST_CASE("a watch uses the same cluster as the other calls") {
   int other = 0;
   ScriptedServer b(member_of(kOther, &other));
   Client client = connect(options_of({b.url()}, kOurs));
@@ -137,7 +137,7 @@ TEST_CASE("the clients of a pool share their cluster") {
   CHECK(other == 0);
 }
 
-TEST_CASE("a cluster's id has its form") {
+TEST_CASE("the format of a cluster id is validated") {
   for (const std::string& wrong : {std::string("kvstore"), kOurs + "1", kOurs.substr(1)}) {
     const auto client = Client::create(options_of({"127.0.0.1:1"}, wrong));
     REQUIRE_FALSE(client);

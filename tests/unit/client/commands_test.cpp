@@ -15,7 +15,7 @@ using test::run_cli;
 using test::ScriptedServer;
 using test::SeenRequest;
 
-// Runs one command against a server that always gives this answer.
+// Runs one command against a server that always gives this response.
 CliResult run_with(const Reply& reply, std::vector<std::string> arguments,
                    const std::string& input = "", bool colours = false) {
   ScriptedServer server([&](const SeenRequest&) { return reply; });
@@ -80,7 +80,7 @@ TEST_CASE("writes take effect once: under a random id, a given one, or none") {
   CHECK(run({"put", "k", "v", "--request-id", "a", "--no-request-id"}).code == 2);
 }
 
-TEST_CASE("an unknown outcome names the id with which to be sure") {
+TEST_CASE("an unknown outcome names the id to retry with") {
   const Reply lost = error_reply(504, "indeterminate", true, "unknown");
   const auto table = run_with(lost, {"put", "k", "v", "--request-id", "mine"});
   CHECK(table.code == 4);
@@ -344,7 +344,7 @@ TEST_CASE("colours only where they are wanted") {
   CHECK(coloured.out.find("\x1b[31mdown\x1b[0m") != std::string::npos);
 }
 
-TEST_CASE("nothing that a server or a key says reaches the terminal as a control sequence") {
+TEST_CASE("server messages and keys cannot send control sequences to the terminal") {
   Reply evil = error_reply(400, "invalid", false, "no");
   evil.body.replace(evil.body.find("invalid happened"), 7, "\\u001b[2J");
   const auto result = run_with(evil, {"get", "\x1b[2J"});
@@ -399,7 +399,7 @@ TEST_CASE("a transaction that cannot be read or is refused") {
   CHECK(run_with(json_reply(200, "{}"), {"txn", "-"}, "{}").code == 5);
 }
 
-TEST_CASE("deleting a prefix goes on until nothing is left") {
+TEST_CASE("deleting a prefix continues until nothing is left") {
   int pieces = 0;
   ScriptedServer server([&](const SeenRequest&) {
     const bool last = ++pieces == 3;
@@ -419,7 +419,7 @@ TEST_CASE("deleting a prefix goes on until nothing is left") {
   CHECK(server.requests()[3].query == "all=true&limit=10000");
 }
 
-TEST_CASE("compact gives up what is older than the revision, or than the newest") {
+TEST_CASE("compact discards history before the given or the newest revision") {
   std::string body;
   ScriptedServer server([&](const SeenRequest& request) {
     if (request.method == "GET") return json_reply(200, kStatus);

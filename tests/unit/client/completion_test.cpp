@@ -48,7 +48,7 @@ class Bash {
     std::ofstream(script_) << result.out;
   }
 
-  // What is offered for the last of these words.
+  // Returns the completions for the last word.
   std::set<std::string> complete(const Words& words) {
     std::string line =
         "cd " + dir_.path() + " && bash --norc -euc '. " + script_ + "; COMP_WORDS=(kvstore-client";
@@ -123,13 +123,13 @@ TEST_CASE("bash completes every command and every option that the help shows") {
     Words line = command;
     line.emplace_back("--");
     std::set<std::string> expected = Help(command).options;
-    // What is the program's stands behind a command as well.
+    // Global options are also valid after a command.
     expected.insert(program.options.begin(), program.options.end());
     CHECK(bash.complete(line) == expected);
   }
 }
 
-TEST_CASE("bash completes what stands behind options and commands") {
+TEST_CASE("bash completes the arguments of options and commands") {
   Bash bash;
   const std::set<std::string> formats = {"json", "table"};
   CHECK(bash.complete({"--format", ""}) == formats);
@@ -151,7 +151,7 @@ TEST_CASE("bash completes what stands behind options and commands") {
   CHECK(bash.complete({"get", "a"}).empty());
 }
 
-TEST_CASE("the zsh script defines the same") {
+TEST_CASE("the zsh script defines the same completions") {
   const auto result = run_cli({"completion", "zsh"});
   CHECK(result.code == 0);
   CHECK(result.out.rfind("#compdef kvstore-client\n", 0) == 0);

@@ -1,6 +1,7 @@
-// Goal: the client finds the server that can answer, and never sends a write without a request id
-// twice that may have taken effect (those with one: request_id_test.cpp). Method: several scripted
-// servers, some dead, some that drop, hang or refuse; the requests that each has seen are counted.
+// Goal: the client finds the server that can answer, and never resends a write that may have been
+// applied unless it has a request id (see request_id_test.cpp).
+// Method: several scripted servers, some dead, some that drop, hang or refuse; the requests that
+// each has seen are counted.
 #include <atomic>
 #include <thread>
 
@@ -53,7 +54,7 @@ TEST_CASE(
   CHECK(good.connection_count() == 1);
 }
 
-TEST_CASE("when nobody can be reached the message names every server and why") {
+TEST_CASE("when no server can be reached the message names every server and why") {
   const std::string a = dead_url(), b = dead_url();
   Client client = connect({a, b + "/"});
   const auto result = client.put("k", "v");
@@ -88,7 +89,7 @@ TEST_CASE("a name server that answers too late: nothing was sent, and the outcom
   CHECK(late.error().kind == ErrorKind::kUnreachable);
   CHECK(late.error().message.find("the name server does not answer") != std::string::npos);
   CHECK(server.requests().empty());
-  // The answer that came too late serves the next call.
+  // The response that came too late serves the next call.
   while (names.waiting() != 0) std::this_thread::yield();
   names.hold();
   Client patient = std::move(client);
@@ -151,7 +152,7 @@ TEST_CASE("a read of silent servers ends as unreachable") {
 }
 
 TEST_CASE(
-    "a write is repeated only when the answer says that it was not done and may be repeated") {
+    "a write is repeated only when the response says that it was not done and may be repeated") {
   struct Case {
     Reply first;
     bool repeated;
@@ -201,7 +202,7 @@ TEST_CASE("a write of unknown outcome is repeated where the options ask for it")
   }
 }
 
-TEST_CASE("a repeated write that fails stays of unknown outcome, with both reasons") {
+TEST_CASE("a failed retry keeps the unknown outcome and reports both reasons") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     return ++calls == 1 ? dropped() : error_reply(412, "precondition_failed", false, "no");
@@ -243,7 +244,7 @@ TEST_CASE("without a leader for the whole timeout the error says so") {
 }
 
 TEST_CASE(
-    "an answer that names the leader is followed, and the leader is asked first from then on") {
+    "a response that names the leader is followed, and the leader is asked first from then on") {
   ScriptedServer leader([](const SeenRequest&) { return item_reply(); });
   ScriptedServer follower([&](const SeenRequest&) {
     return error_reply(421, "not_leader", true, "no", leader.address());
@@ -255,7 +256,7 @@ TEST_CASE(
   CHECK(leader.requests().size() == 2);
 }
 
-TEST_CASE("two servers that name each other do not keep the client for ever") {
+TEST_CASE("two servers that redirect to each other do not cause an endless loop") {
   std::string a_address, b_address;
   ScriptedServer a(
       [&](const SeenRequest&) { return error_reply(421, "not_leader", true, "no", b_address); });
@@ -281,7 +282,7 @@ TEST_CASE("a leader that is dead does not stop the search") {
   CHECK(calls == 2);
 }
 
-TEST_CASE("a body cut in the middle is never taken for the whole, and is read again elsewhere") {
+TEST_CASE("a truncated body is detected and read again from another server") {
   const std::string value(600'000, 'v');
   ScriptedServer bad([&](const SeenRequest&) {
     return Reply{200, value, {}, Reply::Action::kCutBody};
@@ -305,7 +306,7 @@ TEST_CASE("a body cut in the middle is never taken for the whole, and is read ag
   CHECK(starts == 2);
 }
 
-TEST_CASE("a refusal that comes before the body was sent whole is still read") {
+TEST_CASE("an error that arrives before the body is fully sent is still read") {
   ScriptedServer server(
       [](const SeenRequest&) { return error_reply(413, "too_large", false, "no"); });
   Client client = connect({server.url()});
@@ -321,8 +322,7 @@ TEST_CASE("a refusal that comes before the body was sent whole is still read") {
   CHECK(result.error().code == "too_large");
 }
 
-TEST_CASE(
-    "a value that cannot be read any more ends the call, and the server gets no whole request") {
+TEST_CASE("an unreadable value aborts the call and leaves the request incomplete") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   Client client = connect({server.url()});
   ValueSource source;

@@ -67,7 +67,7 @@ TEST_CASE("exports of three programs") {
   }
 }
 
-TEST_CASE("every cut of an export is an error, but for one between two lines") {
+TEST_CASE("a truncated export is an error unless it ends between lines") {
   for (const std::string& text : {kList, kConsul, kEtcd}) {
     for (size_t length = 1; length < text.size() - 1; ++length) {
       const std::string cut = text.substr(0, length);
@@ -78,7 +78,7 @@ TEST_CASE("every cut of an export is an error, but for one between two lines") {
   }
 }
 
-TEST_CASE("bad entries are named with their place") {
+TEST_CASE("bad entries are reported with their position") {
   const std::pair<std::string, std::string> cases[] = {
       {kList + R"({"key":"d","value":"M"})",
        "entry 4, byte " + std::to_string(kList.size()) + ": field 'value' is not base64"},
@@ -132,7 +132,7 @@ TEST_CASE("import writes batches, and keeps what exists when asked to") {
   CHECK(result.out == "OK 1 keys written\n");
 }
 
-TEST_CASE("a bad file changes nothing, and a bad stream says how to go on") {
+TEST_CASE("a bad file changes nothing, and a bad stream says how to continue") {
   ScriptedServer server(batch_reply);
   std::string input;
   for (int i = 0; i < 1500; ++i) input += line_of("k" + std::to_string(i));

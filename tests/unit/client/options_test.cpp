@@ -1,5 +1,6 @@
-// Goal: the command line accepts what data-model.md lists, in any place, and explains everything
-// else. Method: parses argument lists; nothing is sent.
+// Goal: the command line accepts the documented commands and options, in any position, and explains
+// everything else.
+// Method: parses argument lists; nothing is sent.
 #include "options.hpp"
 
 #include <cstdlib>
@@ -47,7 +48,7 @@ TEST_CASE("defaults") {
   CHECK(p.options.title() == "health");
 }
 
-TEST_CASE("options of the program stand before or after the command") {
+TEST_CASE("global options may come before or after the command") {
   for (const auto& arguments : std::vector<std::vector<std::string>>{
            {"--server", "a:1,b:2", "--format", "json", "--timeout", "2s", "put", "k", "v"},
            {"put", "k", "v", "--server", "a:1,b:2", "--format=json", "--timeout=2s"},
@@ -187,7 +188,7 @@ TEST_CASE("a dash is standard input") {
   CHECK(Parse({"put", "k", "--file", "-"}).options.file == "-");
 }
 
-TEST_CASE("usage errors end with 2 and one line that names what is wrong") {
+TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
   struct Case {
     std::vector<std::string> arguments;
     std::string text;
@@ -294,7 +295,7 @@ TEST_CASE("help and version go to standard output with 0") {
   CHECK(version.out.rfind("kvstore-client ", 0) == 0);
 }
 
-TEST_CASE("the environment gives the servers, the command line wins") {
+TEST_CASE("the command line overrides servers from the environment") {
   ::setenv("KVSTORE_SERVER", "e:1,e:2", 1);
   CHECK(Parse({"health"}).options.servers == std::vector<std::string>{"e:1", "e:2"});
   CHECK(Parse({"health", "--server", "c:3"}).options.servers == std::vector<std::string>{"c:3"});

@@ -1,5 +1,6 @@
-// Goal: long work shows how far it is on a terminal, and leaves nothing behind; elsewhere nothing
-// is written. Method: a clock of the test's own.
+// Goal: long operations show progress on a terminal and erase it afterwards. Nothing is written
+// elsewhere.
+// Method: a fake clock.
 #include "progress.hpp"
 
 #include <doctest/doctest.h>
@@ -36,7 +37,7 @@ TEST_CASE("a line appears after 300 ms, at most every 100 ms, and is erased at t
     CHECK(screen.err.str() == half);
     screen.err.str("");
     screen.now = 1400;
-    progress.update(uint64_t{3} << 20, "note");  // more than announced is no more than all
+    progress.update(uint64_t{3} << 20, "note");  // progress is capped at the total
     CHECK(screen.err.str() ==
           "\r\x1b[Kput [##############################] 100 % 3.0 MiB of 2.0 MiB note");
     screen.err.str("");
@@ -63,7 +64,7 @@ TEST_CASE("without a total it counts, and without work it says nothing") {
   CHECK(screen.err.str().empty());
 }
 
-TEST_CASE("not on a terminal there is nothing") {
+TEST_CASE("nothing is shown without a terminal") {
   Screen screen;
   Io io{screen.in, screen.out, screen.err, false, false};
   {

@@ -1,5 +1,5 @@
-// Goal: writes of keys carry an id under which they may be sent again, and are, until their outcome
-// is known. Method: scripted servers that drop, hang and refuse; what each has seen is compared.
+// Goal: writes of keys carry an id and are retried with it until their outcome is known.
+// Method: scripted servers that drop, hang and refuse; what each has seen is compared.
 #include "lib/request_id.hpp"
 
 #include <atomic>
@@ -50,7 +50,7 @@ std::string id_of(const SeenRequest& request) {
   return found == request.headers.end() ? "" : found->second;
 }
 
-TEST_CASE("each put and delete has an id of its own; reads and other calls have none") {
+TEST_CASE("each put and delete has its own id, and reads and other calls have none") {
   ScriptedServer server([](const SeenRequest&) { return done(); });
   Client client = connect({server.url()});
   std::set<std::string> ids;
@@ -69,7 +69,7 @@ TEST_CASE("each put and delete has an id of its own; reads and other calls have 
   for (size_t i = 100; i < 102; ++i) CHECK(id_of(server.requests()[i]).empty());
 }
 
-TEST_CASE("so has everything else that writes keys, and each piece of a range") {
+TEST_CASE("all other writes have an id, as does each chunk of a range delete") {
   ScriptedServer server([](const SeenRequest& request) {
     if (request.method == "DELETE") {
       const bool more = request.headers.at("idempotency-key").find(".1") == std::string::npos;
@@ -105,7 +105,7 @@ TEST_CASE("so has everything else that writes keys, and each piece of a range") 
   CHECK(id_of(requests[6]).substr(0, 34) == id_of(requests[7]).substr(0, 34));
   range.request_id.assign(101, 'x');
   CHECK(client.delete_range(KeyRange::all(), range).error().kind == ErrorKind::kInvalidArgument);
-  // What only reads has none.
+  // A read-only transaction has no id.
   txn.then_ops = {Operation::get("a")};
   REQUIRE(client.txn(txn, "id"));
   REQUIRE(client.batch(txn.then_ops, "id"));
@@ -114,7 +114,7 @@ TEST_CASE("so has everything else that writes keys, and each piece of a range") 
 
 constexpr const char* kBatchDone =
     R"({"results":[{"status":200,"op":"put"},{"status":200,"op":"put"}],"revision":5})";
-// The second operation found no leader, or nobody knows.
+// The second operation found no leader, or its outcome is unknown.
 std::string batch_half_done(const char* code, const char* committed) {
   return R"({"results":[{"status":200,"op":"put"},{"status":503,"op":"put","error":{"code":")" +
          std::string(code) + R"(","message":"m","retryable":true,"committed":")" + committed +
@@ -145,7 +145,7 @@ TEST_CASE("a batch is repeated until all of it is done") {
     CHECK(id_of(request) == id_of(server.requests()[0]));
 }
 
-TEST_CASE("what a batch could not do within its time is said for each operation") {
+TEST_CASE("a batch that times out reports the outcome of each operation") {
   for (const bool earlier_attempt : {false, true}) {
     std::atomic<int> calls = 0;
     ScriptedServer server([&](const SeenRequest&) {
@@ -158,7 +158,7 @@ TEST_CASE("what a batch could not do within its time is said for each operation"
     REQUIRE(batch);
     CHECK(batch->failed == 1);
     CHECK_FALSE(batch->results[0].error);
-    // An attempt whose answer did not come, or that came to something else, may have done it.
+    // An attempt whose response did not come, or that came to something else, may have done it.
     CHECK(batch->results[1].error->kind == ErrorKind::kUnknownOutcome);
   }
   // Without an id there is one attempt, and what it says counts.
@@ -177,7 +177,7 @@ TEST_CASE("what a batch could not do within its time is said for each operation"
   CHECK(batch->results[1].error->kind == ErrorKind::kNoLeader);
 }
 
-TEST_CASE("a given id is sent as it is, in quotes; what no header can carry is refused") {
+TEST_CASE("a given id is sent quoted, and one that is invalid in a header is rejected") {
   ScriptedServer server([](const SeenRequest&) { return replayed(); });
   Client client = connect({server.url()});
   const auto put = client.put("k", "v", {}, {}, "my\"id\\");
@@ -217,7 +217,7 @@ TEST_CASE("an unknown outcome is repeated elsewhere, under the same id, until it
   }
 }
 
-TEST_CASE("one server that comes back is asked again and again") {
+TEST_CASE("a single server is retried until it is back") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) { return ++calls < 4 ? dropped() : done(); });
   Client client = connect({server.url()});
@@ -225,7 +225,7 @@ TEST_CASE("one server that comes back is asked again and again") {
   CHECK(calls == 4);
 }
 
-TEST_CASE("when no attempt brings an answer the outcome stays unknown") {
+TEST_CASE("when no attempt brings a response the outcome stays unknown") {
   ScriptedServer server([](const SeenRequest&) { return dropped(); });
   Client client = connect({server.url()}, 300);
   const auto result = client.put("k", "v");
@@ -235,7 +235,7 @@ TEST_CASE("when no attempt brings an answer the outcome stays unknown") {
   CHECK(server.requests().size() > 1);
 }
 
-TEST_CASE("the cluster's judgement of one attempt is that of all; a server's refusal is not") {
+TEST_CASE("a state machine result settles all attempts, but a server's rejection does not") {
   struct Case {
     Reply second;
     ErrorKind kind;
@@ -295,7 +295,7 @@ TEST_CASE("a first attempt that is too old is sent again with a newer revision")
   CHECK(id_of(requests[3]) == id_of(requests[0]));
 }
 
-TEST_CASE("a repetition that is too old leaves the outcome unknown") {
+TEST_CASE("a retry that is too old leaves the outcome unknown") {
   std::atomic<int> calls = 0;
   ScriptedServer server(
       [&](const SeenRequest&) { return ++calls == 1 ? dropped() : too_old("50"); });
@@ -305,7 +305,7 @@ TEST_CASE("a repetition that is too old leaves the outcome unknown") {
   CHECK(lost.error().kind == ErrorKind::kUnknownOutcome);
   CHECK(lost.error().code == "request_too_old");
   CHECK(calls == 2);
-  // So it is in another call that repeats the write, whatever the client has heard of since.
+  // The same holds in another call that repeats the write, whatever the client has seen since.
   const auto again = client.put("k", "v", {}, {}, lost.error().request);
   REQUIRE_FALSE(again);
   CHECK(again.error().kind == ErrorKind::kUnknownOutcome);
@@ -316,7 +316,7 @@ TEST_CASE("a repetition that is too old leaves the outcome unknown") {
   }
 }
 
-TEST_CASE("a large value waits for its answer, a small one goes to the next server in time") {
+TEST_CASE("a large value waits for its response, a small one goes to the next server in time") {
   ScriptedServer silent([](const SeenRequest&) { return hung(); });
   ScriptedServer good([](const SeenRequest&) { return done(); });
   Client small = connect({silent.url(), good.url()}, 2000);

@@ -73,7 +73,7 @@ TEST_CASE("a put carries the lifetime of its key") {
   CHECK(requests[1].query == "ttl=250ms");
 }
 
-TEST_CASE("calls of leases") {
+TEST_CASE("lease calls") {
   ScriptedServer server([](const SeenRequest& request) {
     if (request.path != "/api/v1/leases" || request.method == "POST")
       return json_reply(200, R"({"id":7,"ttl_ms":1500,"remaining_ms":20,"deleted":3,)"
@@ -113,7 +113,7 @@ TEST_CASE("calls of leases") {
   CHECK(requests[6].query == "after=7");
 }
 
-TEST_CASE("a list of leases that stands still is a malformed answer, not an endless loop") {
+TEST_CASE("a lease list that does not advance is a malformed response") {
   ScriptedServer server(
       [](const SeenRequest&) { return json_reply(200, R"({"leases":[{"id":7}],"more":true})"); });
   const auto list = connect(server).list_leases();
@@ -151,7 +151,7 @@ std::pair<std::vector<std::string>, Result<ListResult>> stream_of(const Reply& r
 
 }  // namespace
 
-TEST_CASE("a stream delivers items as they come and is whole only with its last line") {
+TEST_CASE("a stream delivers items as they come and is complete only with its last line") {
   const std::string end = R"({"end":true,"revision":9,"count":2,"more":true})";
   auto [keys, whole] = stream_of(lines_reply(kTwoLines + end + "\n"));
   CHECK(keys == std::vector<std::string>{"a", "\xff"});
@@ -171,7 +171,7 @@ TEST_CASE("a stream delivers items as they come and is whole only with its last 
   CHECK(lost.error().kind == ErrorKind::kUnreachable);
 }
 
-TEST_CASE("a stream that ends with an error, the wrong count or no line of its own fails") {
+TEST_CASE("a stream that ends with an error, the wrong count or no final line fails") {
   struct Case {
     const char* line;
     ErrorKind kind;
@@ -308,7 +308,7 @@ TEST_CASE("a sink is told the size of the value before its bytes") {
   CHECK(told_first);
 }
 
-TEST_CASE("promoting admits a member again, with the address that it has and with a vote") {
+TEST_CASE("promoting adds the member again as a voter at its current address") {
   ScriptedServer server([](const SeenRequest& request) {
     return request.method == "GET"
                ? json_reply(200, R"({"members":[{"node_id":"n1","address":"h:1","role":"voter"},
@@ -408,7 +408,7 @@ TEST_CASE("membership calls") {
   CHECK(requests[3].body == R"({"node_id":"n2"})");
 }
 
-TEST_CASE("a 64 MiB value goes up and comes down in pieces over one connection") {
+TEST_CASE("a 64 MiB value is uploaded and downloaded in chunks over one connection") {
   std::string stored;
   ScriptedServer server([&](const SeenRequest& request) {
     if (request.method == "PUT") stored = request.body;
@@ -442,7 +442,7 @@ TEST_CASE("a 64 MiB value goes up and comes down in pieces over one connection")
   CHECK(server.connection_count() == 1);
 }
 
-TEST_CASE("arguments that no server needs to see are refused here") {
+TEST_CASE("invalid arguments are rejected without a request") {
   ScriptedServer server([](const SeenRequest&) { return json_reply(200, "{}"); });
   Client client = connect(server);
   CHECK(client.put("", "v").error().kind == ErrorKind::kInvalidArgument);

@@ -23,7 +23,7 @@ struct SeenRequest {
 struct Reply {
   enum class Action {
     kAnswer,
-    kDrop,     // read the request, then close the connection without an answer
+    kDrop,     // read the request, then close the connection without a response
     kHang,     // read the request and say nothing until the server is destroyed
     kCutBody,  // announce the whole body, send half of it, close
   };
@@ -58,7 +58,7 @@ class ScriptedServer {
   std::unique_ptr<Impl> impl_;
 };
 
-// "http://127.0.0.1:port" where nobody listens.
+// "http://127.0.0.1:port" with no listener.
 std::string dead_url();
 
 }  // namespace kvstore::test

@@ -1,6 +1,7 @@
-// Goal: a snapshot is on the disk whole and checked, or not at all; it is shown and placed as it
-// is; what is damaged changes nothing. Method: the program inside the test with a scripted server
-// that gives good, cut and damaged files; a temporary directory.
+// Goal: a snapshot is saved complete and verified or not at all, and is reported and restored
+// unchanged. A damaged one has no effect.
+// Method: the program inside the test with a scripted server that gives good, truncated and damaged
+// files; a temporary directory.
 #include <filesystem>
 #include <fstream>
 
@@ -83,7 +84,7 @@ CliResult save(const std::vector<std::string>& arguments, const Reply& reply,
 
 }  // namespace
 
-TEST_CASE("save writes exactly what came, and says what it is") {
+TEST_CASE("save writes the received bytes and describes the snapshot") {
   Dir dir;
   const std::string bytes = snapshot_bytes();
   std::vector<SeenRequest> seen;
@@ -118,7 +119,7 @@ TEST_CASE("save to standard output is the file and nothing else") {
   CHECK(save({"-", "--format", "json"}, binary(bytes)).code == 2);
 }
 
-TEST_CASE("what is cut, damaged, something else or refused leaves no file") {
+TEST_CASE("a truncated, damaged, foreign or rejected download leaves no file") {
   Dir dir;
   const std::string bytes = snapshot_bytes();
   std::string flipped = bytes;
@@ -152,7 +153,7 @@ TEST_CASE("what is cut, damaged, something else or refused leaves no file") {
   CHECK(save({dir.at("no/such/dir")}, binary(bytes)).code == 5);
 }
 
-TEST_CASE("status shows a whole file and refuses any other") {
+TEST_CASE("status describes an intact file and rejects any other") {
   Dir dir;
   const std::string bytes = snapshot_bytes();
   write_file(dir.at("f"), bytes);
@@ -219,7 +220,7 @@ TEST_CASE("restore places a good file in an empty directory, and changes nothing
   CHECK_FALSE(fs::exists(dir.at("newer-data")));
   CHECK(run_cli({"snapshot", "status", dir.at("newer")}).code == 0);
 
-  // What a killed attempt, a server that waited and a file system leave does not count.
+  // Files left by a killed attempt, a waiting server or the file system are ignored.
   fs::create_directories(dir.at("left/lost+found"));
   write_file(dir.at("left/LOCK"), "");
   write_file(dir.at("left/restore.snapshot.tmp"), "half");
@@ -240,7 +241,7 @@ TEST_CASE("restore places a good file in an empty directory, and changes nothing
   CHECK(run_cli({"snapshot", "restore", dir.at("f")}).code == 2);
 }
 
-TEST_CASE("restore says with which revision the new cluster begins") {
+TEST_CASE("restore reports the first revision of the new cluster") {
   Dir dir;
   write_file(dir.at("f"), snapshot_bytes());
   const auto restore = [&](std::vector<std::string> flags) {

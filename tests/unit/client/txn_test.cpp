@@ -1,5 +1,5 @@
-// Goal: the calls on many keys send the documents that the API expects and read its answers.
-// Method: a scripted server records the requests and gives the answers of the README.
+// Goal: the calls on many keys send the documents that the API expects and read its responses.
+// Method: a scripted server records the requests and gives the responses of the README.
 #include <atomic>
 
 #include <kvstore/client/client.hpp>
@@ -29,7 +29,7 @@ Client connect(const ScriptedServer& server, bool request_ids = true) {
   return std::move(*client);
 }
 
-TEST_CASE("a transaction as a document, and its answer as results") {
+TEST_CASE("a transaction as a document, and its response as results") {
   ScriptedServer server([](const SeenRequest&) {
     Reply reply = json_reply(
         200,
@@ -83,7 +83,7 @@ TEST_CASE("a transaction as a document, and its answer as results") {
       "else": []})"));
 }
 
-TEST_CASE("a transaction that writes is repeated under one id when its answer is lost") {
+TEST_CASE("a transaction that writes is repeated under one id when its response is lost") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     if (++calls < 3) return Reply{200, "", {}, Reply::Action::kDrop};
@@ -102,7 +102,7 @@ TEST_CASE("a transaction that writes is repeated under one id when its answer is
   const std::string id = requests[0].headers.at("idempotency-key");
   CHECK(id.size() == 34);
   for (const SeenRequest& request : requests) CHECK(request.headers.at("idempotency-key") == id);
-  // One's own id, and none where nothing is written.
+  // A caller-supplied id, and none where nothing is written.
   REQUIRE(client.txn(txn, "mine"));
   txn.then_ops = {Operation::get("a")};
   REQUIRE(client.txn(txn, "mine"));
@@ -114,7 +114,7 @@ TEST_CASE("a transaction that writes is repeated under one id when its answer is
   CHECK(all[4].headers.count("idempotency-key") == 0);
 }
 
-TEST_CASE("a transaction without an id that writes is never repeated; a read is") {
+TEST_CASE("a transaction without an id is retried only if it is read-only") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     ++calls;
@@ -128,7 +128,7 @@ TEST_CASE("a transaction without an id that writes is never repeated; a read is"
   txn.else_ops = {Operation::get("a"), Operation::get_range(KeyRange::all())};
   CHECK(client.txn(txn).error().kind == ErrorKind::kUnreachable);
   CHECK(calls > 2);
-  // What is no transaction is taken for one that writes.
+  // An invalid transaction document is treated as a write.
   calls = 0;
   CHECK(client.txn_json("nonsense").error().kind == ErrorKind::kUnknownOutcome);
   CHECK(calls == 1);
@@ -166,7 +166,7 @@ TEST_CASE("a batch has an outcome for each operation") {
       {"op": "put", "key_base64": "Yg==", "value": "MQ==", "ttl": "1500ms", "if_absent": true},
       {"op": "delete", "key_base64": "Yw==", "if_mod_revision": 3},
       {"op": "get", "key_base64": "ZA=="}]})"));
-  // An answer for another number of operations is none.
+  // A response with the wrong number of operations is malformed.
   operations.pop_back();
   CHECK(client.batch(operations).error().kind == ErrorKind::kMalformedAnswer);
 }
@@ -194,7 +194,7 @@ TEST_CASE("puts of transactions and batches may have a lifetime") {
   CHECK(json::parse(server.requests()[1].body)["operations"] == expected);
 }
 
-TEST_CASE("a range is deleted in pieces, and an error says what is gone") {
+TEST_CASE("a range is deleted in chunks, and an error reports the progress") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     ++calls;
@@ -223,7 +223,7 @@ TEST_CASE("a range is deleted in pieces, and an error says what is gone") {
   CHECK(calls == 1);
 }
 
-TEST_CASE("a range that is one key is that key alone") {
+TEST_CASE("a single-key range covers only that key") {
   ScriptedServer server(
       [](const SeenRequest&) { return json_reply(200, R"({"deleted":1,"more":false})"); });
   Client client = connect(server);
@@ -231,7 +231,7 @@ TEST_CASE("a range that is one key is that key alone") {
   CHECK(server.requests()[0].query == "start=k&end=k%00&limit=10000");
 }
 
-TEST_CASE("answers that are none of this API") {
+TEST_CASE("responses that do not match the API") {
   for (const char* body :
        {"", "[]", "{}", R"({"results":{}})", R"({"results":[7]})",
         R"({"results":[{"op":"get","item":7}]})", R"({"results":[{"op":"range","items":[{}]}]})"}) {

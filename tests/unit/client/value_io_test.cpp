@@ -56,7 +56,7 @@ TEST_CASE("put --file sends the file, again from its beginning when the request 
   CHECK(body == value);
 }
 
-TEST_CASE("put --file of a file whose size says nothing sends what it holds") {
+TEST_CASE("put --file sends the content of a file whose reported size is wrong") {
   std::string body;
   ScriptedServer server([&](const SeenRequest& request) {
     body = request.body;
@@ -84,7 +84,7 @@ TEST_CASE("put of a file that cannot be read sends nothing") {
   CHECK(server.requests().empty());
 }
 
-TEST_CASE("get --output writes the file, replacing an older one only when it is whole") {
+TEST_CASE("get --output writes the file, replacing an older one only when it is complete") {
   const Dir dir;
   const std::string value = pattern(2'000'000);
   std::atomic<bool> cut = true;
@@ -104,7 +104,7 @@ TEST_CASE("get --output writes the file, replacing an older one only when it is 
   CHECK(dir.count() == 1);
 }
 
-TEST_CASE("get --output goes on with another server after a cut, get --raw must not") {
+TEST_CASE("get --output continues with another server after a disconnect, get --raw must not") {
   const Dir dir;
   const std::string value = pattern(2'000'000);
   const auto script = [&](Reply::Action action) {
@@ -121,7 +121,7 @@ TEST_CASE("get --output goes on with another server after a cut, get --raw must 
   CHECK(raw.out.size() < value.size());
 }
 
-TEST_CASE("get --output into a place that cannot be written") {
+TEST_CASE("get --output to an unwritable path") {
   const Dir dir;
   ScriptedServer server([](const SeenRequest&) { return Reply{200, "v", {}, {}}; });
   const std::string path = dir.file("none") + "/out";

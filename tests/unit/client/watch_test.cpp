@@ -1,7 +1,6 @@
 // Goal: a watch delivers every change once and in order over as many connections and servers as it
 // takes, and ends when it cannot.
-// Method: scripted servers that end their streams wherever it hurts; the requests that each has
-// seen.
+// Method: scripted servers that end their streams at awkward points and record their requests.
 #include <thread>
 
 #include <kvstore/client/client.hpp>
@@ -53,7 +52,7 @@ struct Log {
   }
 };
 
-TEST_CASE("a watch goes on with other connections where the last one ended") {
+TEST_CASE("a watch resumes on a new connection where the last one ended") {
   std::vector<std::string> first = {
       progress(4) + put(5, "a"), put(6, "b", true) + put(6, "c", true), progress(6) + put(7, "e")};
   std::vector<std::string> second = {"", put(6, "b", true) + put(6, "c", true) + put(6, "d"),
@@ -76,7 +75,7 @@ TEST_CASE("a watch goes on with other connections where the last one ended") {
   CHECK(b.requests().back().query == "prefix=&from_revision=8");
 }
 
-TEST_CASE("an answer cut in the middle of a line loses and repeats nothing") {
+TEST_CASE("a response cut in the middle of a line loses and repeats nothing") {
   int asked = 0;
   ScriptedServer server([&](const SeenRequest&) {
     Reply reply =
@@ -96,7 +95,7 @@ TEST_CASE("an answer cut in the middle of a line loses and repeats nothing") {
   CHECK(server.requests()[1].query == "key=k%2F1&from_revision=3&prev=true");
 }
 
-TEST_CASE("a silent server is given up for another") {
+TEST_CASE("a silent server is abandoned for another") {
   ScriptedServer silent([](const SeenRequest&) {
     return Reply{200, "", {}, Reply::Action::kHang};
   });
@@ -142,7 +141,7 @@ TEST_CASE("an overloaded server is asked again, a compacted history ends the wat
   CHECK(end.error().message == "the changes below 9");
 }
 
-TEST_CASE("a watch ends when nobody serves it, when it is cancelled, and for what is no watch") {
+TEST_CASE("a watch ends without a server, on cancellation and on a malformed stream") {
   WatchOptions options;
   Log log;
   Client nobody = connect({dead_url(), dead_url()}, 200);

@@ -1,4 +1,4 @@
-// Histories by hand: operations with short times.
+// Builders for small test histories.
 #pragma once
 
 #include <utility>

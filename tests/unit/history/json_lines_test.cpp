@@ -1,5 +1,5 @@
 // Goal: a history survives being written and read again, and a recorder keeps what was answered.
-// Method: every field is given a value of its own; two threads record at once.
+// Method: every field is given its own value; two threads record at once.
 #include "support/history/json_lines.hpp"
 
 #include <sstream>
@@ -26,7 +26,7 @@ TEST_CASE("a history is read as it was written") {
   CHECK(*read == history);
 }
 
-TEST_CASE("a line that is no operation is named") {
+TEST_CASE("an invalid line is reported") {
   std::stringstream text(to_json_line(ok(1, 2, {absent("k")})) + "\n\n{\"client\": 1}\n");
   Result<History> read = read_json_lines(text);
   REQUIRE_FALSE(read.is_ok());

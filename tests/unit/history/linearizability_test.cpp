@@ -1,5 +1,5 @@
 // Goal: the checker accepts what one register could have answered and refuses everything else.
-// Method: histories by hand, one per rule, most of them once good and once bad.
+// Method: fixed histories, one per rule, most of them once good and once bad.
 #include "support/history/linearizability.hpp"
 
 #include <doctest/doctest.h>
@@ -28,7 +28,7 @@ TEST_CASE("reads see what was written before, in the order of time") {
   CHECK(bad({ok(1, 2, {put("k", "a")}), ok(3, 4, {present("k", "never written")})}));
 }
 
-TEST_CASE("what overlaps may have happened in any order, but in one for all") {
+TEST_CASE("overlapping operations may take any order, but all clients see the same one") {
   History history = {ok(1, 10, {put("k", "a")}), ok(1, 10, {put("k", "b")}),
                      ok(2, 3, {present("k", "a")}), ok(4, 5, {present("k", "b")})};
   CHECK(good(history));
@@ -66,12 +66,12 @@ TEST_CASE("an unknown delete and unknown writes of equal values") {
              ok(6, 7, {put("k", "c")}), ok(8, 9, {present("k", "a")})}));
 }
 
-TEST_CASE("what was not done has no effect") {
+TEST_CASE("an operation reported as not done has no effect") {
   CHECK(good({not_done(1, 2, {put("k", "a")}), ok(3, 4, {absent("k")})}));
   CHECK(bad({not_done(1, 2, {put("k", "a")}), ok(3, 4, {present("k", "a")})}));
 }
 
-TEST_CASE("expectations are judged at the instant of the operation") {
+TEST_CASE("expectations are evaluated at the instant of the operation") {
   CHECK(good({ok(1, 2, {put("k", "a", 5)}), ok(3, 4, {expect("k", 5), put("k", "b", 6)}),
               not_held(5, 6, {expect("k", 5), put("k", "c")}), ok(7, 8, {present("k", "b", 6)})}));
   CHECK(bad({ok(1, 2, {put("k", "a", 5)}), not_held(3, 4, {expect("k", 5), put("k", "b")})}));
@@ -80,7 +80,7 @@ TEST_CASE("expectations are judged at the instant of the operation") {
   CHECK(good({ok(1, 2, {expect("k", 0), put("k", "a", 5)}),
               not_held(3, 4, {expect("k", 0), put("k", "b")}), ok(5, 6, {remove("k")}),
               ok(7, 8, {expect("k", 0), put("k", "b", 7)})}));
-  // Both of two that expect the same version.
+  // Two operations that expect the same version cannot both succeed.
   CHECK(bad({ok(1, 2, {put("k", "a", 5)}), ok(3, 9, {expect("k", 5), put("k", "b", 6)}),
              ok(3, 9, {expect("k", 5), put("k", "c", 7)})}));
 }
@@ -89,7 +89,7 @@ TEST_CASE("versions belong to their values and grow") {
   CHECK(bad({ok(1, 2, {put("k", "a", 5)}), ok(3, 4, {present("k", "a", 6)})}));
   CHECK(bad({ok(1, 2, {put("k", "a", 5)}), ok(3, 4, {put("k", "b", 4)})}));
   CHECK(bad({ok(1, 2, {put("k", "a", 5)}), ok(3, 4, {remove("k")}), ok(5, 6, {put("k", "b", 5)})}));
-  // A version that nobody was told is learnt from the first who sees it.
+  // An unreported version is learnt from the first read of it.
   CHECK(good({ok(1, 2, {put("k", "a")}), ok(3, 4, {present("k", "a", 9)}),
               ok(5, 6, {expect("k", 9), put("k", "b")})}));
   CHECK(bad({ok(1, 2, {put("k", "a")}), ok(3, 4, {present("k", "a", 9)}),
@@ -102,7 +102,7 @@ TEST_CASE("transactions are atomic over their keys") {
   CHECK(bad({both, ok(1, 9, {put("x", "2"), put("y", "2")}),
              ok(3, 4, {present("x", "2"), present("y", "1")})}));
   CHECK(bad({both, ok(3, 4, {present("x", "1"), absent("y")})}));
-  // A cycle that no key shows by itself (write skew over two reads).
+  // A cycle that no key shows on its own (write skew over two reads).
   CHECK(bad({ok(1, 9, {put("x", "2")}), ok(1, 9, {put("y", "2")}),
              ok(2, 3, {present("x", "2"), absent("y")}),
              ok(2, 3, {absent("x"), present("y", "2")})}));
@@ -121,7 +121,7 @@ TEST_CASE("revisions are compared across keys") {
   CHECK(bad({ok(1, 2, {put("x", "1")}, 5), ok(3, 4, {absent("y")}, 4)}));
 }
 
-TEST_CASE("the offending part is small and told in words") {
+TEST_CASE("the counterexample is small and explained") {
   History history;
   for (uint64_t i = 0; i < 200; ++i) {
     std::string value = "v" + std::to_string(i);
@@ -138,7 +138,7 @@ TEST_CASE("the offending part is small and told in words") {
   CHECK(result.report.find("the longest order") != std::string::npos);
 }
 
-TEST_CASE("giving up is neither good nor bad") {
+TEST_CASE("reaching the step limit is inconclusive") {
   History history;
   for (uint64_t i = 0; i < 12; ++i) {
     history.push_back(ok(1, 100, {put("k", "v" + std::to_string(i % 3))}));

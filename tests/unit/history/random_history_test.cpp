@@ -1,7 +1,7 @@
 // Goal: no false alarm on long histories of a correct store, and no missed fault.
 // Method: a register that is really atomic is used by many overlapping clients, some of whose
-// answers are lost; the history must pass.  Then one answer is replaced by one that was true once
-// but is not any more, and the history must not pass.
+// responses are lost; the history must pass.  Then one response is replaced by one that was true
+// once but is not any more, and the history must not pass.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -90,7 +90,7 @@ class Store {
   uint64_t revision_ = 0;
 };
 
-// Without versions and revisions the search has to find the order by itself.
+// Without versions and revisions the search has to find the order on its own.
 History without_numbers(History history) {
   for (Operation& op : history) {
     op.revision = 0;

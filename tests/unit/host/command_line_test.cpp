@@ -125,7 +125,7 @@ TEST_CASE_FIXTURE(Fixture, "the HTTP API has an address and a port") {
   CHECK(fault({"--node-id", "n", "--http-address", "10.0.0.1"}).find("--http-address: ") == 0);
 }
 
-TEST_CASE_FIXTURE(Fixture, "mistakes") {
+TEST_CASE_FIXTURE(Fixture, "usage errors") {
   CHECK(fault({}).find("/node_id: this node has no name; add --node-id NAME") == 0);
   CHECK(fault({"--node-id", "n", "--grpc-port", "9"}) ==
         "--grpc-port: gRPC is not supported: the plugin api-grpc does not exist yet; use "

@@ -1,4 +1,4 @@
-// Goal: schema, C++ defaults, README table and examples of config/ say the same.
+// Goal: schema, C++ defaults, README table and examples of config/ agree.
 // Method: the files themselves are read and compared key by key.
 #include <fstream>
 #include <map>
@@ -121,7 +121,7 @@ TEST_CASE("the defaults of the schema are those of the program") {
   }
 }
 
-TEST_CASE("what --print-config shows can be read back and is the same") {
+TEST_CASE("the output of --print-config parses to the same configuration") {
   host::ConfigBuilder builder;
   REQUIRE(builder.add_file(kDir + "/mixed-engine.json"));
   std::string printed = host::to_json(builder.finish("/opt/bin").value());
@@ -130,7 +130,7 @@ TEST_CASE("what --print-config shows can be read back and is the same") {
   INFO(status.to_string());
   REQUIRE(status);
   CHECK(host::to_json(again.finish("/elsewhere/bin").value()) == printed);
-  // Every key of the schema is in it, but for the shorthand.
+  // Every key of the schema is in it, except for the shorthand.
   Json shown = Json::parse(printed);
   for (const auto& [key, unused] : schema_keys()) {
     if (key.find("[]") != key.npos || key.starts_with("storage.")) continue;

@@ -1,6 +1,6 @@
 // Goal: a configuration is merged from its sources, checked, and refused with one line that names
-// source, place, fault and remedy. Method: small documents through ConfigBuilder; messages are
-// compared as a whole.
+// source, location, problem and remedy.
+// Method: small documents through ConfigBuilder; messages are compared as a whole.
 #include "host/config.hpp"
 
 #include <string>
@@ -43,7 +43,7 @@ Config with(const std::string& path, const std::string& value) {
 
 }  // namespace
 
-TEST_CASE("a name is enough; the rest has defaults") {
+TEST_CASE("only the name is required") {
   ConfigBuilder builder;
   REQUIRE(builder.add_text("a.json", R"({"node_id": "node7"})"));
   Config c = builder.finish("/opt/bin").value();
@@ -114,14 +114,14 @@ TEST_CASE("the http port goes to the first api-http, which is added when there i
   CHECK(none.finish("/opt/bin").value().apis[0].listen == "127.0.0.1:9000");
 }
 
-TEST_CASE("what is not JSON is located") {
+TEST_CASE("JSON syntax errors report their position") {
   CHECK(fault("{\n  \"node_id\": nope\n}").find("a.json: line 2, column ") == 0);
   CHECK(fault("{\n  \"node_id\": nope\n}").find("not valid JSON") != std::string::npos);
   CHECK(fault("").find("a.json: line 1, column 1: not valid JSON") == 0);
   CHECK(fault("[]") == "a.json: /: must be a JSON object { ... }");
 }
 
-TEST_CASE("wrong keys, types and values name place and remedy") {
+TEST_CASE("invalid keys, types and values report the location and a remedy") {
   CHECK(fault(R"({"node_idd": "n"})") ==
         "a.json: /: unknown key \"node_idd\"; did you mean \"node_id\"?");
   CHECK(fault(R"({"node_id": "n", "raft": {"hartbeat_ms": 1}})") ==
@@ -185,7 +185,7 @@ TEST_CASE("addresses") {
   }
 }
 
-TEST_CASE("what keys mean together") {
+TEST_CASE("constraints between keys") {
   CHECK(fault(R"({"node_id": "n", "raft": {"heartbeat_ms": 400}})") ==
         "a.json: /raft/election_timeout_ms: 700 is less than two heartbeats of 400 ms; raise it or "
         "lower heartbeat_ms");
@@ -202,7 +202,7 @@ TEST_CASE("what keys mean together") {
       0);
 }
 
-TEST_CASE("a front end off loopback is warned about") {
+TEST_CASE("an API that listens beyond loopback causes a warning") {
   Config c = with("apis.0.listen", "0.0.0.0:8081");
   REQUIRE(c.warnings.size() == 1);
   CHECK(c.warnings[0].find("API api-http listens on 0.0.0.0:8081 without TLS") == 0);

@@ -89,7 +89,7 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
   CHECK(load_log("good"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "the file") {
+TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {
   check_message(load_log("absent"), Code::kNotFound, "absent.so", "no such file", "good, ");
   check_message(load_log(kDir + "/absent.so"), Code::kNotFound, "absent.so", "no such file",
                 "correct the path");
@@ -118,14 +118,14 @@ TEST_CASE_FIXTURE(Fixture, "the file") {
   }));
 }
 
-TEST_CASE_FIXTURE(Fixture, "the object") {
+TEST_CASE_FIXTURE(Fixture, "errors in the shared object") {
   check_message(load_log("unresolved"), Code::kInvalid, "unresolved.so",
                 "kvs_test_function_that_exists_nowhere", "install its dependencies");
   check_message(load_log("entry"), Code::kInvalid, "entry.so", "does not export kvs_plugin_entry",
                 "KVS_PLUGIN_ENTRY");
 }
 
-TEST_CASE_FIXTURE(Fixture, "the manifest") {
+TEST_CASE_FIXTURE(Fixture, "errors in the manifest") {
   check_message(load_log("null_manifest"), Code::kInvalid, "null_manifest.so", "returned NULL",
                 "rebuild");
   check_message(load_log("magic"), Code::kInvalid, "magic.so", "magic number",

@@ -1,5 +1,5 @@
-// Goal: log lines are one logfmt line each whatever they hold, at the levels asked for.
-// Nobody waits for the reader of the log, and lines that it misses are counted.
+// Goal: log lines are one logfmt line each whatever they hold, at the levels asked for. No thread
+// waits for the reader of the log, and lines that it misses are counted.
 // Method: stderr is redirected into a file or a pipe while the log writes.
 #include <cstdio>
 #include <filesystem>
@@ -73,7 +73,7 @@ TEST_CASE("a line has all its fields and stays one line") {
         "level=warn module=raft node=\"node 1\" msg=\"a \\\"quoted\\\"\\nline\\\\ with \\x01\"\n");
 }
 
-TEST_CASE("a log that is not read holds nobody up, and its missing lines are counted") {
+TEST_CASE("an unread log blocks no thread, and dropped lines are counted") {
   int ends[2];
   REQUIRE(pipe(ends) == 0);
   const int saved = dup(2);
@@ -106,7 +106,7 @@ TEST_CASE("a log that is not read holds nobody up, and its missing lines are cou
   CHECK(text.ends_with("msg=\"the last line\"\n"));
 }
 
-TEST_CASE("lines that find no space are counted and reported when there is some") {
+TEST_CASE("lines dropped for lack of space are counted and reported later") {
   const test::TempDir dir("log");
   const std::string path = dir.path() + "/node.log";
   host::LogOutput log(parse_log_levels("info").value(), "n");
@@ -122,7 +122,7 @@ TEST_CASE("lines that find no space are counted and reported when there is some"
   CHECK(text.find("lost") == text.npos);
 }
 
-TEST_CASE("a log file is private, and comes back when it is renamed") {
+TEST_CASE("a log file is private, and is recreated when it is renamed") {
   const test::TempDir dir("log");
   const std::string path = dir.path() + "/node.log";
   host::LogOutput log(parse_log_levels("info").value(), "n");
@@ -144,7 +144,7 @@ TEST_CASE("a log file is private, and comes back when it is renamed") {
   CHECK(status.message().find("/no/such/directory cannot be opened") != std::string::npos);
 }
 
-TEST_CASE("levels are asked per module") {
+TEST_CASE("levels are checked per module") {
   host::LogOutput log(parse_log_levels("info,raft=debug,noisy=off").value(), "n");
   CHECK(log.enabled(LogLevel::kDebug, "raft"));
   CHECK(!log.enabled(LogLevel::kTrace, "raft"));

@@ -1,4 +1,4 @@
-// Goal: what is counted through the ABI's table appears in the exposition, and misuse is refused.
+// Goal: metrics recorded through the ABI appear in the exposition, and misuse is refused.
 // Method: the C table is called as a plugin would; the text is searched.
 #include "host/metrics.hpp"
 
@@ -89,7 +89,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse is refused") {
   t->add(t->ctx, 0, 1);  // the handle of a series that could not be made
 }
 
-TEST_CASE_FIXTURE(Fixture, "figures of the process") {
+TEST_CASE_FIXTURE(Fixture, "process statistics") {
   CHECK(metrics.expose().find("\nprocess_resident_memory_bytes ") != std::string::npos);
   host::ProcessStats f = host::read_process_stats();
   CHECK(f.resident_bytes > 100'000);

@@ -1,5 +1,5 @@
-// Goal: options of plugins are shown with their defaults, and bounds that take descriptors fit the
-// process's limit of open files.
+// Goal: options of plugins are shown with their defaults, and limits that consume descriptors fit
+// the process's limit of open files.
 // Method: small schemas; the options afterwards are compared as a whole.
 #include "host/plugin_options.hpp"
 
@@ -31,7 +31,7 @@ struct Fixture {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(Fixture, "defaults complete what is given") {
+TEST_CASE_FIXTURE(Fixture, "defaults fill in missing options") {
   host::add_defaults(all);
   CHECK(Json::parse(log) == Json::parse(R"({"files": 1000, "cache": 8})"));
   CHECK(Json::parse(state) == Json::parse(R"({"files": 1000, "cache": 7})"));
@@ -57,14 +57,14 @@ TEST_CASE_FIXTURE(Fixture, "a low limit is divided between storage and clients")
         "2000");
 }
 
-TEST_CASE_FIXTURE(Fixture, "what one side does not need is for the other") {
+TEST_CASE_FIXTURE(Fixture, "descriptors that one side does not need go to the other") {
   api = R"({"connections": 100, "watches": 100})";
   REQUIRE(host::fit_descriptors(2'328, all));
   CHECK(value(log, "files") == 500);
   CHECK(value(api, "connections") == 100);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a limit below the least values is refused") {
+TEST_CASE_FIXTURE(Fixture, "a limit below the minimum values is refused") {
   const Status status = host::fit_descriptors(300, all).status();
   CHECK(status.code() == Code::kInvalid);
   CHECK(status.message().find("the open file limit is 300, but at least 393 are needed") == 0);

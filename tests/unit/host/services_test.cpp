@@ -1,4 +1,4 @@
-// Goal: what plugins get from the host works: log, clock, randomness, fatal, metrics.
+// Goal: the host services for plugins work: log, clock, randomness, fatal, metrics.
 // Method: the C table is called as a plugin would; lines are caught by a sink.
 #include "host/services.hpp"
 
@@ -30,7 +30,7 @@ struct SinkScope {
 
 }  // namespace
 
-TEST_CASE("log lines carry the instance's name; broken promises are errors") {
+TEST_CASE("log lines carry the instance name, and contract violations are errors") {
   CatchingSink sink;
   SinkScope scope(&sink);
   host::Services services("0.1.0", nullptr, nullptr);
@@ -45,7 +45,7 @@ TEST_CASE("log lines carry the instance's name; broken promises are errors") {
         std::vector<std::string>{"2 storage-x: hello", "4 storage-x: PLUGIN_BUG: lied"});
 }
 
-TEST_CASE("a fatal plugin is reported with its instance; unknown codes become internal") {
+TEST_CASE("a fatal plugin is reported with its instance, and unknown codes become internal") {
   std::vector<std::string> seen;
   host::Services services(
       "0.1.0", nullptr, [&](const std::string& instance, Code why, const std::string& message) {

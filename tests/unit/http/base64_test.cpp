@@ -1,4 +1,4 @@
-// Goal: base64 is exact and strict, however its input is cut.
+// Goal: base64 is exact and strict, however its input is split.
 // Method: RFC 4648's vectors, round trips over all lengths and cuts, a list of what is refused.
 #include "text/base64.hpp"
 
@@ -59,7 +59,7 @@ TEST_CASE("round trip of every length, and of more than one block") {
   CHECK(out == bytes);
 }
 
-TEST_CASE("decoding does not depend on how the input is cut") {
+TEST_CASE("decoding does not depend on how the input is split") {
   const std::string bytes = random_bytes(101);
   const std::string text = encode(bytes);
   for (size_t cut = 0; cut <= text.size(); ++cut) {
@@ -80,7 +80,7 @@ TEST_CASE("encoding in pieces of three") {
   CHECK(out == encode(bytes));
 }
 
-TEST_CASE("what is not canonical is refused") {
+TEST_CASE("non-canonical input is rejected") {
   for (const char* bad : {"Zg", "Zg=", "Z", "=", "====", "Zg===", "Zg==Zg==", "Zh==", "Zm9=",
                           "Zm 9v", "Zm9v\n", "Zm-v", "Zm_v", "Z=g=", "Zm9v=", "\xff"}) {
     std::string out;

@@ -1,4 +1,4 @@
-// Goal: a batch is few transactions, and the order of its operations on one key is kept.
+// Goal: a batch uses few transactions, and the order of its operations on one key is kept.
 // Method: small batches and the waves that they become; random batches against the rules.
 #include "handlers/batch_plan.hpp"
 
@@ -37,7 +37,7 @@ TEST_CASE("writes without conditions share a transaction") {
   CHECK(waves[0].gets == std::vector<uint32_t>{2});
 }
 
-TEST_CASE("a condition or prev has a transaction of its own") {
+TEST_CASE("a condition or prev has its own transaction") {
   std::vector<BatchOp> ops = {put("a"), put("b"), put("c"), put("d")};
   ops[1].if_absent = true;
   ops[2].op.flags = KVS_OP_PREV;

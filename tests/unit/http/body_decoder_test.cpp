@@ -1,5 +1,5 @@
 // Goal: bodies are decoded to their end and not a byte further, however they arrive.
-// Method: every text is cut at every place, with the next request behind it.
+// Method: every text is split at every offset and followed by the next request.
 #include "server/body_decoder.hpp"
 
 #include <doctest/doctest.h>
@@ -35,7 +35,7 @@ const std::string kLength = "Content-Length: 5\r\n", kChunked = "Transfer-Encodi
 
 }  // namespace
 
-TEST_CASE("a fixed length and chunks, cut everywhere") {
+TEST_CASE("fixed-length and chunked bodies, split at every offset") {
   const std::string chunks = "3\r\nabc\r\n0A;name=\"v\"\r\n0123456789\r\n0\r\nT: x\r\n\r\n";
   for (const auto& [fields, text, expected] :
        {std::tuple{kLength, std::string("hello"), "hello"}, {kChunked, chunks, "abc0123456789"}}) {
@@ -80,7 +80,7 @@ TEST_CASE("malformed chunks") {
   CHECK_THROWS_AS(decode(&decoder, trailers, 0, 100, &body), ApiError);
 }
 
-TEST_CASE("a short rest is told from a long or unknown one") {
+TEST_CASE("a short remainder is distinguished from a long or unknown one") {
   CHECK(BodyDecoder(head_of(kLength)).rest_is_short());
   CHECK_FALSE(BodyDecoder(head_of("Content-Length: 1000000\r\n")).rest_is_short());
   CHECK_FALSE(BodyDecoder(head_of(kChunked)).rest_is_short());

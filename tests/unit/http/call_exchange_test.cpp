@@ -1,6 +1,7 @@
 // Goal: an exchange is answered exactly once, runs its tasks one at a time and never on the event
-// loop, and tells its connection of everything that happens.  Method: handlers played by hand with
-// a real loop and pool; answers from the loop, the pool and other threads.
+// loop, and tells its connection of everything that happens.
+// Method: handlers driven manually with a real loop and pool; responses from the loop, the pool and
+// other threads.
 #include "server/call_exchange.hpp"
 
 #include <atomic>
@@ -52,7 +53,7 @@ Response with_body(const char* text) {
 
 }  // namespace
 
-TEST_CASE("the first answer counts, and is seen when the handler has returned") {
+TEST_CASE("the first response counts, and is seen when the handler has returned") {
   Fixture f;
   const ExchangePtr handle = f.exchange->handle();
   handle->respond(with_body("first"));
@@ -62,14 +63,14 @@ TEST_CASE("the first answer counts, and is seen when the handler has returned") 
   CHECK(f.answer().body == "first");
 }
 
-TEST_CASE("dropped without an answer: 500") {
+TEST_CASE("dropped without a response: 500") {
   Fixture f;
   f.exchange->handle();
   f.exchange->go_on();
   CHECK(f.answer().status == 500);
 }
 
-TEST_CASE("tasks run in order, one at a time, those after the answer never") {
+TEST_CASE("tasks run in order, one at a time, and never after the response") {
   Fixture f;
   std::vector<int> order;
   const auto here = std::this_thread::get_id();
@@ -89,7 +90,7 @@ TEST_CASE("tasks run in order, one at a time, those after the answer never") {
   f.exchange->go_on();
   CHECK(f.answer().body == "done");
   CHECK(order == std::vector<int>{1, 2});
-  // What was not run is gone, with everything it owned.
+  // Tasks that did not run are destroyed with everything they owned.
   CHECK(watched.expired());
 }
 

@@ -49,7 +49,7 @@ TEST_CASE("an unknown status is internal") {
   CHECK(error.code == "internal");
 }
 
-TEST_CASE("half a leader is named by what is known") {
+TEST_CASE("a partly known leader is reported with the known fields") {
   ApiError error = error_from_status(KVS_E_NOT_LEADER, "");
   CHECK(body_of(error)["error"].count("leader") == 0);
   error.leader_api_address = "a:1";

@@ -1,7 +1,6 @@
 // Goal: the API's description names every route with its method and nothing else.
-// Method: the document's paths are compared with the router's; whatever stands on one side alone is
-// named.  What the parameters do is compared with a running server in
-// tests/cluster/openapi_test.cpp.
+// Method: the document's paths are compared with the router's; any difference is reported.  What
+// the parameters do is compared with a running server in tests/cluster/surface/openapi_test.cpp.
 #include "openapi.hpp"
 
 #include <algorithm>
@@ -64,7 +63,7 @@ TEST_CASE("every route is described, and everything described is a route") {
   CHECK(documented(document).size() > 15);
 }
 
-TEST_CASE("every operation has its own id, a summary, answers and known references") {
+TEST_CASE("every operation has its own id, a summary, responses and known references") {
   const json document = json::parse(openapi_document());
   std::set<std::string> ids;
   for (const auto& [path, item] : document["paths"].items()) {

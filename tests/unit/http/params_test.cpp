@@ -1,4 +1,4 @@
-// Goal: queries and options are taken only when every part of them is understood.
+// Goal: queries and options are accepted only when every part of them is understood.
 // Method: tables of queries and option objects, and the name that the refusal must contain.
 #include "params.hpp"
 
@@ -71,7 +71,7 @@ TEST_CASE("defaults of the options, and health's reserve of connections") {
   }
 }
 
-TEST_CASE("every option of the schema is one of the parser, and the other way round") {
+TEST_CASE("the schema and the parser have the same options") {
   const nlohmann::json schema = nlohmann::json::parse(kConfigSchema);
   nlohmann::json all = nlohmann::json::object();
   for (const auto& [name, rule] : schema["properties"].items()) {

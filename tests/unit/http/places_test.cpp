@@ -1,5 +1,5 @@
-// Goal: there is never more inside than there are places.  Method: by hand, and many threads that
-// come and go.
+// Goal: the concurrency limit is never exceeded.
+// Method: acquire and release slots directly and from many threads.
 #include "places.hpp"
 
 #include <thread>
@@ -8,7 +8,7 @@
 #include <doctest/doctest.h>
 
 namespace kvstore::http::places_test {
-TEST_CASE("as many as there are, and given back by their owner") {
+TEST_CASE("slots are granted up to the limit and released by their owner") {
   Places places(2);
   REQUIRE(places.enter());
   Place first(&places);
@@ -19,14 +19,14 @@ TEST_CASE("as many as there are, and given back by their owner") {
   }
   REQUIRE(places.enter());
   Place third(&places);
-  first = std::move(third);  // which has the one of before now
+  first = std::move(third);  // `third` now holds the previous slot
   CHECK(places.used() == 2);
   first.give_back();
   first.give_back();
   CHECK(places.used() == 1);
 }
 
-TEST_CASE("several at a time") {
+TEST_CASE("several slots at a time") {
   Places bytes(100);
   REQUIRE(bytes.enter(60));
   {
@@ -40,7 +40,7 @@ TEST_CASE("several at a time") {
   CHECK(bytes.used() == 0);
 }
 
-TEST_CASE("never more than there are places, whatever many threads do") {
+TEST_CASE("concurrent threads never exceed the limit") {
   constexpr uint64_t kPlaces = 3;
   Places places(kPlaces);
   std::atomic<uint64_t> inside{0};

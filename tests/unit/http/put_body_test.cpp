@@ -1,6 +1,6 @@
 // Goal: the incremental parser of PUT bodies accepts what a JSON parser accepts, with the same
-// meaning, and nothing else, however the body is cut.
-// Method: a list of documents, valid and not, judged by both parsers; each fed whole and byte by
+// meaning, and nothing else, however the body is split.
+// Method: a list of documents, valid and not, checked by both parsers; each fed whole and byte by
 // byte; and mutations of a valid one.
 #include "text/put_body.hpp"
 
@@ -38,7 +38,7 @@ Outcome parse(std::string_view text, size_t step) {
   return outcome;
 }
 
-// What the rules say, by way of a full JSON parser.
+// The expected outcome, computed with a full JSON parser.
 Outcome expected(const std::string& text) {
   bool duplicate = false;
   std::vector<std::string> seen;
@@ -188,7 +188,7 @@ TEST_CASE("mutations of valid documents") {
   judge_mutations("{\"text\": \"plain\\u006b \xC3\xA9 \xF0\x9F\x98\x80\"}");
 }
 
-TEST_CASE("errors name the problem and the place") {
+TEST_CASE("errors name the problem and the position") {
   const auto error_of = [](std::string_view text) {
     PutBodyParser parser(64);
     std::string value;

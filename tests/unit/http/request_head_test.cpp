@@ -1,4 +1,4 @@
-// Goal: a request's head is understood in one way only.
+// Goal: a request's head is parsed unambiguously.
 // Method: heads with what they must be parsed to, and mutations that must not crash.
 #include "server/request_head.hpp"
 
@@ -96,7 +96,7 @@ TEST_CASE("refusals") {
                    "chunked\r\n\r\n") == 400);
 }
 
-TEST_CASE("mutated heads are parsed or refused, never worse") {
+TEST_CASE("mutated heads are parsed or refused without a crash") {
   std::mt19937 random(11);
   const std::string valid =
       "PUT /api/v1/kv/key?prev=true HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\n"

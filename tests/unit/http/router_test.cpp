@@ -1,4 +1,4 @@
-// Goal: every path and method finds its route, or is told what would.
+// Goal: every path and method finds its route, or gets the allowed methods.
 // Method: the real route table.
 #include "router.hpp"
 
@@ -34,13 +34,13 @@ TEST_CASE("routes of the API") {
   CHECK(name(Method::kOther, "/api/v1/kv") == "-");
 }
 
-TEST_CASE("the tail is what the pattern leaves open, untouched") {
+TEST_CASE("the tail is the unmodified rest of the path") {
   const Router router = all_routes();
   CHECK(router.match(Method::kPut, "/api/v1/kv/a%2F//../b").tail == "a%2F//../b");
   CHECK(router.match(Method::kPut, "/api/v1/kv/").tail == "");
 }
 
-TEST_CASE("a known path with another method is told which ones it has") {
+TEST_CASE("a wrong method on a known path returns the allowed methods") {
   const Router router = all_routes();
   CHECK(router.match(Method::kPost, "/api/v1/kv/k").allow == "PUT, DELETE, GET, HEAD");
   CHECK(router.match(Method::kDelete, "/health").allow == "GET, HEAD");

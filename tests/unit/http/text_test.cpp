@@ -96,7 +96,7 @@ TEST_CASE("UTF-8") {
   }
 }
 
-TEST_CASE("JSON strings say to a parser what was put in") {
+TEST_CASE("JSON strings parse back to their input") {
   std::string all;
   for (int c = 0; c < 128; ++c) all.push_back(static_cast<char>(c));
   all.append("\xE2\x82\xAC\xF0\x9F\x98\x80");
@@ -140,7 +140,7 @@ TEST_CASE("idempotency keys, in quotes and without") {
   CHECK(parse_idempotency_key(quoted) == std::string(128, ' '));
 }
 
-TEST_CASE("digests tell requests apart, ids of pieces their places") {
+TEST_CASE("digests distinguish requests, and chunk ids distinguish positions") {
   const RequestDigest one = DigestBuilder().add("a").add("bc").add(1).sum();
   CHECK(one == DigestBuilder().add("a").add("bc").add(1).sum());
   for (const RequestDigest& other :

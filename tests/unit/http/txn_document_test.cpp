@@ -1,5 +1,6 @@
-// Goal: bodies of transactions and batches are read as the README says, and every mistake is named
-// by its place. Method: tables of documents; what the parser made of them, or what it refused.
+// Goal: bodies of transactions and batches are read as the README says, and every error reports its
+// location.
+// Method: tables of documents; what the parser made of them, or what it refused.
 #include "handlers/txn_document.hpp"
 
 #include <kvstore/sdk/slice.hpp>
@@ -21,7 +22,7 @@ TxnDocument txn_of(const std::string& body) {
   return parse_txn_document(body, config());
 }
 
-// "STATUS code: message", or empty when the body is taken.
+// "STATUS code: message", or empty when the body is accepted.
 template <typename Parse>
 std::string refusal_of(Parse&& parse) {
   try {
@@ -73,7 +74,7 @@ TEST_CASE("operations of a transaction") {
   CHECK(t.else_ops[2].range.kind == KVS_RANGE_UNTIL);
   CHECK(t.else_ops[2].range.end == "\xff");
   CHECK(t.else_ops[2].flags == KVS_OP_REVERSE);
-  // One more than is delivered: whether there are more.
+  // Fetch one extra item to learn whether there are more.
   CHECK(t.else_ops[2].to_abi().limit == 51);
 }
 
@@ -130,7 +131,7 @@ TEST_CASE("compares") {
   CHECK(c.range.kind == KVS_RANGE_ALL);
 }
 
-TEST_CASE("every mistake in a transaction is named by its place") {
+TEST_CASE("every error in a transaction reports its location") {
   const std::string long_key = R"({"op": "get", "key": "123456789"})";
   const std::pair<std::string, std::string> rows[] = {
       {"", "400 invalid: the body is not valid JSON"},
@@ -241,7 +242,7 @@ TEST_CASE("every mistake in a transaction is named by its place") {
   }
 }
 
-TEST_CASE("a value above 1 MiB is 413 and names its place") {
+TEST_CASE("a value above 1 MiB is 413 and names its location") {
   const auto put = [](size_t bytes) {
     return then_of(R"({"op": "put", "key": "a", "text": ")" + std::string(bytes, 'v') + "\"}");
   };
@@ -249,7 +250,7 @@ TEST_CASE("a value above 1 MiB is 413 and names its place") {
   CHECK(txn_refusal(put((1 << 20) + 1)).find("413 too_large: then[1].text: has 1048577") == 0);
 }
 
-TEST_CASE("hostile documents take no more than they are worth") {
+TEST_CASE("hostile documents use bounded resources") {
   CHECK(txn_refusal(std::string(1'000'000, '[')).find("400") == 0);
   CHECK(txn_refusal(R"({"then":)" + std::string(100'000, '[')).find("400") == 0);
   std::string fields;
@@ -276,7 +277,7 @@ TEST_CASE("operations of a batch") {
   CHECK(!ops[3].is_conditional());
 }
 
-TEST_CASE("every mistake in a batch is named by its place") {
+TEST_CASE("every error in a batch reports its location") {
   const auto with = [](const std::string& op) { return R"({"operations": [)" + op + "]}"; };
   const std::pair<std::string, std::string> rows[] = {
       {"{}", "400 invalid: operations: at least one"},

@@ -1,6 +1,6 @@
-# Judges an OpenAPI document by the official JSON schema of OpenAPI 3.0 (Debian: libjson-validator-perl,
-# openapi-specification).  Takes the program that prints it.  To show that the validator looks at all, a
-# damaged copy must be refused.
+# Validates an OpenAPI document against the official JSON schema of OpenAPI 3.0 (Debian:
+# libjson-validator-perl, openapi-specification).  Takes the program that prints it.  To show that
+# the validator works, a damaged copy must be refused.
 use strict;
 use warnings;
 use JSON::Validator;

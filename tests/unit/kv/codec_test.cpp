@@ -1,7 +1,7 @@
-// Goal: commands, results and stored records survive their encoding, and no damaged bytes are taken
-// for something they are not.
+// Goal: commands, results and stored records survive their encoding, and damaged bytes are never
+// misread.
 // Method: round trips; every truncation and every flipped bit of samples (never a crash, and what
-// is accepted must encode to the very same bytes again); named cases for each refusal.
+// is accepted must encode to the same bytes again); named cases for each refusal.
 #include "base/codec.hpp"
 
 #include <functional>
@@ -69,8 +69,8 @@ std::vector<std::string> sample_commands() {
   return out;
 }
 
-// Every truncation, one byte more, and every flipped bit: `reencode` gives back the bytes of what
-// it accepted, or nothing.
+// Every truncation, one byte more, and every flipped bit: `reencode` returns the bytes of what it
+// accepted, or nothing.
 void mutate(const std::string& good, const std::function<std::string(Bytes)>& reencode) {
   for (size_t size = 0; size < good.size(); size++) {
     std::string again = reencode(Bytes(good).substr(0, size));
@@ -127,18 +127,18 @@ TEST_CASE("results survive their encoding") {
   }
 }
 
-TEST_CASE("damaged commands never crash and are never taken for others") {
+TEST_CASE("damaged commands never crash and are never misread") {
   for (const std::string& good : sample_commands()) mutate(good, reencode_command);
 }
 
-TEST_CASE("damaged results never crash and are never taken for others") {
+TEST_CASE("damaged results never crash and are never misread") {
   mutate(encode_result(sample_result()), [](Bytes bytes) {
     auto decoded = decode_result(bytes);
     return decoded ? encode_result(*decoded) : std::string();
   });
 }
 
-TEST_CASE("damaged records never crash and are never taken for others") {
+TEST_CASE("damaged records never crash and are never misread") {
   std::string good;
   for (const Record& in_parts : {Record{3, 9, 4, 1, 5 << 20, 77, {}},
                                  Record{3, 9, 4, private_lease_id(9, 3), 5 << 20, 77, {}, 500}}) {
@@ -236,7 +236,7 @@ TEST_CASE("malformed commands and results are CORRUPT") {
   CHECK(decode_result(result).status().code() == Code::kUnsupported);
 }
 
-TEST_CASE("a count beyond the bytes is refused before memory is taken for it") {
+TEST_CASE("a count larger than the input is rejected before allocating") {
   std::string bytes = encode_command(Txn());
   bytes.resize(10);
   Encoder e(&bytes);

@@ -21,7 +21,7 @@ struct TimedCommand {
   uint64_t time_ms;
 };
 
-// Few keys, leases, uploads and request ids, so that commands meet.
+// Few keys, leases, uploads and request ids, so that commands conflict.
 class Generator {
  public:
   struct Options {
@@ -156,7 +156,7 @@ class Generator {
     return op;
   }
 
-  // Under few ids, often what was sent before under the same one.
+  // Uses few request ids, and often repeats the earlier transaction with the same id.
   Txn transaction() {
     if (below(3) != 0) return plain_transaction();
     const uint64_t id = below(10);

@@ -1,5 +1,5 @@
-// Goal: what is known to be empty is empty, and transactions use it: a queue is not read from its
-// first deleted key on each time.
+// Goal: ranges cached as empty are empty, and transactions skip them: a queue is not read from its
+// first deleted key each time.
 // Method: random scans and puts against a set of keys; a store that notes where scans begin.
 #include "kv/apply/empty_ranges.hpp"
 
@@ -11,7 +11,7 @@
 namespace kvstore::kv::test::empty_ranges_test {
 namespace {
 
-// Forwards to a store in memory.
+// Forwards to a memory store.
 class ScanNotes final : public Store {
  public:
   std::vector<std::string> begins;
@@ -60,7 +60,7 @@ std::string key_of(uint64_t n) {
 
 }  // namespace
 
-TEST_CASE("nothing is skipped that exists, and nothing is passed over twice") {
+TEST_CASE("no existing key is skipped and no empty range is scanned twice") {
   std::mt19937_64 random(1);
   EmptyRanges known;
   std::set<std::string, std::less<>> keys;
@@ -102,7 +102,7 @@ TEST_CASE("nothing is skipped that exists, and nothing is passed over twice") {
   }
 }
 
-TEST_CASE("the first key of a queue is found behind those that were taken") {
+TEST_CASE("the first key of a queue is found after the deleted ones") {
   ScanNotes store;
   auto machine = StateMachine::open(&store, wire::kVersionMax).value();
   uint64_t index = 0;

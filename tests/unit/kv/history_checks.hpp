@@ -1,4 +1,4 @@
-// Compares what a machine's store shows of its past with the model that keeps all of it.
+// Compares the history in a machine's store with a model that keeps every revision.
 #pragma once
 
 #include <functional>
@@ -7,7 +7,7 @@
 
 namespace kvstore::kv::test {
 
-// How much was compared, so that the logs are known to reach it.
+// Coverage counters, which show that the random logs reach each case.
 struct PastOutcomes {
   uint64_t reads = 0;        // of old revisions
   uint64_t large_reads = 0;  // of old values in parts

@@ -1,5 +1,4 @@
-// Goal: what a change replaces can be read and told until it is compacted, and takes a bounded time
-// and memory.
+// Goal: old versions and changes can be read until they are compacted, in bounded time and memory.
 // Method: one case per rule, looking at the bytes in the store, at reads of old revisions and at
 // the changes; the random logs of model_test.cpp compare all of it with a model.
 #include "kv/records/history.hpp"
@@ -62,7 +61,7 @@ std::vector<std::string> awkward_keys() {
 
 }  // namespace
 
-TEST_CASE("keys of old versions sort by key and revision, and come back") {
+TEST_CASE("keys of old versions sort by key and revision, and decode again") {
   std::vector<std::pair<std::string, uint64_t>> versions;
   for (const std::string& key : awkward_keys()) {
     for (uint64_t s : {uint64_t{1}, uint64_t{255}, uint64_t{256}, UINT64_MAX})
@@ -162,7 +161,7 @@ TEST_CASE("a key changed several times in a transaction changed once") {
   CHECK(value_at(m, "b", 2) == "not_found");
 }
 
-TEST_CASE("a key that comes and goes within a transaction leaves nothing") {
+TEST_CASE("a key that is created and deleted within a transaction leaves nothing") {
   Machine m;
   CommandResult r = m.apply({put("a", "1"), del("a")});
   CHECK(r.revision == 1);
@@ -250,8 +249,7 @@ TEST_CASE("every version of a key is found with few reads") {
   CHECK(view.reads <= static_cast<int>(3 * found));
 }
 
-TEST_CASE(
-    "every version is found on the way of the search before, also of a key that comes again") {
+TEST_CASE("reusing the previous search path finds every version, even of a recreated key") {
   std::mt19937 random(7);
   for (int round = 0; round < 200; round++) {
     Machine m;
@@ -283,7 +281,7 @@ TEST_CASE(
   }
 }
 
-TEST_CASE("ranges of old revisions merge what is and what was") {
+TEST_CASE("ranges of old revisions merge current and old versions") {
   Machine m;
   m.apply({put("a", "1"), put("c", "1"), put("e", "1")});  // 1
   m.apply({put("b", "2"), del("c")});                      // 2
@@ -328,7 +326,7 @@ TEST_CASE("a key with many versions is stepped over in both directions") {
   }
 }
 
-TEST_CASE("a scan at an old revision ends after a number of keys, and goes on from there") {
+TEST_CASE("a scan at an old revision ends after a number of keys, and continues from there") {
   Machine m;
   m.apply({put("a", "1"), put("z", "1")});
   constexpr uint64_t kKeysAtATime = 1000;
@@ -386,7 +384,7 @@ TEST_CASE("a delete of a range stops at its limit") {
   CHECK(changes(m, 2) == "2-b(1),2-c(1) 3-d(1) ");
 }
 
-TEST_CASE("a transaction above the bound of changed keys is refused whole") {
+TEST_CASE("a transaction above the bound of changed keys is refused entirely") {
   Machine m;
   std::vector<Command> fill;
   for (uint64_t i = 0; i <= kTxnChangesMax; i++) fill.push_back(txn({put(std::to_string(i), "")}));
@@ -405,7 +403,7 @@ TEST_CASE("a transaction above the bound of changed keys is refused whole") {
   CHECK(m.space_size(kSpaceUser) == 1);
 }
 
-TEST_CASE("a deleted range with too many bytes is refused whole") {
+TEST_CASE("a deleted range with too many bytes is refused entirely") {
   Machine m;
   const uint64_t keys = kTxnHistoryBytesMax / kPartBytes;
   for (uint64_t i = 0; i < keys; i++)
@@ -512,7 +510,7 @@ TEST_CASE("a compaction removes a bounded number of changes at a time") {
   CHECK(m.machine->oldest_change() == 2);
   CHECK(m.space_size(kSpaceChanges) == 7);
   CHECK(value_at(m, "a", 3) == "compacted");
-  r = m.apply(Compact{1, 100});  // an older revision goes on with what is left
+  r = m.apply(Compact{1, 100});  // an older revision continues with what is left
   CHECK(r.ops[0].count == 5);
   CHECK_FALSE(r.ops[0].more);
   CHECK(m.machine->compacted_revision() == 4);
@@ -550,7 +548,7 @@ TEST_CASE("a compaction in a batch sees the entries before it") {
   CHECK(value_at(m, "a", 2) == "2");
 }
 
-TEST_CASE("a revision bump leaves nothing before it") {
+TEST_CASE("a revision bump discards all earlier history") {
   Machine m;
   m.apply({put("a", "1")});
   m.apply({put("a", "2")});

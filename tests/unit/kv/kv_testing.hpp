@@ -1,5 +1,5 @@
-// What the state machine's tests share: short builders of commands, and a machine on a store in
-// memory that is fed entries.
+// Helpers for the state machine tests: short builders of commands, and a machine on a memory store
+// that is fed entries.
 #pragma once
 
 #include <memory>

@@ -1,5 +1,5 @@
-// Goal: a lease takes its keys with it through the ordinary history, at the right generation and in
-// bounded pieces; a TTL belongs to one value of one key; what is refused changes nothing.
+// Goal: ending a lease deletes its keys through the ordinary history, at the right generation and
+// in bounded pieces; a TTL belongs to one value of one key; a rejected command changes nothing.
 // Method: one case per rule; the records in the system space are counted after each step.
 #include "kv/apply/leases.hpp"
 #include "kv/read/reader.hpp"
@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kTtlMs = 5000;
 
-// What the store has of leases and of the index of their keys.
+// Counts the stored lease records and key index entries.
 size_t lease_pairs(Machine& m) {
   return m.space_size(kSpaceSystem) - 1;  // beside the machine record
 }
@@ -35,7 +35,7 @@ std::string past_value(Machine& m, const std::string& key, uint64_t revision) {
 
 }  // namespace
 
-TEST_CASE("a lease takes its keys with it in one revision, and the past keeps them") {
+TEST_CASE("ending a lease deletes its keys in one revision and keeps their history") {
   Machine m;
   grant(m, 7);
   CHECK(m.machine->revision() == 0);
@@ -106,7 +106,7 @@ TEST_CASE("grants out of range and of ids that are taken are refused") {
   CHECK(lease_pairs(m) == 1);
 }
 
-TEST_CASE("a put needs its lease, and asks for one thing only") {
+TEST_CASE("a put needs an existing lease and cannot also have a TTL") {
   Machine m;
   CommandResult r = m.apply({put("a", "1"), put_leased("b", "2", 9)});
   CHECK(r.code == Code::kNotFound);
@@ -170,7 +170,7 @@ TEST_CASE("a TTL belongs to the value it came with") {
     CHECK(m.has("a"));
     CHECK(lease_pairs(m) == 2);
   }
-  SUBCASE("an overwrite with one begins it anew") {
+  SUBCASE("an overwrite with one restarts it") {
     m.apply({put_ttl("a", "3", kTtlMs)});
     CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).code == Code::kNotFound);
     CHECK(m.apply(LeaseEnd{{{private_lease_id(2, 0), 2}}}).ops[0].count == 1);
@@ -187,14 +187,14 @@ TEST_CASE("a TTL belongs to the value it came with") {
     CHECK(m.item("a").ttl_ms == kTtlMs);
     CHECK(m.apply(LeaseEnd{{{private_lease_id(1, 0), 1}}}).ops[0].count == 1);
   }
-  SUBCASE("it is no lease to clients") {
+  SUBCASE("clients cannot use it as a lease") {
     using T = Compare::Target;
     const Compare none = compare(T::kLease, Compare::Op::kEq, key_range("a"), 0);
     CHECK(m.apply(txn({none}, {get("a")})).succeeded);
   }
 }
 
-TEST_CASE("many keys go in pieces, and no key joins a lease that ends") {
+TEST_CASE("many keys are deleted in chunks, and no key can join an ending lease") {
   Machine m;
   grant(m, 7);
   grant(m, 8);
@@ -250,7 +250,7 @@ TEST_CASE("large values make the pieces smaller, whatever else is in the batch")
   CHECK(past_value(together, "k15", kKeys).size() == kPartBytes);
 }
 
-TEST_CASE("what changed is told in order, and everything after a reload") {
+TEST_CASE("lease changes are reported in order, and all leases after a reload") {
   Machine m;
   CHECK(m.machine->take_lease_changes().reset);
   const uint64_t generation = grant(m, 7);
@@ -268,7 +268,7 @@ TEST_CASE("what changed is told in order, and everything after a reload") {
   CHECK(changes.changes == std::vector<LeaseChange>{{7, generation, kTtlMs, false}});
 }
 
-TEST_CASE("changes that nobody takes stay bounded") {
+TEST_CASE("unconsumed changes stay bounded") {
   Machine m;
   m.machine->take_lease_changes();
   grant(m, 7);

@@ -1,4 +1,4 @@
-// The state machine once more, written for obviousness: what the random tests compare it with.
+// A simple reference model of the state machine for the random tests.
 #pragma once
 
 #include <algorithm>
@@ -35,7 +35,7 @@ struct ModelChange {
   std::optional<ModelValue> before;
   bool has_after = false;
 
-  // The version before ended with this revision: the key was deleted, or created anew.
+  // The version before ended with this revision: the key was deleted, or created again.
   bool deleted = false;
 
   uint64_t cost() const { return change_cost(key, before ? before->bytes().size() : 0); }
@@ -51,7 +51,7 @@ struct ModelUpload {
   }
 };
 
-// The answer to a request, in the order in which they came.
+// The response to a request, in the order in which they came.
 struct ModelRequest {
   RequestId request;
   uint64_t time_ms = 0;

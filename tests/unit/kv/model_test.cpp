@@ -1,7 +1,7 @@
 // Goal: whatever commands come, in whatever batches, the machine does what the data model says.
-// Method: random commands over few keys and uploads, so that they meet; a simple model that never
-// forgets gives the expected results, content, past and changes; the same log cut into other
-// batches must leave the same bytes in the store.  KVS_SEED=n runs one seed alone.
+// Method: random commands over few keys and uploads, so that they conflict; a simple model that
+// never forgets gives the expected results, content, past and changes; the same log split into
+// other batches must leave the same bytes in the store.  KVS_SEED=n runs one seed alone.
 #include "model.hpp"
 
 #include <cstdlib>
@@ -103,7 +103,7 @@ void check_content(Machine& m, const Model& model) {
         })) == model.requests.size());
 }
 
-// How often each outcome came, so that the logs are known to reach them.
+// Counts each outcome, to show that the logs reach all of them.
 struct Outcomes {
   std::map<Code, int> codes;
   int then_branches = 0;
@@ -176,7 +176,7 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
 
 }  // namespace
 
-TEST_CASE("random logs give the model's results, however they are cut into batches") {
+TEST_CASE("random logs give the model's results, however they are split into batches") {
   Outcomes outcomes;
   if (const char* seed = std::getenv("KVS_SEED")) {
     check_seed(std::strtoull(seed, nullptr, 10), &outcomes);

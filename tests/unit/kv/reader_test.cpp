@@ -115,7 +115,7 @@ TEST_CASE("pages go backward with an exclusive cursor") {
   CHECK_FALSE(page.result.more);
 }
 
-TEST_CASE("a page ends before it gets too heavy, but has at least one item") {
+TEST_CASE("a page ends at its byte limit, but has at least one item") {
   Machine m;
   fill(m);
   CHECK(scan(m, all(), 0, 0, 5).keys == "ab");
@@ -139,7 +139,7 @@ TEST_CASE("keys only and count only") {
   CHECK_FALSE(page.result.more);
 }
 
-TEST_CASE("a sink that stops leaves a cursor behind what it took") {
+TEST_CASE("a sink that stops leaves a cursor after its last item") {
   Machine m;
   fill(m);
   auto view = m.store.open_view();
@@ -243,7 +243,7 @@ TEST_CASE("a value in parts is read across them, piece by piece") {
   CHECK(s.is_ok());
 }
 
-TEST_CASE("a missing or cut part is CORRUPT") {
+TEST_CASE("a missing or truncated part is CORRUPT") {
   Machine m;
   m.apply(std::vector<Command>{upload_part(3, 0, kPartBytes), upload_part(3, 1, 5),
                                txn({put_upload("big", 3, kPartBytes + 5)})});

@@ -1,7 +1,7 @@
-// Goal: a request under an id takes effect once, its repetitions get the first answer, another
+// Goal: a request under an id takes effect once, its retries get the first response, another
 // request under the id is refused, and what is kept for this stays within its bounds.
 // Method: one case per rule; machines are opened again and their stores replaced between a request
-// and its repetition; limits are small but where the real ones are reached.
+// and its retry; limits are small except where the real ones are reached.
 #include "kv/apply/requests.hpp"
 
 #include <algorithm>
@@ -12,7 +12,7 @@
 namespace kvstore::kv::test::requests_test {
 namespace {
 
-// As the engine makes it; contents: of the uploads, one each.
+// Adds a request id as the engine does. `contents` has one element per upload.
 Txn under_id(const std::string& id, Txn txn, const std::vector<Fingerprint>& contents = {},
              const std::string& principal = "") {
   const Fingerprint fingerprint = fingerprint_of(txn, contents);
@@ -44,7 +44,7 @@ Fingerprint hash_of(const std::string& bytes) {
 
 }  // namespace
 
-TEST_CASE("a repetition has the first answer and no effect: in the batch, later, after a restart") {
+TEST_CASE("a retry replays the first response in the same batch, later and after a restart") {
   Machine m;
   m.apply({put("k", "before")});
   const Txn once = put_once("id", "k", "v");
@@ -64,7 +64,7 @@ TEST_CASE("a repetition has the first answer and no effect: in the batch, later,
   CHECK(m.machine->request_records() == 1);
 }
 
-TEST_CASE("a snapshot brings the answers with it") {
+TEST_CASE("a snapshot includes the stored responses") {
   Machine m, other;
   const Txn once = put_once("id", "k", "v");
   const CommandResult first = m.apply(once);
@@ -93,7 +93,7 @@ TEST_CASE("another request under the id is refused, and has no effect") {
   CHECK(m.apply(put_once("id", "k", "v")) == replay_of(first));
 }
 
-TEST_CASE("principals have their own ids, and neither runs into the other") {
+TEST_CASE("request ids of different principals do not collide") {
   Machine m;
   const Txn write = txn({put("k", "v")});
   auto run = [&](const std::string& principal, const std::string& id) {
@@ -106,7 +106,7 @@ TEST_CASE("principals have their own ids, and neither runs into the other") {
   CHECK(m.machine->revision() == 3);
 }
 
-TEST_CASE("a failed condition is an answer: it stays the answer when the condition would hold") {
+TEST_CASE("a failed condition is replayed even if the condition now holds") {
   Machine m;
   const Txn create =
       under_id("id", txn({compare(Compare::Target::kVersion, Compare::Op::kEq, key_range("k"), 0)},
@@ -119,7 +119,7 @@ TEST_CASE("a failed condition is an answer: it stays the answer when the conditi
   CHECK_FALSE(m.has("k"));
 }
 
-TEST_CASE("what the machine refuses is not kept: the id is free for the next attempt") {
+TEST_CASE("a rejected request is not stored, so its id can be reused") {
   Machine m;
   const Fingerprint content = hash_of("data");
   const Txn first = under_id("id", txn({put_upload("k", 5, 4)}), {content});
@@ -140,7 +140,7 @@ TEST_CASE("what the machine refuses is not kept: the id is free for the next att
   CHECK(m.machine->request_records() == 1);
 }
 
-TEST_CASE("the parts of a repeated or refused upload go") {
+TEST_CASE("the parts of a retried or rejected upload are removed") {
   Machine m;
   const Fingerprint content = hash_of("data"), other = hash_of("atad");
   m.apply(UploadPart{5, 0, "data"});
@@ -191,7 +191,7 @@ TEST_CASE("large results are kept without values, or without items, and say so")
   }
 }
 
-TEST_CASE("answers go by the time of the log, a few with each command, the newest never") {
+TEST_CASE("responses expire by log time, a few per command, except the newest") {
   Machine m({.records_max = 1000, .keep_ms = 100});
   for (int i = 0; i < 10; i++) {
     m.time_ms = 1000 + static_cast<uint64_t>(i);
@@ -219,7 +219,7 @@ TEST_CASE("answers go by the time of the log, a few with each command, the newes
   CHECK(count_prefix(m, kRequestPrefix) == 1);
 }
 
-TEST_CASE("a repetition that comes after its answer was dropped is refused, never executed") {
+TEST_CASE("a retry that comes after its response was dropped is refused, never executed") {
   Machine m({.records_max = 2, .keep_ms = 1000});
   auto since = [](uint64_t revision, Txn txn) {
     txn.request->revision = revision;
@@ -241,7 +241,7 @@ TEST_CASE("a repetition that comes after its answer was dropped is refused, neve
   CHECK(m.apply(since(0, mine)).code == Code::kOk);
 }
 
-TEST_CASE("a late repetition is refused in an empty store, too") {
+TEST_CASE("a late retry is refused in an empty store, too") {
   Machine m({.records_max = 2, .keep_ms = 1000});
   m.apply(RaiseLevel{wire::kVersionMax});
   Txn mine = under_id("mine", txn({get("k")}));
@@ -258,7 +258,7 @@ TEST_CASE("a late repetition is refused in an empty store, too") {
 TEST_CASE("a new request can always prove that it is new") {
   Machine m({.records_max = 2, .keep_ms = 1000});
   m.apply(RaiseLevel{wire::kVersionMax});
-  // Nothing is written, so every answer has the newest revision.
+  // Nothing is written, so every response has the newest revision.
   for (const char* id : {"a", "b", "c"}) m.apply(under_id(id, txn({get("k")})));
   m.apply({put("k", "v")});
   for (const char* id : {"d", "e", "f"}) m.apply(under_id(id, txn({get("k")})));
@@ -271,7 +271,7 @@ TEST_CASE("a new request can always prove that it is new") {
   CHECK(m.item("k").value == "w");
 }
 
-TEST_CASE("what was dropped is noted from feature level 4 on, on every node alike") {
+TEST_CASE("from feature level 4, every node records dropped responses identically") {
   Machine m({.records_max = 2, .keep_ms = 1000});
   for (const char* id : {"a", "b", "c"}) m.apply(put_once(id, "k", "v"));
   CHECK(count_prefix(m, kDroppedRequestsKey) == 0);
@@ -280,7 +280,7 @@ TEST_CASE("what was dropped is noted from feature level 4 on, on every node alik
   CHECK(count_prefix(m, kDroppedRequestsKey) == 1);
 }
 
-TEST_CASE("all within one batch: answers come and go as one by one") {
+TEST_CASE("responses are stored and dropped in a batch as they are one by one") {
   Machine together({.records_max = 3, .keep_ms = 50}), single({.records_max = 3, .keep_ms = 50});
   std::vector<std::string> encoded;
   std::vector<LogEntry> entries;
@@ -300,7 +300,7 @@ TEST_CASE("all within one batch: answers come and go as one by one") {
   CHECK(together.machine->request_records() <= 3);
 }
 
-TEST_CASE("at most 100,000 answers are kept") {
+TEST_CASE("at most 100,000 responses are kept") {
   constexpr uint64_t kMax = 100'000, kBatch = 1000;
   Machine m;
   auto id = [](uint64_t n) { return "id" + std::to_string(n); };
@@ -343,7 +343,7 @@ TEST_CASE("damaged records of requests stop the machine") {
   CHECK(stopped(UINT64_MAX, "x") == Code::kCorrupt);
 }
 
-TEST_CASE("fingerprints: everything that is asked counts, and nothing of the attempt") {
+TEST_CASE("a fingerprint covers the whole request and nothing specific to the attempt") {
   const std::vector<Fingerprint> none, one = {hash_of("data")}, other = {hash_of("datb")};
   const Txn base = txn({put("k", "v")});
   CHECK(fingerprint_of(base, none) == fingerprint_of(under_id("id", base), none));

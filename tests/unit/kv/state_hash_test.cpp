@@ -1,5 +1,5 @@
-// Goal: the hash is a function of the pairs and their order alone, and nothing goes unnoticed.
-// Method: small stores that differ in one place, or only in how they came to be.
+// Goal: the hash is a function of the pairs and their order alone, and any difference changes it.
+// Method: small stores that differ in one place, or only in how they were written.
 #include "kv/read/state_hash.hpp"
 
 #include <doctest/doctest.h>
@@ -50,7 +50,7 @@ TEST_CASE("equal states have equal hashes, however they were written") {
   CHECK(hash.pairs == 3);
 }
 
-TEST_CASE("any difference shows") {
+TEST_CASE("any difference changes the hash") {
   const uint64_t base = hash_of({{0, "ab", "c"}, {0, "d", ""}}).hash;
   CHECK(base != hash_of({{0, "a", "bc"}, {0, "d", ""}}).hash);  // the border of key and value
   CHECK(base != hash_of({{0, "ab", "cd"}}).hash);
@@ -59,7 +59,7 @@ TEST_CASE("any difference shows") {
   CHECK(base != hash_of({{0, "ab", "C"}, {0, "d", ""}}).hash);
 }
 
-TEST_CASE("a long hash stops when told") {
+TEST_CASE("a long hash can be cancelled") {
   MemoryStore store;
   std::vector<Pair> many;
   for (int i = 0; i < 1'000; ++i) many.push_back({0, std::to_string(i), "v"});

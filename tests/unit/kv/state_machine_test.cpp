@@ -1,7 +1,6 @@
 // Goal: the machine around the transactions: marks, configurations, time, restart, and stopping at
 // what it cannot understand or trust.
-// Method: entries of every kind into a machine over a store in memory, damaged where a case says
-// so.
+// Method: entries of every kind into a machine over a memory store, damaged where a case says so.
 #include "kv/commands/validate.hpp"
 #include "kv_testing.hpp"
 
@@ -57,7 +56,7 @@ TEST_CASE("a configuration is written with the mark of a flush that covers it, n
   CHECK(m.store.data().applied.meta == "two");
 }
 
-TEST_CASE("no entries are no write") {
+TEST_CASE("an empty batch writes nothing") {
   Machine m;
   std::vector<CommandResult> results(3);
   CHECK(m.machine->apply({}, &results).is_ok());
@@ -65,7 +64,7 @@ TEST_CASE("no entries are no write") {
   CHECK(m.store.write_marks.empty());
 }
 
-TEST_CASE("a restart goes on with revision, time and mark") {
+TEST_CASE("a restart continues with revision, time and mark") {
   Machine m;
   m.time_ms = 77;
   m.apply({put("a", "1")});
@@ -197,7 +196,7 @@ TEST_CASE("a store without its machine record, or with a damaged one, is not ope
   CHECK(open_with([](Space&) {}).is_ok());
 }
 
-TEST_CASE("the feature level rises for the commands behind it, and is stored") {
+TEST_CASE("the feature level rises for later commands, and is stored") {
   Machine m;
   CHECK(m.machine->feature_level() == wire::kVersionMin);
   const std::vector<CommandResult> results = m.apply(std::vector<Command>{

@@ -1,5 +1,5 @@
 // Goal: transactions change keys, revisions and versions exactly as the data model says.
-// Method: one case per rule, on a machine over a store in memory, looking at results and content.
+// Method: one case per rule, on a machine over a memory store, looking at results and content.
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test::txn_test {
@@ -17,7 +17,7 @@ TEST_CASE("a put creates a key with version 1 and the transaction's revision") {
   CHECK(m.machine->revision() == 1);
 }
 
-TEST_CASE("a put over a key keeps its creation and counts its version") {
+TEST_CASE("an overwrite keeps the create revision and increments the version") {
   Machine m;
   m.apply({put("a", "1")});
   m.apply({put("b", "x")});
@@ -25,14 +25,14 @@ TEST_CASE("a put over a key keeps its creation and counts its version") {
   CHECK(m.item("a") == Item{"a", "2", 1, 3, 2, 0, 1});
 }
 
-TEST_CASE("putting the same value changes all the same") {
+TEST_CASE("putting the same value counts as a change") {
   Machine m;
   m.apply({put("a", "1")});
   CHECK(m.apply({put("a", "1")}).revision == 2);
   CHECK(m.item("a").version == 2);
 }
 
-TEST_CASE("a delete and a new put start the key's life again") {
+TEST_CASE("a put after a delete creates the key again") {
   Machine m;
   m.apply({put("a", "1")});
   m.apply({put("a", "2")});
@@ -113,7 +113,7 @@ TEST_CASE("a batch of single keys is one read and one write of the store") {
   CHECK(m.item("key3").version == 2);
 }
 
-TEST_CASE("what precedes a range is written with the mark of its own entry") {
+TEST_CASE("changes before a range are written with the mark of their own entry") {
   Machine m;
   m.store.write_marks.clear();
   m.apply(std::vector<Command>{txn({put("a", "1")}), txn({put("b", "1")}), txn({get(all())}),
@@ -180,7 +180,7 @@ TEST_CASE("a reverse range interleaves stored keys with changed ones") {
   CHECK(joined == "g2d2c2b1a2");
 }
 
-TEST_CASE("the else branch runs when a compare fails, and that is no error") {
+TEST_CASE("the else branch runs when a compare fails, and that is not an error") {
   Machine m;
   m.apply({put("a", "1")});
   auto version = Compare::Target::kVersion;
@@ -268,7 +268,7 @@ TEST_CASE("the keys that a transaction looks at are the same in every batch") {
   }
 }
 
-TEST_CASE("from feature level 4 on, a key behind the limit is not looked at") {
+TEST_CASE("from feature level 4 on, a key beyond the limit is not examined") {
   Limits limits;
   limits.txn_visits_max = 3;
   Machine m(limits);
@@ -299,7 +299,7 @@ TEST_CASE("from feature level 4 on, the ranges of a transaction read a bounded n
     CHECK(r.message.find("16777216 bytes of keys and values") != std::string::npos);
   }
   CHECK(m.apply({get(prefix("k1"), kOpCountOnly)}).code == Code::kOk);
-  // A deleted range has a limit of its own.
+  // A deleted range has its own limit.
   CHECK(m.apply({del(all())}).code == Code::kOk);
   CHECK_FALSE(m.has("k0"));
 }
@@ -321,7 +321,7 @@ TEST_CASE("a rolled back transaction leaves no trace for the rest of its batch")
   CHECK(m.item("a") == Item{"a", "4", 1, 3, 3, 0, 1});
 }
 
-TEST_CASE("malformed transactions are refused by name") {
+TEST_CASE("malformed transactions are refused with a specific error") {
   Machine m;
   auto message = [&m](Txn bad) {
     CommandResult r = m.apply(std::move(bad));
@@ -357,7 +357,7 @@ TEST_CASE("malformed transactions are refused by name") {
   CHECK(m.machine->revision() == 0);
 }
 
-TEST_CASE("a key put in both branches is no repetition") {
+TEST_CASE("a key put in both branches is not a duplicate") {
   Machine m;
   auto version = Compare::Target::kVersion;
   CommandResult r = m.apply(txn({compare(version, Compare::Op::kEq, key_range("a"), 0)},
@@ -366,7 +366,7 @@ TEST_CASE("a key put in both branches is no repetition") {
   CHECK(m.item("a").value == "then");
 }
 
-TEST_CASE("the longest key and the largest inline value are taken") {
+TEST_CASE("the longest key and the largest inline value are accepted") {
   Machine m;
   std::string key(kKeyBytesMax, '\xff');
   CHECK(m.apply({put(key, std::string(kPartBytes, '\0'))}).code == Code::kOk);

@@ -1,5 +1,5 @@
-// Goal: large values go in as parts that nobody sees before their transaction, stay as long as a
-// revision that shows them, and leave nothing behind when they are given up or forgotten.
+// Goal: large values are stored as parts that are invisible until their transaction, stay as long
+// as a revision that shows them, and leave nothing behind when they are abandoned or forgotten.
 // Method: one case per rule; the store's spaces are counted after each step.
 #include "kv_testing.hpp"
 
@@ -121,7 +121,7 @@ TEST_CASE("a refused transaction removes the uploads it names") {
   CHECK_FALSE(m.has("a"));
 }
 
-TEST_CASE("parts of a large value go with the last revision that shows it") {
+TEST_CASE("parts of a large value are removed with the last revision that shows it") {
   Machine m;
   for (uint64_t id = 1; id <= 4; id++) upload(m, id);
   m.apply({put_upload("a", 1, kTwoParts), put_upload("b", 2, kTwoParts),
@@ -189,12 +189,12 @@ TEST_CASE("a late first part never reopens an upload that became a value") {
       upload_part(6, 0, 7), txn({put_upload("b", 6, 7)}), upload_part(6, 0, 7), txn({del("b")}),
       upload_part(6, 0, 7), Compact{3, 100}, upload_part(6, 0, 7)});
   CHECK(same_batch[2].code == Code::kConflict);
-  CHECK(same_batch[4].code == Code::kConflict);  // the value that is no more can still be read
+  CHECK(same_batch[4].code == Code::kConflict);  // the old value can still be read
   CHECK(same_batch[6].code == Code::kOk);
   CHECK(m.machine->open_uploads() == 1);
 }
 
-TEST_CASE("an abort removes an upload; one of an unknown upload is harmless") {
+TEST_CASE("an abort removes an upload and ignores an unknown one") {
   Machine m;
   upload(m, 5);
   CHECK(m.apply(UploadAbort{5}).code == Code::kOk);

@@ -1,7 +1,7 @@
 // Goal: a watcher gets every change of its range from its revision on, once and in order, and is
-// told where it stands when it ends.
-// Method: a hub on a machine with a store in memory, stepped by hand; what watchers got is compared
-// with what the history tells, for small cases as text and for random ones change by change.
+// told its position when it ends.
+// Method: a hub on a machine with a memory store, stepped by hand; what watchers got is compared
+// with the history, for small cases as text and for random ones change by change.
 #include <map>
 #include <random>
 #include <set>
@@ -25,7 +25,7 @@ Seen seen_of(const ChangeView& c) {
           std::string(c.now.value), c.now.mod_revision};
 }
 
-// Writes what it hears: "2+a=x,2-b|" is a batch, '*' marks more of the revision, "(3)" progress.
+// Records events as text: "2+a=x,2-b|" is a batch, '*' marks more of the revision, "(3)" progress.
 struct Listener final : WatchListener {
   std::string text;
   std::vector<Seen> all;
@@ -96,7 +96,7 @@ struct Fixture {
   void compact(uint64_t revision) { m.apply(Compact{revision, kCompactChangesMax}); }
 };
 
-TEST_CASE_FIXTURE(Fixture, "changes as they come, to whoever wants the key") {
+TEST_CASE_FIXTURE(Fixture, "live changes reach every watcher of the key") {
   start();
   m.apply({put("a", "old")});
   Listener key, prefixed, everything, other;
@@ -136,7 +136,7 @@ TEST_CASE_FIXTURE(Fixture, "a watch from the past, from the future and from now"
   CHECK(future.take() == "6+k=6,7+k=7,|");
 }
 
-TEST_CASE_FIXTURE(Fixture, "a closed watcher hears nothing any more, whatever it was doing") {
+TEST_CASE_FIXTURE(Fixture, "a closed watcher receives nothing, whatever state it was in") {
   start();
   Listener live, behind, idle;
   Watcher* a = open(all(), 1, &live);
@@ -157,7 +157,7 @@ TEST_CASE_FIXTURE(Fixture, "a closed watcher hears nothing any more, whatever it
   CHECK(hub->size() == 0);
   m.apply({put("k", "3")});
   run();
-  // Whoever comes after nobody was there is given nothing of what it did not ask for.
+  // The first watcher after an idle period gets no changes that it did not request.
   Listener late;
   open(all(), 4, &late);
   m.apply({put("k", "4")});
@@ -190,7 +190,7 @@ TEST_CASE_FIXTURE(Fixture, "credit bounds batches, and nothing is lost meanwhile
   CHECK(slow.take() == "4+k=4,|5+k=5,|");
 }
 
-TEST_CASE_FIXTURE(Fixture, "a watcher that takes nothing ends at its bound, others go on") {
+TEST_CASE_FIXTURE(Fixture, "a stalled watcher ends at its limit while others continue") {
   limits.lag_bytes_max = 1000;
   start();
   Listener slow, fast, elsewhere;
@@ -235,7 +235,7 @@ TEST_CASE_FIXTURE(Fixture, "a large revision goes to each watcher in marked piec
   CHECK(live.take() == "4+k=on,|");
 }
 
-TEST_CASE_FIXTURE(Fixture, "batches are bounded in bytes but for a single change") {
+TEST_CASE_FIXTURE(Fixture, "batches are bounded in bytes except for a single change") {
   limits.batch_bytes = 1000;
   start();
   Listener live;
@@ -248,7 +248,7 @@ TEST_CASE_FIXTURE(Fixture, "batches are bounded in bytes but for a single change
   CHECK(live.take() == "1+a=aaaaaaaa*|1+b=bbbbbbbb,|2+c=cccccccc,|3+d=d*3+e=e,|");
 }
 
-TEST_CASE_FIXTURE(Fixture, "compacted history ends whoever still needs it") {
+TEST_CASE_FIXTURE(Fixture, "compaction ends the watchers that still need the history") {
   start();
   for (const char* value : {"1", "2", "3"}) m.apply({put("k", value)});
   Listener gone, waiting, live, future;
@@ -265,7 +265,7 @@ TEST_CASE_FIXTURE(Fixture, "compacted history ends whoever still needs it") {
   hub->credit(stuck, 1);
   run();
   CHECK(waiting.take() == "end compacted 2");
-  // Gone before the hub looked: said, not skipped.
+  // History compacted before the hub read it is reported, not skipped.
   m.apply({put("k", "4")});
   m.apply({put("k", "5")});
   compact(5);
@@ -285,7 +285,7 @@ TEST_CASE_FIXTURE(Fixture, "progress tells how far everything was delivered") {
   Watcher* behind = open(key_range("k"), 1, &busy, 0, false, true);
   open(key_range("x"), 1, &unasked);
   run();
-  CHECK(quiet.take() == "(1)");  // it stands where the others stand
+  CHECK(quiet.take() == "(1)");  // at the same position as the others
   hub->report_progress();
   CHECK(quiet.take().empty());
   m.apply({put("k", "2")});
@@ -300,7 +300,7 @@ TEST_CASE_FIXTURE(Fixture, "progress tells how far everything was delivered") {
   CHECK(unasked.take().empty());
 }
 
-TEST_CASE_FIXTURE(Fixture, "a long stretch of other keys is passed over piece by piece") {
+TEST_CASE_FIXTURE(Fixture, "a long stretch of other keys is skipped piece by piece") {
   for (int i = 0; i < 40; i++) {
     std::vector<Command> batch;
     for (int j = 0; j < 250; j++) batch.push_back(txn({put("other" + std::to_string(j), "x")}));
@@ -346,7 +346,7 @@ TEST_CASE_FIXTURE(Fixture, "a step reads a bounded number of bytes of other keys
   CHECK(steps >= 3);
 }
 
-TEST_CASE_FIXTURE(Fixture, "the end of all tells each where it stands") {
+TEST_CASE_FIXTURE(Fixture, "ending all watchers reports each one's position") {
   start();
   m.apply({put("k", "1")});
   Listener live, behind;
@@ -455,7 +455,7 @@ struct RandomRun : Fixture {
     one->watcher = hub->open(one->options, &one->listener);
     watchers.push_back(std::move(one));
   }
-  // What it got is what the log has up to where it stands.
+  // Checks that the watcher received exactly the log up to its position.
   void check(const One& one) {
     REQUIRE_FALSE(one.listener.wrong);
     std::vector<Seen> expected;
@@ -467,7 +467,7 @@ struct RandomRun : Fixture {
         if (interval.contains(seen.key)) expected.push_back(seen);
       }
     }
-    // Of the last revision perhaps not all.
+    // The last revision may be incomplete.
     if (last > one.listener.upto) {
       REQUIRE(one.listener.all.size() <= expected.size());
       expected.resize(one.listener.all.size());
@@ -507,7 +507,7 @@ struct RandomRun : Fixture {
         REQUIRE(hub->step(m.machine->revision()).is_ok());
     }
   }
-  // With credit for all, everybody gets everything.
+  // With enough credit, every watcher receives everything.
   void finish() {
     for (auto& one : watchers) {
       if (!one->listener.has_ended) hub->credit(one->watcher, 1'000'000);

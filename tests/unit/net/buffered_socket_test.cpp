@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 namespace kvstore::net::buffered_socket_test {
-TEST_CASE("what was sent is released although something is always unsent") {
+TEST_CASE("sent data is released even if some data is always unsent") {
   int fds[2];
   REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) == 0);
   BufferedSocket socket{Socket(fds[0])};

@@ -25,7 +25,7 @@ const sdk::Host& host() {
   return host;
 }
 
-// Does in its turns what a case says.
+// A channel whose behaviour each case supplies.
 class Probe final : public Channel {
  public:
   using Turn = std::function<void(Probe&, uint32_t events)>;
@@ -79,7 +79,7 @@ class Counter {
 
 }  // namespace
 
-TEST_CASE("bytes come and go, and the end of a peer is told") {
+TEST_CASE("bytes flow both ways, and a peer's close is reported") {
   Pair pair;
   Counter ended;
   EventLoop loop(host(), "test");
@@ -149,7 +149,7 @@ TEST_CASE("a due time moves, earlier and later") {
   CHECK(took_ns.load() < 30'000'000'000);
 }
 
-TEST_CASE("a loop waits for its channels for as long as it is told to, then aborts them") {
+TEST_CASE("a loop waits for its channels until the timeout, then aborts them") {
   Pair leaves, stays;
   EventLoop loop(host(), "test");
   const auto make = [&](int fd) {

@@ -1,4 +1,4 @@
-// Goal: all work is done, also while some of it blocks every thread, and nothing runs after stop().
+// Goal: all work is done, even while some of it blocks every thread, and nothing runs after stop().
 // Method: work that waits for other work behind it.
 #include "net/work_pool.hpp"
 
@@ -60,7 +60,7 @@ TEST_CASE("work behind blocked threads is done by new ones") {
   }
 }
 
-TEST_CASE("stop() waits for what runs and drops the rest") {
+TEST_CASE("stop() waits for running work and drops the rest") {
   auto owned = std::make_shared<int>(0);
   const std::weak_ptr<int> watched = owned;
   WorkPool pool("test", 1);

@@ -1,7 +1,7 @@
-// Goal: the C++ face of a front end works, and its proxy passes every engine call through both
-// ways, catching each misuse by the plugin and each broken promise of the engine. Method: a front
-// end whose calls of the engine the test makes itself, before an engine that completes when told
-// to; bugs of the host run in a child process that must abort.
+// Goal: the C++ wrapper of an API plugin works, and its proxy passes every engine call through both
+// ways, catching each misuse by the plugin and each contract violation by the engine.
+// Method: an API plugin whose calls of the engine the test makes itself, against an engine that
+// completes when told to; bugs of the host run in a child process that must abort.
 #include "plugin/api.hpp"
 
 #include <string>
@@ -55,7 +55,7 @@ kvs_api_api fake_api_table() {
   return t;
 }
 
-// What completions left behind.
+// The recorded completions.
 struct Outcome {
   int count = 0;
   kvs_status status = KVS_OK;
@@ -126,7 +126,7 @@ struct Fixture {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(Fixture, "the life of a front end, with and without the proxy") {
+TEST_CASE_FIXTURE(Fixture, "the lifecycle of an API plugin, with and without the proxy") {
   for (bool checked : {false, true}) {
     fake = FakeApi();
     Api api = started(checked);
@@ -144,7 +144,8 @@ TEST_CASE_FIXTURE(Fixture, "the life of a front end, with and without the proxy"
   CHECK(host.take_bugs() == "");
 }
 
-TEST_CASE_FIXTURE(Fixture, "transactions and control complete once; refused ones never") {
+TEST_CASE_FIXTURE(Fixture,
+                  "accepted transactions and control calls complete once, rejected ones never") {
   Api api = started();
   CHECK(submit() == KVS_OK);
   CHECK(outcome.count == 0);
@@ -202,7 +203,8 @@ TEST_CASE_FIXTURE(Fixture, "readers, ready at once or later") {
   CHECK(host.take_bugs() == "");
 }
 
-TEST_CASE_FIXTURE(Fixture, "uploads reach the transaction as the engine's own; blobs") {
+TEST_CASE_FIXTURE(Fixture,
+                  "uploads reach the transaction as engine handles, and blobs pass through") {
   Api api = started();
   kvs_upload* upload = nullptr;
   REQUIRE(e->upload_open(e->ctx, &call, 5, &upload, nullptr) == KVS_OK);
@@ -318,7 +320,7 @@ TEST_CASE_FIXTURE(Fixture, "handles left open at stop are reported") {
   e->blob_close(blob);
 }
 
-TEST_CASE_FIXTURE(Fixture, "an engine that breaks its promises aborts") {
+TEST_CASE_FIXTURE(Fixture, "an engine that violates the contract aborts") {
   Api api = started();
   CHECK(aborts([&] {
     engine.complete_inside = true;

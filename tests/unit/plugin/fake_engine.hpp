@@ -1,4 +1,4 @@
-// An engine for front ends under test: keeps what it is given, completes when the test says so.
+// An engine for API plugins under test: keeps what it is given, completes when the test says so.
 #pragma once
 
 #include <string>
@@ -20,7 +20,7 @@ struct FakeEngine {
   int open_handles = 0;
   uint64_t credit = 0;
 
-  // How to behave.
+  // Behaviour settings.
   kvs_status answer = KVS_OK;
   bool complete_inside = false;  // a bug
   bool reader_ready = false;

@@ -1,4 +1,4 @@
-// A log plugin in memory that keeps the contract, until a test tells it how to break it.
+// A log plugin in memory that meets the contract, until a test tells it how to break it.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,7 @@ struct FakeEntry {
   std::string data;
 };
 
-// What the table below works on; one at a time per test.
+// The state behind the table below; one at a time per test.
 struct FakeLog {
   kvs_hard_state hard{};
   kvs_log_id base{};
@@ -23,9 +23,9 @@ struct FakeLog {
   std::string config;
   uint32_t open_flags = 0;
 
-  // How to misbehave.
+  // Injected misbehaviour.
   std::function<kvs_status(kvs_error*)> on_write;  // runs instead of the write
-  std::function<void(kvs_log_state*)> on_state;    // spoils a state
+  std::function<void(kvs_log_state*)> on_state;    // corrupts the reported state
   std::function<void(std::vector<kvs_entry>*)> on_read;
   kvs_status read_status = KVS_OK;
   kvs_status open_status = KVS_OK;

@@ -1,4 +1,4 @@
-// A state plugin in memory that keeps the contract, until a test tells it how to break it.
+// A state plugin in memory that meets the contract, until a test tells it how to break it.
 #pragma once
 
 #include <functional>
@@ -18,13 +18,13 @@ struct FakeContents {
   std::string meta;
 };
 
-// What the table below works on; one at a time per test.
+// The state behind the table below; one at a time per test.
 struct FakeState {
   FakeContents now;
   bool open = false;
   int live = 0;  // views, iterators and restores
 
-  // How to misbehave.
+  // Injected misbehaviour.
   kvs_status write_status = KVS_OK;
   int64_t sync_offset = 0;
   int64_t view_offset = 0;

@@ -1,4 +1,4 @@
-// A transport plugin without a network that keeps the contract; tests play the other side by
+// A transport plugin without a network that meets the contract; tests play the other side by
 // calling the events that it was given.
 #pragma once
 
@@ -10,7 +10,7 @@
 
 namespace kvstore::test {
 
-// What the table below works on; one at a time per test.
+// The state behind the table below; one at a time per test.
 struct FakeTransport {
   const kvs_transport_events* events = nullptr;
   bool open = false;
@@ -23,7 +23,7 @@ struct FakeTransport {
   std::string streamed;
   int streams = 0;
 
-  // How to behave.
+  // Behaviour settings.
   uint32_t accept_max = 100;
   kvs_status refusal = KVS_E_BUSY;
   bool keep_on_stop = false;     // a leak

@@ -1,6 +1,7 @@
-// Goal: the C++ face of a log passes everything through both ways, and its proxy catches each
-// broken promise of a plugin and each misuse by the host. Method: a log in memory that keeps the
-// contract, spoilt in one way per case; host bugs run in a child process that must abort.
+// Goal: the C++ wrapper of a log passes everything through both ways, and its proxy catches each
+// contract violation by a plugin and each misuse by the host.
+// Method: a log in memory that meets the contract, broken in one way per case; host bugs run in a
+// child process that must abort.
 #include "plugin/log_store.hpp"
 
 #include <cstring>
@@ -54,7 +55,7 @@ Status read_all(LogStore& store, uint64_t first, std::string* out) {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(Fixture, "everything passes through, with and without the proxy") {
+TEST_CASE_FIXTURE(Fixture, "log calls pass through, with and without the proxy") {
   for (bool checked : {false, true}) {
     CAPTURE(checked);
     log = FakeLog();
@@ -128,7 +129,7 @@ TEST_CASE_FIXTURE(Fixture, "a sink that fails ends the read with its own status"
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "broken promises become kInternal and are reported") {
+TEST_CASE_FIXTURE(Fixture, "contract violations become kInternal and are reported") {
   LogStore store = open().value();
   REQUIRE(append(store, {entry(1, 1, "aaaa"), entry(2, 2, "bbbb"), entry(2, 3, "cccc")}));
   auto caught = [&](const Status& status, const char* what) {
@@ -202,7 +203,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises become kInternal and are reported") 
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "misuse by the host aborts") {
+TEST_CASE_FIXTURE(Fixture, "misuse of a log by the host aborts") {
   LogStore store = open().value();
   REQUIRE(append(store, {entry(1, 1, "a"), entry(2, 2, "b")}));
   REQUIRE(store.write(KVS_LOG_SET_HARD_STATE, {5, 1, 0}, 0, {}));
@@ -214,7 +215,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the host aborts") {
   CHECK(aborts([&] { (void)store.write(KVS_LOG_SET_HARD_STATE, {5, 2, 0}, 0, {}); }));
   CHECK(aborts([&] { (void)store.write(1u << 20, {}, 0, {}); }));
   CHECK(aborts([&] { (void)store.compact({2, 3}); }));
-  // The same child without misuse ends well.
+  // The same child without misuse exits normally.
   CHECK(!aborts([&] { (void)append(store, {entry(2, 3, "fine")}); }));
 }
 

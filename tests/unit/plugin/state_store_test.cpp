@@ -1,6 +1,7 @@
-// Goal: the C++ face of a state passes everything through both ways, and its proxy catches each
-// broken promise of a plugin and each misuse by the host. Method: a state in memory that keeps the
-// contract, spoilt in one way per case; host bugs run in a child process that must abort.
+// Goal: the C++ wrapper of a state passes everything through both ways, and its proxy catches each
+// contract violation by a plugin and each misuse by the host.
+// Method: a state in memory that meets the contract, broken in one way per case; host bugs run in a
+// child process that must abort.
 #include "plugin/state_store.hpp"
 
 #include <vector>
@@ -68,7 +69,7 @@ std::string walk(Iterator& it, size_t cap, uint64_t bytes_max) {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(Fixture, "everything passes through, with and without the proxy") {
+TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy") {
   for (bool checked : {false, true}) {
     CAPTURE(checked);
     state = FakeState();
@@ -148,7 +149,7 @@ TEST_CASE_FIXTURE(Fixture, "a sink that fails ends the call with its own status"
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "broken promises of the store become kInternal and are reported") {
+TEST_CASE_FIXTURE(Fixture, "contract violations by the store become kInternal and are reported") {
   StateStore store = open().value();
   fill(store);
 
@@ -193,7 +194,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of the store become kInternal and ar
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "broken promises of an iterator become kInternal and are reported") {
+TEST_CASE_FIXTURE(Fixture, "contract violations by an iterator become kInternal and are reported") {
   StateStore store = open().value();
   fill(store);
   View view = store.view().value();
@@ -236,7 +237,7 @@ TEST_CASE_FIXTURE(Fixture, "broken promises of an iterator become kInternal and 
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "misuse by the host aborts") {
+TEST_CASE_FIXTURE(Fixture, "misuse of a state by the host aborts") {
   StateStore store = open().value();
   fill(store);
   std::vector<kvs_kv_op> bad_space{put("k", "v", 16)};

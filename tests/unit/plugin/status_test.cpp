@@ -1,4 +1,5 @@
-// Goal: statuses and errors survive the way between ABI and core.  Method: direct calls.
+// Goal: statuses and errors survive conversion between ABI and core.
+// Method: direct calls.
 #include "plugin/status.hpp"
 
 #include <cstring>
@@ -9,7 +10,7 @@
 #include "plugin/slice.hpp"
 
 namespace kvstore::status_test {
-TEST_CASE("a number that is no status is an internal error and is named") {
+TEST_CASE("an invalid status number becomes an internal error that names it") {
   CHECK(plugin::to_code(KVS_E_BUSY) == Code::kBusy);
   CHECK(plugin::to_code(7) == Code::kInternal);
   Status status = plugin::CallError().status(7, "log.write");
@@ -17,7 +18,7 @@ TEST_CASE("a number that is no status is an internal error and is named") {
   CHECK(status.message() == "log.write (status 7 is not in the ABI)");
 }
 
-TEST_CASE("a message that does not fit is cut between characters") {
+TEST_CASE("a long message is truncated at a character boundary") {
   kvs_error err{};
   err.struct_size = sizeof err;
   std::string text(238, 'a');

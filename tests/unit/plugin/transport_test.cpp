@@ -1,6 +1,7 @@
-// Goal: the C++ face of a transport passes everything through both ways without losing or leaking a
-// buffer, and its proxy catches each broken promise of a plugin and each misuse by the host.
-// Method: a transport without a network, spoilt in one way per case; events are called as a plugin
+// Goal: the C++ wrapper of a transport passes everything through both ways without losing or
+// leaking a buffer, and its proxy catches each contract violation by a plugin and each misuse by
+// the host.
+// Method: a transport without a network, broken in one way per case; events are called as a plugin
 // would; host bugs run in a child process that must abort.
 #include "plugin/transport.hpp"
 
@@ -114,7 +115,7 @@ kvs_stream_info info(uint64_t total = 0) {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(Fixture, "everything passes through, with and without the proxy") {
+TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the proxy") {
   for (bool checked : {false, true}) {
     CAPTURE(checked);
     fake = FakeTransport();
@@ -188,7 +189,8 @@ TEST_CASE_FIXTURE(Fixture, "refused messages stay with the caller") {
   CHECK(host.take_bugs() == "");
 }
 
-TEST_CASE_FIXTURE(Fixture, "events reach the host; payloads are released with their last copy") {
+TEST_CASE_FIXTURE(Fixture,
+                  "events reach the host, and payloads are released with their last copy") {
   for (bool checked : {false, true}) {
     released = 0;
     events = Events();
@@ -231,7 +233,7 @@ TEST_CASE_FIXTURE(Fixture, "events reach the host; payloads are released with th
   CHECK(host.take_bugs() == "");
 }
 
-TEST_CASE_FIXTURE(Fixture, "broken promises of send and stop are reported") {
+TEST_CASE_FIXTURE(Fixture, "contract violations by send and stop are reported") {
   Transport t = started();
   std::vector<TxMessage> messages = two_messages();
   uint32_t accepted = 0;
@@ -317,7 +319,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     peer_event(KVS_PEER_CONNECTED, 5);
     CHECK(reported("does not have a higher number"));
   }
-  SUBCASE("hello") {
+  SUBCASE("handshake") {
     REQUIRE(t.start());
     kvs_hello hello{};
     hello.dialed = 3;
@@ -345,7 +347,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
   CHECK(events.received.empty());
 }
 
-TEST_CASE_FIXTURE(Fixture, "misuse by the host aborts") {
+TEST_CASE_FIXTURE(Fixture, "misuse of a transport by the host aborts") {
   Transport t = started();
   uint32_t accepted = 0;
   std::vector<TxMessage> large{

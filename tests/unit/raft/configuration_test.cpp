@@ -1,5 +1,6 @@
 // Goal: configurations survive their encoding, malformed ones are refused, and only single changes
-// of voters pass.  Method: cases by hand, every truncation and every flipped byte of an encoding.
+// of voters pass.
+// Method: fixed cases, every truncation and every flipped byte of an encoding.
 #include <doctest/doctest.h>
 
 #include "node_fixture.hpp"
@@ -42,7 +43,7 @@ TEST_CASE("configuration: quorums") {
   CHECK(sample().voter_count() == 3);  // learners do not count
 }
 
-TEST_CASE("configuration: a single change is one voter more, less or other in standing") {
+TEST_CASE("configuration: a single change adds, removes, promotes or demotes one voter") {
   const Configuration three = voters({1, 2, 3});
   Configuration learner = three;
   learner.set({.id = {4}});
@@ -62,7 +63,7 @@ TEST_CASE("configuration: a single change is one voter more, less or other in st
   CHECK_FALSE(Configuration::is_single_change(three, voters({1, 2, 3, 4, 5})));
 }
 
-TEST_CASE("configuration: decode gives back what encode wrote") {
+TEST_CASE("configuration: decode returns what encode wrote") {
   for (const Configuration& configuration : {sample(), voters({1}), Configuration{}}) {
     auto decoded = Configuration::decode(configuration.encode());
     REQUIRE(decoded.is_ok());

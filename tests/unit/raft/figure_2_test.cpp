@@ -1,5 +1,5 @@
 // Goal: every rule of Figure 2 of the Raft paper (condensed summary of the algorithm) holds.
-// Method: one case per rule, named after it; a single node is fed messages by hand.
+// Method: one case per rule, named after it; a single node is fed messages directly.
 #include <doctest/doctest.h>
 
 #include "node_fixture.hpp"
@@ -22,7 +22,7 @@ TEST_CASE("Figure 2, persistent state: term and vote survive a restart, and so d
 }
 
 // Found after a kill -9, a vote and entries may be in the page cache alone.
-TEST_CASE("Figure 2, persistent state: what a start finds is written before the node answers") {
+TEST_CASE("Figure 2, persistent state: recovered state is written before the node answers") {
   TestDisk disk;
   disk.write({.sequence = 1,
               .hard_state = HardState{{2}, {3}, {}},
@@ -76,7 +76,7 @@ TEST_CASE("Figure 2, AppendEntries receiver 2: reply false without a matching pr
   SUBCASE("the log is too short") {
     node.receive(NodeFixture::append(2, 2, {{2}, {3}}, {make_entry(2, 4)}));
   }
-  SUBCASE("the term at the place differs") {
+  SUBCASE("the term at the index differs") {
     node.receive(NodeFixture::append(2, 3, {{3}, {2}}, {make_entry(3, 3)}));
     node.persist();
   }
@@ -85,7 +85,8 @@ TEST_CASE("Figure 2, AppendEntries receiver 2: reply false without a matching pr
   CHECK(node.log_terms() == Terms{1, 2});
 }
 
-TEST_CASE("Figure 2, AppendEntries receiver 3: a conflicting entry goes, with all that follow") {
+TEST_CASE(
+    "Figure 2, AppendEntries receiver 3: a conflicting entry is deleted with all that follow") {
   NodeFixture node(voters({1, 2, 3}), {{2}, {}, {}}, entries_of({1, 1, 2, 2, 2}));
   SUBCASE("a conflict truncates") {
     node.receive(NodeFixture::append(2, 3, {{1}, {2}}, {make_entry(3, 3)}));
@@ -101,8 +102,7 @@ TEST_CASE("Figure 2, AppendEntries receiver 3: a conflicting entry goes, with al
   }
 }
 
-TEST_CASE(
-    "Figure 2, AppendEntries receiver 4: new entries are appended, known ones are not twice") {
+TEST_CASE("Figure 2, AppendEntries receiver 4: new entries are appended, known ones are skipped") {
   NodeFixture node(voters({1, 2, 3}), {{1}, {}, {}}, entries_of({1, 1}));
   node.receive(NodeFixture::append(2, 1, {{1}, {1}}, {make_entry(1, 2), make_entry(1, 3)}));
   CHECK(node.log_terms() == Terms{1, 1, 1});
@@ -127,7 +127,7 @@ TEST_CASE("Figure 2, AppendEntries: the reply waits until the entries are durabl
   CHECK_FALSE(node.sent(Type::kAppendReply));
   node.persist();
   REQUIRE(node.sent(Type::kAppendReply));
-  CHECK(node.sent(Type::kAppendReply)->match == Index{3});  // one answer for both
+  CHECK(node.sent(Type::kAppendReply)->match == Index{3});  // one response for both
   CHECK(node.out.messages.size() == 1);
 }
 
@@ -185,7 +185,7 @@ TEST_CASE("Figure 2, all servers: entries up to the commit index are applied in 
   CHECK(node.out.committed.empty());
 }
 
-TEST_CASE("Figure 2, all servers: a higher term makes a follower of anybody") {
+TEST_CASE("Figure 2, all servers: a higher term makes any node a follower") {
   for (Type type : {Type::kAppend, Type::kHeartbeat, Type::kAppendReply, Type::kHeartbeatReply,
                     Type::kVoteReply, Type::kPreVoteReply, Type::kTimeoutNow}) {
     NodeFixture node(voters({1, 2, 3}));
@@ -194,14 +194,14 @@ TEST_CASE("Figure 2, all servers: a higher term makes a follower of anybody") {
     Message message = NodeFixture::message(type, 2, 9);
     message.reject = true;
     node.receive(message);
-    // The order to campaign at once is carried out in the term after.
+    // TimeoutNow starts an election in the following term.
     const bool campaigns = type == Type::kTimeoutNow;
     CHECK(node.node().term() == Term{campaigns ? 10u : 9u});
     CHECK(node.node().role() == (campaigns ? Role::kCandidate : Role::kFollower));
   }
 }
 
-TEST_CASE("Figure 2, followers: an election starts when nobody is heard for the timeout") {
+TEST_CASE("Figure 2, followers: an election starts after a timeout without contact") {
   NodeFixture node(voters({1, 2, 3}));
   node.tick(9);
   CHECK(node.node().role() == Role::kFollower);
@@ -211,7 +211,7 @@ TEST_CASE("Figure 2, followers: an election starts when nobody is heard for the 
   CHECK(node.sent(Type::kPreVote, 3));
 }
 
-TEST_CASE("Figure 2, followers: appends, heartbeats and granted votes put the election off") {
+TEST_CASE("Figure 2, followers: appends, heartbeats and granted votes postpone the election") {
   NodeFixture node(voters({1, 2, 3}));
   for (int i = 0; i < 10; ++i) {
     node.tick(9);
@@ -283,7 +283,7 @@ TEST_CASE("Figure 2, leaders: appends at once upon election, then heartbeats") {
   CHECK(node.sent(Type::kHeartbeat, 3));
 }
 
-TEST_CASE("Figure 2, leaders: a command is appended and answered with its place") {
+TEST_CASE("Figure 2, leaders: a command is appended and answered with its position") {
   NodeFixture node(voters({1, 2, 3}));
   node.lead();
   const ProposeResult result = node.propose("hello");

@@ -1,5 +1,5 @@
 // Goal: a member that lost what it acknowledged is noticed, also after a change of leader.
-// Method: single nodes fed by hand.
+// Method: feed messages directly to single nodes.
 #include <doctest/doctest.h>
 
 #include "node_fixture.hpp"
@@ -8,7 +8,7 @@ namespace kvstore::raft::testing::holdings_test {
 
 using Type = MessageType;
 
-TEST_CASE("a peer that lost what it acknowledged counts no more (H6)") {
+TEST_CASE("a peer that lost what it acknowledged is no longer counted") {
   NodeFixture node(voters({1, 2, 3}));
   node.lead();
   node.acknowledge(2, 1);
@@ -21,7 +21,7 @@ TEST_CASE("a peer that lost what it acknowledged counts no more (H6)") {
   Message rejection = NodeFixture::message(Type::kAppendReply, 2, node.node().term().value);
   rejection.reject = true;
   rejection.rejected = {1};
-  // An answer from before the acknowledgement is only late.
+  // A response from before the acknowledgement is only late.
   rejection.read_round = 0;
   node.receive(rejection);
   CHECK_FALSE(node.node().peers()[0].reverted);
@@ -43,7 +43,7 @@ TEST_CASE("a peer that lost what it acknowledged counts no more (H6)") {
   CHECK(node.node().commit_index() < proposed.id.index);
   node.acknowledge(3, proposed.id.index.value, 1'000);
   CHECK(node.node().commit_index() == proposed.id.index);
-  // Nor does it keep the leader in office.
+  // Nor does it count towards check-quorum.
   for (int i = 0; i < 20; ++i) {
     node.tick();
     node.receive(NodeFixture::message(Type::kHeartbeatReply, 2, node.node().term().value));
@@ -51,7 +51,7 @@ TEST_CASE("a peer that lost what it acknowledged counts no more (H6)") {
   CHECK(node.node().role() == Role::kFollower);
 }
 
-TEST_CASE("who leads again knows what a peer acknowledged in an earlier term") {
+TEST_CASE("a re-elected leader knows what a peer acknowledged in an earlier term") {
   NodeFixture node(voters({1, 2, 3}));
   node.lead();
   const Index committed = node.propose().id.index;
@@ -69,7 +69,7 @@ TEST_CASE("who leads again knows what a peer acknowledged in an earlier term") {
   rejection.from = {3};  // this one never had it
   node.receive(rejection);
   CHECK_FALSE(node.node().peers()[1].reverted);
-  // An answer to an append of the earlier term, given by a node that had reached this one.
+  // A response to an append of the earlier term, given by a node that had reached this one.
   Message late = NodeFixture::message(Type::kAppendReply, 2, node.node().term().value);
   late.reject = true;
   node.receive(late);
@@ -133,7 +133,7 @@ TEST_CASE("an old copy of a leader's disk does not win the leader's term once mo
   }
 }
 
-TEST_CASE("what the others acknowledged is known after a restart") {
+TEST_CASE("the acknowledgements of other members survive a restart") {
   Restored restored;
   restored.configuration = voters({1, 2, 3});
   restored.holdings = {{{3}, {5}}};

@@ -1,6 +1,6 @@
 // Goal: a leader has a lease only while a quorum's promises rule out another leader, and followers
 // keep what they promised.
-// Method: single nodes are fed messages by hand, one case for each way in which a lease ends or a
+// Method: single nodes are fed messages directly, one case for each way in which a lease ends or a
 // promise could be broken.
 #include <doctest/doctest.h>
 
@@ -74,7 +74,7 @@ TEST_CASE("no lease before the term's first commit") {
   CHECK(node.node().lease().round == 0);
 }
 
-TEST_CASE("no lease while leadership is handed over, and none in that term once a node was told") {
+TEST_CASE("no lease during a leadership transfer, nor in that term after TimeoutNow") {
   Leading node;
   answer(node, 2, 500);
   node.propose();
@@ -101,7 +101,7 @@ TEST_CASE("no lease while a change of members is not committed, nor for one that
   CHECK(node.node().lease().round == 0);
 }
 
-TEST_CASE("a single voter needs nobody's promise") {
+TEST_CASE("a single voter needs no promise") {
   NodeFixture node(voters({1}));
   node.step(Campaign{});
   node.persist();
@@ -112,7 +112,7 @@ TEST_CASE("a single voter needs nobody's promise") {
   CHECK(node.node().lease().promise_ms == UINT64_MAX);
 }
 
-TEST_CASE("a follower says with every answer what it promises") {
+TEST_CASE("a follower says with every response what it promises") {
   NodeFixture node(voters({1, 2, 3}), {}, {}, promising());
   node.receive(heartbeat(2, 1));
   node.persist();
@@ -120,7 +120,7 @@ TEST_CASE("a follower says with every answer what it promises") {
   CHECK(node.sent(Type::kHeartbeatReply, 2)->promise_ms == 500);
 }
 
-TEST_CASE("a promise outlives a higher term that a late answer shows") {
+TEST_CASE("a promise outlives a higher term that a late response shows") {
   for (bool promises : {true, false}) {
     NodeFixture node(voters({1, 2, 3}), {}, {}, promises ? promising() : test_options());
     node.tick(10);  // those of the start
@@ -147,7 +147,7 @@ TEST_CASE("a promise outlives a higher term that a late answer shows") {
   }
 }
 
-TEST_CASE("after a start nobody is voted for until an earlier promise must have ended") {
+TEST_CASE("a restarted node does not vote until any earlier promise has expired") {
   NodeFixture node(voters({1, 2, 3}), {}, {}, promising());
   node.receive(heartbeat(2, 1));
   node.persist();
@@ -163,7 +163,7 @@ TEST_CASE("after a start nobody is voted for until an earlier promise must have 
   CHECK_FALSE(node.sent(Type::kVoteReply, 3)->reject);
 }
 
-TEST_CASE("heartbeats bring back the token of an answer from before a confirmed round") {
+TEST_CASE("heartbeats bring back the token of a response from before a confirmed round") {
   Leading node;
   answer(node, 2, 0, 77);
   node.tick(2);  // a round begins: node 2 is known to have said 77

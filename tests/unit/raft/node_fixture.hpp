@@ -57,7 +57,7 @@ class NodeFixture {
     node_.reset();
     disk_.crash();
     node_.emplace(options_, disk_.restore(applied_, configuration_, options_.entry_cache_bytes));
-    // What was found becomes durable before a test begins.
+    // Make the recovered state durable before the test begins.
     step(DiskSpace{});
     persist();
     out = Output();
@@ -93,7 +93,7 @@ class NodeFixture {
     if (const uint64_t sequence = disk_.persist()) step(LogPersisted{sequence});
   }
 
-  // Elected by everybody, with the no-op durable and acknowledged by everybody.
+  // Elects the node unanimously. Its no-op is durable and acknowledged by all peers.
   void lead() {
     elect();
     persist();
@@ -151,7 +151,7 @@ class NodeFixture {
     return result;
   }
 
-  // The first message of the type in `out`; to anybody when `to` is 0.
+  // The first message of the type in `out`; to any node when `to` is 0.
   const Message* sent(MessageType type, uint64_t to = 0) const {
     for (const Message& candidate : out.messages)
       if (candidate.type == type && (to == 0 || candidate.to.value == to)) return &candidate;

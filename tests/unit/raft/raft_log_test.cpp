@@ -1,5 +1,5 @@
 // Goal: RaftLog keeps terms, entries and its memory bound right under every kind of change.
-// Method: small cases by hand, then random operations against a plain vector.
+// Method: small fixed cases, then random operations against a plain vector.
 #include "raft/raft_log.hpp"
 
 #include <doctest/doctest.h>
@@ -44,11 +44,11 @@ TEST_CASE("raft log: the last entry at or below a term skips whole runs") {
   CHECK(log.last_at_or_below({13}, {5}) == LogId{{4}, {13}});
   CHECK(log.last_at_or_below({15}, {3}) == LogId{{2}, {12}});
   CHECK(log.last_at_or_below({15}, {1}) == LogId{{1}, {10}});
-  CHECK(log.last_at_or_below({15}, {0}) == LogId{{1}, {10}});  // the base is the end of the way
+  CHECK(log.last_at_or_below({15}, {0}) == LogId{{1}, {10}});  // the search stops at the base
   CHECK(log.last_at_or_below({3}, {9}) == LogId{{1}, {10}});
 }
 
-TEST_CASE("raft log: truncation gives back the state before the entries") {
+TEST_CASE("raft log: truncation restores the state before the entries") {
   RaftLog log = log_of({1, 1, 2, 2, 3});
   log.truncate_from({4});
   CHECK(log.last() == LogId{{2}, {3}});
@@ -93,7 +93,7 @@ TEST_CASE("raft log: cached entries by bytes, at least one") {
   CHECK(log.cached({5}, {9}, 100 * one).empty());
 }
 
-TEST_CASE("raft log: little stays in memory of what nobody waits for") {
+TEST_CASE("raft log: few entries stay cached when none is needed") {
   RaftLog log({}, 64 << 20);
   const std::string mebibyte(1 << 20, 'x');
   for (uint64_t i = 1; i <= 10; ++i) log.append(make_entry(1, i, mebibyte));

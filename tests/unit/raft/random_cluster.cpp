@@ -356,7 +356,7 @@ void RandomCluster::propose() {
   step(node, std::move(batch));
 }
 
-// A process is stopped and goes on later without knowing it: what it believed may have become
+// A process is stopped and continues later without knowing it: what it believed may have become
 // wrong.
 void RandomCluster::pause(SimNode& node) {
   node.paused_until = now_ + below(800);

@@ -31,7 +31,7 @@ struct AppliedState {
 struct SimNode {
   Options options;
   std::optional<RaftNode> raft;  // empty while it is down
-  uint64_t life = 0;             // counts starts; what was scheduled in an earlier life is void
+  uint64_t life = 0;             // counts starts; a restart cancels scheduled actions
   TestDisk disk;
   uint64_t disk_stalled_until = 0;
   bool persist_scheduled = false;
@@ -41,7 +41,7 @@ struct SimNode {
   std::deque<Entry> to_apply;
   bool apply_scheduled = false;
   bool installing = false;
-  uint64_t paused_until = 0;  // the process is stopped: nothing moves in it, its disk neither
+  uint64_t paused_until = 0;  // the process and its disk are paused
 };
 
 class RandomCluster {
@@ -110,7 +110,7 @@ class RandomCluster {
   uint64_t order_ = 0;
   std::map<NodeId, SimNode> nodes_;
   std::set<std::pair<NodeId, NodeId>> cut_;
-  std::set<std::pair<NodeId, NodeId>> streams_;  // snapshots under way
+  std::set<std::pair<NodeId, NodeId>> streams_;  // snapshots in progress
   Options base_options_;
   uint64_t drop_percent_ = 0;
   uint64_t duplicate_percent_ = 0;

@@ -1,7 +1,7 @@
 // Goal: no order of faults breaks Raft's safety properties, and a healed cluster converges.
 // Method: clusters in virtual time, one per seed, with message loss, duplication, delay,
 // reordering, partitions, slow disks that lose unsynced writes in crashes, restarts, membership
-// changes, snapshots and transfers; SafetyChecker judges every step.  KVS_RAFT_SEED=n replays one
+// changes, snapshots and transfers; SafetyChecker checks every step.  KVS_RAFT_SEED=n replays one
 // seed, KVS_RAFT_SEEDS=n runs that many.
 #include "random_cluster.hpp"
 

@@ -1,5 +1,6 @@
-// Goal: own bugs abort, what comes from outside does not; bounds are reached; completions that come
-// late count for nothing.  Method: single nodes fed by hand; aborts are observed in a forked child.
+// Goal: local bugs abort but bad input does not, limits are enforced, and stale completions are
+// ignored.
+// Method: feed messages directly to single nodes; aborts are observed in a forked child.
 #include <csignal>
 #include <cstdio>
 #include <deque>
@@ -80,7 +81,7 @@ struct SlowLink {
 
 }  // namespace
 
-TEST_CASE("two leaders in one term: the node stops (A7)") {
+TEST_CASE("two leaders in one term: the node stops") {
   CHECK(aborts([] {
     NodeFixture node(voters({1, 2, 3}));
     node.receive(NodeFixture::message(Type::kHeartbeat, 2, 1));
@@ -93,7 +94,7 @@ TEST_CASE("two leaders in one term: the node stops (A7)") {
   }));
 }
 
-TEST_CASE("a leader without an entry that is committed here ends the node, a stranger does not") {
+TEST_CASE("the node stops if a leader lacks a committed entry, unless it is an unknown peer") {
   using Claim = std::function<Event(uint64_t leader)>;
   const auto received = [](Message message) {
     message.to = {1};
@@ -123,7 +124,7 @@ TEST_CASE("a leader without an entry that is committed here ends the node, a str
   }
 }
 
-TEST_CASE("a stranger is no second leader") {
+TEST_CASE("an unknown peer does not count as a second leader") {
   NodeFixture node(voters({1, 2, 3}));
   node.receive(NodeFixture::message(Type::kHeartbeat, 2, 1));
   node.receive(NodeFixture::message(Type::kHeartbeat, 9, 1));
@@ -132,7 +133,7 @@ TEST_CASE("a stranger is no second leader") {
   CHECK(node.log_terms().empty());
 }
 
-TEST_CASE("committed entries that the log lost end the node") {
+TEST_CASE("the node stops if its log lost committed entries") {
   Options options = test_options();
   options.entry_cache_bytes = 0;
   for (const Code code : {Code::kEnd, Code::kCompacted, Code::kOk, Code::kBusy}) {
@@ -144,7 +145,7 @@ TEST_CASE("committed entries that the log lost end the node") {
   }
 }
 
-TEST_CASE("what the caller must not do is asserted") {
+TEST_CASE("caller preconditions are asserted") {
   CHECK(aborts([] { NodeFixture(voters({1})).step(LogPersisted{5}); }));
   CHECK(aborts([] { NodeFixture(voters({1})).step(Applied{{1}}); }));
   CHECK(aborts([] { NodeFixture(voters({1})).step(LogCompacted{{1}}); }));
@@ -182,7 +183,7 @@ TEST_CASE("every acknowledgement tells whether the disk is nearly full") {
   CHECK_FALSE(leader.node().peers()[0].space_low);
 }
 
-TEST_CASE("check_restored names what does not fit") {
+TEST_CASE("check_restored reports inconsistencies") {
   auto restored = [](LogId applied) {
     Restored r{{}, RaftLog({{1}, {3}}, 100), voters({1}), applied};
     r.log.restore(make_entry(2, 4));
@@ -208,12 +209,12 @@ TEST_CASE("a log that is ahead of the stored term raises it") {
   CHECK(node.disk().durable().hard_state.voted_for == kNoNode);
 }
 
-TEST_CASE("a commit hint beyond the log is cut") {
+TEST_CASE("a commit hint beyond the log is clamped") {
   NodeFixture node(voters({1, 2, 3}), {{1}, {}, {9}}, entries_of({1, 1}));
   CHECK(node.node().commit_index() == Index{2});
 }
 
-TEST_CASE("an append with a malformed configuration is ignored whole") {
+TEST_CASE("an append with a malformed configuration is ignored entirely") {
   NodeFixture node(voters({1, 2, 3}), {{1}, {}, {}}, entries_of({1}));
   node.receive(NodeFixture::append(
       2, 2, {}, {make_entry(2, 1), make_entry(2, 2, "junk", EntryKind::kConfiguration)}));
@@ -295,7 +296,7 @@ TEST_CASE("waiting reads are bounded") {
   CHECK(asked == (1 << 16) + 1);
 }
 
-TEST_CASE("entries given out and not applied are bounded in bytes") {
+TEST_CASE("entries dispatched and not applied are bounded in bytes") {
   Options options = test_options();
   options.apply_bytes_max = 3 * entry_bytes(make_entry(1, 1));
   NodeFixture node(voters({1, 2, 3}), {}, {}, options);
@@ -303,7 +304,7 @@ TEST_CASE("entries given out and not applied are bounded in bytes") {
   node.receive(NodeFixture::append(2, 1, {}, entries_of({1, 1, 1, 1, 1, 1}), 6));
   CHECK(node.out.committed.size() == 3);
   node.step(Applied{{2}});
-  CHECK(node.out.committed.empty());  // the whole hand-out counts until it is done
+  CHECK(node.out.committed.empty());  // the whole batch counts until it is done
   node.step(Applied{{3}});
   REQUIRE(node.out.committed.size() == 3);
   CHECK(node.out.committed[0].id.index == Index{4});
@@ -370,7 +371,7 @@ TEST_CASE("committed entries that wait to be applied are read from the log again
   CHECK(given_out == all);
 }
 
-TEST_CASE("an answer to an older load for a peer leaves the newer one outstanding") {
+TEST_CASE("a response to an older load for a peer leaves the newer one outstanding") {
   Options options = test_options();
   options.entry_cache_bytes = 0;
   NodeFixture node(voters({1, 2, 3}), {{1}, {}, {}}, entries_of({1, 1, 1, 1, 1, 1}), options);
@@ -417,8 +418,8 @@ TEST_CASE("entries that were compacted while they were loaded for a peer are not
   CHECK(node.out.send_snapshots == std::vector<NodeId>{{3}});
 }
 
-// Copies of what is still on its way would take the link from what is new, for ever.
-TEST_CASE("a slow link is not filled with copies of what is on its way") {
+// Retransmitting in-flight entries would starve new ones forever.
+TEST_CASE("a slow link is not filled with copies of what is in flight") {
   constexpr size_t kEntries = 40;
   Options options = test_options();
   options.append_bytes_max = 1;  // one entry in each append
@@ -440,7 +441,7 @@ TEST_CASE("a slow link is not filled with copies of what is on its way") {
   CHECK(link.appends.size() <= 1);
 }
 
-TEST_CASE("write tracker: completions count for what still stands") {
+TEST_CASE("write tracker: completions count only for entries still in the log") {
   WriteTracker tracker({5});
   tracker.add(Index{8}, 1);   // 6..8
   tracker.add(Index{10}, 2);  // 9..10
@@ -467,7 +468,7 @@ TEST_CASE("write tracker: a disk that completes one write after the other is not
   CHECK(tracker.oldest_age(200) == 0);
 }
 
-TEST_CASE("write tracker: a truncation takes durable entries back, a reset all") {
+TEST_CASE("write tracker: truncation discards some durable entries and reset discards all") {
   WriteTracker tracker({5});
   tracker.truncate_from({3});
   CHECK(tracker.durable() == Index{2});

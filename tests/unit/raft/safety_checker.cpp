@@ -23,7 +23,7 @@ void SafetyChecker::begin_life(const RaftNode& node) {
   lives_[node.id()] = {node.term(), node.commit_index(), node.applied_index()};
 }
 
-// What is said must be durable before (Figure 2: "updated on stable storage before responding").
+// A message may claim only durable state (Figure 2: "updated on stable storage before responding").
 void SafetyChecker::check_message(const Message& m, const DurableLog& durable) {
   if (m.type == MessageType::kPreVote || m.type == MessageType::kPreVoteReply) return;
   require(durable.hard_state.term >= m.term, "term told before it was durable: {}", describe(m));

@@ -18,12 +18,12 @@ struct Violation : std::runtime_error {
 
 class SafetyChecker {
  public:
-  // Before anything that a step put out is carried out.
+  // Call before acting on the output of a step.
   void check_output(const RaftNode& node, const DurableLog& durable, const Output& out);
   // After a step; `before`: its configuration before the step; `durable_logs`: all nodes' disks.
   void check_node(const RaftNode& node, const Configuration& before,
                   const std::map<NodeId, const DurableLog*>& durable_logs);
-  // A node starts anew from its disk.
+  // A node starts again from its disk.
   void begin_life(const RaftNode& node);
 
   // State Machine Safety: `hash` is the state after applying the entry at `index`.

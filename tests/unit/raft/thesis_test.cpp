@@ -1,5 +1,5 @@
 // Goal: the rules of Ongaro's thesis beyond Figure 2 that the core relies on hold.
-// Method: one case per rule, named after its section; a single node is fed messages by hand.  The
+// Method: one case per rule, named after its section; a single node is fed messages directly.  The
 // traces in tests/datadriven/raft show the same rules in whole clusters.
 #include <doctest/doctest.h>
 
@@ -44,7 +44,8 @@ TEST_CASE("thesis 3.4: the same seed and events give the same outputs") {
   CHECK(run() == run());
 }
 
-TEST_CASE("thesis 3.10: a leader that hands over takes no proposals and sends TimeoutNow") {
+TEST_CASE(
+    "thesis 3.10: a leader that transfers leadership takes no proposals and sends TimeoutNow") {
   NodeFixture node(voters({1, 2, 3}));
   node.lead();
   node.propose();
@@ -92,7 +93,7 @@ TEST_CASE("thesis 4.1: a configuration counts when it is appended") {
   CHECK(node.node().configuration_change_pending());
   node.persist();
   node.acknowledge(2, 2);
-  CHECK(node.node().configuration_change_pending());  // two of four are no majority
+  CHECK(node.node().configuration_change_pending());  // two of four are not a majority
   node.acknowledge(4, 2);
   CHECK_FALSE(node.node().configuration_change_pending());
 }
@@ -156,7 +157,7 @@ TEST_CASE("thesis 4.2.2: a leader that removes itself does not count itself, the
   CHECK(node.node().role() == Role::kFollower);
   CHECK(node.sent(Type::kTimeoutNow));
   node.tick(60);
-  CHECK(node.node().role() == Role::kFollower);  // no voter any more
+  CHECK(node.node().role() == Role::kFollower);  // no longer a voter
 }
 
 TEST_CASE("thesis 4.2.2: a removed peer gets the log up to its removal and no further") {
@@ -165,7 +166,7 @@ TEST_CASE("thesis 4.2.2: a removed peer gets the log up to its removal and no fu
   REQUIRE(node.configure(voters({1, 2})) == Code::kOk);
   REQUIRE(node.sent(Type::kAppend, 3));
   CHECK(node.sent(Type::kAppend, 3)->entries.back().id == node.node().log().last());
-  // An older version may not understand what the others use as soon as it has gone.
+  // Once it is removed, the others may use features that its version does not understand.
   node.propose();
   CHECK(node.sent(Type::kAppend, 2));
   CHECK_FALSE(node.sent(Type::kAppend, 3));
@@ -188,7 +189,7 @@ TEST_CASE("thesis 4.2.2: a removed peer gets no snapshot, which would hold what 
   }
 }
 
-TEST_CASE("thesis 4.2.3: who hears a leader ignores vote requests of higher terms") {
+TEST_CASE("thesis 4.2.3: a node that hears from a leader ignores vote requests of higher terms") {
   NodeFixture node(voters({1, 2, 3}));
   node.receive(NodeFixture::message(Type::kHeartbeat, 2, 1));
   node.persist();
@@ -259,7 +260,7 @@ TEST_CASE("thesis 5: a failed install leaves everything as it was") {
   CHECK(node.sent(Type::kAppendReply, 2)->match == Index{3});
 }
 
-TEST_CASE("thesis 5: a snapshot of an older term, or one that cannot be, is refused") {
+TEST_CASE("thesis 5: an invalid snapshot or one of an older term is rejected") {
   NodeFixture node(voters({1, 2, 3}), {{5}, {}, {}});
   node.step(SnapshotStaged{{2}, {4}, {{{4}, {9}}, voters({1, 2, 3})}});
   CHECK(node.out.snapshot_decision == SnapshotDecision::kStale);
@@ -302,7 +303,7 @@ TEST_CASE("thesis 6.4: a read waits for a round that began after it, and for the
   CHECK(node.out.reads[0].index == Index{1});
 }
 
-TEST_CASE("thesis 6.4: learners and strangers confirm nothing") {
+TEST_CASE("thesis 6.4: learners and unknown peers confirm nothing") {
   NodeFixture node(with_learner(voters({1, 2, 3}), 4));
   node.lead();
   node.step(ReadIndexRequest{7});
@@ -340,7 +341,7 @@ TEST_CASE("thesis 9.6: a rejected pre-vote with a higher term updates the candid
   CHECK(node.node().role() == Role::kFollower);
 }
 
-TEST_CASE("thesis 10.2.1: appends leave before the leader's own write is durable") {
+TEST_CASE("thesis 10.2.1: appends are sent before the leader's own write is durable") {
   NodeFixture node(voters({1, 2, 3}));
   node.lead();
   node.propose();

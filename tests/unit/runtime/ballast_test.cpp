@@ -1,6 +1,6 @@
-// Goal: space is held back while there is plenty, and given back when the disk is full or the node
+// Goal: space is reserved while there is plenty, and returned when the disk is full or the node
 // starts.
-// Method: a small ballast in the temporary directory; the free space is told.
+// Method: a small ballast in the temporary directory; the test supplies the free space.
 #include "runtime/ballast.hpp"
 
 #include <filesystem>
@@ -36,7 +36,7 @@ TEST_CASE("the ballast takes half of the reserve while that leaves the reserve f
   CHECK(taken_by(file) == 0);
   ballast.on_free_space(2 * kReserve);
   CHECK(taken_by(file) >= kReserve / 2);
-  // What an earlier life left is released, too.
+  // Ballast left by an earlier process is released too.
   Ballast next(dir.path(), kReserve);
   next.release();
   CHECK(taken_by(file) == 0);

@@ -18,7 +18,7 @@ TEST_CASE("a marked directory is not trusted") {
   CHECK(refused.message().find("empty " + dir.path()) != std::string::npos);
 }
 
-TEST_CASE("a disk that is gone cannot be marked, and nothing else happens") {
+TEST_CASE("marking a missing disk fails harmlessly") {
   mark_damaged("/nowhere/at/all", Status(Code::kCorrupt, "x"));
   CHECK(check_not_damaged("/nowhere/at/all").is_ok());
 }

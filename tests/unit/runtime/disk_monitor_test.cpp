@@ -1,5 +1,5 @@
-// Goal: the free space of the fullest disk is reported, a path that is gone does not count, and
-// what the files below a path take is known.
+// Goal: the free space of the fullest disk is reported, a path that is gone does not count, and the
+// size of the files under a path is known.
 // Method: the temporary directory's own file system.
 #include "runtime/disk_monitor.hpp"
 
@@ -18,7 +18,7 @@ TEST_CASE("a path that does not exist is named") {
   CHECK(none.status().message().find("/nowhere/at/all") != std::string::npos);
 }
 
-TEST_CASE("the monitor reports the smallest figure at once and ends when told") {
+TEST_CASE("the monitor reports the lowest free space immediately and stops on request") {
   std::promise<uint64_t> reported;
   std::atomic<bool> first{true};
   DiskMonitor monitor;

@@ -82,7 +82,7 @@ TEST_CASE_FIXTURE(Fixture, "calls with KVS_CALL_MORE begin at calls_end()") {
   CHECK(node.get("k7") == "v");
 }
 
-TEST_CASE_FIXTURE(Fixture, "what is malformed or too large is refused at once") {
+TEST_CASE_FIXTURE(Fixture, "malformed and oversized requests are rejected immediately") {
   node.options.limits.key_bytes_max = 10;
   node.options.limits.txn_ops_max = 2;
   start();
@@ -108,7 +108,7 @@ TEST_CASE_FIXTURE(Fixture, "what is malformed or too large is refused at once") 
   CHECK(node.txn(t).wait().status == KVS_E_UNSUPPORTED);
 }
 
-TEST_CASE_FIXTURE(Fixture, "reads: linearizable, stale, and at a revision to come") {
+TEST_CASE_FIXTURE(Fixture, "reads: linearizable, stale, and at a future revision") {
   start();
   Answer put = node.put("k", "v", 20'000).wait();
   REQUIRE(put.status == KVS_OK);
@@ -195,7 +195,7 @@ TEST_CASE_FIXTURE(Fixture, "reads at old revisions, until they are compacted") {
     CHECK(seen_by(newest.reader) == "k=2;k=2,l=3");
     node.engine()->read_close(newest.reader);
   }
-  // Those that had begun go on; one that had not finds its revision gone.
+  // Those that had begun continue; one that had not finds its revision gone.
   CHECK(seen_by(second.reader) == "k=2;k=2");
   CHECK(seen_by(unused.reader) == "(compacted)");
   for (Pending* read : {&first, &second, &unused}) node.engine()->read_close(read->reader);
@@ -211,7 +211,7 @@ TEST_CASE_FIXTURE(Fixture, "a control call says whether it can have changed some
   CHECK(node.control("lease.get", R"({"id": 7})").wait().committed == KVS_COMMITTED_NO);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a reader keeps its revision while writes go on") {
+TEST_CASE_FIXTURE(Fixture, "a reader keeps its revision while writes continue") {
   start();
   REQUIRE(node.put("k", "old", 20'000).wait().status == KVS_OK);
   Pending pending = node.open(linearizable());
@@ -264,7 +264,7 @@ TEST_CASE_FIXTURE(Fixture, "uploads of unknown size end with a short chunk") {
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "uploads keep to the limits") {
+TEST_CASE_FIXTURE(Fixture, "uploads respect the limits") {
   node.options.limits.value_bytes_max = 3 * kMiB;
   node.options.limits.uploads_max = 2;
   start();
@@ -280,7 +280,7 @@ TEST_CASE_FIXTURE(Fixture, "uploads keep to the limits") {
   CHECK(node.write_chunk(open_ended, "c").wait().status == KVS_E_INVALID);
   close(announced);
   close(open_ended);
-  kvs_upload* again = upload(1);  // the places are free again
+  kvs_upload* again = upload(1);  // the slots are free again
   close(again);
 }
 
@@ -289,7 +289,7 @@ TEST_CASE_FIXTURE(Fixture, "an upload closed without use leaves nothing behind")
   kvs_upload* u = upload(0);
   REQUIRE(node.write_chunk(u, std::string(kMiB, 'p')).wait().status == KVS_OK);
   close(u);
-  // The abort is the next command; a write behind it shows that it was applied.
+  // The abort is the next command; a write after it shows that it was applied.
   REQUIRE(node.put("k", "v").wait().status == KVS_OK);
   kvs_upload* next = upload(4);
   REQUIRE(node.write_chunk(next, "data").wait().status == KVS_OK);
@@ -323,7 +323,8 @@ TEST_CASE_FIXTURE(Fixture, "a transaction under a request id takes effect once")
   CHECK(again.values == std::vector<std::string>{""});
 }
 
-TEST_CASE_FIXTURE(Fixture, "a large value is the same request when its content is, cut as it may") {
+TEST_CASE_FIXTURE(Fixture,
+                  "a large value with the same content is the same request, however it is split") {
   start();
   node.request_id = "id";
   const std::string value(kMiB + 500, 'x');
@@ -425,7 +426,7 @@ TEST_CASE_FIXTURE(Fixture, "a reader without a view says so, and names no revisi
   node.engine()->read_close(pending.reader);
 }
 
-TEST_CASE_FIXTURE(Fixture, "the upload that waits longest for its client gives way to a new one") {
+TEST_CASE_FIXTURE(Fixture, "the longest idle upload is evicted for a new one") {
   node.options.limits.uploads_max = 2;
   node.options.limits.slow_upload_ms = 0;
   start();
@@ -440,7 +441,7 @@ TEST_CASE_FIXTURE(Fixture, "the upload that waits longest for its client gives w
   CHECK(lost.status == KVS_E_BUSY);
   CHECK(lost.message.find("limits.uploads_max") != std::string::npos);
   CHECK(node.put_upload("slow", slow).wait().status == KVS_E_INVALID);
-  // One that has everything waits for nobody.
+  // A complete upload is not waiting for its client.
   CHECK(node.put_upload("complete", complete).wait().status == KVS_OK);
   for (int i = 0; i < 2; ++i) REQUIRE(node.write_chunk(next, chunk).wait().status == KVS_OK);
   CHECK(node.open_upload(1, &none) == KVS_E_BUSY);
@@ -450,7 +451,7 @@ TEST_CASE_FIXTURE(Fixture, "the upload that waits longest for its client gives w
   close(upload(1));
 }
 
-TEST_CASE_FIXTURE(Fixture, "one client cannot take every place for uploads") {
+TEST_CASE_FIXTURE(Fixture, "one client cannot take every upload slot") {
   node.options.limits.uploads_max = 4;
   start();
   const auto open = [&](const std::string& address, kvs_upload** out) {
@@ -512,7 +513,7 @@ TEST_CASE_FIXTURE(Fixture, "readers are counted until they are closed") {
   node.engine()->read_close(third.reader);
 }
 
-TEST_CASE_FIXTURE(Fixture, "control verbs, metrics, and what this version does not have") {
+TEST_CASE_FIXTURE(Fixture, "control verbs, metrics, and unsupported calls") {
   start();
   REQUIRE(node.put("k", "v", 20'000).wait().status == KVS_OK);
   Answer status = node.control("cluster.status", "{}").wait();
@@ -535,7 +536,8 @@ TEST_CASE_FIXTURE(Fixture, "control verbs, metrics, and what this version does n
   CHECK(text == "figures");
 }
 
-TEST_CASE_FIXTURE(Fixture, "without a cluster, calls end at their deadlines with a definite no") {
+TEST_CASE_FIXTURE(Fixture,
+                  "without a cluster, calls end at their deadlines with a definite failure") {
   REQUIRE(node.start().is_ok());  // waits for an admission
   Pending write = node.put("k", "v", 200);
   Pending read = node.open(linearizable(), 200);

@@ -1,4 +1,5 @@
-// Goal: who a data directory belongs to is written whole, read with care, and one process has it.
+// Goal: the identity file is written atomically and validated when read, and only one process can
+// hold the directory.
 // Method: round trips and damaged files in a temporary directory; the lock taken twice.
 #include "runtime/identity_file.hpp"
 
@@ -35,7 +36,7 @@ struct Fixture {
   }
 };
 
-TEST_CASE_FIXTURE(Fixture, "what is written is read, and replaced whole") {
+TEST_CASE_FIXTURE(Fixture, "the identity file is read back and replaced atomically") {
   CHECK_FALSE(read_identity(dir.path()).value().has_value());
   for (int i = 0; i < 2; ++i) {
     IdentityFile f = sample();
@@ -51,7 +52,7 @@ TEST_CASE_FIXTURE(Fixture, "what is written is read, and replaced whole") {
   CHECK_FALSE(std::filesystem::exists(path + ".tmp"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "a damaged file is named and refused, never taken for none") {
+TEST_CASE_FIXTURE(Fixture, "a damaged file is named and refused, never treated as missing") {
   REQUIRE(write_identity(dir.path(), sample()).is_ok());
   const std::string good = text();
   for (size_t n = 0; n + 2 < good.size(); n += 7) {
@@ -77,7 +78,7 @@ TEST_CASE_FIXTURE(Fixture, "a damaged file is named and refused, never taken for
 TEST_CASE_FIXTURE(Fixture, "a directory that cannot be written says so") {
   CHECK(write_identity(dir.path() + "/absent", sample()).code() == Code::kIo);
   put("");
-  CHECK(DataDirLock::acquire(path).status().code() == Code::kIo);  // a file stands there
+  CHECK(DataDirLock::acquire(path).status().code() == Code::kIo);  // the path is a file
 }
 
 TEST_CASE_FIXTURE(Fixture, "one holder at a time") {

@@ -27,7 +27,9 @@ TEST_CASE("events of peers that are not dialled do not count") {
   CHECK_FALSE(sessions.is_current(7, 1));
 }
 
-TEST_CASE("a refusal by the peer is told from one by this node, however often that was repeated") {
+TEST_CASE(
+    "a refusal by the peer is distinguished from one by this node, however often that was "
+    "repeated") {
   PeerSessions sessions;
   CHECK_FALSE(sessions.is_own_refusal(7, "wiped"));
   sessions.refuse(7, "wiped disk");
@@ -39,7 +41,7 @@ TEST_CASE("a refusal by the peer is told from one by this node, however often th
   CHECK_FALSE(sessions.is_own_refusal(7, "wiped disk"));
 }
 
-TEST_CASE("a peer has an address while a connection to it stands") {
+TEST_CASE("a peer has an address while a connection to it is open") {
   PeerSessions sessions;
   sessions.set_address(7, "a:1");
   CHECK(sessions.address_of(7).empty());

@@ -1,5 +1,5 @@
-// Goal: at start, log and state fit together, are brought together, or are refused with a reason.
-// Method: real stores in memory, filled as crashes leave them.
+// Goal: at start, log and state agree, are reconciled, or are refused with a reason.
+// Method: real memory stores, filled as crashes leave them.
 #include "runtime/recovery.hpp"
 
 #include <doctest/doctest.h>
@@ -70,7 +70,7 @@ TEST_CASE_FIXTURE(Fixture, "log and state that agree come back as they were") {
   CHECK(restored->log.cached({1}, {6}, UINT64_MAX).size() == 6);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a commit hint beyond the log is cut") {
+TEST_CASE_FIXTURE(Fixture, "a commit hint beyond the log is clamped") {
   set_hard(1, 7, 9);
   append(1, 1, 3);
   CHECK(recover_all()->hard_state.commit == raft::Index{3});
@@ -90,7 +90,7 @@ TEST_CASE_FIXTURE(Fixture, "a log that lost its tail starts at the state") {
   CHECK(log.state()->base.index == 5);
 }
 
-TEST_CASE_FIXTURE(Fixture, "an install cut short is finished: the state's term is taken") {
+TEST_CASE_FIXTURE(Fixture, "an interrupted install is finished with the state's term") {
   set_hard(1, 7, 2);
   append(1, 1, 8);
   apply_up_to(4, 5);  // the log holds index 5 in another term

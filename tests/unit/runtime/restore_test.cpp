@@ -1,7 +1,7 @@
-// Goal: a new cluster begins from a file with all that the file holds, whatever crashes on the way;
-// what cannot be restored changes nothing.
-// Method: real servers for the whole way; for crashes between the durable steps, stores that are
-// left as each of them leaves them, on which the next start is done.
+// Goal: a restore creates a cluster with all data of the file, despite crashes. An invalid restore
+// changes nothing.
+// Method: real servers for complete restores. For crashes, prepare the stores as each durable step
+// leaves them and start from there.
 #include <filesystem>
 #include <fstream>
 
@@ -41,7 +41,7 @@ bool is_placed(const std::string& data_dir) {
   return fs::exists(data_dir + "/" + wire::kRestoreFileName);
 }
 
-// What a cluster of one with a history gives away: k was 1 and 2, and is 3.
+// A snapshot of a one-node cluster with history: k was 1 and 2, and is 3.
 std::string saved_state() {
   TestServer old("old");
   old.options.node.bootstrap = true;
@@ -84,7 +84,7 @@ struct Stores {
 
 }  // namespace
 
-TEST_CASE("a new cluster goes on where the file ends, and others join it") {
+TEST_CASE("a new cluster continues where the file ends, and others join it") {
   const std::string file = saved_state();
   TestServer a("a");
   a.options.node.bootstrap = true;
@@ -101,7 +101,7 @@ TEST_CASE("a new cluster goes on where the file ends, and others join it") {
   wire::SnapshotFileReader reader;
   REQUIRE(reader.feed(file).is_ok());
   CHECK(status["cluster_id"] != cluster_id_text(reader.header()->cluster));
-  // History, versions and remembered ids came along.
+  // History, versions and remembered ids were restored.
   kvs_read_options past = test::linearizable();
   past.revision = 2;
   test::Pending old = a.open(past, 10'000);
@@ -141,14 +141,14 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   kvs_read_options past = test::linearizable();
   past.revision = 4;
   CHECK(a.open(past, 10'000).wait().status == KVS_E_COMPACTED);
-  // A repeated request is still known for one.
+  // A retry is still recognised.
   a.request_id = "id-1";
   CHECK(a.put("once", "x", 20'000).wait().replayed != 0);
   a.request_id.clear();
   CHECK(a.put("k", "4", 20'000).wait().revision == revision + 1);
 }
 
-TEST_CASE("what cannot be restored is refused, and nothing is changed") {
+TEST_CASE("an invalid restore is rejected and changes nothing") {
   const std::string file = saved_state();
   TestServer node("n");
   const std::string& dir = node.options.data_dir;
@@ -179,7 +179,7 @@ TEST_CASE("what cannot be restored is refused, and nothing is changed") {
   refused("cannot be restored");
 }
 
-TEST_CASE("a directory that belongs to a cluster takes no other state") {
+TEST_CASE("a directory that belongs to a cluster cannot be restored into") {
   const std::string file = saved_state();
   TestServer node("n");
   node.options.node.bootstrap = true;
@@ -193,7 +193,7 @@ TEST_CASE("a directory that belongs to a cluster takes no other state") {
 }
 
 // Each prefix of the steps of restore_file.hpp, then a whole start with another id.
-TEST_CASE("a crash between any two steps is made good by the next start") {
+TEST_CASE("the next start recovers from a crash between any two steps") {
   TempDir dir;
   place(dir.path(), saved_state());
   const raft::Configuration first = Membership::bootstrap({{7}, "n", "h:1"});
@@ -228,7 +228,7 @@ TEST_CASE("a crash between any two steps is made good by the next start") {
   }
 }
 
-TEST_CASE("a file that was used is known for that, and removed") {
+TEST_CASE("an already restored file is recognised and removed") {
   TempDir dir;
   place(dir.path(), saved_state());
   auto found = find_restore_file(dir.path(), nullptr, true);

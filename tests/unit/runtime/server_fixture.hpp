@@ -1,4 +1,4 @@
-// Servers in this process, each with a front end that hands its engine to the test.
+// Servers in this process, each with an API plugin that hands its engine to the test.
 #pragma once
 
 #include <chrono>
@@ -19,11 +19,11 @@ namespace kvstore::test {
 // A kvstore.api/1 without a protocol.
 struct FakeApi {
   static const kvs_api_api* table();
-  // The engine given to the newest open front end of this listen address; null when closed.
+  // The engine given to the newest open API plugin of this listen address; null when closed.
   static const kvs_engine* engine_of(const std::string& listen_address);
 };
 
-// A copy of what a completion said.
+// A copy of a completion's result.
 struct Answer {
   kvs_status status = KVS_OK;
   uint32_t committed = 0;
@@ -38,7 +38,7 @@ struct Answer {
   std::vector<std::string> values;  // of all items of all operations
 };
 
-// The end of one call.  Aborts when it comes twice.
+// The completion of one call. Aborts if it is delivered twice.
 class Pending {
  public:
   static void done(void* user, const kvs_result* r) noexcept;
@@ -74,7 +74,7 @@ class TestServer {
   const std::string& name() const { return options.name; }
   const kvs_engine* engine() const { return engine_; }
 
-  // Of the transactions from now on; empty: none.
+  // The request id for subsequent transactions. Empty means none.
   std::string request_id;
   // Calls of the engine; each returns at once.
   Pending txn(const kvs_txn& txn, uint64_t timeout_ms = 0, uint32_t flags = 0);
@@ -94,7 +94,7 @@ class TestServer {
     std::string bytes;
   };
   kvs_status open_blob(kvs_blob** out, std::string* message = nullptr);
-  // Of an open one; `limit`: stop after so many bytes.
+  // Reads an open blob, up to `limit` bytes.
   Blob read_blob(kvs_blob* blob, uint64_t piece, uint64_t limit = UINT64_MAX);
   Blob snapshot(uint64_t piece = 1 << 20);
 

@@ -1,4 +1,4 @@
-// Goal: whole servers form a cluster, replicate, send snapshots, fail over and stop in order.
+// Goal: whole servers form a cluster, replicate, send snapshots, fail over and stop cleanly.
 // Method: three of them in this process over the loopback transport; the sanitizers watch the
 // threads.
 #include <doctest/doctest.h>
@@ -56,7 +56,7 @@ TEST_CASE_FIXTURE(Trio, "three servers replicate, and any of them takes any requ
   CHECK(status(c)["members"].size() == 3);
 }
 
-TEST_CASE_FIXTURE(Trio, "the states of all members are compared while writes go on") {
+TEST_CASE_FIXTURE(Trio, "the states of all members are compared while writes continue") {
   bootstrap();
   join(b);
   join(c);
@@ -107,7 +107,7 @@ TEST_CASE_FIXTURE(Trio, "an empty joiner of an old cluster installs a snapshot")
   CHECK(b.get("big") == chunk + chunk + chunk);
 }
 
-TEST_CASE_FIXTURE(Trio, "a stopping leader hands over, and the rest serve on") {
+TEST_CASE_FIXTURE(Trio, "a stopping leader transfers leadership and the others keep serving") {
   bootstrap();
   join(b);
   join(c);
@@ -146,7 +146,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   b.stop();
   a.stop();
   // The stores of the memory plugin do not outlive it: the directory knows, and does not start
-  // anew.
+  // again.
   CHECK_FALSE(a.start().is_ok());
   a.options.name = "other";
   CHECK(a.start().code() == Code::kInvalid);

@@ -1,4 +1,4 @@
-// Goal: a running node gives its state away as one consistent file while writes go on, within its
+// Goal: a running node exports its state as one consistent file while writes continue, within its
 // bounds, and ends cleanly.
 // Method: real servers over the engine's table; files are read back by the reader of files.
 #include <atomic>
@@ -77,7 +77,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot is a file with everything that was acknow
   }
 }
 
-TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes go on") {
+TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes continue") {
   start();
   put("count", "0");
   std::atomic<bool> stop{false};
@@ -98,7 +98,8 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes go on") {
   writer.join();
 }
 
-TEST_CASE_FIXTURE(Fixture, "snapshots are counted until they are closed, and only they are given") {
+TEST_CASE_FIXTURE(Fixture,
+                  "snapshots are counted until they are closed, and no other blob is offered") {
   node.options.limits.blobs_max = 2;
   start();
   put("k", "v");
@@ -112,7 +113,7 @@ TEST_CASE_FIXTURE(Fixture, "snapshots are counted until they are closed, and onl
   CHECK(message.find("downloads_max") != std::string::npos);
   CHECK(node.read_blob(first, 0).status == KVS_E_INVALID);
   CHECK(node.read_blob(first, 10).status == KVS_E_END);
-  CHECK(node.read_blob(first, 10).status == KVS_E_END);  // again and again
+  CHECK(node.read_blob(first, 10).status == KVS_E_END);  // further reads also return END
   CHECK(node.open_blob(&third) == KVS_E_BUSY);
   node.engine()->blob_close(first);
   CHECK(node.open_blob(&third) == KVS_OK);
@@ -124,7 +125,7 @@ TEST_CASE_FIXTURE(Fixture, "snapshots are counted until they are closed, and onl
         KVS_E_UNSUPPORTED);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a download that stands still ends, one that goes on does not") {
+TEST_CASE_FIXTURE(Fixture, "a stalled download ends but an active one does not") {
   node.options.limits.blob_idle_ms_max = 2'000;
   start();
   for (int i = 0; i < 20; ++i) put("k" + std::to_string(i), std::string(100, 'v'));
@@ -160,14 +161,14 @@ TEST_CASE_FIXTURE(Fixture, "a slow download ends while the disk is nearly full")
   node.engine()->blob_close(blob);
 }
 
-TEST_CASE_FIXTURE(Fixture, "a node without a state of a cluster has nothing to give") {
+TEST_CASE_FIXTURE(Fixture, "a node without cluster state has no snapshot") {
   REQUIRE(node.start().is_ok());  // waits for an admission
   const TestServer::Blob blob = node.snapshot();
   CHECK(blob.status == KVS_E_UNREACHABLE);
   CHECK(blob.bytes.empty());
 }
 
-TEST_CASE_FIXTURE(Fixture, "the verb makes the state durable and the log short") {
+TEST_CASE_FIXTURE(Fixture, "the snapshot verb syncs the state and compacts the log") {
   node.options.node.sync_interval_ms = 3'600'000;
   start();
   for (int i = 0; i < 30; ++i) put("k", std::to_string(i));

@@ -1,7 +1,7 @@
-// Goal: watches over the engine's table: whole, in order, with credit, ended as the header says,
-// and silent once closed, whichever thread closes. Method: servers with real threads over in-memory
-// plugins behind the checking proxy, which aborts on a batch without credit or a call after the
-// end; watchers only write down what they are told.
+// Goal: watches over the engine's table: complete, in order, with credit, ended as the header says,
+// and silent once closed, whichever thread closes.
+// Method: servers with real threads over in-memory plugins behind the checking proxy, which aborts
+// on a batch without credit or a call after the end; watchers only record events.
 #include <condition_variable>
 #include <mutex>
 
@@ -53,7 +53,7 @@ class Watching {
     std::lock_guard lock(mutex_);
     return text_;
   }
-  // Without the bounds of batches.
+  // The changes, without batch boundaries.
   std::string changes() const {
     std::string all = text();
     for (char& c : all) c = c == ',' ? ';' : c;
@@ -118,7 +118,7 @@ struct Fixture {
   }
 };
 
-TEST_CASE_FIXTURE(Fixture, "changes from a revision on, from now on, and with what was before") {
+TEST_CASE_FIXTURE(Fixture, "changes from a revision on, from now on, and with previous values") {
   start();
   put("k", "1");
   put("other", "x");
@@ -150,7 +150,7 @@ TEST_CASE_FIXTURE(Fixture, "credit holds batches back") {
   CHECK(slow.says("1+k=1;2+k=2,3+k=3;"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "what cannot be watched is refused") {
+TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
   node.options.limits.watches_max = 1;
   start();
   Watching first(&node), second(&node);
@@ -170,7 +170,7 @@ TEST_CASE_FIXTURE(Fixture, "what cannot be watched is refused") {
   CHECK(second.says("3+k=3;"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "a watch that takes nothing ends, and says where to resume") {
+TEST_CASE_FIXTURE(Fixture, "a stalled watch ends and reports where to resume") {
   node.options.limits.watch_lag_bytes_max = 1000;
   start();
   Watching slow(&node);
@@ -181,7 +181,7 @@ TEST_CASE_FIXTURE(Fixture, "a watch that takes nothing ends, and says where to r
   CHECK(slow.says("1+k=1;end -20 1"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "progress comes by itself") {
+TEST_CASE_FIXTURE(Fixture, "progress is reported automatically") {
   start();
   Watching quiet(&node);
   REQUIRE(quiet.open("quiet", 0, 0, KVS_WATCH_PROGRESS) == KVS_OK);
@@ -196,13 +196,13 @@ TEST_CASE_FIXTURE(Fixture, "a stopping node ends its watches") {
   REQUIRE(watching.open("k", 1, 100) == KVS_OK);
   put("k", "1");
   REQUIRE(watching.says("1+k=1;"));
-  // As a front end does it: closed between drain and stop, here on the thread that is told.
+  // As an API plugin does it: closed between drain and stop, here on the thread that is told.
   watching.close_in_next_call();
   node.stop();
   CHECK(watching.text() == "1+k=1;end -40 1");
 }
 
-// AddressSanitizer found that the credit reached a watch that was freed.
+// The credit must not reach a freed watch. AddressSanitizer detects it if it does.
 TEST_CASE_FIXTURE(Fixture, "a call allows further batches while another thread closes its watch") {
   start();
   put("k", "1");
@@ -228,7 +228,7 @@ TEST_CASE_FIXTURE(Fixture, "a call allows further batches while another thread c
   CHECK(later.says("1+k=1;"));
 }
 
-TEST_CASE_FIXTURE(Fixture, "watches come, go and are closed while changes pour in") {
+TEST_CASE_FIXTURE(Fixture, "watches open and close under a stream of changes") {
   start();
   std::atomic<bool> stop{false};
   std::vector<std::thread> threads;
@@ -261,7 +261,7 @@ TEST_CASE_FIXTURE(Fixture, "watches come, go and are closed while changes pour i
   CHECK(eventually([&] { return whole.changes() == expected; }));
 }
 
-TEST_CASE("a watch on an empty joiner goes on through the snapshot that it installs") {
+TEST_CASE("a watch on an empty joiner continues through the snapshot that it installs") {
   TestServer a{"a"}, b{"b"};
   for (TestServer* node : {&a, &b}) {
     node->options.node.trailing_entries = 5;

@@ -52,13 +52,13 @@ kvs_status open(const std::string& dir, uint32_t flags, const EngineTag& tag,
 
 }  // namespace
 
-// In place of the C library's: notes what is synced.
+// Overrides the C library function to record what is synced.
 extern "C" int fsync(int fd) {
   g_synced.insert(fs::read_symlink("/proc/self/fd/" + std::to_string(fd)).string());
   return static_cast<int>(::syscall(SYS_fsync, fd));
 }
 
-// In place of the C library's: a test says how many calls that create a file meet a full disk.
+// Overrides the C library function to fail a set number of file creations as on a full disk.
 extern "C" int open(const char* path, int flags, ...) {
   mode_t mode = 0;
   if ((flags & O_CREAT) != 0) {
@@ -75,7 +75,7 @@ extern "C" int open(const char* path, int flags, ...) {
   return static_cast<int>(::syscall(SYS_openat, AT_FDCWD, path, flags, mode));
 }
 
-// In place of the C library's: the free space is what a test says.
+// Overrides the C library function to report the free space that the test sets.
 extern "C" int statvfs(const char*, struct statvfs* out) {
   *out = {};
   out->f_frsize = 1;
@@ -89,17 +89,17 @@ TEST_CASE("a write waits for a full disk, and not for a quota") {
   SpaceWait space(path);
   g_free_bytes = 100 * kMiB;
   CHECK_FALSE(space.again());
-  // Past the page cache nothing of a write is done that does not fit.
+  // A direct write that does not fit writes nothing.
   g_free_bytes = 3 * kMiB;
   CHECK_FALSE(space.again(1000));
   CHECK(space.again(4 * kMiB));
-  // Space came after the last attempt, and before it was looked for.
+  // Space was freed between the last attempt and the free space check.
   g_free_bytes = 100 * kMiB;
   CHECK(space.again(4 * kMiB));
   CHECK_FALSE(space.again(4 * kMiB));
 }
 
-TEST_CASE("a new name waits for a full disk") {
+TEST_CASE("creating a file waits while the disk is full") {
   TempDir tmp;
   g_free_bytes = 0;
   g_full_opens = 2;
@@ -221,7 +221,7 @@ TEST_CASE("a latch repeats the first environment failure and nothing else") {
   FailureLatch latch;
   kvs_error err = make_error();
   CHECK(latch.write(&err, [] { throw Error(KVS_E_INVALID, "a mistake"); }) == KVS_E_INVALID);
-  CHECK(latch.write(&err, [] { return kvs_status{KVS_E_IO}; }) == KVS_E_IO);  // a sink's word
+  CHECK(latch.write(&err, [] { return kvs_status{KVS_E_IO}; }) == KVS_E_IO);  // a sink's status
   CHECK_FALSE(latch.is_set());
   CHECK(latch.write(&err, [] { throw Error(KVS_E_NO_SPACE, "disk full"); }) == KVS_E_NO_SPACE);
   bool ran = false;

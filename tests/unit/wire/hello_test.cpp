@@ -1,5 +1,7 @@
-// Goal: two nodes learn who they are talking to, and strangers are told apart from newer versions.
-// Method: round trips, cutting to the size limit, damage, and forged hellos with right checksums.
+// Goal: two nodes learn who they are talking to, and foreign programs are distinguished from newer
+// versions.
+// Method: round trips, cutting to the size limit, damage, and forged handshakes with valid
+// checksums.
 #include "wire/hello.hpp"
 
 #include <doctest/doctest.h>
@@ -44,13 +46,13 @@ std::string forged(const Hello& hello, Change change) {
 
 }  // namespace
 
-TEST_CASE("a hello survives the wire") {
+TEST_CASE("a handshake survives the wire") {
   auto decoded = decode_hello(*encode_hello(sample()));
   REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
   CHECK(*decoded == sample());
 }
 
-TEST_CASE("members are dropped first, then plugins, when a hello gets too large") {
+TEST_CASE("members are dropped first, then plugins, when a handshake gets too large") {
   Hello h = sample();
   for (uint64_t i = 0; i < 200; i++) h.members.push_back({i, "name", std::string(60, 'a')});
   auto bytes = encode_hello(h);
@@ -78,7 +80,7 @@ TEST_CASE("names that cannot fit are INVALID") {
   CHECK(bytes.status().code() == Code::kInvalid);
 }
 
-TEST_CASE("no damaged hello is let in") {
+TEST_CASE("no damaged handshake is accepted") {
   for (const std::string& bad : mutations(*encode_hello(sample())))
     CHECK(decode_hello(bad).status().code() == Code::kCorrupt);
 }
@@ -97,7 +99,7 @@ TEST_CASE("an incompatible version is told even when the rest has another layout
   CHECK(decode_hello(bytes).status().code() == Code::kIncompatible);
 }
 
-TEST_CASE("what a newer version adds at the end is skipped") {
+TEST_CASE("trailing fields of a newer version are skipped") {
   std::string bytes = forged(with_versions(3, 4), [](std::string& b) {
     b.pop_back();  // the empty extension
     Encoder(&b).bytes("something new");
@@ -107,7 +109,7 @@ TEST_CASE("what a newer version adds at the end is skipped") {
   CHECK(*decoded == with_versions(3, 4));
 }
 
-TEST_CASE("what is wrong is named") {
+TEST_CASE("handshake errors name the problem") {
   auto message = [](const std::string& bytes) {
     Status s = decode_hello(bytes).status();
     CHECK(s.code() == Code::kCorrupt);

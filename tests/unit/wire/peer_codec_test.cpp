@@ -1,6 +1,6 @@
-// Goal: forwarded and administrative requests and their answers survive the wire; damage is
-// refused. Method: round trips, every truncation and flipped bit, and forged frames with right
-// checksums.
+// Goal: forwarded and administrative requests and their responses survive the wire; damage is
+// refused.
+// Method: round trips, every truncation and flipped bit, and forged frames with valid checksums.
 #include "wire/peer_codec.hpp"
 
 #include <doctest/doctest.h>
@@ -47,7 +47,7 @@ SharedBytes forged(std::string frame, Change change) {
 
 }  // namespace
 
-TEST_CASE("requests and answers survive the wire") {
+TEST_CASE("requests and responses survive the wire") {
   CHECK(*decode_forward_request(shared(encode(forward_request()))) == forward_request());
   CHECK(*decode_forward_response(shared(encode(forward_response()))) == forward_response());
   CHECK(*decode_control_request(shared(encode(control_request()))) == control_request());
@@ -66,14 +66,14 @@ TEST_CASE("commands and results are slices of the payload") {
   CHECK(request->command.data() > payload.data());
 }
 
-TEST_CASE("no damaged request or answer is let in") {
+TEST_CASE("no damaged request or response is accepted") {
   check_damage(encode(forward_request()), decode_forward_request);
   check_damage(encode(forward_response()), decode_forward_response);
   check_damage(encode(control_request()), decode_control_request);
   check_damage(encode(control_response()), decode_control_response);
 }
 
-TEST_CASE("what is wrong is named") {
+TEST_CASE("decoding errors name the problem") {
   CHECK(decode_control_request(shared("abc")).status().message() == "control request: truncated");
   CHECK(decode_control_request(shared("abcdef")).status().message() ==
         "control request: wrong checksum");

@@ -1,7 +1,7 @@
 // Goal: raft messages survive the wire without copies of their entries, and nothing damaged or
-// inconsistent is let in.
+// inconsistent is accepted.
 // Method: round trips of every type; every truncation and flipped bit of samples is refused; forged
-// headers with right checksums are refused for their content, by name.
+// headers with valid checksums are refused for their content, by name.
 #include "wire/raft_codec.hpp"
 
 #include <doctest/doctest.h>
@@ -93,7 +93,7 @@ void check_equal(const Message& a, const Message& b) {
   }
 }
 
-// The message that `good` decodes to after its header was changed and summed up again.
+// The message that `good` decodes to after its header was changed and its checksum recomputed.
 std::string refusal(const Message& m) {
   auto decoded = decode(join(encode_message(m)));
   CHECK(decoded.status().code() == Code::kCorrupt);
@@ -149,14 +149,14 @@ TEST_CASE("a raft message begins with its frame kind") {
   for (char kind = 1; kind <= 5; kind++) CHECK(frame_kind(std::string(1, kind)).is_ok());
 }
 
-TEST_CASE("no damaged message is let in") {
+TEST_CASE("no damaged message is accepted") {
   for (const Message& m : {sample_append(), sample_reply()}) {
     for (const std::string& bad : mutations(join(encode_message(m))))
       CHECK(decode(bad).status().code() == Code::kCorrupt);
   }
 }
 
-TEST_CASE("messages that contradict themselves are refused by name") {
+TEST_CASE("messages that contradict themselves are refused with a specific error") {
   Message m = sample_append();
   m.from = kNoNode;
   CHECK(refusal(m) == "raft message: node id 0");

@@ -1,6 +1,7 @@
-// Goal: a snapshot file says what it is, carries everything, and nothing that is cut, damaged,
-// spliced or of another format passes. Method: files made from stores in memory; cut at every byte
-// and so at every frame's boundary, every bit flipped, parts of two files put together.
+// Goal: a snapshot file is self-describing and complete, and nothing that is truncated, damaged,
+// spliced or of another format passes.
+// Method: files made from memory stores; cut at every byte and so at every frame's boundary, every
+// bit flipped, parts of two files put together.
 #include "wire/snapshot_file.hpp"
 
 #include <doctest/doctest.h>
@@ -125,7 +126,7 @@ TEST_CASE("a file cut at any frame's boundary, or anywhere in a small one, is re
   }
 }
 
-TEST_CASE("no cut, extended or damaged file passes") {
+TEST_CASE("no truncated, extended or damaged file passes") {
   Spaces small = data();
   small[kv::kSpaceUser].erase("c");
   for (const std::string& bad : mutations(joined(pieces_of(sample(), small)))) {
@@ -147,7 +148,7 @@ TEST_CASE("the header of one file before the data of another is refused") {
   CHECK(got.status.message().find("wrong checksum") != std::string::npos);
 }
 
-TEST_CASE("what is no snapshot, and what is of a newer format, is told apart") {
+TEST_CASE("a foreign file is distinguished from a newer format") {
   CHECK(read("", 1).status.message() == "snapshot file: truncated header");
   CHECK(read("PK\3\4 some archive", 4).status.message() == "snapshot file: not a kvstore snapshot");
   std::string newer = joined(pieces_of(sample(), {}));
@@ -162,7 +163,7 @@ TEST_CASE("what is no snapshot, and what is of a newer format, is told apart") {
         std::string::npos);
 }
 
-TEST_CASE("a header that cannot be is refused") {
+TEST_CASE("an invalid header is rejected") {
   SnapshotFileHeader h = sample();
   h.cluster.fill(0);
   CHECK(refusal(h) == "snapshot file: invalid values in the header");

@@ -1,7 +1,7 @@
 // Goal: a snapshot stream carries every pair of a store, in bounded pieces, and no damage passes.
-// Method: streams from stores in memory, fed in pieces of many sizes; truncated, extended,
-// reordered and bit-flipped streams; forged frames with right checksums for what only content can
-// tell.
+// Method: streams from memory stores, fed in pieces of many sizes; truncated, extended, reordered
+// and bit-flipped streams; forged frames with valid checksums for errors that only the content
+// reveals.
 #include <doctest/doctest.h>
 
 #include "base/codec.hpp"
@@ -82,7 +82,7 @@ Spaces large() {
   return spaces;
 }
 
-// A stream made frame by frame, with right checksums.
+// A stream made frame by frame, with valid checksums.
 class Forger {
  public:
   Forger() : stream_(kStreamMagic) { Encoder(&stream_).u32(kStreamVersion); }
@@ -150,7 +150,7 @@ TEST_CASE("a stream carries every pair of every space, in pieces of any size") {
   }
 }
 
-TEST_CASE("large stores are cut into bounded chunks") {
+TEST_CASE("large stores are split into bounded chunks") {
   Spaces spaces = large();
   size_t largest_pair = kv::kPartBytes + 1 + kPairOverheadMax;
   std::string stream;
@@ -196,7 +196,7 @@ TEST_CASE("missing, repeated and swapped chunks do not pass") {
   CHECK(stream({1, 2, 3, 4}) == Code::kCorrupt);
 }
 
-TEST_CASE("content that the checksums cannot judge is judged") {
+TEST_CASE("invalid content with valid checksums is rejected") {
   CHECK(Forger().chunk(0, {"a", "b"}).chunk(2, {"a"}).trailer(3, 3).accepted());
   CHECK(Forger().chunk(0, {"b", "a"}).refusal() ==
         "snapshot: pairs of space 0 are not in ascending order");
@@ -224,7 +224,7 @@ TEST_CASE("content that the checksums cannot judge is judged") {
         "snapshot: the stream ended after 1 pairs without a trailer");
 }
 
-TEST_CASE("a frame's size is judged before its bytes are waited for") {
+TEST_CASE("a frame's size is checked before its bytes arrive") {
   std::string stream(kStreamMagic);
   Encoder e(&stream);
   e.u32(kStreamVersion);
@@ -247,7 +247,7 @@ TEST_CASE("another version is UNSUPPORTED, another file CORRUPT") {
   CHECK(read("this is no snapshot", 100).status.message() == "snapshot: this is not a snapshot");
 }
 
-TEST_CASE("an error stays") {
+TEST_CASE("errors are sticky") {
   std::string stream = write(small());
   SnapshotReader reader([](std::span<const SnapshotPair>) { return Status(Code::kNoSpace); });
   CHECK(reader.feed(stream).code() == Code::kNoSpace);
@@ -347,7 +347,7 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
   CHECK(take_configuration(bare, &h).is_ok());
 }
 
-TEST_CASE("an impossible snapshot header is refused by name") {
+TEST_CASE("an impossible snapshot header is refused with a specific error") {
   SnapshotHeader h = sample_header();
   h.from = 0;
   CHECK(decode_snapshot_header(*encode_snapshot_header(h)).status().message() ==

@@ -1,5 +1,4 @@
-// A plugin that is wrong in the one way that KVS_BAD says; 0: right.  Built many times by
-// CMakeLists.txt.
+// A plugin with the defect selected by KVS_BAD (0: none). CMakeLists.txt builds one per defect.
 #include <cstring>
 
 #include <kvstore/abi/log.h>
