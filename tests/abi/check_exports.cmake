@@ -1,4 +1,4 @@
-# Goal: a plugin shares nothing but its entry function with the process that loads it.
+# Goal: a plugin exports only its entry function.
 # Method: nm on every .so in DIRS (separated by |); fails unless the one defined dynamic symbol is
 # kvs_plugin_entry, or when there is no plugin at all.
 string(REPLACE "|" ";" dirs "${DIRS}")

@@ -1,7 +1,7 @@
-// Goal: nobody changes the ABI's layout unnoticed, and C and C++ agree on it.
+// Goal: every change to the ABI layout is detected, and C and C++ agree on it.
 // Method: sizes and offsets of every struct, as C and C++ compile them, against layout.golden.
-// After an intended change: KVS_REWRITE=1 in the environment writes the file anew; look at the
-// difference, and see core/abi/COMPATIBILITY.md.
+// After an intended change: KVS_REWRITE=1 in the environment rewrites the file. Review the diff and
+// see core/abi/COMPATIBILITY.md.
 #include "layout.h"
 
 #include <cstdlib>
@@ -50,7 +50,7 @@ TEST_CASE("constants and macros") {
   CHECK(sizeof(kvs_error) == 256);
   CHECK(KVS_PLUGIN_MAGIC == 0x3153564Bu);
   CHECK(KVS_E_INTERNAL == -54);
-  // A table from before a function existed does not have it; neither does one that leaves it out.
+  // A function is absent if the table predates it or leaves it unset.
   kvs_log_api table{};
   table.struct_size = offsetof(kvs_log_api, stats);
   table.term = [](kvs_log*, uint64_t, uint64_t*, kvs_error*) noexcept -> kvs_status {

@@ -1,4 +1,4 @@
-// What the client takes from servers and from its command line.
+// Fuzz targets for the client: server responses and the command line.
 #include <chrono>
 #include <sstream>
 #include <thread>
@@ -18,13 +18,13 @@
 namespace kvstore::fuzz {
 namespace {
 
-// ---- answers
+// ---- responses
 
 void judge(const client::HttpResponse& response) {
   for (const bool is_write : {false, true}) {
     const client::Refusal refusal = client::read_refusal(response, is_write);
     KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
-    // What may have happened must never be repeated without being asked.
+    // A request that may have been applied must not be retried automatically.
     const bool unknown = refusal.error.kind == client::ErrorKind::kUnknownOutcome;
     KVS_ASSERT(!(is_write && unknown && (refusal.retryable || refusal.follow)));
     if (refusal.leader)
@@ -110,9 +110,9 @@ void seed_client_answer(Seeds* out) {
       R"("retryable":false,"committed":"no"},"current_revision":4}],"succeeded":0,"failed":1})");
 }
 
-// ---- lines that go on for long
+// ---- line streams
 
-// What a watch has told: one text for each change.
+// The events that a watch delivered, one string per change.
 struct Told {
   std::vector<std::string> changes;
   bool ended = false;
@@ -125,7 +125,7 @@ class Watching {
   // Ends after `most` changes.
   explicit Watching(size_t most) : most_(most), lines_(0, &sink_, {}) {}
 
-  // In pieces of so many bytes; false when it has ended.
+  // Feeds `text` in chunks of `piece_bytes`. Returns false once the watch has ended.
   bool take(Bytes text, size_t piece_bytes) {
     while (!text.empty() && !told_.ended) {
       const Bytes piece = text.substr(0, piece_bytes);
@@ -158,7 +158,7 @@ class Watching {
   client::ChangeLines lines_;
 };
 
-// The lines of a watch of a server that keeps its promises: changes in order, each revision whole.
+// The lines of a watch from a correct server: changes in order, each revision whole.
 std::vector<std::pair<uint64_t, std::string>> proper_lines(Bytes text) {
   std::vector<std::pair<uint64_t, std::string>> out;
   uint64_t revision = 0;
@@ -180,7 +180,7 @@ std::vector<std::pair<uint64_t, std::string>> proper_lines(Bytes text) {
   return out;
 }
 
-// A connection that is lost anywhere, and another one that goes on from next().
+// A connection that is lost anywhere, and another one that continues from next().
 void run_lost_watch(Bytes text, size_t lost_after) {
   const auto lines = proper_lines(text);
   if (lines.empty()) return;

@@ -1,4 +1,4 @@
-// What the operator writes: configuration and command line of the daemon.
+// Fuzz targets for the daemon's configuration and command line.
 #include <fstream>
 #include <iterator>
 
@@ -17,7 +17,7 @@ Result<host::Config> config_of(Bytes json) {
   return builder.finish(kProgramDir);
 }
 
-// What is accepted is shown as a document that is accepted and means the same.
+// An accepted configuration prints as a document that parses to the same configuration.
 void assert_prints(const host::Config& config) {
   const std::string text = host::to_json(config);
   const auto again = config_of(text);

@@ -24,7 +24,7 @@ namespace {
 
 // ---- heads
 
-// The head's end as it is found when the bytes come in pieces; nothing: refused.
+// Finds the end of the head when the bytes arrive in chunks. Returns nullopt if it is rejected.
 std::optional<size_t> find_end(Bytes bytes, size_t step) {
   size_t checked = 0;
   try {
@@ -38,7 +38,7 @@ std::optional<size_t> find_end(Bytes bytes, size_t step) {
   }
 }
 
-// What is understood of a head, as text; the refusal when there is one.
+// Returns the parsed head, or the error, as text.
 std::string understood(http::RequestHead* head, Bytes text) {
   try {
     head->parse(text);
@@ -61,7 +61,7 @@ std::string understood(http::RequestHead* head, Bytes text) {
   return out.append(head->find("Content-Type").value_or("none"));
 }
 
-// The first byte says how the bytes are cut.  Pipelined heads are parsed one after the other, and
+// The first byte says how the bytes are split.  Pipelined heads are parsed one after the other, and
 // what one leaves behind must not change how the next is understood.
 void run_http_head(Bytes input) {
   const size_t step = 1 + take_choice(&input, 32);
@@ -69,7 +69,7 @@ void run_http_head(Bytes input) {
   while (!input.empty()) {
     const auto end = find_end(input, input.size());
     const auto in_pieces = find_end(input, step);
-    // A bare LF behind the head is seen only when it is there already.
+    // A bare LF after the head is detected only if it has already arrived.
     KVS_ASSERT(end == in_pieces || !end);
     if (!end || *end == 0) return;
     http::RequestHead fresh;
@@ -154,7 +154,7 @@ void seed_http_body(Seeds* out) {
 
 // ---- a whole connection
 
-// One answer off the front of `stream`: true when it is complete and well formed.
+// Consumes one response from `stream`. Returns true if it is complete and well formed.
 bool take_answer(Bytes* stream) {
   if (!stream->starts_with("HTTP/1.1 ")) return false;
   const size_t end = stream->find("\r\n\r\n");
@@ -169,13 +169,13 @@ bool take_answer(Bytes* stream) {
     return true;
   }
   const size_t length = std::strtoull(head.data() + at + kLength.size(), nullptr, 10);
-  // The answer to a HEAD has a length and no body.
+  // The response to a HEAD has a length and no body.
   if (length <= stream->size() && !stream->starts_with("HTTP/1.1 ")) stream->remove_prefix(length);
   return true;
 }
 
-// The plugin without its listener: one connection gets the input, then the client's end of sending.
-// The connection ends, every answer is well formed, and nothing of the engine stays open.
+// The plugin without its listener: one connection gets the input, then a half-close. The connection
+// ends, every response is well formed, and nothing of the engine stays open.
 void run_http_connection(Bytes input) {
   static const TcpPairs pairs;
   static const http::Config config = http::parse_config(sdk::slice(Bytes("{}")));

@@ -69,7 +69,7 @@ void seed_query(Seeds* out) {
   *out = {"prefix=a%2Fb&limit=10&keys_only", "timeout=250ms&forward=false", "a=1&&b=x+y&=&c"};
 }
 
-// The first byte says how the text is cut.
+// The first byte says how the text is split.
 void run_base64(Bytes input) {
   const size_t step = 1 + take_choice(&input, 16);
   std::string whole, pieces, again;
@@ -171,8 +171,8 @@ PutBody parse_put(Bytes text, size_t step) {
   return out;
 }
 
-// The first byte says how the text is cut.  What is accepted is JSON to another parser too, and
-// means the same to it.
+// The first byte says how the text is split.  Another JSON parser must read accepted input the same
+// way.
 void run_put_body(Bytes input) {
   const size_t step = 1 + take_choice(&input, 32);
   const PutBody whole = parse_put(input, input.size() + 1);
@@ -278,7 +278,8 @@ void check_range(const http::RangeSpec& range) {
   KVS_ASSERT(range.kind != KVS_RANGE_PREFIX || !range.key.empty());
 }
 
-// What is accepted is JSON to another parser too, with as many entries, and every key is bounded.
+// Another JSON parser must also accept the input, with the same number of entries, and every key is
+// bounded.
 void run_txn_document(Bytes input) {
   run_document([&] {
     const http::TxnDocument txn = http::parse_txn_document(input, document_config());
@@ -306,7 +307,7 @@ void seed_txn_document(Seeds* out) {
               {"op": "get", "key": "\ud83d\ude00"}, {"op": "range", "count_only": true}]})"};
 }
 
-// Besides, the plan of a batch has every operation once.
+// Also checks that the batch plan contains every operation once.
 void run_batch_document(Bytes input) {
   run_document([&] {
     const auto ops = http::parse_batch_document(input, document_config());
@@ -328,7 +329,7 @@ void seed_batch_document(Seeds* out) {
               {"op": "get", "key_base64": "YQ==", "keys_only": true}]})"};
 }
 
-// What is taken is itself again when it is put into quotes.
+// An accepted key parses to the same value when quoted.
 void run_idempotency_key(Bytes input) {
   const auto key = http::parse_idempotency_key(input);
   if (!key) return;

@@ -1,4 +1,4 @@
-// What stands in log entries and in the store: commands, results, records.
+// Fuzz targets for the contents of log entries and the store: commands, results and records.
 #include <memory>
 
 #include "../support/memory_store.hpp"
@@ -200,7 +200,7 @@ void seed_apply(Seeds* out) {
   }
   out->push_back(all);
   out->push_back(all + all);
-  // Later: an answer that is old, and another request under its id.
+  // Later: a response that is old, and another request under its id.
   for (const bool same : {true, false}) {
     std::string later = kv::encode_command(identified_put(same ? "x" : "y"));
     kv::stamp_time(&later, uint64_t{1} << 40);

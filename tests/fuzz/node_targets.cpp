@@ -1,4 +1,4 @@
-// Who belongs to the cluster, and who this node is.
+// Fuzz targets for the cluster membership and the node identity.
 #include <filesystem>
 #include <fstream>
 #include <iterator>

@@ -1,6 +1,6 @@
-// Takes the place of base/crc32c.cpp in the fuzz programs: every checksum is 0, so that mutated
-// bytes get past the checksums and into the code behind them.  That wrong checksums are refused is
-// shown by tests/unit/wire.
+// Replaces base/crc32c.cpp in the fuzz programs: every checksum is 0, so that mutated bytes get
+// past the checksums and into the code behind them.  tests/unit/wire checks that wrong checksums
+// are rejected.
 #include "base/crc32c.hpp"
 
 namespace kvstore {

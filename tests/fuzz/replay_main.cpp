@@ -51,7 +51,7 @@ void on_signal(int number) {
 
 void run(const Target& target, const std::string& input) {
   running = &input;
-  // An exact copy on the heap, so that AddressSanitizer sees a read behind its end.
+  // An exact copy on the heap, so that AddressSanitizer sees a read past its end.
   const std::vector<char> copy(input.begin(), input.end());
   target.run(Bytes(copy.data(), copy.size()));
   running = nullptr;

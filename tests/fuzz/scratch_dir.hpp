@@ -1,4 +1,4 @@
-// A directory for decoders that read files; in memory where there is such a place.
+// A directory for decoders that read files; in memory if possible.
 #pragma once
 
 #include <filesystem>

@@ -63,7 +63,7 @@ class TcpPairs {
   sockaddr_in address_{};
 };
 
-// Without it ten thousands of connections a second use up the ports.
+// Without this, tens of thousands of connections per second exhaust the ports.
 inline void close_at_once(int fd) {
   const linger now{1, 0};
   ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);

@@ -1,5 +1,5 @@
-// What the storage plugins decode themselves: LevelDB keys and values, the redo record, and the
-// small files that say what a data directory is.  SQLite's rows have typed columns.
+// Fuzz targets for what the storage plugins decode themselves: LevelDB keys and values, the redo
+// record, and the small files that say what a data directory is.  SQLite's rows have typed columns.
 #include <optional>
 
 #include <kvstore/sdk/data_dir.hpp>
@@ -74,7 +74,8 @@ Database& database() {
   return db;
 }
 
-// A damaged record is refused; one that is taken is done with, and doing it twice is like once.
+// A damaged record is rejected. An accepted one is applied completely, and applying it is
+// idempotent.
 void run_leveldb_redo(Bytes input) {
   Database& db = database();
   WriteBatch put;

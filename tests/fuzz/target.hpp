@@ -1,9 +1,11 @@
 // One decoder under test: a function over arbitrary bytes that aborts when a property does not
 // hold.
 //
-// Properties, with KVS_ASSERT: what is accepted is encoded again to the same bytes (or to bytes
-// that mean the same), what is refused says why, results are bounded by the input, and how the
-// input is cut into pieces does not matter.
+// Targets check with KVS_ASSERT that:
+// * accepted input encodes back to the same or equivalent bytes
+// * rejected input comes with a reason
+// * the size of the result is bounded by the size of the input
+// * the result does not depend on how the input is split
 #pragma once
 
 #include <span>
@@ -41,7 +43,7 @@ std::vector<Target> all_targets();
 // Null when there is none of that name.
 const Target* find_target(Bytes name);
 
-// A refusal that says nothing helps nobody.
+// Every error must have a message.
 inline void assert_says_why(const Status& status) {
   KVS_ASSERT(!status.is_ok());
   KVS_ASSERT(!status.message().empty());

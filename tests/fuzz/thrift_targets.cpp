@@ -1,4 +1,4 @@
-// The peer protocol's frames: one connection as a stranger or a peer may use it.
+// The peer protocol's frames: one connection as an unknown peer or a peer may use it.
 #include <thrift/protocol/TBinaryProtocol.h>
 #include <thrift/transport/TBufferTransports.h>
 
@@ -17,7 +17,7 @@ using apache::thrift::transport::TMemoryBuffer;
 
 constexpr uint64_t kMessageBytesMax = 1000;
 
-// What the host hears of one connection.
+// The host callbacks received for one connection.
 struct Heard {
   uint64_t messages = 0;
   uint64_t bytes = 0;

@@ -1,4 +1,4 @@
-// What other nodes send: Raft messages, envelopes, hellos, snapshots.
+// Fuzz targets for peer traffic: Raft messages, envelopes, handshakes, snapshots.
 #include <vector>
 
 #include "../support/memory_store.hpp"
@@ -112,7 +112,7 @@ void seed_peer_message(Seeds* out) {
   out->push_back(wire::encode(wire::ControlResponse{1, Code::kOk, "", R"({"state":"voter"})"}));
 }
 
-// ---- hello
+// ---- handshake
 
 void run_hello(Bytes input) {
   const auto hello = wire::decode_hello(input);
@@ -120,7 +120,7 @@ void run_hello(Bytes input) {
   KVS_ASSERT(input.size() <= wire::kHelloBytesMax);
   const auto again = wire::encode_hello(*hello);
   KVS_ASSERT(again.is_ok());
-  // An extension of a newer version is not kept; all that this version knows is.
+  // Re-encoding drops the extensions of newer versions and keeps all known fields.
   KVS_ASSERT(again->size() <= input.size());
   KVS_ASSERT(*wire::decode_hello(*again) == *hello);
 }
@@ -197,7 +197,7 @@ std::string stream_of(const test::MemoryData& data, std::string configuration = 
   return out;
 }
 
-// The first byte says how the stream is cut.
+// The first byte says how the stream is split.
 void run_snapshot_stream(Bytes input) {
   const size_t step = 1 + take_choice(&input, 64);
   const Received whole = receive(input, input.size() + 1);
@@ -246,7 +246,7 @@ FileRead read_file(Bytes file, size_t step) {
   return out;
 }
 
-// The first byte says how the file is cut.
+// The first byte says how the file is split.
 void run_snapshot_file(Bytes input) {
   const size_t step = 1 + take_choice(&input, 64);
   const FileRead whole = read_file(input, input.size() + 1);

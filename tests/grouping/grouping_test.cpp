@@ -1,12 +1,12 @@
-// Goal: how a log is cut into groups of entries, which differs between nodes, changes neither a
+// Goal: how a log is split into groups of entries, which differs between nodes, changes neither a
 // result nor the state, whatever the engine.
-// Method: random logs of every kind of command under tiny limits, applied one by one to a store in
-// memory; then in random groups and all at once, with other bounds of memory and reopened in
-// between, to the store in memory, LevelDB and SQLite.  Results, state hashes and the stored
+// Method: random logs of every kind of command under tiny limits, applied one by one to a memory
+// store; then in random groups and all at once, with other bounds of memory and reopened in
+// between, to the memory store, LevelDB and SQLite.  Results, state hashes and the stored
 // configuration must be equal.
 //
 // KVS_GROUPING_SEEDS and KVS_GROUPING_FIRST choose the seeds; with KVS_GROUPING_SECONDS the test
-// goes on from the first one for as long.
+// continues from the first seed for that many seconds.
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -45,7 +45,7 @@ Limits tiny_limits() {
 Log make_log(Generator& generator) {
   Log log;
   std::vector<LogEntry::Kind> kinds;
-  const size_t raised = generator.below(kCommands);  // what is done depends on the feature level
+  const size_t raised = generator.below(kCommands);  // behaviour depends on the feature level
   for (size_t i = 0; i < kCommands; i++) {
     // The generator counts every entry, since the generations of leases are indexes.
     TimedCommand next = generator.next();
@@ -143,7 +143,7 @@ Outcome apply_on(const Engine& engine, const Log& log, const Limits& limits, siz
   return apply(&store, log, limits, group_max, random);
 }
 
-// How often a limit refused something, by a part of the message.
+// Counts rejections by limits, keyed by a fragment of the message.
 using Refusals = std::map<std::string, int>;
 
 void count(const Outcome& outcome, Refusals* refusals) {
@@ -181,7 +181,7 @@ uint64_t number_from(const char* variable, uint64_t fallback) {
 
 }  // namespace
 
-TEST_CASE("neither results nor the state depend on how the log is cut into groups") {
+TEST_CASE("neither results nor the state depend on how the log is split into groups") {
   using Clock = std::chrono::steady_clock;
   const uint64_t first = number_from("KVS_GROUPING_FIRST", 1);
   const uint64_t seeds = number_from("KVS_GROUPING_SEEDS", kDefaultSeeds);

@@ -15,7 +15,7 @@ endfunction()
 
 file(REMOVE_RECURSE ${WORK})
 run(${CMAKE_COMMAND} --install ${BUILD} --prefix ${WORK}/prefix)
-# Moved as a whole: nothing may point to where it was installed or built.
+# Move the installed tree, to check that nothing refers to the install or build location.
 file(RENAME ${WORK}/prefix ${WORK}/moved)
 set(prefix ${WORK}/moved)
 

@@ -38,7 +38,7 @@ std::set<std::string> documented() {
   return names;
 }
 
-TEST_CASE("dashboard and alert rules name documented metrics alone") {
+TEST_CASE("the dashboard and alert rules use only documented metrics") {
   const std::set<std::string> known = documented();
   REQUIRE(known.size() > 40);
   for (const char* file : {"deploy/grafana-dashboard.json", "deploy/alerts.yml"}) {
@@ -53,7 +53,7 @@ TEST_CASE("dashboard and alert rules name documented metrics alone") {
   }
 }
 
-TEST_CASE("the dashboard is JSON whose panels all ask for something and do not overlap in id") {
+TEST_CASE("the dashboard is JSON and each panel has a query and a unique id") {
   const auto dashboard = nlohmann::json::parse(read("deploy/grafana-dashboard.json"));
   std::set<int> ids;
   for (const auto& panel : dashboard["panels"]) {

@@ -1,6 +1,6 @@
-// Goal: every room explains itself, links lead somewhere, and nothing unfinished is left in the
-// code. Method: reads the tree; README.md files are looked for, Markdown links resolved against the
-// file system.
+// Goal: every module has a README, links resolve, and nothing unfinished is left in the code.
+// Method: reads the tree; README.md files are looked for, Markdown links resolved against the file
+// system.
 #include <map>
 #include <set>
 
@@ -13,11 +13,11 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Folders down to this depth are rooms; what is deeper is explained by the room's README.
+// Folders down to this depth are modules. The module's README covers deeper folders.
 constexpr int kRoomDepth = 2;
 constexpr size_t kCodeLinesMax = 600;
 
-// What a room is divided into at large is explained by the room itself.
+// These standard subfolders are covered by their parent's README.
 bool needs_readme(const std::string& folder) {
   static const std::set<std::string> kParts = {"cmake", "include", "cli", "lib", "daemon"};
   return kParts.count(fs::path(folder).filename().string()) == 0;
@@ -55,7 +55,7 @@ bool is_local(const std::string& target) {
          !starts_with(target, "mailto:");
 }
 
-TEST_CASE("every room has a README") {
+TEST_CASE("every module has a README") {
   for (const std::string& room : rooms()) {
     CAPTURE(room);
     CHECK(fs::is_regular_file(top() / room / "README.md"));
@@ -82,7 +82,7 @@ TEST_CASE("links are found in text and not in code") {
         std::vector<std::string>{"c.md", "e#f", "#q"});
 }
 
-// A text without line breaks, comment marks at their beginnings and breaks of string literals.
+// Joins lines, removing leading comment markers and the breaks in string literals.
 std::string flowing(const std::string& text) {
   std::string out;
   for (std::string_view line : lines_of(text)) {
@@ -137,7 +137,7 @@ TEST_CASE("no marker of unfinished work") {
   }
 }
 
-TEST_CASE("code files stay of a size that can be read") {
+TEST_CASE("code files stay within the line limit") {
   for (const SourceFile& file : tree()) {
     if (!is_code(file.path)) continue;
     CAPTURE(file.path);

@@ -1,7 +1,7 @@
 // Goal: the dependency rule of the architecture holds: base <- raft <- node; base <- wire, kv <-
-// node; abi <- sdk <- plugins; abi <- plugin <- runtime <- host; what the simulator runs knows
-// no thread, clock or Boost. Method: reads the #include lines of every source file and looks each
-// one up in a table by folder.
+// node; abi <- sdk <- plugins; abi <- plugin <- runtime <- host; code that the simulator runs uses
+// no thread, clock or Boost.
+// Method: reads the #include lines of every source file and looks each one up in a table by folder.
 #include <algorithm>
 #include <optional>
 
@@ -24,7 +24,7 @@ const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_vari
 
 struct Rule {
   std::string_view folder;
-  std::string_view except;  // a folder below with a rule of its own
+  std::string_view except;  // a folder below with its own rule
   Names layers;             // whose headers may be included, as "layer/file.hpp"
   Names kvstore;            // what may be included as <kvstore/...>
   Names forbidden;          // other headers, or prefixes that end with "/"
@@ -110,7 +110,7 @@ std::vector<std::string> violations(const SourceFile& file) {
   return out;
 }
 
-TEST_CASE("the rules catch what they are for") {
+TEST_CASE("the rules detect violations") {
   const auto count = [](const char* path, const char* text) {
     return violations({path, text}).size();
   };
@@ -131,7 +131,7 @@ TEST_CASE("the rules catch what they are for") {
               "#include \"text/percent.hpp\"\n#include <kvstore/sdk/guard.hpp>\n") == 0);
 }
 
-TEST_CASE("no file includes what its layer must not know") {
+TEST_CASE("no file includes a header forbidden for its layer") {
   for (const SourceFile& file : tree()) {
     for (const std::string& violation : violations(file)) FAIL_CHECK(violation);
   }
@@ -156,7 +156,7 @@ TEST_CASE("the table in core/README.md matches the rules") {
   }
 }
 
-TEST_CASE("every header says once that it is included once") {
+TEST_CASE("every header has pragma once") {
   for (const SourceFile& file : tree()) {
     if (!ends_with(file.path, ".hpp") && !ends_with(file.path, ".h")) continue;
     if (file.path == "tests/abi/layout_members.h") continue;  // a list, included once per use

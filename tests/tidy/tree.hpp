@@ -13,7 +13,7 @@ struct SourceFile {
   std::string text;
 };
 
-// Every file below the top but for hidden folders, build folders and data; sorted by path.
+// Every file in the repository except hidden folders, build folders and data; sorted by path.
 const std::vector<SourceFile>& tree();
 
 std::filesystem::path top();

@@ -126,7 +126,7 @@ static int reserve(kvs_log* l, uint64_t more) {
   return 1;
 }
 
-/* Copies the entries behind the present ones; on failure the count is as before. */
+/* Copies the entries after the existing ones; on failure the count is as before. */
 static int stage(kvs_log* l, const kvs_log_write* w) {
   if (!reserve(l, w->entry_count)) return 0;
   for (uint64_t i = 0; i < w->entry_count; ++i) {

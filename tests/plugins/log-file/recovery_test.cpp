@@ -1,4 +1,4 @@
-// Goal: after a crash, an interrupted write is left out, and damage is never taken for one.
+// Goal: after a crash, an interrupted write is discarded, and damage is never mistaken for one.
 // Method: copies of the directory of an open log are what a killed process leaves; their bytes are
 // changed before they are opened.
 #include <filesystem>
@@ -69,7 +69,7 @@ struct Fixture {
   }
 };
 
-// Each entry has a frame of its own.
+// Each entry has its own frame.
 constexpr uint64_t begin_of_frame(uint64_t index) {
   constexpr uint64_t kBytes = sizeof(FrameHeader) + sizeof(RecordHeader) + kEntryBytes;
   return kBlockBytes + (index - 1) * round_up(kBytes, kFrameUnit);
@@ -81,7 +81,7 @@ kvs_status status_of_open(const std::string& path) {
 
 }  // namespace
 
-TEST_CASE("an interrupted write is left out, and writing goes on in its place") {
+TEST_CASE("an interrupted write is discarded, and writing continues in its place") {
   Fixture f;
   for (int i = 0; i < 5; ++i) Fixture::append(*f.log);
   const uint64_t begin = begin_of_frame(5);
@@ -104,13 +104,13 @@ TEST_CASE("an interrupted write is left out, and writing goes on in its place") 
   }
 }
 
-TEST_CASE("damage after a crash is not taken for an interrupted write") {
+TEST_CASE("damage after a crash is not mistaken for an interrupted write") {
   Fixture f;
   for (int i = 0; i < 5; ++i) Fixture::append(*f.log);
   CHECK(status_of_open(f.killed(begin_of_frame(5) + 1000, "damage")) == KVS_E_CORRUPT);
   CHECK(status_of_open(f.killed(begin_of_frame(5) + 4, "damage")) == KVS_E_CORRUPT);
   CHECK(status_of_open(f.killed(begin_of_frame(3) + 1000, "damage")) == KVS_E_CORRUPT);
-  // Zeros in the middle: a valid frame stands behind them.
+  // Zeros in the middle: a valid frame follows them.
   const std::string zeros(begin_of_frame(2) - begin_of_frame(1), '\0');
   CHECK(status_of_open(f.killed(begin_of_frame(3), zeros)) == KVS_E_CORRUPT);
   CHECK(status_of_open(f.killed(8, "damage")) == KVS_E_CORRUPT);
@@ -130,7 +130,7 @@ TEST_CASE("zeros in place of acknowledged writes are damage") {
   const std::string cut = f.killed(0, "");
   fs::resize_file(Fixture::segment(cut, 1), round_down(kSector, kBlockBytes));
   CHECK(status_of_open(cut) == KVS_E_CORRUPT);
-  // The log opens without the file that tells, and with a damaged one.
+  // The log opens if the file with the synced position is empty or damaged.
   for (const char* text : {"", "damage"}) {
     const std::string copy = f.killed(0, "");
     std::ofstream(copy + "/file-log/" + SyncedMark::kName) << text;
@@ -141,7 +141,7 @@ TEST_CASE("zeros in place of acknowledged writes are damage") {
   CHECK(Fixture::open(f.killed(round_up(kEnd + 1, 512), zeros))->state().last.index == 100);
 }
 
-TEST_CASE("segments follow each other, and go when their entries are compacted") {
+TEST_CASE("segments roll over and are deleted when their entries are compacted") {
   Fixture f;
   for (int i = 0; i < 100; ++i) Fixture::append(*f.log);
   REQUIRE(fs::exists(Fixture::segment(f.dir, 4)));
@@ -161,7 +161,7 @@ TEST_CASE("segments follow each other, and go when their entries are compacted")
   CHECK(term == 1);
 }
 
-TEST_CASE("many starts take no more space") {
+TEST_CASE("repeated starts use no additional space") {
   Fixture f;
   for (int i = 0; i < 30; ++i) {
     Fixture::append(*f.log, 10);

@@ -1,6 +1,6 @@
-// Goal: many deletions of small pairs do not stay in the way of reads, although their bytes alone
-// would not be worth a compaction.  Method: a database of the plugin, filled, emptied and left
-// alone.
+// Goal: many deletions of small pairs do not slow down reads, although their bytes alone would not
+// be worth a compaction.
+// Method: a database of the plugin, filled, emptied and left alone.
 #include <chrono>
 #include <cstdint>
 #include <string>
@@ -42,8 +42,8 @@ uint64_t held_bytes(Database& db) {
 }  // namespace
 
 TEST_CASE("many small deletions are dropped") {
-  // With a small buffer pairs and deletions are in tables of their own, with a large one they come
-  // to be in the same.
+  // With a small buffer, pairs and deletions end up in separate tables. With a large one they share
+  // a table.
   for (const uint64_t buffer : {256u << 10, 32u << 20}) {
     CAPTURE(buffer);
     const test::TempDir dir("leveldb");

@@ -1,10 +1,13 @@
 // A complete storage plugin in memory: kvstore.log/1 and kvstore.state/1, nothing survives a close.
 //
-// It is the template for plugin authors.  What to copy from it: C++ objects behind the opaque
-// handles, every C function wrapped in sdk::guard so that no exception crosses, arguments checked
-// by the SDK's rules before anything changes, no globals that change.  What a durable plugin adds:
-// sdk::DataDir, sdk::FailureLatch, sdk::Generations, and the promises about crashes in
-// <kvstore/abi/log.h> and <kvstore/abi/state.h>.
+// Plugin authors can use it as a template:
+// * Opaque handles point to C++ objects.
+// * Every C function is wrapped in sdk::guard, so that no exception crosses the ABI.
+// * Arguments are validated by the SDK before anything changes.
+// * There are no mutable globals.
+//
+// A durable plugin also needs sdk::DataDir, sdk::FailureLatch and sdk::Generations, and must meet
+// the crash guarantees in <kvstore/abi/log.h> and <kvstore/abi/state.h>.
 #include <array>
 #include <cstring>
 #include <deque>

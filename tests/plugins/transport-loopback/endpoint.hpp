@@ -1,6 +1,6 @@
 // The receiving side of one instance, and the process-wide table of addresses through which
-// instances find each other: the "network".  The table is the one mutable global a transport may
-// not otherwise have.
+// instances find each other: the "network".  The table is an exception to the rule against mutable
+// globals.
 #pragma once
 
 #include <atomic>
@@ -17,7 +17,7 @@
 namespace kvstore::loopback {
 
 // Every call into the host's callbacks goes through here and is counted, so that close() can wait
-// for the last one: that is how "no event after stop" is kept.
+// for the last one. This guarantees that no event follows stop.
 class Endpoint {
  public:
   Endpoint(const kvs_transport_events& events, std::string hello);
@@ -47,11 +47,11 @@ class Endpoint {
   // taken.
   static void listen(const std::shared_ptr<Endpoint>& endpoint, const std::string& address);
   static std::shared_ptr<Endpoint> find(const std::string& address);
-  // Takes it out, waits for running callbacks and ends the incoming streams.
+  // Unregisters the endpoint, waits for running callbacks and ends the incoming streams.
   void close();
 
  private:
-  class Visit;  // counted presence inside the host's callbacks
+  class Visit;  // counts one running host callback
   void forget(Receiver& r);
 
   const kvs_transport_events events_;

@@ -1,4 +1,4 @@
-// What the parts of one loopback instance share.
+// State shared by the parts of one loopback instance.
 #pragma once
 
 #include <atomic>

@@ -88,7 +88,7 @@ void Peer::run_link() {
   }
 }
 
-// The other host judges our hello, then ours judges its.
+// The remote host validates our handshake, then our host validates the remote one.
 bool Peer::greet(const std::shared_ptr<Endpoint>& remote) {
   std::string theirs;
   kvs_error err = sdk::make_error();

@@ -1,5 +1,5 @@
-// One known peer: a link thread that finds its endpoint and exchanges hellos, and a sender thread
-// per lane, so that a receiver that is slow on one lane does not hold up the others.
+// One known peer: a link thread that finds its endpoint and exchanges handshakes, and a sender
+// thread per lane, so that a receiver that is slow on one lane does not hold up the others.
 #pragma once
 
 #include <array>
@@ -25,7 +25,7 @@ class Peer {
   std::string address() const;
   kvs_status send(uint32_t lane, const kvs_tx_message* m, uint32_t n, uint32_t* accepted,
                   kvs_error* err);
-  // When it returns, no event comes any more and every message is released.
+  // After it returns, no more events are delivered and every message has been released.
   void close();
 
  private:
@@ -54,7 +54,7 @@ class Peer {
   bool closed_ = false;
   std::shared_ptr<Endpoint> remote_;  // null: no session
   uint64_t session_ = 0;
-  kvs_node_id seen_as_ = 0;  // our id in the other host's eyes
+  kvs_node_id seen_as_ = 0;  // our id as known to the remote host
   std::array<Lane, KVS_LANE_COUNT> lanes_;
   std::thread link_;
 };

@@ -66,7 +66,7 @@ kvs_status TxStream::call(Work work, uint32_t timeout_ms, kvs_error* err) {
   return failed_ == KVS_OK ? KVS_OK : sdk::fail(err, failed_, "the receiver ended the stream");
 }
 
-// Our id in the receiver's eyes comes from a hello of the stream's own.
+// The stream performs its own handshake, which gives our id as known to the receiver.
 kvs_status TxStream::open(kvs_node_id to, std::string header, uint64_t total, uint32_t timeout_ms,
                           kvs_error* err) {
   return call(

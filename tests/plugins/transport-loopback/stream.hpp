@@ -1,5 +1,5 @@
 // One outgoing bulk stream.  A thread of its own calls the receiving host, so that the sender's
-// timeouts hold although the receiver may block; one chunk is under way at a time.
+// timeouts hold although the receiver may block; one chunk is in progress at a time.
 #pragma once
 
 #include <condition_variable>
@@ -28,7 +28,7 @@ class TxStream {
   // The receiver is told to abort, unless it was told to finish; returns at once.
   void leave();
   void cancel();
-  // The receiver has let go: the destructor does not wait.
+  // Whether the receiver has returned, so that the destructor will not block.
   bool ended() const;
   void wait_ended();
 

@@ -1,5 +1,5 @@
-// Goal: time limits end what they should end and nothing else; Thrift's hidden limits are out of
-// the way. Method: options with short times, and hosts or peers that are slower than those.
+// Goal: each timeout applies only where intended, and Thrift's built-in limits do not interfere.
+// Method: options with short times, and hosts or peers that are slower than those.
 #include <chrono>
 #include <thread>
 
@@ -44,7 +44,7 @@ void pause_ms(int ms) {
 
 }  // namespace
 
-TEST_CASE("the hello's time limit is over with the hello") {
+TEST_CASE("the handshake timeout does not apply after the handshake") {
   const std::string config = R"({"hello_timeout_ms": 30, "connect_timeout_ms": 30})";
   Node a(with(1, config)), b(with(2, config));
   a.set_peer(b);
@@ -57,7 +57,7 @@ TEST_CASE("the hello's time limit is over with the hello") {
   CHECK(a.events(KVS_PEER_CONNECTED).size() == 1);
 }
 
-TEST_CASE("an idle incoming stream is aborted; a slow sink is not idle") {
+TEST_CASE("an idle incoming stream is aborted, but a slow sink is not idle") {
   Node a(with(1, "")), b(with(2, R"({"stream_idle_timeout_ms": 100})"));
   b.accept_stream = [](Received& r) {
     r.on_write = [](const std::string& chunk) -> kvs_status {
@@ -76,7 +76,7 @@ TEST_CASE("an idle incoming stream is aborted; a slow sink is not idle") {
   api().stream_abort(st);
 }
 
-TEST_CASE("incoming streams are bounded in number, and a place comes free with each that ends") {
+TEST_CASE("incoming streams are limited, and each finished stream frees a slot") {
   Node a(with(1, "")), b(with(2, R"({"incoming_streams_max": 2})"));
   a.set_peer(b);
   kvs_tx_stream* first = open_stream(a, 2);
@@ -89,7 +89,7 @@ TEST_CASE("incoming streams are bounded in number, and a place comes free with e
   api().stream_abort(third);
 }
 
-TEST_CASE("more than 300 MiB through one stream, whatever Thrift counts") {
+TEST_CASE("more than 300 MiB through one stream, despite Thrift's size limit") {
   Node a(with(1, "")), b(with(2, ""));
   a.set_peer(b);
   kvs_tx_stream* st = open_stream(a, 2);

@@ -1,5 +1,6 @@
 // Goal: whatever a name server does, peers that can be reached are reached, and nothing else waits
-// for it.  Method: two instances and names whose look-ups take as long as a case says.
+// for it.
+// Method: two instances and names whose lookups take as long as a case says.
 #include <chrono>
 #include <thread>
 
@@ -24,7 +25,7 @@ std::string port_of(const Node& node) {
 
 }  // namespace
 
-TEST_CASE("a look-up that takes longer than connecting may keeps no peer away") {
+TEST_CASE("a lookup slower than the connect timeout still reaches the peer") {
   FakeNames names;
   names.set("slow.test", {"127.0.0.1"});
   names.delay(milliseconds(600));
@@ -34,7 +35,7 @@ TEST_CASE("a look-up that takes longer than connecting may keeps no peer away") 
   CHECK(a.connected(2));
 }
 
-TEST_CASE("a look-up without an end holds up neither a change of address nor stop") {
+TEST_CASE("a hung lookup blocks neither an address change nor stop") {
   FakeNames names;
   names.set("dead.test", {"127.0.0.1"});
   names.hold();
@@ -48,19 +49,19 @@ TEST_CASE("a look-up without an end holds up neither a change of address nor sto
   CHECK(names.waiting() == 2);
 }
 
-TEST_CASE("another service at the first address of a name is passed over") {
+TEST_CASE("another service at the first address of a name is skipped") {
   FakeNames names;
   names.set("two.test", {"127.0.0.2", "127.0.0.1"});
   Node a({.id = 1, .config = R"({"hello_timeout_ms": 200})"}), b({.id = 2});
   const auto port = static_cast<uint16_t>(std::stoi(port_of(b)));
-  // Accepts connections and never says a word.
+  // Accepts connections and never responds.
   const transport_thrift::Listener silent = transport_thrift::listen_on({"127.0.0.2", port});
   a.set_peer(2, "two.test:" + port_of(b));
   CHECK(a.connected(2));
   ::close(silent.fd);
 }
 
-TEST_CASE("another node at the first address of a name is passed over") {
+TEST_CASE("another node at the first address of a name is skipped") {
   FakeNames names;
   names.set("two.test", {"127.0.0.2", "127.0.0.1"});
   Node a({.id = 1}), b({.id = 2});
@@ -86,7 +87,7 @@ TEST_CASE("while the name server is dead the last addresses are used") {
   CHECK(names.waiting() > 0);
 }
 
-TEST_CASE("a node that comes back under another id needs no look-up") {
+TEST_CASE("a node that comes back under another id needs no lookup") {
   FakeNames names;
   names.set("named.test", {"127.0.0.1"});
   Node a({.id = 1}), b({.id = 2});

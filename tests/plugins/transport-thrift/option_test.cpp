@@ -1,5 +1,6 @@
-// Goal: every option in the schema exists, has the range it states, and is refused by name outside
-// of it. Method: read the schema from the manifest and try both sides of each bound.
+// Goal: every option in the schema exists, has the range it states, and is named in the error when
+// out of range.
+// Method: read the schema from the manifest and try both sides of each bound.
 #include <kvstore/sdk/slice.hpp>
 
 #include <doctest/doctest.h>
@@ -77,7 +78,7 @@ TEST_CASE("back-off bounds in the wrong order are refused") {
   CHECK(try_open(options).find("backoff_min_ms") != std::string::npos);
 }
 
-TEST_CASE("limits of the host that make no sense are refused") {
+TEST_CASE("invalid host limits are rejected") {
   NodeOptions options;
   options.message_bytes_max = 0;
   CHECK(try_open(options).find("message_bytes_max") != std::string::npos);
@@ -88,7 +89,7 @@ TEST_CASE("limits of the host that make no sense are refused") {
   CHECK(try_open(options).find("lane_queue_bytes_max") != std::string::npos);
 }
 
-TEST_CASE("a listen address that is none is refused at open, by its text") {
+TEST_CASE("an invalid listen address is rejected at open and quoted") {
   for (const char* text :
        {"", "nowhere", ":1", "host:", "host:65536", "::1:70", "[::1]", "[name]:1", "a:b"}) {
     CAPTURE(text);

@@ -42,7 +42,7 @@ TEST_CASE("addresses") {
   }
 }
 
-TEST_CASE("a tuned socket sends at once and does not wait for ever") {
+TEST_CASE("a tuned socket sends at once and does not wait forever") {
   int fd = ::socket(AF_INET, SOCK_STREAM, 0);
   tune(fd, 5000);
   CHECK(option(fd, IPPROTO_TCP, TCP_NODELAY) == 1);
@@ -79,7 +79,7 @@ TEST_CASE("IPv6 in brackets: works, or says that the host has no IPv6") {
   CHECK(a.connected(2));
 }
 
-TEST_CASE("a woken connect ends") {
+TEST_CASE("a wake-up interrupts connect") {
   WakeFd wake;
   wake.notify();
   // A blackhole by definition (TEST-NET-1): without the wake-up this would last for its timeout.

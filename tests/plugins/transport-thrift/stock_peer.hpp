@@ -1,5 +1,5 @@
 // The other end of the wire, in two forms: Thrift's own client and server with the generated code,
-// which know nothing of the plugin's; and a bare socket for what no honest peer sends.
+// which know nothing of the plugin's; and a bare socket for malformed traffic.
 #pragma once
 
 #include <atomic>
@@ -35,16 +35,16 @@ class StockClient {
   std::unique_ptr<transport_thrift::wire::PeerLinkClient> client_;
 };
 
-// An accepting peer with id 2: answers hellos, records the batches it gets.
+// An accepting peer with id 2: answers handshakes, records the batches it gets.
 class StockServer {
  public:
   StockServer();
   ~StockServer();
   std::string address() const;
   std::vector<std::string> batches() const;
-  // While false, it reads nothing after the hello.
+  // While false, it reads nothing after the handshake.
   std::atomic<bool> reading{true};
-  // Its answer to hellos.
+  // Its response to handshakes.
   std::atomic<int32_t> verdict{0};
 
  private:

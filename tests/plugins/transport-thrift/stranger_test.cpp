@@ -1,6 +1,6 @@
-// Goal: whatever arrives on a port that anybody can reach, only its own connection suffers. Method:
-// send every kind of nonsense, and see that the connection is closed and a good peer still gets
-// through.
+// Goal: bad input on the public port affects only its own connection.
+// Method: send every kind of malformed input, and see that the connection is closed and a good peer
+// still gets through.
 #include <chrono>
 #include <thread>
 
@@ -79,7 +79,7 @@ TEST_CASE("an HTTP server answers at a peer's address: the refusal names the mis
   ::close(listener);
 }
 
-TEST_CASE("bytes that are no frame, no Thrift, or no hello close the connection") {
+TEST_CASE("an invalid frame, Thrift message or handshake closes the connection") {
   Node node(with(R"({"hello_timeout_ms": 200})"));
   const std::string hello_like = std::string("\x80\x01\x00\x01\x00\x00\x00\x05hello", 13);
   std::vector<std::string> nonsense = {
@@ -98,13 +98,13 @@ TEST_CASE("bytes that are no frame, no Thrift, or no hello close the connection"
     CAPTURE(bytes);
     RawClient raw(node.address());
     raw.send(bytes);
-    // For those that are short of their frame: the end of the hello time does it.
+    // Incomplete frames are closed by the handshake timeout.
     CHECK(raw.closed_by_other_side());
   }
   check_healthy(node);
 }
 
-TEST_CASE("calls before the hello, unknown calls and a second hello close the connection") {
+TEST_CASE("calls before the handshake, unknown calls and a second handshake close the connection") {
   Node node({});
   StockClient early(node.address());
   early.call().deliver(batch_of({"too early"}));
@@ -116,7 +116,8 @@ TEST_CASE("calls before the hello, unknown calls and a second hello close the co
   check_healthy(node);
 }
 
-TEST_CASE("hellos of another protocol, for no lane, or too large are answered with the reason") {
+TEST_CASE(
+    "handshakes of another protocol, for no lane, or too large are answered with the reason") {
   Node node({});
   auto other = StockClient(node.address()).hello(KVS_LANE_LOG, "id=7", 2);
   CHECK(other.status == KVS_E_INCOMPATIBLE);
@@ -130,7 +131,7 @@ TEST_CASE("hellos of another protocol, for no lane, or too large are answered wi
   check_healthy(node);
 }
 
-TEST_CASE("malformed batches close only their connection and deliver nothing of themselves") {
+TEST_CASE("malformed batches close only their connection and deliver nothing") {
   NodeOptions options;
   options.message_bytes_max = 10'000;
   Node node(options);
@@ -152,7 +153,7 @@ TEST_CASE("malformed batches close only their connection and deliver nothing of 
   check_healthy(node);
 }
 
-TEST_CASE("without a hello in time the connection is closed, also when bytes keep trickling") {
+TEST_CASE("without a handshake in time the connection is closed, even when bytes keep trickling") {
   Node node(with(R"({"hello_timeout_ms": 100})"));
   RawClient silent(node.address());
   CHECK(silent.send("\x01"));
@@ -168,8 +169,7 @@ TEST_CASE("without a hello in time the connection is closed, also when bytes kee
   check_healthy(node);
 }
 
-TEST_CASE(
-    "connections are bounded in number: the next is closed, those there stay, room comes back") {
+TEST_CASE("at the connection limit new connections are closed until a slot is free") {
   Node node(with(R"({"incoming_connections_max": 4})"));
   std::vector<std::unique_ptr<StockClient>> there;
   for (int i = 0; i < 4; ++i) {
@@ -193,7 +193,7 @@ TEST_CASE("the connections of a cluster of 64 members fit the defaults") {
   }
 }
 
-TEST_CASE("a crowd of strangers that say nothing keeps no peer out") {
+TEST_CASE("many silent connections do not lock peers out") {
   Node node(with(R"({"incoming_connections_max": 8, "hello_timeout_ms": 60000})"));
   StockClient before(node.address());
   REQUIRE(before.hello(KVS_LANE_LOG).status == KVS_OK);
@@ -201,11 +201,11 @@ TEST_CASE("a crowd of strangers that say nothing keeps no peer out") {
   for (int i = 0; i < 300; ++i) {
     crowd.push_back(std::make_unique<RawClient>(node.address()));
     if (i % 2 == 0) crowd.back()->send(std::string("\0\0\x10\0half", 8));
-    // A peer dials again when it comes in the midst of a rush.
+    // A peer redials if it connects during a burst.
     if (i % 50 == 49) CHECK(node.wait([&] { return gets_in(node); }));
   }
   CHECK(crowd.front()->closed_by_other_side());
-  // The one that had said hello was never in their way.
+  // The connection that had completed its handshake is unaffected.
   before.call().deliver(batch_of({"still here"}));
   CHECK(node.wait([&] { return node.received_count(7, KVS_LANE_LOG) == 1; }));
 }

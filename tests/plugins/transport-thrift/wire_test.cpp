@@ -40,7 +40,7 @@ TEST_CASE("a stock Thrift server reads what the plugin sends") {
   CHECK(all == batch_of({"hello", ""}));
 }
 
-TEST_CASE("a refusal with a status that is none reaches the host as INCOMPATIBLE") {
+TEST_CASE("a refusal with an invalid status reaches the host as INCOMPATIBLE") {
   for (int32_t verdict : {-999, 1, int32_t{KVS_E_CONFLICT}}) {
     StockServer server;
     server.verdict.store(verdict);
@@ -74,7 +74,7 @@ TEST_CASE("many messages share a frame") {
   CHECK_MESSAGE(stats.find("\"frames_sent\":3,") != std::string::npos, stats);  // 4096 to a frame
 }
 
-TEST_CASE("a stock client's stream arrives, and the calls have an order") {
+TEST_CASE("a stock client's stream arrives, and the call order is enforced") {
   Node node({.id = 1});
   StockClient client(node.address());
   CHECK(client.hello(kStream).status == KVS_OK);
