@@ -46,6 +46,7 @@ inline bool is_provisional(raft::NodeId id) {
 // * CONFLICT: its name is bound to another id, or it is not the expected member.
 // * NOT_FOUND: it is not admitted yet.
 // * INVALID: its id is invalid or equal to this node's.
+// * END: this node dialed itself.
 Status validate_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
                       raft::NodeId dialed, const MembershipPolicy& policy = {});
 
