@@ -33,7 +33,7 @@ class Locker {
     const char* given = std::getenv("KVS_CLIENT");
     const std::string program = given != nullptr ? given : KVS_CLIENT_DEFAULT;
     const std::string command = "exec " + program + " --server " + servers + " lock " + options +
-                                " -- sh -c '" + script + "' >" + log.string() + " 2>&1";
+                                " -- sh -c '" + script + "' >" + log.string() + " 2>&1 </dev/null";
     pid_ = ::fork();
     REQUIRE(pid_ >= 0);
     if (pid_ == 0) {
@@ -113,6 +113,12 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   }
   CHECK(line() == 0);
   CHECK(cluster.client().list_leases()->leases.empty());
+
+  // Ordinary keys and nested locks share the prefix, but do not hold the lock.
+  REQUIRE(cluster.client().put("job/7", "data"));
+  const Locker nested(url, "job/part", "exec sleep 60", log);
+  cluster.wait_until("the nested lock", [&] { return line() == 2; });
+  CHECK(run_client(url, "lock --wait 100ms job -- true").code == 0);
 }
 
 TEST_CASE("a-lock-that-is-lost-ends-its-command") {
@@ -140,6 +146,14 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     CHECK(locker.wait() == 125);
     CHECK(text_of(trace) == "off\n");
     CHECK(contains(text_of(log), "the lock was lost"));
+  }
+  SUBCASE("a grandchild ignores SIGTERM and outlives the command") {
+    const std::string group = trace + ".group";
+    Locker locker(url, "--ttl 3s job", "echo $$ >" + group + "; (" + stubborn + ") & wait", log);
+    cluster.wait_until("the command", is_running);
+    REQUIRE(cluster.client().revoke_lease(only_lease(cluster)));
+    CHECK(locker.wait() == 125);
+    CHECK_MESSAGE(::kill(-std::stoi(text_of(group)), SIGKILL) == -1, "a process survived");
   }
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);

@@ -436,5 +436,28 @@ TEST_CASE("compact gives up what is older than the revision, or than the newest"
   CHECK(body == R"({"revision":3})");
 }
 
+TEST_CASE("a range delete is retried with the revision from before its first chunk") {
+  test::ScriptedServer server([](const test::SeenRequest& request) {
+    if (request.headers.at("idempotency-key") == R"("id.1")") {
+      return test::error_reply(504, "indeterminate", false, "unknown");
+    }
+    test::Reply reply = test::json_reply(200, R"({"deleted":10000,"more":true})");
+    reply.headers["X-Kvstore-Revision"] = "50";
+    return reply;
+  });
+  std::vector<std::string> arguments = {"delete", "--all", "--request-id=id", "--timeout=1s",
+                                        "--server=" + server.url()};
+  SUBCASE("the error reports it") {
+    CHECK(test::run_cli(arguments).err.ends_with("--request-id id --request-revision 1\n"));
+  }
+  SUBCASE("every chunk of the retry carries it") {
+    arguments.push_back("--request-revision=17");
+    CHECK(test::run_cli(arguments).err.ends_with("--request-id id --request-revision 17\n"));
+    for (const auto& request : server.requests()) {
+      REQUIRE(request.headers.at("idempotency-revision") == "17");
+    }
+  }
+}
+
 }  // namespace
 }  // namespace kvstore::cli::commands_test

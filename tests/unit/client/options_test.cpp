@@ -199,6 +199,7 @@ TEST_CASE("usage errors end with 2 and one line that names what is wrong") {
       {{"put", "k"}, "VALUE or --file"},
       {{"put", "k", "v", "--file", "f"}, "--file"},
       {{"put", "k", "v", "extra"}, "extra"},
+      {{"put", "k", "v", "one", "two"}, "one two"},
       {{"get", "k", "--limit", "3"}, "--limit"},
       {{"list", "--limit", "-1"}, "--limit"},
       {{"list", "--limit", "many"}, "--limit"},

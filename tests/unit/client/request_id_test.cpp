@@ -339,5 +339,43 @@ TEST_CASE("ids are checked and quoted") {
   CHECK(quoted_string(R"(a"b\c)") == R"("a\"b\\c")");
 }
 
+TEST_CASE("a write with an unreadable success response has an unknown outcome") {
+  ScriptedServer server([](const SeenRequest&) { return json_reply(200, "{"); });
+  Client client = connect({server.url()});
+  Txn txn;
+  txn.then_ops = {Operation::put("a", "1")};
+  for (const Error& error :
+       {client.del("k").error(), client.txn(txn).error(), client.batch(txn.then_ops).error(),
+        client.delete_range(KeyRange::all()).error()}) {
+    CAPTURE(error.message);
+    CHECK(error.kind == ErrorKind::kUnknownOutcome);
+    CHECK(error.request.id.size() == 32);
+    CHECK(error.request.revision == 1);
+  }
+  CHECK(client.grant_lease(std::chrono::seconds(1)).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.revoke_lease(7).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.add_member("n", "h:1", false).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.compact(1).error().kind == ErrorKind::kUnknownOutcome);
+}
+
+TEST_CASE("a batch operation with an unknown outcome reports the request id") {
+  std::atomic<int> calls = 0;
+  ScriptedServer server([&](const SeenRequest&) {
+    if (++calls == 1) return json_reply(207, batch_half_done("timeout", "unknown"));
+    return error_reply(400, "invalid", false, "no");
+  });
+  const auto batch =
+      connect({server.url()}).batch({Operation::del("a"), Operation::del("b")}, "id");
+  REQUIRE(batch);
+  CHECK(batch->results[1].error->request.id == "id");
+  CHECK(batch->results[1].error->request.revision == 1);
+}
+
+TEST_CASE("a later retry that reaches no server leaves the outcome unknown") {
+  const Error error = connect({dead_url()}).del("k", {}, {"id", 17}).error();
+  CHECK(error.kind == ErrorKind::kUnknownOutcome);
+  CHECK(error.request.revision == 17);
+}
+
 }  // namespace
 }  // namespace kvstore::client::request_id_test

@@ -161,4 +161,25 @@ TEST_CASE_FIXTURE(Fixture, "mistakes") {
   CHECK(fault({"--node-id", "n"}).find("KVSTORE_HTTP_PORT: must be a port") == 0);
 }
 
+TEST_CASE_FIXTURE(Fixture, "any flag overrides any environment variable") {
+  environment = {{"KVSTORE_NODE_ID", "environment"},
+                 {"KVSTORE_HTTP_PORT", "1"},
+                 {"KVSTORE_BOOTSTRAP", "true"}};
+  CHECK(parse({"--set", "node_id=flag"}).value().config.node_id == "flag");
+  CHECK_FALSE(parse({"--set", "bootstrap=false"}).value().config.bootstrap);
+  CHECK(parse({"--http-address", "127.0.0.1:2"}).value().config.apis[0].listen == "127.0.0.1:2");
+}
+
+TEST_CASE_FIXTURE(Fixture, "bootstrap in the file can be switched off") {
+  environment["KVSTORE_CONFIG"] = file(R"({"node_id": "n", "bootstrap": true})");
+  CHECK(parse({}).value().config.bootstrap);
+  CHECK_FALSE(parse({"--bootstrap=false"}).value().config.bootstrap);
+  environment["KVSTORE_BOOTSTRAP"] = "false";
+  CHECK_FALSE(parse({}).value().config.bootstrap);
+}
+
+TEST_CASE_FIXTURE(Fixture, "unexpected arguments are listed in order") {
+  CHECK(fault({"one", "two"}).find("one two") != std::string::npos);
+}
+
 }  // namespace kvstore::command_line_test
