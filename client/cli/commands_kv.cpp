@@ -85,7 +85,7 @@ int delete_range(const Options& options, client::Client& client, Io& io) {
     progress.update(deleted);
     return true;
   };
-  watched.request_id = options.request.id;
+  watched.request = options.request;
   const auto result = client.delete_range(
       options.all ? client::KeyRange::all() : client::KeyRange::of_prefix(options.prefix), watched);
   progress.finish();

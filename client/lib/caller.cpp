@@ -72,24 +72,26 @@ Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluste
 
 Result<Answer> Caller::run(const Call& call) {
   Progress progress;
-  progress.revision = call.request_id.revision != 0 ? call.request_id.revision : newest_revision_;
+  progress.revision = newest_revision_;
+  if (call.request_id.revision != 0) {
+    progress.revision = call.request_id.revision;
+    progress.unknown = Error{ErrorKind::kUnknownOutcome, "retry_failed",
+                             "outcome unknown: an earlier call may have executed the write"};
+  }
   Result<Answer> result = run_attempts(call, progress);
-  if (result || result.error().kind != ErrorKind::kUnknownOutcome || !call.has_request_id()) {
+  const RequestId request =
+      call.has_request_id() ? RequestId(call.request_id.id, progress.revision) : RequestId();
+  if (result) {
+    result->is_write = call.is_write;
+    result->request = request;
     return result;
   }
   Error error = result.error();
-  error.request = RequestId(call.request_id.id, progress.revision);
+  if (error.kind == ErrorKind::kUnknownOutcome) error.request = request;
   return error;
 }
 
 Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
-  const uint64_t bytes = call.request.body ? call.request.body->bytes : 0;
-  const Deadline now = Clock::now();
-  progress.deadline = now + timeout_ + milliseconds(bytes * 1000 / kBytesPerSecond);
-  if (limits_.deadline) progress.deadline = std::min(progress.deadline, *limits_.deadline);
-  if (progress.deadline <= now) {
-    return Error{ErrorKind::kUnreachable, "timeout", "the deadline has passed: nothing was sent"};
-  }
   Result<Answer> result = run_rounds(call, progress);
   const bool repeated = progress.unknown || progress.incomplete;
   if (!result && progress.incomplete && !is_state_machine_error(result.error())) {
@@ -108,6 +110,13 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
 }
 
 Result<Answer> Caller::run_rounds(const Call& call, Progress& progress) {
+  const uint64_t bytes = call.request.body ? call.request.body->bytes : 0;
+  const Deadline now = Clock::now();
+  progress.deadline = now + timeout_ + milliseconds(bytes * 1000 / kBytesPerSecond);
+  if (limits_.deadline) progress.deadline = std::min(progress.deadline, *limits_.deadline);
+  if (progress.deadline <= now) {
+    return Error{ErrorKind::kUnreachable, "timeout", "the deadline has passed: nothing was sent"};
+  }
   for (bool first = true;; first = false) {
     // The backoff sleep may have overrun the deadline.
     if (!first && Clock::now() >= progress.deadline) return give_up(call, progress);
@@ -207,8 +216,8 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
     case ExchangeEnd::kSourceFailed:
       return finish(Error{ErrorKind::kCancelled, "cancelled", exchange.message});
     case ExchangeEnd::kTooLarge:
-      return finish(Error{ErrorKind::kMalformedAnswer, "malformed_answer",
-                          endpoint.url() + ": " + exchange.message});
+      return finish(Error{call.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedAnswer,
+                          "malformed_answer", endpoint.url() + ": " + exchange.message});
     case ExchangeEnd::kOtherClusterAnswered:
       // Two calls began at the same time, before a cluster was chosen.
       if (!call.is_write) break;
@@ -274,7 +283,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
 // Handles "request_too_old": the cluster cannot tell whether an earlier attempt was executed.  If
 // there was no earlier attempt, it is safe to retry with a newer revision.
 Caller::Step Caller::handle_too_old(const Call& call, Error error, Progress& progress) const {
-  const bool is_first = call.request_id.revision == 0 && !progress.unknown && !progress.incomplete;
+  const bool is_first = !progress.unknown && !progress.incomplete;
   if (!is_first) {
     progress.result = std::move(error);
     return Step::kFinished;

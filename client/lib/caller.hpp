@@ -33,6 +33,8 @@ struct Answer {
   ResponseInfo info;
   // If true, an earlier attempt may have executed operations that this response reports as failed.
   bool is_repetition = false;
+  bool is_write = false;
+  RequestId request{};  // identifies the write in a later retry
 };
 
 class Caller {

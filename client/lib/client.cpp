@@ -63,7 +63,7 @@ bool is_cluster_id(std::string_view text) {
 
 Result<Lease> lease_answer(const Answer& answer) {
   auto lease = parse_lease(answer.response.body);
-  if (!lease) return malformed(answer.info, "lease");
+  if (!lease) return malformed(answer, "lease");
   lease->info = answer.info;
   return std::move(*lease);
 }
@@ -142,7 +142,7 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options) 
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
   auto item = parse_item(answer->response.body);
-  if (!item) return malformed(answer->info, "key-value item");
+  if (!item) return malformed(*answer, "key-value item");
   return GetResult{std::move(*item), answer->info};
 }
 
@@ -171,7 +171,7 @@ Result<DeleteResult> Client::del(std::string_view key, const Condition& conditio
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "delete result");
+  if (!document) return malformed(*answer, "delete result");
   return DeleteResult{get_number(*document, "deleted"), answer->info};
 }
 
@@ -185,15 +185,14 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
     auto answer = impl_->run(read_call(with_query(kApi + "/kv", std::move(query))));
     if (!answer) return answer.error();
     auto page = parse_page(answer->response.body);
-    if (!page) return malformed(answer->info, "list of keys");
+    if (!page) return malformed(*answer, "list of keys");
     result.info = answer->info;
     for (const Item& item : page->items) {
       if (!sink(item)) return Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"};
       ++result.count;
     }
     if (page->cursor.empty()) return result;
-    if (page->cursor == cursor)
-      return malformed(answer->info, "next page: the cursor did not advance");
+    if (page->cursor == cursor) return malformed(*answer, "next page: the cursor did not advance");
     cursor = std::move(page->cursor);
     result.more = options.limit != 0 && result.count >= options.limit;
     if (result.more) return result;
@@ -238,7 +237,7 @@ Result<RevokeResult> Client::revoke_lease(uint64_t id) {
   auto answer = impl_->run(write_call("DELETE", lease_target(id)));
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "lease revoke result");
+  if (!document) return malformed(*answer, "lease revoke result");
   return RevokeResult{get_number(*document, "deleted"), answer->info};
 }
 
@@ -249,10 +248,10 @@ Result<LeaseList> Client::list_leases() {
     auto answer = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
     if (!answer) return answer.error();
     auto page = parse_leases(answer->response.body);
-    if (!page) return malformed(answer->info, "list of leases");
+    if (!page) return malformed(*answer, "list of leases");
     list.info = answer->info;
     for (Lease& lease : page->leases) {
-      if (lease.id <= after) return malformed(answer->info, "sorted list of leases");
+      if (lease.id <= after) return malformed(*answer, "sorted list of leases");
       list.leases.push_back(std::move(lease));
     }
     if (!page->more || page->leases.empty()) return list;
@@ -287,7 +286,7 @@ Result<ClusterStatus> Client::status() {
   auto answer = impl_->run(read_call(kApi + "/cluster/status"));
   if (!answer) return answer.error();
   auto status = parse_status(answer->response.body);
-  if (!status) return malformed(answer->info, "cluster status");
+  if (!status) return malformed(*answer, "cluster status");
   status->info = answer->info;
   return std::move(*status);
 }
@@ -299,7 +298,7 @@ Result<AddResult> Client::add_member(const std::string& name, const std::string&
   auto answer = impl_->run_json(write_call("POST", kApi + "/cluster/nodes"), document);
   if (!answer) return answer.error();
   auto added = parse_add(answer->response.body);
-  if (!added) return malformed(answer->info, "member add result");
+  if (!added) return malformed(*answer, "member add result");
   added->info = answer->info;
   return std::move(*added);
 }
@@ -334,7 +333,7 @@ Result<Health> Client::health() {
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
   auto health = parse_health(answer->response.body);
-  if (!health) return malformed(answer->info, "health document");
+  if (!health) return malformed(*answer, "health document");
   health->info = answer->info;
   return std::move(*health);
 }

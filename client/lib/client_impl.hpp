@@ -22,9 +22,13 @@ inline Error invalid_argument(std::string message) {
   return {ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
 }
 
-inline Error malformed(const ResponseInfo& info, const std::string& what) {
-  return {ErrorKind::kMalformedAnswer, "malformed_answer",
-          info.server + ": the response is not a valid " + what + " (is it a kvstore server?)"};
+// Reports a successful response whose body is not a valid `what`.  A write may have taken effect.
+inline Error malformed(const Answer& answer, const std::string& what) {
+  return {.kind = answer.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedAnswer,
+          .code = "malformed_answer",
+          .message = answer.info.server + ": the response is not a valid " + what +
+                     " (is it a kvstore server?)",
+          .request = answer.request};
 }
 
 // Builds a call that is safe to retry.  This includes some POST requests.

@@ -58,7 +58,7 @@ Result<TakenSnapshot> Client::take_snapshot() {
         std::pair{"revision", &taken.revision}, std::pair{"first_index", &taken.first_index}}) {
     const auto found = document.find(name);
     if (found == document.end() || !found->is_number_unsigned()) {
-      return malformed(answer->info, "snapshot result");
+      return malformed(*answer, "snapshot result");
     }
     *field = found->get<uint64_t>();
   }

@@ -46,7 +46,7 @@ Result<TxnResult> Client::txn_json(std::string_view document, const RequestId& r
   auto answer = impl_->run_text(std::move(call), document);
   if (!answer) return answer.error();
   auto result = parse_txn_result(answer->response.body);
-  if (!result) return malformed(answer->info, "transaction result");
+  if (!result) return malformed(*answer, "transaction result");
   result->info = answer->info;
   return std::move(*result);
 }
@@ -63,16 +63,14 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
   if (!answer) return answer.error();
   auto result = parse_batch_result(answer->response.body);
   if (!result || result->results.size() != operations.size()) {
-    return malformed(answer->info, "batch result");
+    return malformed(*answer, "batch result");
   }
-  if (answer->is_repetition) {
-    for (size_t i = 0; i < operations.size(); ++i) {
-      // An earlier attempt may have executed an operation that failed in this one.
-      std::optional<Error>& error = result->results[i].error;
-      if (error && is_transient(*error) && writes(operations[i])) {
-        error->kind = ErrorKind::kUnknownOutcome;
-      }
-    }
+  for (size_t i = 0; i < operations.size(); ++i) {
+    std::optional<Error>& error = result->results[i].error;
+    if (!error || !writes(operations[i])) continue;
+    // An earlier attempt may have executed an operation that failed in this one.
+    if (answer->is_repetition && is_transient(*error)) error->kind = ErrorKind::kUnknownOutcome;
+    if (error->kind == ErrorKind::kUnknownOutcome) error->request = answer->request;
   }
   result->info = answer->info;
   return std::move(*result);
@@ -86,31 +84,38 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
   }
   const std::string target =
       kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeleteChunkKeys);
-  if (options.request_id.size() > kDeleteIdBytesMax) {
+  if (options.request.id.size() > kDeleteIdBytesMax) {
     return invalid_argument("the request id has more than " + std::to_string(kDeleteIdBytesMax) +
                             " characters");
   }
-  const std::string id = options.request_id.empty() && impl_->uses_request_ids()
-                             ? random_request_id()
-                             : options.request_id;
+  RequestId request = options.request;
+  if (request.id.empty() && impl_->uses_request_ids()) request = random_request_id();
+  // A retry starts again at the first chunk, so it must carry that chunk's revision.  With a later
+  // one, the cluster would take an expired id for a new one and delete keys written since.
+  uint64_t first_revision = 0;
   DeleteRangeResult result;
-  for (uint64_t piece = 0;; ++piece) {
+  const auto fail = [&](Error error) {
+    if (!error.request.id.empty()) {
+      error.request.id = request.id;
+      if (first_revision != 0) error.request.revision = first_revision;
+    }
+    if (result.deleted != 0) {
+      error.message += " (" + std::to_string(result.deleted) + " keys were already deleted)";
+    }
+    return error;
+  };
+  for (uint64_t chunk = 0;; ++chunk) {
     Call call = write_call("DELETE", target);
-    if (!id.empty()) {
-      if (auto error = impl_->identify(&call, id + "." + std::to_string(piece))) return *error;
+    if (!request.id.empty()) {
+      const RequestId chunk_id(request.id + "." + std::to_string(chunk), request.revision);
+      if (auto error = impl_->identify(&call, chunk_id)) return *error;
     }
     auto answer = impl_->run(call);
-    if (!answer) {
-      Error error = answer.error();
-      if (!error.request.id.empty()) error.request = id;
-      if (result.deleted != 0) {
-        error.message += " (" + std::to_string(result.deleted) + " keys were already deleted)";
-      }
-      return error;
-    }
+    if (!answer) return fail(answer.error());
+    if (chunk == 0) first_revision = answer->request.revision;
     const auto document = parse_object(answer->response.body);
     if (!document || find_field(*document, "deleted") == nullptr) {
-      return malformed(answer->info, "delete result");
+      return fail(malformed(*answer, "delete result"));
     }
     result.deleted += get_number(*document, "deleted");
     result.info = answer->info;
@@ -127,7 +132,7 @@ Result<CompactResult> Client::compact(uint64_t revision) {
       impl_->run_json(write_call("POST", kApi + "/admin/compact"), {{"revision", revision}});
   if (!answer) return answer.error();
   const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "compaction result");
+  if (!document) return malformed(*answer, "compaction result");
   CompactResult result;
   result.compacted_revision = get_number(*document, "compacted_revision");
   result.json = answer->response.body;

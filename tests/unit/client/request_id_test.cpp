@@ -87,7 +87,7 @@ TEST_CASE("so has everything else that writes keys, and each piece of a range") 
   CHECK(batch->results[0].replayed);
   REQUIRE(client.batch(txn.then_ops));
   DeleteRangeOptions range;
-  range.request_id = "of-range";
+  range.request.id = "of-range";
   const auto deleted = client.delete_range(KeyRange::all(), range);
   REQUIRE(deleted);
   CHECK(deleted->deleted == 10'003);
@@ -103,7 +103,7 @@ TEST_CASE("so has everything else that writes keys, and each piece of a range") 
   CHECK(id_of(requests[5]) == R"("of-range.1")");
   CHECK(id_of(requests[6]).size() == 36);
   CHECK(id_of(requests[6]).substr(0, 34) == id_of(requests[7]).substr(0, 34));
-  range.request_id.assign(101, 'x');
+  range.request.id.assign(101, 'x');
   CHECK(client.delete_range(KeyRange::all(), range).error().kind == ErrorKind::kInvalidArgument);
   // What only reads has none.
   txn.then_ops = {Operation::get("a")};

@@ -168,7 +168,7 @@ TEST_CASE("a batch has an outcome for each operation") {
       {"op": "get", "key_base64": "ZA=="}]})"));
   // An answer for another number of operations is none.
   operations.pop_back();
-  CHECK(client.batch(operations).error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(client.batch(operations).error().kind == ErrorKind::kUnknownOutcome);
 }
 
 TEST_CASE("puts of transactions and batches may have a lifetime") {
@@ -241,7 +241,7 @@ TEST_CASE("answers that are none of this API") {
     txn.then_ops = {Operation::get("a")};
     CAPTURE(body);
     CHECK(client.txn(txn).error().kind == ErrorKind::kMalformedAnswer);
-    CHECK(client.delete_range(KeyRange::all()).error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(client.delete_range(KeyRange::all()).error().kind == ErrorKind::kUnknownOutcome);
   }
 }
 
