@@ -45,6 +45,8 @@ int ChildProcess::start(const std::vector<std::string>& command,
   const std::vector<char*> arguments = pointers_to(command);
   const std::vector<char*> environment = pointers_to(all_variables);
   has_own_group_ = !is_in_foreground();
+  // Adopt orphaned descendants, so that their exit raises SIGCHLD here.
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   int report[2];  // closed by a successful exec
   if (::pipe2(report, O_CLOEXEC) != 0) return errno;
   const pid_t parent = ::getpid();
@@ -68,6 +70,12 @@ int ChildProcess::start(const std::vector<std::string>& command,
   return error;
 }
 
+bool ChildProcess::is_running() const {
+  siginfo_t info{};
+  return pid_ > 0 && ::waitid(has_own_group_ ? P_PGID : P_PID, static_cast<id_t>(pid_), &info,
+                              WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
 void ChildProcess::send(int signal) const {
   ::kill(has_own_group_ ? -pid_ : pid_, signal);
 }
@@ -78,10 +86,12 @@ void ChildProcess::forward(const siginfo_t& signal) const {
 }
 
 std::optional<int> ChildProcess::reap() {
+  std::optional<int> code;
   int status = 0;
-  if (pid_ <= 0 || ::waitpid(pid_, &status, WNOHANG) != pid_) return std::nullopt;
-  pid_ = 0;
-  return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+  for (pid_t pid; (pid = ::waitpid(-1, &status, WNOHANG)) > 0;) {
+    if (pid == pid_) code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+  }
+  return code;
 }
 
 }  // namespace kvstore::cli

@@ -20,11 +20,13 @@ class ChildProcess {
   int start(const std::vector<std::string>& command, const std::vector<std::string>& variables,
             const sigset_t& mask);
 
-  bool is_running() const { return pid_ > 0; }
+  // Returns true until the child and the rest of its own process group have been reaped.
+  bool is_running() const;
   void send(int signal) const;
   // Forwards a signal to the child, unless the terminal already sent it to both processes.
   void forward(const siginfo_t& signal) const;
-  // Returns the exit code (128 + N for signal N), or nullopt if the child has not exited.
+  // Reaps all exited descendants.  If the child is one, returns its exit code (128 + N for signal
+  // N).
   std::optional<int> reap();
 
  private:

@@ -47,6 +47,11 @@ std::string describe_self() {
   return std::string(host) + " pid " + std::to_string(::getpid());
 }
 
+// Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
+bool is_contender(const client::Item& item, const std::string& prefix) {
+  return item.lease != 0 && item.key == prefix + std::to_string(item.lease);
+}
+
 // Returns the key before `own` in the queue, or nullopt if `own` is first.  Fails if `own` no
 // longer exists.
 client::Result<std::optional<client::Item>> find_predecessor(client::Client& client,
@@ -60,7 +65,7 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
   const auto listed = client.stream(line, [&](const client::Item& item) {
     if (item.key == own.key) {
       is_there = true;
-    } else if (item.create_revision < own.revision &&
+    } else if (is_contender(item, prefix) && item.create_revision < own.revision &&
                (!before || item.create_revision > before->create_revision)) {
       before = item;
     }
@@ -207,7 +212,9 @@ class Lock {
   void on_signal(const siginfo_t& signal) {
     if (signal.si_signo == SIGCHLD) {
       const auto code = child_.reap();
-      if (code) exit_code_ = kill_at_ ? kExitLockFailed : *code;
+      if (code && !kill_at_) exit_code_ = code;
+      // After the lock is lost, the command's own children must end too.
+      if (kill_at_ && !child_.is_running()) exit_code_ = kExitLockFailed;
     } else if (child_.is_running()) {
       child_.forward(signal);
     } else if (signal.si_signo != SIGUSR1 && signal.si_signo != SIGUSR2) {
