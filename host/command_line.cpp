@@ -11,12 +11,11 @@
 namespace kvstore::host {
 namespace {
 
-// A flag that takes a value.
 struct Flag {
   const char* name;         // "--node-id"
   const char* environment;  // "KVSTORE_NODE_ID"
   const char* key;          // configuration key; nullptr if the flag is handled separately
-  const char* type;         // shown in the help
+  const char* type;         // of its value, shown in the help; nullptr if it takes none
   const char* help;
 };
 
@@ -46,70 +45,25 @@ constexpr Flag kFlags[] = {
      "Plugin directory (default ../lib/kvstore/plugins, relative to the executable)"},
 };
 
-struct Switch {
-  const char* name;
-  const char* environment;
-  const char* help;
-};
-
-constexpr Switch kBootstrap = {
-    "--bootstrap", "KVSTORE_BOOTSTRAP",
+constexpr Flag kBootstrap = {
+    "--bootstrap", "KVSTORE_BOOTSTRAP", nullptr, nullptr,
     "Create a new single-node cluster. If 'kvstore-client snapshot restore' placed a snapshot in "
     "the data directory, start from that snapshot"};
-constexpr Switch kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG",
-                                 "Check configuration and plugins, then exit"};
-constexpr Switch kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG",
-                                 "Print the effective configuration, then exit"};
-constexpr Switch kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS",
-                                 "List the plugins in the plugin directory, then exit"};
+constexpr Flag kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG", nullptr, nullptr,
+                               "Check configuration and plugins, then exit"};
+constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr, nullptr,
+                               "Print the effective configuration, then exit"};
+constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
+                               "List the plugins in the plugin directory, then exit"};
+
+enum class Origin { kEnvironment, kFlag };
 
 // A value and the name of its source, for error messages.
-struct Given {
+struct Setting {
   std::string source;
   std::string value;
+  Origin origin;
 };
-
-// Looks up raw settings on the command line, then in the environment.
-class Collected {
- public:
-  explicit Collected(const Environment& environment) : environment_(environment) {}
-
-  std::optional<Given> value(CLI::App& app, const Flag& flag) const {
-    if (const CLI::Option* option = app.get_option(flag.name); option->count() > 0) {
-      return Given{flag.name, option->results().back()};
-    }
-    return from_environment(flag.environment);
-  }
-
-  Result<bool> is_on(CLI::App& app, const Switch& s) const {
-    if (const CLI::Option* option = app.get_option(s.name); option->count() > 0) {
-      return truth({s.name, option->results().back()});
-    }
-    std::optional<Given> given = from_environment(s.environment);
-    return given ? truth(*given) : Result<bool>(false);
-  }
-
-  std::optional<Given> from_environment(const char* name) const {
-    const char* value = environment_(name);
-    if (value == nullptr || *value == '\0') return std::nullopt;
-    return Given{name, value};
-  }
-
- private:
-  static Result<bool> truth(const Given& given) {
-    if (given.value == "true" || given.value == "1") return true;
-    if (given.value == "false" || given.value == "0") return false;
-    return Status(Code::kInvalid,
-                  given.source + ": must be true or false, got \"" + given.value + '"');
-  }
-
-  const Environment& environment_;
-};
-
-const Flag& flag(const std::string& name) {
-  return *std::find_if(std::begin(kFlags), std::end(kFlags),
-                       [&](const Flag& f) { return name == f.name; });
-}
 
 std::vector<std::string> split(const std::string& text, char separator) {
   std::vector<std::string> parts;
@@ -119,6 +73,53 @@ std::vector<std::string> split(const std::string& text, char separator) {
     begin = end + 1;
   }
   return parts;
+}
+
+// Looks up raw settings.  A flag hides the environment variable of the same name.
+class Settings {
+ public:
+  Settings(const CLI::App& app, const Environment& environment)
+      : app_(app), environment_(environment) {}
+
+  std::optional<Setting> find(const Flag& flag) const {
+    const auto& values = app_.get_option(flag.name)->results();
+    if (values.empty()) return from_environment(flag.environment);
+    return Setting{flag.name, values.back(), Origin::kFlag};
+  }
+
+  std::optional<Setting> find(const Flag& flag, Origin origin) const {
+    const auto setting = find(flag);
+    return setting && setting->origin == origin ? setting : std::nullopt;
+  }
+
+  // Returns the KEY.PATH=VALUE arguments of --set or KVSTORE_SET.
+  std::vector<Setting> assignments() const {
+    std::vector<Setting> all;
+    for (const std::string& text : app_.get_option("--set")->results()) {
+      all.push_back({"--set", text, Origin::kFlag});
+    }
+    if (const auto list = from_environment("KVSTORE_SET"); list && all.empty()) {
+      for (const std::string& text : split(list->value, ';')) {
+        all.push_back({list->source, text, list->origin});
+      }
+    }
+    return all;
+  }
+
+ private:
+  std::optional<Setting> from_environment(const char* name) const {
+    const char* value = environment_(name);
+    if (value == nullptr || *value == '\0') return std::nullopt;
+    return Setting{name, value, Origin::kEnvironment};
+  }
+
+  const CLI::App& app_;
+  const Environment& environment_;
+};
+
+const Flag& flag(const std::string& name) {
+  return *std::find_if(std::begin(kFlags), std::end(kFlags),
+                       [&](const Flag& f) { return name == f.name; });
 }
 
 // Encodes `text` as a JSON string.  Invalid UTF-8 is returned unchanged, so that
@@ -139,7 +140,7 @@ void declare(CLI::App& app) {
       ->type_name("KEY.PATH=VALUE")
       ->expected(1)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  for (const Switch& s : {kBootstrap, kCheckConfig, kPrintConfig, kListPlugins}) {
+  for (const Flag& s : {kBootstrap, kCheckConfig, kPrintConfig, kListPlugins}) {
     const std::string help = std::string(s.help) + " [" + s.environment + ']';
     app.add_flag(s.name, help);
   }
@@ -152,26 +153,28 @@ void declare(CLI::App& app) {
       "  Run the same command on node2 and node3, with their own names and addresses.");
 }
 
-Result<uint16_t> parse_port(const Given& given) {
-  const std::string& text = given.value;
+Result<bool> parse_boolean(const Setting& setting) {
+  if (setting.value == "true" || setting.value == "1") return true;
+  if (setting.value == "false" || setting.value == "0") return false;
+  return Status(Code::kInvalid,
+                setting.source + ": must be true or false, got \"" + setting.value + '"');
+}
+
+Result<uint16_t> parse_port(const Setting& setting) {
+  const std::string& text = setting.value;
   bool digits =
       !text.empty() && text.size() <= 5 && text.find_first_not_of("0123456789") == text.npos;
   unsigned long port = digits ? std::stoul(text) : 65536;
   if (port > 65535) {
     return Status(Code::kInvalid,
-                  given.source + ": must be a port in 0..65535, got \"" + text + '"');
+                  setting.source + ": must be a port in 0..65535, got \"" + text + '"');
   }
   return static_cast<uint16_t>(port);
 }
 
-Status apply_sets(CLI::App& app, const Collected& collected, ConfigBuilder* builder) {
-  std::vector<Given> all;
-  if (const CLI::Option* option = app.get_option("--set"); option->count() > 0) {
-    for (const std::string& one : option->results()) all.push_back({"--set", one});
-  } else if (auto given = collected.from_environment("KVSTORE_SET")) {
-    for (const std::string& one : split(given->value, ';')) all.push_back({given->source, one});
-  }
-  for (const Given& one : all) {
+Status apply_sets(const Settings& settings, Origin origin, ConfigBuilder* builder) {
+  for (const Setting& one : settings.assignments()) {
+    if (one.origin != origin) continue;
     size_t equals = one.value.find('=');
     if (equals == 0 || equals == one.value.npos) {
       return Status(Code::kInvalid, one.source + ": \"" + one.value +
@@ -184,72 +187,77 @@ Status apply_sets(CLI::App& app, const Collected& collected, ConfigBuilder* buil
   return Status();
 }
 
-Status apply_flags(CLI::App& app, const Collected& collected, ConfigBuilder* builder) {
+Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* builder) {
   for (const Flag& f : kFlags) {
     if (f.key == nullptr) continue;
-    if (auto given = collected.value(app, f)) {
-      Status status = builder->set(given->source, f.key, json_string(given->value));
+    if (auto setting = settings.find(f, origin)) {
+      Status status = builder->set(setting->source, f.key, json_string(setting->value));
       if (!status) return status;
     }
   }
   for (const auto& [name, key] :
        {std::pair{"--peers", "peers"}, std::pair{"--initial-members", "initial_members"}}) {
-    auto given = collected.value(app, flag(name));
-    if (!given) continue;
+    auto setting = settings.find(flag(name), origin);
+    if (!setting) continue;
     const std::string list =
-        is_utf8(given->value) ? Json(split(given->value, ',')).dump() : given->value;
-    if (Status status = builder->set(given->source, key, list); !status) return status;
+        is_utf8(setting->value) ? Json(split(setting->value, ',')).dump() : setting->value;
+    if (Status status = builder->set(setting->source, key, list); !status) return status;
   }
-  if (auto given = collected.value(app, flag("--http-address"))) {
-    Status status = builder->set_http_address(given->source, given->value);
+  if (auto setting = settings.find(flag("--http-address"), origin)) {
+    Status status = builder->set_http_address(setting->source, setting->value);
     if (!status) return status;
   }
-  if (auto given = collected.value(app, flag("--http-port"))) {
-    Result<uint16_t> port = parse_port(*given);
+  if (auto setting = settings.find(flag("--http-port"), origin)) {
+    Result<uint16_t> port = parse_port(*setting);
     if (!port) return port.status();
-    Status status = builder->set_http_port(given->source, *port);
+    Status status = builder->set_http_port(setting->source, *port);
     if (!status) return status;
   }
-  Result<bool> bootstrap = collected.is_on(app, kBootstrap);
-  if (!bootstrap) return bootstrap.status();
-  return *bootstrap ? builder->set(kBootstrap.name, "bootstrap", "true") : Status();
+  if (auto setting = settings.find(kBootstrap, origin)) {
+    Result<bool> on = parse_boolean(*setting);
+    if (!on) return on.status();
+    return builder->set(setting->source, "bootstrap", *on ? "true" : "false");
+  }
+  return Status();
 }
 
 // Returns the requested action.  If several are requested, the first one listed below wins.
-Result<Action> chosen_action(CLI::App& app, const Collected& collected) {
-  const std::pair<Switch, Action> actions[] = {{kListPlugins, Action::kListPlugins},
-                                               {kPrintConfig, Action::kPrintConfig},
-                                               {kCheckConfig, Action::kCheckConfig}};
+Result<Action> chosen_action(const Settings& settings) {
+  const std::pair<Flag, Action> actions[] = {{kListPlugins, Action::kListPlugins},
+                                             {kPrintConfig, Action::kPrintConfig},
+                                             {kCheckConfig, Action::kCheckConfig}};
   for (const auto& [s, action] : actions) {
-    Result<bool> on = collected.is_on(app, s);
+    const auto setting = settings.find(s);
+    if (!setting) continue;
+    Result<bool> on = parse_boolean(*setting);
     if (!on) return on.status();
     if (*on) return action;
   }
   return Action::kRun;
 }
 
-Result<CommandLine> build(CLI::App& app, const Environment& environment,
-                          const std::string& program_dir) {
-  Collected collected(environment);
-  if (auto given = collected.value(app, flag("--grpc-port"))) {
+Result<CommandLine> build(const Settings& settings, const std::string& program_dir) {
+  if (auto setting = settings.find(flag("--grpc-port"))) {
     return Status(
         Code::kInvalid,
-        given->source +
+        setting->source +
             ": gRPC is not supported: the plugin api-grpc does not exist yet; use --http-port");
   }
   CommandLine out;
-  Result<Action> action = chosen_action(app, collected);
+  Result<Action> action = chosen_action(settings);
   if (!action) return action.status();
   out.action = *action;
 
   ConfigBuilder builder;
-  if (auto file = collected.value(app, flag("--config"))) {
+  if (auto file = settings.find(flag("--config"))) {
     Status status = builder.add_file(file->value);
     if (!status) return Status(status.code(), file->source + ": " + status.message());
     out.config_prefix = file->source + ": " + file->value + ": ";
   }
-  if (Status status = apply_sets(app, collected, &builder); !status) return status;
-  if (Status status = apply_flags(app, collected, &builder); !status) return status;
+  for (const Origin origin : {Origin::kEnvironment, Origin::kFlag}) {
+    if (Status status = apply_sets(settings, origin, &builder); !status) return status;
+    if (Status status = apply_flags(settings, origin, &builder); !status) return status;
+  }
   if (out.action == Action::kListPlugins) {
     // Listing plugins needs no node, but a valid configuration needs a name.
     Status status = builder.set("--list-plugins", "node_id", "\"unnamed\"");
@@ -281,10 +289,14 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
     return CommandLine{Action::kExit, {}, "kvstore-server " + version + '\n', {}};
   } catch (const CLI::ParseError& e) {
     std::string message = e.what();
+    if (dynamic_cast<const CLI::ExtrasError*>(&e) != nullptr) {
+      // This error lists the arguments backwards, so pass them in reverse.
+      message = CLI::ExtrasError(app.remaining_for_passthrough()).what();
+    }
     std::replace(message.begin(), message.end(), '\n', ' ');
     return Status(Code::kInvalid, message + "; see kvstore-server --help");
   }
-  return build(app, environment, program_dir);
+  return build(Settings(app, environment), program_dir);
 }
 
 std::string program_directory() {
