@@ -33,14 +33,14 @@ local binary = {["Content-Type"] = "application/octet-stream", ["Accept"] = "app
 local function make(system, operation, bytes, keys, batch)
   local value = random_text(bytes)
   local of_etcd = system == "etcd"
-  local encoded = of_etcd and base64(value)
+  local encoded = (of_etcd or operation == "batch") and base64(value)
   if operation == "batch" then
     local parts = {}
     local first = math.random(0, keys - 1)
     for i = 1, batch do
       local key = key_of((first + i) % keys)
       parts[i] = of_etcd and string.format('{"requestPut":{"key":"%s","value":"%s"}}', base64(key), encoded)
-        or string.format('{"op":"put","key":"%s","value":"%s"}', key, value)
+        or string.format('{"op":"put","key":"%s","value":"%s"}', key, encoded)
     end
     local list = table.concat(parts, ",")
     if of_etcd then return wrk.format("POST", "/v3/kv/txn", json, '{"success":[' .. list .. "]}") end
