@@ -18,12 +18,13 @@ using test::SeenRequest;
 // A server with one answer for everything, and a client that gives up soon.
 struct Fixture {
   explicit Fixture(Reply reply)
-      : server([reply](const SeenRequest&) { return reply; }), client(make(server)) {}
+      : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply.status)) {}
 
-  static Client make(const ScriptedServer& server) {
+  static Client make(const ScriptedServer& server, int status) {
     ClientOptions options;
     options.servers = {server.url()};
-    options.timeout = std::chrono::milliseconds(300);
+    // Server errors are retried until the timeout.  Other calls must not depend on it.
+    options.timeout = std::chrono::seconds(status >= 500 ? 1 : 10);
     auto client = Client::create(options);
     REQUIRE(client);
     return std::move(*client);

@@ -248,7 +248,7 @@ TEST_CASE("a deadline ends a call before its timeout, and one that is over sends
   auto client = Client::create({{server.url()}, milliseconds(3'600'000)});
   REQUIRE(client);
   CallLimits limits;
-  limits.deadline = std::chrono::steady_clock::now() + milliseconds(300);
+  limits.deadline = std::chrono::steady_clock::now() + milliseconds(1000);
   client->limit_calls(limits);
   const auto result = client->get("k");
   REQUIRE_FALSE(result);

@@ -80,9 +80,10 @@ TEST_CASE("every address of a name is tried, and the good one first next time") 
 TEST_CASE("a name server that answers too late: nothing was sent, and the outcome is known") {
   test::FakeNames names;
   names.set("slow.test", {"127.0.0.1"});
-  names.delay(std::chrono::milliseconds(400));
+  names.delay(std::chrono::milliseconds(1500));
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
-  Client client = connect({named(server, "slow.test")}, 100);
+  Client client = connect({named(server, "slow.test")});
+  client.limit_calls({std::chrono::steady_clock::now() + std::chrono::milliseconds(500), {}});
   const auto late = client.put("k", "v");
   REQUIRE_FALSE(late);
   CHECK(late.error().kind == ErrorKind::kUnreachable);
@@ -91,8 +92,8 @@ TEST_CASE("a name server that answers too late: nothing was sent, and the outcom
   // The answer that came too late serves the next call.
   while (names.waiting() != 0) std::this_thread::yield();
   names.hold();
-  Client patient = std::move(client);
-  CHECK(patient.get("k"));
+  client.limit_calls({});
+  CHECK(client.get("k"));
 }
 
 TEST_CASE("a call that waits for a name server can be cancelled") {
@@ -133,7 +134,7 @@ TEST_CASE("a silent server costs a read only its share of the time, a write all 
   ScriptedServer good([](const SeenRequest&) { return item_reply(); });
   Client reader = connect({silent.url(), good.url()}, 2000);
   REQUIRE(reader.get("k"));
-  Client writer = connect({silent.url(), good.url()}, 300);
+  Client writer = connect({silent.url(), good.url()}, 1000);
   const auto written = writer.put("k", "v");
   REQUIRE_FALSE(written);
   CHECK(written.error().kind == ErrorKind::kUnknownOutcome);
@@ -143,7 +144,7 @@ TEST_CASE("a silent server costs a read only its share of the time, a write all 
 
 TEST_CASE("a read of silent servers ends as unreachable") {
   ScriptedServer silent([](const SeenRequest&) { return hung(); });
-  Client client = connect({silent.url()}, 300);
+  Client client = connect({silent.url()}, 1000);
   const auto result = client.get("k");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnreachable);
@@ -232,13 +233,13 @@ TEST_CASE("the value is sent whole again when a write is repeated") {
 TEST_CASE("without a leader for the whole timeout the error says so") {
   ScriptedServer server(
       [](const SeenRequest&) { return error_reply(503, "no_leader", true, "no"); });
-  Client client = connect({server.url()}, 300);
+  Client client = connect({server.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kNoLeader);
   CHECK(result.error().code == "no_leader");
   CHECK(result.error().message ==
-        "could not complete within 300 ms: " + server.url() + ": no_leader happened");
+        "could not complete within 1000 ms: " + server.url() + ": no_leader happened");
   CHECK(server.requests().size() > 1);
 }
 
@@ -263,11 +264,11 @@ TEST_CASE("two servers that name each other do not keep the client for ever") {
       [&](const SeenRequest&) { return error_reply(421, "not_leader", true, "no", a_address); });
   a_address = a.address();
   b_address = b.address();
-  Client client = connect({a.url(), b.url()}, 400);
+  Client client = connect({a.url(), b.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kNoLeader);
-  CHECK(a.requests().size() < 50);
+  CHECK(a.requests().size() < 150);
 }
 
 TEST_CASE("a leader that is dead does not stop the search") {

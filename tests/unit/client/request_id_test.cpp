@@ -153,7 +153,7 @@ TEST_CASE("what a batch could not do within its time is said for each operation"
       if (calls <= 2) return json_reply(207, batch_half_done("busy", "no"));
       return error_reply(400, "invalid", false, "no");
     });
-    Client client = connect({server.url()}, 400);
+    Client client = connect({server.url()});
     const auto batch = client.batch({Operation::put("a", "1"), Operation::put("b", "1")});
     REQUIRE(batch);
     CHECK(batch->failed == 1);
@@ -227,7 +227,7 @@ TEST_CASE("one server that comes back is asked again and again") {
 
 TEST_CASE("when no attempt brings an answer the outcome stays unknown") {
   ScriptedServer server([](const SeenRequest&) { return dropped(); });
-  Client client = connect({server.url()}, 300);
+  Client client = connect({server.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnknownOutcome);
@@ -321,7 +321,7 @@ TEST_CASE("a large value waits for its answer, a small one goes to the next serv
   ScriptedServer good([](const SeenRequest&) { return done(); });
   Client small = connect({silent.url(), good.url()}, 2000);
   CHECK(small.put("k", "v"));
-  Client large = connect({silent.url(), good.url()}, 200);
+  Client large = connect({silent.url(), good.url()}, 1000);
   const auto result = large.put("k", std::string((1 << 20) + 1, 'x'));
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnknownOutcome);

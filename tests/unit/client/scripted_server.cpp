@@ -184,7 +184,10 @@ size_t ScriptedServer::connection_count() const {
 }
 
 std::string dead_url() {
-  const Poco::Net::ServerSocket socket(Poco::Net::SocketAddress("127.0.0.1", 0));
+  // The socket stays bound without listening, so that no other server can be given its port.
+  static std::vector<Poco::Net::ServerSocket> reserved;
+  Poco::Net::ServerSocket& socket = reserved.emplace_back();
+  socket.bind(Poco::Net::SocketAddress("127.0.0.1", 0));
   return "http://" + socket.address().toString();
 }
 

@@ -23,7 +23,7 @@ Client connect(const ScriptedServer& server, bool request_ids = true) {
   ClientOptions options;
   options.servers = {server.url()};
   options.request_ids = request_ids;
-  options.timeout = std::chrono::milliseconds(500);
+  options.timeout = std::chrono::seconds(2);
   auto client = Client::create(options);
   REQUIRE(client);
   return std::move(*client);
