@@ -8,7 +8,7 @@ add_library(kvstore_client STATIC
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
-          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp only
+          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp and text/ only
 # Users of the installed library need Poco to link, but no JSON headers.
 target_link_libraries(kvstore_client
   PRIVATE Poco::Net Poco::Foundation $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>

@@ -4,6 +4,9 @@
 #include <filesystem>
 #include <optional>
 
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include <CLI/CLI.hpp>
 
 #include "host/json_check.hpp"
@@ -125,7 +128,7 @@ const Flag& flag(const std::string& name) {
 // Encodes `text` as a JSON string.  Invalid UTF-8 is returned unchanged, so that
 // ConfigBuilder::set() rejects it.
 std::string json_string(const std::string& text) {
-  return is_utf8(text) ? Json(text).dump() : text;
+  return sdk::is_utf8(text) ? Json(text).dump() : text;
 }
 
 void declare(CLI::App& app) {
@@ -161,15 +164,9 @@ Result<bool> parse_boolean(const Setting& setting) {
 }
 
 Result<uint16_t> parse_port(const Setting& setting) {
-  const std::string& text = setting.value;
-  bool digits =
-      !text.empty() && text.size() <= 5 && text.find_first_not_of("0123456789") == text.npos;
-  unsigned long port = digits ? std::stoul(text) : 65536;
-  if (port > 65535) {
-    return Status(Code::kInvalid,
-                  setting.source + ": must be a port in 0..65535, got \"" + text + '"');
-  }
-  return static_cast<uint16_t>(port);
+  if (const auto port = sdk::parse_number<uint16_t>(setting.value)) return *port;
+  return Status(Code::kInvalid,
+                setting.source + ": must be a port in 0..65535, got \"" + setting.value + '"');
 }
 
 Status apply_sets(const Settings& settings, Origin origin, ConfigBuilder* builder) {
@@ -200,7 +197,7 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     auto setting = settings.find(flag(name), origin);
     if (!setting) continue;
     const std::string list =
-        is_utf8(setting->value) ? Json(split(setting->value, ',')).dump() : setting->value;
+        sdk::is_utf8(setting->value) ? Json(split(setting->value, ',')).dump() : setting->value;
     if (Status status = builder->set(setting->source, key, list); !status) return status;
   }
   if (auto setting = settings.find(flag("--http-address"), origin)) {

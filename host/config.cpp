@@ -9,6 +9,9 @@
 #include <set>
 #include <sstream>
 
+#include <kvstore/sdk/text/host_port.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include "host/config_fields.hpp"
 #include "host/json_check.hpp"
 #include "host/log_levels.hpp"
@@ -98,7 +101,7 @@ std::string base_name(const std::string& plugin) {
 }
 
 Status check_address(const std::string& pointer, const std::string& text) {
-  Result<HostPort> parsed = parse_address(text);
+  Result<sdk::HostPort> parsed = parse_address(text);
   return parsed ? Status() : bad(pointer, parsed.status().message());
 }
 
@@ -112,7 +115,7 @@ bool is_loopback(const std::string& host) {
 
 Status check_advertised(const std::string& pointer, const std::string& text) {
   if (Status status = check_address(pointer, text); !status) return status;
-  HostPort address = parse_address(text).value();
+  sdk::HostPort address = parse_address(text).value();
   if (is_wildcard(address.host) || address.port == 0) {
     return bad(pointer,
                '"' + text +
@@ -383,7 +386,7 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
 Status ConfigBuilder::set(const std::string& source, const std::string& path,
                           std::string_view value) {
   Json text = std::string(value);
-  if (!is_utf8(path) || !is_utf8(std::string(value))) return bad(source, "is not valid UTF-8");
+  if (!sdk::is_utf8(path) || !sdk::is_utf8(value)) return bad(source, "is not valid UTF-8");
   Json parsed = Json::parse(value, nullptr, /*allow_exceptions=*/false);
   if (parsed.is_discarded() || parsed == text) parsed = text;
   Result<Json> changed = with_value(document_->json, path, parsed);
@@ -408,12 +411,11 @@ Status ConfigBuilder::set_http_port(const std::string& source, uint16_t port) {
   const size_t i = http_api(apis);
   std::string host = "127.0.0.1";
   if (i < apis.size()) host = parse_address(apis[i]["listen"].get<std::string>()).value().host;
-  if (host.find(':') != host.npos) host = '[' + host + ']';
-  return set_http_address(source, host + ':' + std::to_string(port));
+  return set_http_address(source, sdk::HostPort{host, port}.text());
 }
 
 Status ConfigBuilder::set_http_address(const std::string& source, const std::string& address) {
-  if (!is_utf8(address)) return bad(source, "is not valid UTF-8");
+  if (!sdk::is_utf8(address)) return bad(source, "is not valid UTF-8");
   Json apis = document_->json.value("apis", default_apis());
   const size_t i = http_api(apis);
   if (i == apis.size()) apis.push_back({{"plugin", "api-http"}});
@@ -501,27 +503,11 @@ Status validate_options(std::string_view schema_text, std::string_view options_j
   return parsed->check(*options, where);
 }
 
-Result<HostPort> parse_address(std::string_view text) {
-  auto fail = [&] {
-    return Status(Code::kInvalid, '"' + std::string(text) +
-                                      "\" is not host:port with a port in 0..65535, e.g. "
-                                      "127.0.0.1:7001 or [::1]:7001");
-  };
-  HostPort out;
-  size_t colon = text.rfind(':');
-  if (colon == text.npos || colon == 0) return fail();
-  std::string_view host = text.substr(0, colon);
-  std::string_view port = text.substr(colon + 1);
-  if (host.front() == '[' && host.back() == ']' && host.size() > 2) {
-    host = host.substr(1, host.size() - 2);
-  } else if (host.find(':') != host.npos) {
-    return fail();
-  }
-  if (host.find_first_of(" \t/[]") != host.npos) return fail();
-  auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), out.port);
-  if (error != std::errc() || end != port.data() + port.size()) return fail();
-  out.host = host;
-  return out;
+Result<sdk::HostPort> parse_address(std::string_view text) {
+  if (auto address = sdk::parse_host_port(text)) return *address;
+  return Status(Code::kInvalid, '"' + std::string(text) +
+                                    "\" is not host:port with a port in 0..65535, e.g. "
+                                    "127.0.0.1:7001 or [::1]:7001");
 }
 
 }  // namespace kvstore::host

@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include "base/status.hpp"
 
 namespace kvstore::host {
@@ -162,11 +164,7 @@ std::string_view config_schema();
 Status validate_options(std::string_view schema, std::string_view options_json,
                         const std::string& where);
 
-struct HostPort {
-  std::string host;  // without brackets
-  uint16_t port = 0;
-};
 // Parses "host:port" or "[v6]:port".  Rejects an empty host.
-Result<HostPort> parse_address(std::string_view text);
+Result<sdk::HostPort> parse_address(std::string_view text);
 
 }  // namespace kvstore::host

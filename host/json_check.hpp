@@ -28,10 +28,6 @@ class JsonSchema {
   Json json_;
 };
 
-// Returns true if `text` is valid UTF-8.  Json stores any bytes, but throws when it serializes
-// invalid UTF-8.
-bool is_utf8(const std::string& text);
-
 // Parses JSON.  On a syntax error, returns kInvalid with the line and column.
 Result<Json> parse_json(std::string_view text);
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "lib/text.hpp"
+#include <kvstore/sdk/text/ascii.hpp>
 
 namespace kvstore::bench {
 namespace {
@@ -66,12 +66,12 @@ bool AnswerReader::parse_field(std::string_view line) {
   const std::string_view name = line.substr(0, colon);
   std::string_view value = line.substr(colon + 1);
   value.remove_prefix(std::min(value.find_first_not_of(" \t"), value.size()));
-  if (client::equal_ignoring_case(name, "Content-Length")) {
+  if (sdk::equal_ignoring_case(name, "Content-Length")) {
     has_length_ = parse_number(value, &body_bytes_);
     return has_length_;
   }
-  if (client::equal_ignoring_case(name, "Connection")) {
-    closes_ = client::equal_ignoring_case(value, "close");
+  if (sdk::equal_ignoring_case(name, "Connection")) {
+    closes_ = sdk::equal_ignoring_case(value, "close");
   }
   return true;
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <unordered_set>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "lib/text.hpp"
 
 namespace kvstore::bench {
@@ -83,8 +85,8 @@ std::string Workload::batch_body() {
     uint64_t index = chooser_.next(random_);
     while (!chosen.insert(index).second) index = (index + 1) % config_.keys;
     out.append(i == 0 ? "" : ",").append("{\"op\":\"put\",\"key_base64\":\"");
-    out.append(client::base64_encode(key(index))).append("\",\"value\":\"");
-    out.append(client::base64_encode(choose_value())).append("\"}");
+    out.append(sdk::base64_encode(key(index))).append("\",\"value\":\"");
+    out.append(sdk::base64_encode(choose_value())).append("\"}");
   }
   return out.append("]}");
 }

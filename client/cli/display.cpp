@@ -4,26 +4,10 @@
 #include <cassert>
 #include <cstdint>
 
+#include <kvstore/sdk/text/utf8.hpp>
+
 namespace kvstore::cli {
 namespace {
-
-// Returns the length of the first UTF-8 character in `bytes`, or 0 if it is invalid.  Overlong
-// forms, surrogates and values above U+10FFFF are invalid.
-size_t utf8_length(std::string_view bytes) {
-  const auto at = [&](size_t i) { return static_cast<uint8_t>(bytes[i]); };
-  const uint8_t lead = at(0);
-  if (lead < 0x80) return 1;
-  const size_t length = lead >= 0xF0 ? 4 : lead >= 0xE0 ? 3 : 2;
-  if (lead < 0xC2 || lead > 0xF4 || bytes.size() < length) return 0;
-  for (size_t i = 1; i < length; ++i) {
-    if ((at(i) & 0xC0) != 0x80) return 0;
-  }
-  if (lead == 0xE0 && at(1) < 0xA0) return 0;
-  if (lead == 0xED && at(1) > 0x9F) return 0;
-  if (lead == 0xF0 && at(1) < 0x90) return 0;
-  if (lead == 0xF4 && at(1) > 0x8F) return 0;
-  return length;
-}
 
 // ASCII controls, and the C1 controls that some terminals obey.
 bool is_control(std::string_view character) {
@@ -44,7 +28,7 @@ std::string escape_byte(char c) {
 
 // Returns the display form of the first character in `bytes`, and its length in bytes.
 std::pair<std::string, size_t> show_next(std::string_view bytes) {
-  const size_t length = utf8_length(bytes);
+  const size_t length = sdk::utf8_length(bytes);
   if (length == 0) return {escape_byte(bytes[0]), 1};
   const std::string_view character = bytes.substr(0, length);
   if (!is_control(character) && character != "\\") return {std::string(character), length};
@@ -60,18 +44,9 @@ size_t width_of(std::string_view text) {
 
 }  // namespace
 
-bool is_utf8(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const size_t length = utf8_length(bytes);
-    if (length == 0) return false;
-    bytes.remove_prefix(length);
-  }
-  return true;
-}
-
 bool is_text(std::string_view bytes, bool lines) {
   while (!bytes.empty()) {
-    const size_t length = utf8_length(bytes);
+    const size_t length = sdk::utf8_length(bytes);
     if (length == 0) return false;
     const std::string_view character = bytes.substr(0, length);
     const bool layout = character == "\n" || character == "\r" || character == "\t";

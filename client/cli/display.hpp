@@ -8,8 +8,6 @@
 
 namespace kvstore::cli {
 
-bool is_utf8(std::string_view bytes);
-
 // Returns true for UTF-8 without control characters.  `lines` allows tabs and line breaks.
 bool is_text(std::string_view bytes, bool lines);
 

@@ -3,8 +3,9 @@
 #include <streambuf>
 #include <utility>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "json_out.hpp"
-#include "lib/text.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -93,7 +94,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     }
     const bool is_key = field_ == (dialect_ == Dialect::kEtcd ? "key" : "key_base64");
     if (!is_key && field_ != "value") return unknown();
-    auto bytes = client::base64_decode(text);
+    auto bytes = sdk::base64_decode(text);
     if (!bytes) return fail("field '" + field_ + "' is not base64");
     (is_key ? entry_.key : entry_.value) = std::move(*bytes);
     has_value_ |= !is_key;

@@ -1,14 +1,15 @@
 #include "json_out.hpp"
 
-#include "lib/text.hpp"
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 namespace kvstore::cli {
 
 void add_key(Json& object, std::string_view key) {
-  if (is_utf8(key)) {
+  if (sdk::is_utf8(key)) {
     object["key"] = key;
   } else {
-    object["key_base64"] = client::base64_encode(key);
+    object["key_base64"] = sdk::base64_encode(key);
   }
 }
 
@@ -19,7 +20,7 @@ Json item_document(const client::Item& item, bool with_value) {
     out["value"] = nullptr;
     out["value_bytes"] = item.value_bytes;
   } else if (with_value) {
-    out["value"] = client::base64_encode(item.value);
+    out["value"] = sdk::base64_encode(item.value);
   }
   out["create_revision"] = item.create_revision;
   out["mod_revision"] = item.mod_revision;

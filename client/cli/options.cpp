@@ -1,7 +1,8 @@
 #include "options.hpp"
 
 #include <algorithm>
-#include <charconv>
+
+#include <kvstore/sdk/text/duration.hpp>
 
 #include "exit_code.hpp"
 #include "options_parser.hpp"
@@ -369,18 +370,9 @@ std::string Options::title() const {
 
 std::optional<std::chrono::milliseconds> parse_duration(std::string_view text,
                                                         std::chrono::milliseconds max) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end == text.data()) return std::nullopt;
-  const std::string_view unit = text.substr(static_cast<size_t>(end - text.data()));
-  const auto max_ms = static_cast<uint64_t>(max.count());
-  uint64_t scale = 0;
-  if (unit == "ms") scale = 1;
-  if (unit == "s" || unit.empty()) scale = 1000;
-  if (unit == "m") scale = 60'000;
-  if (unit == "h") scale = 3'600'000;
-  if (scale == 0 || number == 0 || number > max_ms / scale) return std::nullopt;
-  return std::chrono::milliseconds(number * scale);
+  const auto ms = sdk::parse_duration_ms(text, static_cast<uint64_t>(max.count()));
+  if (!ms || *ms == 0) return std::nullopt;
+  return std::chrono::milliseconds(*ms);
 }
 
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,

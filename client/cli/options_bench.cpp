@@ -1,28 +1,21 @@
 // The options of bench.
 #include <algorithm>
-#include <charconv>
 #include <cstdlib>
 #include <optional>
+
+#include <kvstore/sdk/text/ascii.hpp>
 
 #include "options_parser.hpp"
 
 namespace kvstore::cli {
 namespace {
 
-template <typename Number>
-std::optional<Number> parse_number(std::string_view text) {
-  Number number{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || text.empty()) return std::nullopt;
-  return number;
-}
-
 // Checks whole and decimal numbers, and keeps the first error.
 class Checker {
  public:
   void whole(const char* option, const std::string& text, uint64_t min, uint64_t max,
              uint64_t* out) {
-    const auto number = parse_number<uint64_t>(text);
+    const auto number = sdk::parse_number<uint64_t>(text);
     if (number && *number >= min && *number <= max) {
       *out = *number;
     } else {
@@ -33,7 +26,7 @@ class Checker {
 
   void decimal(const char* option, const std::string& text, double min, double max,
                const char* range, double* out) {
-    const auto number = parse_number<double>(text);
+    const auto number = sdk::parse_number<double>(text);
     if (number && *number >= min && *number <= max) {
       *out = *number;
     } else {
@@ -69,8 +62,9 @@ class Checker {
 void convert_value_bytes(const std::string& text, bench::Config* config, Checker* check) {
   constexpr uint64_t kMax = uint64_t{64} << 20;
   const size_t dots = text.find("..");
-  const auto min = parse_number<uint64_t>(text.substr(0, dots));
-  const auto max = dots == std::string::npos ? min : parse_number<uint64_t>(text.substr(dots + 2));
+  const auto min = sdk::parse_number<uint64_t>(text.substr(0, dots));
+  const auto max =
+      dots == std::string::npos ? min : sdk::parse_number<uint64_t>(text.substr(dots + 2));
   if (!min || !max || *min > *max || *max > kMax) {
     check->fail("--value-bytes", text,
                 "is not a size N or range MIN..MAX of sizes from 0 to " + std::to_string(kMax));
@@ -91,7 +85,7 @@ void convert_mix(const std::string& text, bench::Config* config, Checker* check)
     const size_t equal = std::min(part.find('='), part.size());
     const auto name = std::find(bench::kOperationNames.begin(), bench::kOperationNames.end(),
                                 part.substr(0, equal));
-    const auto percent = parse_number<uint32_t>(part.substr(std::min(equal + 1, part.size())));
+    const auto percent = sdk::parse_number<uint32_t>(part.substr(std::min(equal + 1, part.size())));
     good = name != bench::kOperationNames.end() && percent && *percent <= 100;
     if (good) {
       auto& slot = config->percent[static_cast<size_t>(name - bench::kOperationNames.begin())];

@@ -1,15 +1,14 @@
 #include "answer.hpp"
 
 #include <algorithm>
-#include <charconv>
+
+#include <kvstore/sdk/text/ascii.hpp>
 
 namespace kvstore::client {
 namespace {
 
-uint64_t parse_number(std::string_view text) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? number : 0;
+uint64_t number_or_zero(std::string_view text) {
+  return sdk::parse_number<uint64_t>(text).value_or(0);
 }
 
 ErrorKind kind_of(int status, const std::string& code, bool retryable) {
@@ -70,7 +69,7 @@ Refusal read_refusal(const HttpResponse& response, bool is_write) {
     out.follow = response.status == 421 && out.retryable;
   }
   out.error.current_revision = read_etag(response);
-  const uint64_t seconds = parse_number(response.header("Retry-After"));
+  const uint64_t seconds = number_or_zero(response.header("Retry-After"));
   out.retry_after = std::chrono::seconds(std::min<uint64_t>(seconds, 3600));
   return out;
 }
@@ -80,7 +79,7 @@ ResponseInfo read_info(const HttpResponse& response, const Endpoint& endpoint) {
   info.server = endpoint.url();
   info.node = response.header("X-Kvstore-Node");
   info.cluster = response.header(kClusterField);
-  info.revision = parse_number(response.header("X-Kvstore-Revision"));
+  info.revision = number_or_zero(response.header("X-Kvstore-Revision"));
   info.replayed = response.header("Idempotency-Replayed") == "true";
   info.shortened = response.header("Idempotency-Shortened") == "true";
   return info;
@@ -89,7 +88,7 @@ ResponseInfo read_info(const HttpResponse& response, const Endpoint& endpoint) {
 uint64_t read_etag(const HttpResponse& response) {
   std::string_view tag = response.header("ETag");
   if (tag.size() < 2 || tag.front() != '"' || tag.back() != '"') return 0;
-  return parse_number(tag.substr(1, tag.size() - 2));
+  return number_or_zero(tag.substr(1, tag.size() - 2));
 }
 
 }  // namespace kvstore::client

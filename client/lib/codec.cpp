@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "text.hpp"
+#include <kvstore/sdk/text/base64.hpp>
 
 namespace kvstore::client {
 namespace {
@@ -19,7 +19,7 @@ std::optional<std::string> key_of(const Json& object) {
   }
   const Json* encoded = find_field(object, "key_base64");
   if (encoded == nullptr || !encoded->is_string()) return std::nullopt;
-  return base64_decode(encoded->get_ref<const std::string&>());
+  return sdk::base64_decode(encoded->get_ref<const std::string&>());
 }
 
 Member member_of(const Json& object) {
@@ -56,8 +56,8 @@ std::optional<Item> item_of(const Json& object) {
     item.value_omitted = true;
     item.value_bytes = get_number(object, "value_bytes");
   } else {
-    auto bytes =
-        value->is_string() ? base64_decode(value->get_ref<const std::string&>()) : std::nullopt;
+    auto bytes = value->is_string() ? sdk::base64_decode(value->get_ref<const std::string&>())
+                                    : std::nullopt;
     if (!bytes) return std::nullopt;
     item.value = std::move(*bytes);
     item.value_bytes = item.value.size();

@@ -4,6 +4,8 @@
 #include <istream>
 #include <ostream>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include <Poco/Exception.h>
 #include <Poco/Net/HTTPClientSession.h>
 #include <Poco/Net/HTTPRequest.h>
@@ -11,8 +13,6 @@
 #include <Poco/Net/NetException.h>
 #include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/StreamSocket.h>
-
-#include "text.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -48,7 +48,7 @@ std::string describe(const Poco::Exception& e) {
 
 std::string_view HttpResponse::header(std::string_view name) const {
   for (const auto& [key, value] : headers) {
-    if (equal_ignoring_case(key, name)) return value;
+    if (sdk::equal_ignoring_case(key, name)) return value;
   }
   return {};
 }
@@ -219,7 +219,7 @@ Exchange HttpConnection::exchange(const HttpRequest& request, Deadline deadline)
     result = {ExchangeEnd::kConnectionLost, {}, describe(e)};
   }
   const bool reusable = result.end == ExchangeEnd::kAnswered && session_ &&
-                        !equal_ignoring_case(result.response.header("Connection"), "close");
+                        !sdk::equal_ignoring_case(result.response.header("Connection"), "close");
   if (!reusable) session_.reset();
   return result;
 }

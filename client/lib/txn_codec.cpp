@@ -1,5 +1,7 @@
 #include "txn_codec.hpp"
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "answer.hpp"
 #include "codec.hpp"
 #include "text.hpp"
@@ -9,7 +11,7 @@ namespace {
 
 // Keys may contain any bytes, so they are always sent as base64.
 void set_bytes(Json& object, const std::string& name, const std::string& bytes) {
-  object[name + "_base64"] = base64_encode(bytes);
+  object[name + "_base64"] = sdk::base64_encode(bytes);
 }
 
 void set_range(Json& object, const KeyRange& range) {
@@ -66,7 +68,7 @@ Json compare_document(const Compare& compare) {
   Json out = {{"target", target_name(compare.target)}, {"op", compare_op_name(compare.op)}};
   set_range(out, compare.range);
   if (compare.target == Compare::Target::kValue) {
-    out["value"] = base64_encode(compare.value);
+    out["value"] = sdk::base64_encode(compare.value);
   } else if (compare.target == Compare::Target::kExists) {
     out["value"] = compare.exists;
   } else {
@@ -92,7 +94,7 @@ const char* kind_name(Operation::Kind kind) {
 Json operation_document(const Operation& operation, bool with_condition) {
   Json out = {{"op", kind_name(operation.kind)}};
   set_range(out, operation.range);
-  if (operation.kind == Operation::Kind::kPut) out["value"] = base64_encode(operation.value);
+  if (operation.kind == Operation::Kind::kPut) out["value"] = sdk::base64_encode(operation.value);
   if (operation.lifetime.lease != 0) out["lease"] = operation.lifetime.lease;
   if (operation.lifetime.ttl.count() != 0) {
     out["ttl"] = std::to_string(operation.lifetime.ttl.count()) + "ms";

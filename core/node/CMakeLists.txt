@@ -4,3 +4,4 @@ kvs_library(kvstore_node
           peer_directory.cpp proposal_table.cpp read_table.cpp state_hashes.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)
 target_link_libraries(kvstore_node PRIVATE nlohmann_json::nlohmann_json)
+target_link_libraries(kvstore_node PUBLIC kvstore_sdk)  # kvstore/sdk/text only

@@ -2,38 +2,19 @@
 // otherwise. Strings that other nodes report about themselves are always text.
 #pragma once
 
-#include <cstdint>
 #include <string>
+
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 #include <nlohmann/json.hpp>
 
-#include "base/bytes.hpp"
-
 namespace kvstore::node {
-
-inline std::string base64(Bytes bytes) {
-  static constexpr char kDigits[] =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string out;
-  for (size_t i = 0; i < bytes.size(); i += 3) {
-    uint32_t group = 0;
-    for (size_t j = 0; j < 3; ++j)
-      group = group << 8 | (i + j < bytes.size() ? static_cast<unsigned char>(bytes[i + j]) : 0u);
-    for (size_t j = 0; j < 4; ++j)
-      out.push_back(i + j > bytes.size() ? '=' : kDigits[group >> (18 - 6 * j) & 63]);
-  }
-  return out;
-}
 
 // {"key": "..."} or {"key_base64": "..."}.
 inline nlohmann::ordered_json key_json(const std::string& key) {
-  nlohmann::ordered_json out{{"key", key}};
-  try {
-    (void)out.dump();
-  } catch (const nlohmann::json::exception&) {  // not UTF-8
-    out = {{"key_base64", base64(key)}};
-  }
-  return out;
+  if (sdk::is_utf8(key)) return {{"key", key}};
+  return {{"key_base64", sdk::base64_encode(key)}};
 }
 
 // Serializes a document that contains strings from other nodes, replacing invalid UTF-8.

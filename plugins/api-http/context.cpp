@@ -1,6 +1,6 @@
 #include "context.hpp"
 
-#include <strings.h>
+#include <kvstore/sdk/text/ascii.hpp>
 
 #include "text/scalar.hpp"
 
@@ -11,7 +11,7 @@ constexpr std::string_view kBearer = "Bearer ";
 
 std::string_view bearer_token(std::string_view authorization) {
   if (authorization.size() <= kBearer.size() ||
-      strncasecmp(authorization.data(), kBearer.data(), kBearer.size()) != 0) {
+      !sdk::equal_ignoring_case(authorization.substr(0, kBearer.size()), kBearer)) {
     return {};
   }
   return authorization.substr(kBearer.size());

@@ -1,6 +1,6 @@
 #include "exchange.hpp"
 
-#include <strings.h>
+#include <kvstore/sdk/text/ascii.hpp>
 
 #include "text/scalar.hpp"
 
@@ -13,10 +13,6 @@ std::string_view media_type(std::string_view value) {
 }
 
 }  // namespace
-
-bool equal_ignoring_case(std::string_view a, std::string_view b) {
-  return a.size() == b.size() && strncasecmp(a.data(), b.data(), a.size()) == 0;
-}
 
 std::string_view method_name(Method method) {
   switch (method) {
@@ -39,14 +35,14 @@ std::string_view method_name(Method method) {
 }
 
 bool Request::is_json() const {
-  return equal_ignoring_case(media_type(header("Content-Type")), "application/json");
+  return sdk::equal_ignoring_case(media_type(header("Content-Type")), "application/json");
 }
 
 bool Request::accepts(std::string_view type) const {
   std::string_view rest = header("Accept");
   while (!rest.empty()) {
     const size_t comma = rest.find(',');
-    if (equal_ignoring_case(media_type(rest.substr(0, comma)), type)) return true;
+    if (sdk::equal_ignoring_case(media_type(rest.substr(0, comma)), type)) return true;
     rest = comma == std::string_view::npos ? std::string_view() : rest.substr(comma + 1);
   }
   return false;

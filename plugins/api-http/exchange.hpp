@@ -19,8 +19,6 @@ namespace kvstore::http {
 enum class Method : uint8_t { kGet, kHead, kPut, kPost, kDelete, kOptions, kOther };
 std::string_view method_name(Method method);
 
-bool equal_ignoring_case(std::string_view a, std::string_view b);
-
 // The header fields of a request. Names are case-insensitive.
 class HeaderFields {
  public:

@@ -7,6 +7,7 @@
 
 #include <kvstore/abi/api.h>
 #include <kvstore/sdk/host.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 #include "engine.hpp"
 #include "options.hpp"
@@ -32,7 +33,7 @@ class Instance {
   const std::string name_;
   const kvs_engine* const engine_table_;
   const Config config_;
-  const ListenAddress listen_;
+  const sdk::HostPort listen_;
 
   mutable std::mutex mutex_;  // guards the pointers against bound_address()
   std::shared_ptr<Engine> engine_;

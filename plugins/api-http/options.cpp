@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/options.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 #include "net/work_pool.hpp"
 #include "text/scalar.hpp"
@@ -131,24 +132,12 @@ Config parse_config(const kvs_slice& config_json) {
   return c;
 }
 
-ListenAddress parse_listen_address(const std::string& text) {
-  const auto bad = [&text](const char* why) {
-    return sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + why);
-  };
-  const size_t colon = text.rfind(':');
-  if (colon == std::string::npos) throw bad("must be host:port");
-  const auto port = parse_unsigned(std::string_view(text).substr(colon + 1));
-  if (!port || *port > 65535) throw bad("the port must be 0..65535");
-  ListenAddress address;
-  address.host = text.substr(0, colon);
-  address.port = static_cast<uint16_t>(*port);
-  if (address.host.size() >= 2 && address.host.front() == '[' && address.host.back() == ']') {
-    address.host = address.host.substr(1, address.host.size() - 2);
-  } else if (address.host.find(':') != std::string::npos) {
-    throw bad("an IPv6 address must be enclosed in brackets");
-  }
-  if (address.host.empty()) address.host = "0.0.0.0";
-  return address;
+sdk::HostPort parse_listen_address(const std::string& text) {
+  std::string error;
+  const auto address =
+      sdk::parse_host_port(text.starts_with(':') ? "0.0.0.0" + text : text, &error);
+  if (!address) throw sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + error);
+  return *address;
 }
 
 }  // namespace kvstore::http

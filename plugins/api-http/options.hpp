@@ -6,6 +6,7 @@
 #include <vector>
 
 #include <kvstore/abi/base.h>
+#include <kvstore/sdk/text/host_port.hpp>
 
 namespace kvstore::http {
 
@@ -44,11 +45,7 @@ Config parse_config(const kvs_slice& config_json);
 // JSON Schema of the options object.
 extern const char kConfigSchema[];
 
-struct ListenAddress {
-  std::string host;
-  uint16_t port = 0;
-};
 // Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
-ListenAddress parse_listen_address(const std::string& text);
+sdk::HostPort parse_listen_address(const std::string& text);
 
 }  // namespace kvstore::http

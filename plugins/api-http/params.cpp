@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/duration.hpp>
+
 #include "api_error.hpp"
 #include "text/json_text.hpp"
 
@@ -59,7 +61,7 @@ std::optional<uint64_t> Params::unsigned_integer(std::string_view name) const {
 std::optional<uint64_t> Params::duration_ms(std::string_view name, uint64_t max_ms) const {
   const std::string* value = text(name);
   if (value == nullptr) return std::nullopt;
-  const auto parsed = parse_duration_ms(*value, max_ms);
+  const auto parsed = sdk::parse_duration_ms(*value, max_ms);
   if (!parsed) {
     throw bad_request("parameter \"" + std::string(name) +
                       "\" must be a duration such as 250ms, 2s or 5m, at most " +

@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include <kvstore/sdk/text/duration.hpp>
+
 #include "text/percent.hpp"
 #include "text/scalar.hpp"
 
@@ -22,7 +24,7 @@ class Params {
   bool boolean(std::string_view name, bool fallback) const;
   std::optional<uint64_t> unsigned_integer(std::string_view name) const;
   std::optional<uint64_t> duration_ms(std::string_view name,
-                                      uint64_t max_ms = kDurationMaxMs) const;
+                                      uint64_t max_ms = sdk::kDurationMaxMs) const;
 
  private:
   QueryPairs pairs_;

@@ -2,6 +2,8 @@
 
 #include <chrono>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "handlers/routes.hpp"
@@ -48,7 +50,7 @@ Response options_response(std::string_view path, const Router::Match& match) {
 // Bodies are stored unchanged, so an encoded body would be stored with no record of its encoding.
 void check_encoding(const Request& request) {
   const std::string_view encoding = request.header("Content-Encoding");
-  if (encoding.empty() || equal_ignoring_case(encoding, "identity")) return;
+  if (encoding.empty() || sdk::equal_ignoring_case(encoding, "identity")) return;
   ApiError error(415, "unsupported_encoding",
                  "Content-Encoding \"" + to_utf8(encoding.substr(0, 100)) +
                      "\" is not supported: send the body without an encoding");

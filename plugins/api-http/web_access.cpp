@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include <arpa/inet.h>
 
 #include "text/json_text.hpp"
@@ -31,8 +34,9 @@ bool is_ip_literal(std::string_view host) {
 }
 
 bool contains(const std::vector<std::string>& list, std::string_view value) {
-  return std::any_of(list.begin(), list.end(),
-                     [&](const std::string& entry) { return equal_ignoring_case(entry, value); });
+  return std::any_of(list.begin(), list.end(), [&](const std::string& entry) {
+    return sdk::equal_ignoring_case(entry, value);
+  });
 }
 
 // Returns true if the page was loaded from this server.
@@ -41,7 +45,7 @@ bool is_own_origin(std::string_view origin, std::string_view host) {
   if (slashes == std::string_view::npos || host.empty()) return false;
   const std::string_view scheme = origin.substr(0, slashes);
   return (scheme == "http" || scheme == "https") &&
-         equal_ignoring_case(origin.substr(slashes + 3), host);
+         sdk::equal_ignoring_case(origin.substr(slashes + 3), host);
 }
 
 ApiError cross_origin(const std::string& who) {
@@ -97,14 +101,15 @@ std::string WebAccess::response_fields(const Request& request, std::string_view 
 bool WebAccess::is_known_host(std::string_view host) const {
   if (host.empty() || (!on_loopback_ && hosts_.empty())) return true;
   const std::string_view name = without_port(host);
-  return is_ip_literal(name) || equal_ignoring_case(name, "localhost") || contains(hosts_, name);
+  return is_ip_literal(name) || sdk::equal_ignoring_case(name, "localhost") ||
+         contains(hosts_, name);
 }
 
 bool WebAccess::is_allowed_origin(std::string_view origin) const {
   return contains(origins_, origin);
 }
 
-bool is_loopback(const ListenAddress& address) {
+bool is_loopback(const sdk::HostPort& address) {
   in_addr v4{};
   if (::inet_pton(AF_INET, address.host.c_str(), &v4) == 1) return ntohl(v4.s_addr) >> 24 == 127;
   return address.host == "localhost" || address.host == "::1";

@@ -10,6 +10,8 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include "exchange.hpp"
 #include "options.hpp"
 
@@ -40,6 +42,6 @@ class WebAccess {
 
 // Returns true if only this machine can reach the address. Returns false for host names other than
 // "localhost", because clients send the same name in Host.
-bool is_loopback(const ListenAddress& address);
+bool is_loopback(const sdk::HostPort& address);
 
 }  // namespace kvstore::http

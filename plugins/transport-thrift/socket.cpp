@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <utility>
 
 #include <kvstore/sdk/guard.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 #include <fcntl.h>
 #include <netdb.h>
@@ -66,33 +66,11 @@ uint16_t bound_port(int fd) {
 
 }  // namespace
 
-std::string Address::text() const {
-  bool v6 = host.find(':') != std::string::npos;
-  return (v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
-}
-
 Address parse_address(std::string_view text) {
-  auto bad = [&](const char* why) {
-    return sdk::Error(KVS_E_INVALID, "address '" + std::string(text) + "': " + why);
-  };
-  size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) throw bad("expected host:port");
-  std::string_view host = text.substr(0, colon);
-  std::string_view digits = text.substr(colon + 1);
-  if (host.size() >= 2 && host.front() == '[' && host.back() == ']') {
-    host = host.substr(1, host.size() - 2);
-    if (host.find(':') == std::string_view::npos) throw bad("brackets are for IPv6 addresses");
-  } else if (host.find(':') != std::string_view::npos) {
-    throw bad("an IPv6 address must be enclosed in brackets, as in [::1]:7000");
-  }
-  if (host.empty()) throw bad("the host is missing");
-  if (host.find('\0') != std::string_view::npos) throw bad("the host contains a NUL byte");
-  unsigned port = 0;
-  auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (error != std::errc() || end != digits.data() + digits.size() || port > 65535) {
-    throw bad("the port is not a number from 0 to 65535");
-  }
-  return {std::string(host), static_cast<uint16_t>(port)};
+  std::string error;
+  const auto address = sdk::parse_host_port(text, &error);
+  if (!address) throw sdk::Error(KVS_E_INVALID, "address '" + std::string(text) + "': " + error);
+  return *address;
 }
 
 WakeFd::WakeFd() : fd_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {

@@ -12,17 +12,11 @@
 #include <string_view>
 
 #include <kvstore/sdk/host_addresses.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 namespace kvstore::transport_thrift {
 
-// "host:port", with an IPv6 address in brackets.
-struct Address {
-  std::string host;
-  uint16_t port = 0;
-
-  std::string text() const;
-  friend bool operator==(const Address&, const Address&) = default;
-};
+using Address = sdk::HostPort;
 
 // Throws sdk::Error(KVS_E_INVALID) that quotes `text`.
 Address parse_address(std::string_view text);

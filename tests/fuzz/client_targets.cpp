@@ -3,6 +3,8 @@
 #include <sstream>
 #include <thread>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "answer.hpp"
 #include "change_lines.hpp"
 #include "cli/options.hpp"
@@ -317,10 +319,10 @@ void seed_client_http(Seeds* out) {
 // ---- texts
 
 void run_client_text(Bytes input) {
-  if (const auto decoded = client::base64_decode(input)) {
-    KVS_ASSERT(client::base64_encode(*decoded) == input);
+  if (const auto decoded = sdk::base64_decode(input)) {
+    KVS_ASSERT(sdk::base64_encode(*decoded) == input);
   }
-  KVS_ASSERT(client::base64_decode(client::base64_encode(input)) == input);
+  KVS_ASSERT(sdk::base64_decode(sdk::base64_encode(input)) == input);
   KVS_ASSERT(client::percent_encode(input).size() <= 3 * input.size());
   if (const auto endpoint = client::parse_endpoint(input)) {
     KVS_ASSERT(*client::parse_endpoint(endpoint->url()) == *endpoint);

@@ -1,6 +1,9 @@
 // The texts inside HTTP requests: escapes, queries, base64, entity tags, numbers, JSON bodies.
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -10,7 +13,6 @@
 #include "options.hpp"
 #include "params.hpp"
 #include "target.hpp"
-#include "text/base64.hpp"
 #include "text/etag.hpp"
 #include "text/idempotency_key.hpp"
 #include "text/json_text.hpp"
@@ -61,7 +63,7 @@ void run_query(Bytes input) {
     params.duration_ms("timeout");
   } catch (const http::ApiError& e) {
     KVS_ASSERT(e.http_status == 400 && *e.what() != '\0');
-    KVS_ASSERT(http::is_utf8(http::error_response(e).body));
+    KVS_ASSERT(sdk::is_utf8(http::error_response(e).body));
   }
 }
 
@@ -73,7 +75,7 @@ void seed_query(Seeds* out) {
 void run_base64(Bytes input) {
   const size_t step = 1 + take_choice(&input, 16);
   std::string whole, pieces, again;
-  http::Base64Decoder one, many;
+  sdk::Base64Decoder one, many;
   const bool accepted = one.feed(input, &whole) && one.finish();
   bool fed = true;
   for (Bytes rest = input; fed && !rest.empty(); rest.remove_prefix(std::min(step, rest.size()))) {
@@ -81,18 +83,18 @@ void run_base64(Bytes input) {
   }
   KVS_ASSERT(accepted == (fed && many.finish()));
   KVS_ASSERT(whole == pieces);
-  http::base64_append(input, &again);
-  KVS_ASSERT(again.size() == http::base64_length(input.size()));
+  sdk::base64_append(input, &again);
+  KVS_ASSERT(again.size() == sdk::base64_length(input.size()));
   if (!accepted) return;
   again.clear();
-  http::base64_append(whole, &again);
+  sdk::base64_append(whole, &again);
   KVS_ASSERT(again == input);
 }
 
 void seed_base64(Seeds* out) {
   for (const char* text : {"", "a", "ab", "abc", "a longer text, of several groups \xff\xfe"}) {
     out->push_back("\3");
-    http::base64_append(text, &out->back());
+    sdk::base64_append(text, &out->back());
   }
 }
 
@@ -101,8 +103,8 @@ void run_cursor(Bytes input) {
   http::KeyRange range = http::KeyRange::of_prefix("p");
   range.reverse = take_choice(&input, 2) == 1;
   std::string bytes;
-  if (http::base64url_decode(input, &bytes)) {
-    KVS_ASSERT(http::base64url_encode(bytes) == input);
+  if (sdk::base64url_decode(input, &bytes)) {
+    KVS_ASSERT(sdk::base64url_encode(bytes) == input);
   }
   const auto key = http::decode_cursor(range, input);
   if (key) KVS_ASSERT(http::encode_cursor(range, *key) == input);
@@ -140,9 +142,9 @@ void run_scalar(Bytes input) {
   if (const auto n = http::parse_unsigned(input)) {
     KVS_ASSERT(http::parse_unsigned(std::to_string(*n)) == n);
   }
-  if (const auto ms = http::parse_duration_ms(input)) {
+  if (const auto ms = sdk::parse_duration_ms(input)) {
     KVS_ASSERT(*ms <= 24ull * 3600 * 1000);
-    KVS_ASSERT(http::parse_duration_ms(std::to_string(*ms) + "ms") == ms);
+    KVS_ASSERT(sdk::parse_duration_ms(std::to_string(*ms) + "ms") == ms);
   }
   static_cast<void>(http::parse_boolean(input));
 }
@@ -180,14 +182,14 @@ void run_put_body(Bytes input) {
   KVS_ASSERT(whole.accepted == pieces.accepted);
   KVS_ASSERT(whole.error == pieces.error);
   if (!whole.accepted) {
-    KVS_ASSERT(!whole.error.empty() && http::is_utf8(whole.error));
+    KVS_ASSERT(!whole.error.empty() && sdk::is_utf8(whole.error));
     return;
   }
   KVS_ASSERT(whole.value == pieces.value && whole.key == pieces.key);
   const json document = json::parse(input, nullptr, false);
   KVS_ASSERT(document.is_object());
   std::string base64;
-  http::base64_append(whole.value, &base64);
+  sdk::base64_append(whole.value, &base64);
   KVS_ASSERT(document.at("value") == base64);
   KVS_ASSERT(document.contains("key") == whole.has_key);
   if (whole.has_key) KVS_ASSERT(document.at("key") == whole.key);
@@ -211,15 +213,15 @@ void run_json_text(Bytes input) {
   http::append_key(input, &text);
   text += "}";
   const json document = json::parse(text);
-  if (http::is_utf8(input)) {
+  if (sdk::is_utf8(input)) {
     KVS_ASSERT(document.at("key") == std::string(input));
     KVS_ASSERT(http::to_utf8(input) == input);
   } else {
     std::string bytes;
-    http::Base64Decoder decoder;
+    sdk::Base64Decoder decoder;
     KVS_ASSERT(decoder.feed(document.at("key_base64").get<std::string>(), &bytes));
     KVS_ASSERT(decoder.finish() && bytes == input);
-    KVS_ASSERT(http::is_utf8(http::to_utf8(input)));
+    KVS_ASSERT(sdk::is_utf8(http::to_utf8(input)));
   }
 }
 
@@ -267,7 +269,7 @@ void run_document(Parse&& parse) {
     parse();
   } catch (const http::ApiError& e) {
     KVS_ASSERT((e.http_status == 400 || e.http_status == 413) && *e.what() != '\0');
-    KVS_ASSERT(http::is_utf8(http::error_response(e).body));
+    KVS_ASSERT(sdk::is_utf8(http::error_response(e).body));
   }
 }
 

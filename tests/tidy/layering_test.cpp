@@ -22,6 +22,9 @@ const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_vari
                        "ctime",     "time.h",    "fstream",      "iostream",           "filesystem",
                        "boost/",    "pthread.h", "unistd.h"};
 
+// Pure text functions that depend only on the standard library.
+constexpr std::string_view kText = "kvstore/sdk/text/";
+
 struct Rule {
   std::string_view folder;
   std::string_view except;  // a folder below with a rule of its own
@@ -32,27 +35,28 @@ struct Rule {
 
 const Rule kRules[] = {
     {"core/abi/", "", {}, {"kvstore/abi/"}, {}},
+    {"core/sdk/include/kvstore/sdk/text/", "", {}, {kText}, kImpure},
     {"core/sdk/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"core/base/", "", {"base"}, {}, {"boost/"}},
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {}, kImpure},
-    {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {}, kImpure},
+    {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/runtime/",
      "",
      {"base", "raft", "kv", "wire", "node", "plugin", "runtime"},
      {"kvstore/abi/"},
      {}},
     {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
-    {"host/", "", kLayers, {"kvstore/abi/"}, {}},
+    {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"client/",
      "client/cli/",
      {},
-     {"kvstore/client/", "kvstore/sdk/host_addresses.hpp"},
+     {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      {"boost/"}},
     // The program checks snapshot files, whose format is wire's.
-    {"client/cli/", "", {"base", "wire"}, {"kvstore/client/"}, {"boost/"}},
+    {"client/cli/", "", {"base", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
 };
 
 struct Include {
@@ -141,9 +145,10 @@ TEST_CASE("the table in core/README.md matches the rules") {
   const auto readme = std::ranges::find(tree(), "core/README.md", &SourceFile::path);
   REQUIRE(readme != tree().end());
   for (const Rule& rule : kRules) {
-    if (!starts_with(rule.folder, "core/")) continue;
+    if (!starts_with(rule.folder, "core/") || ends_with(rule.folder, kText)) continue;
     const std::string folder(rule.folder.substr(5));
     std::string allowed = rule.kvstore.empty() || folder == "abi/" ? "" : "`abi`";
+    if (rule.kvstore == Names{kText}) allowed = "`sdk/text`";
     for (const std::string_view layer : rule.layers) {
       if (!starts_with(folder, layer))
         allowed += (allowed.empty() ? "`" : ", `") + std::string(layer) + "`";

@@ -1,4 +1,6 @@
 // Cluster status and membership routes. Each one calls a single control verb.
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
@@ -81,7 +83,7 @@ void handle_remove(Context& context, const Request& request, const ExchangePtr& 
     throw bad_request("the node name in the path has a malformed % escape");
   }
   if (name.empty()) throw bad_request("the node name in the path is empty");
-  if (!is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
+  if (!sdk::is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
   const json command = {{"node_id", name}, {"force", params.boolean("force", false)}};
   pass_through(context, make_call(context, request, params), exchange, "cluster.remove", command);
 }

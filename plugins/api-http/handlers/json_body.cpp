@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/duration.hpp>
+
 #include "handlers/kv_common.hpp"
 #include "text/json_text.hpp"
 #include "text/scalar.hpp"
@@ -28,12 +30,12 @@ json parse_document(const Request& request, std::initializer_list<std::string_vi
 
 uint64_t duration_field_ms(const json& field, const std::string& name) {
   std::optional<uint64_t> ms;
-  if (field.is_string()) ms = parse_duration_ms(field.get<std::string>(), kTtlMaxMs);
-  if (field.is_number()) ms = parse_duration_ms(field.dump(), kTtlMaxMs);
+  if (field.is_string()) ms = sdk::parse_duration_ms(field.get<std::string>(), kTtlMaxMs);
+  if (field.is_number()) ms = sdk::parse_duration_ms(field.dump(), kTtlMaxMs);
   if (ms) return *ms;
   throw bad_request(name +
                     ": must be a duration such as \"250ms\" or \"10s\", or seconds, at most " +
-                    std::to_string(kTtlMaxMs / kDurationMaxMs) + " days");
+                    std::to_string(kTtlMaxMs / sdk::kDurationMaxMs) + " days");
 }
 
 uint64_t lease_field(const json& field, const std::string& name) {

@@ -1,6 +1,7 @@
 #include "handlers/kv_common.hpp"
 
-#include "text/base64.hpp"
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "text/idempotency_key.hpp"
 #include "text/json_text.hpp"
 #include "text/percent.hpp"
@@ -69,7 +70,7 @@ void append_item_members(const kvs_item& item, bool with_value, std::string* out
     append_number(item.value_bytes, out);
   } else if (with_value) {
     out->append(",\"value\":\"");
-    base64_append(sdk::view(item.value), out);
+    sdk::base64_append(sdk::view(item.value), out);
     out->push_back('"');
   }
   append_versions(item, out);

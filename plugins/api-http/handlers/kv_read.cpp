@@ -2,9 +2,10 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
-#include "text/base64.hpp"
 #include "text/etag.hpp"
 #include "text/json_text.hpp"
 #include "text/percent.hpp"
@@ -72,11 +73,11 @@ Response item_response(const GetPlan& plan, const kvs_item& item, std::string* t
     out.append(sdk::view(item.value));
     return response;
   }
-  out.reserve(160 + plan.key.size() + base64_length(item.value.len));
+  out.reserve(160 + plan.key.size() + sdk::base64_length(item.value.len));
   out.push_back('{');
   append_key(plan.key, &out);
   out.append(",\"value\":\"");
-  base64_append(sdk::view(item.value), &out);
+  sdk::base64_append(sdk::view(item.value), &out);
   tail->push_back('"');
   append_versions(item, tail);
   tail->append("}\n");
@@ -166,7 +167,7 @@ bool read_may_wait(const Request& request) {
 }
 
 uint64_t ValuePieces::total_bytes() const {
-  return base64_ ? base64_length(value_bytes_) : value_bytes_;
+  return base64_ ? sdk::base64_length(value_bytes_) : value_bytes_;
 }
 
 void ValuePieces::next(const Reader& reader, std::string* out) {
@@ -178,7 +179,7 @@ void ValuePieces::next(const Reader& reader, std::string* out) {
   }
   offset_ += bytes;
   if (base64_) {
-    base64_append(piece_, out);
+    sdk::base64_append(piece_, out);
   } else {
     out->append(piece_);
   }

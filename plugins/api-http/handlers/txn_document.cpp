@@ -3,9 +3,10 @@
 #include <algorithm>
 
 #include <kvstore/sdk/slice.hpp>
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/duration.hpp>
 
 #include "handlers/kv_common.hpp"
-#include "text/base64.hpp"
 #include "text/flat_lists.hpp"
 #include "text/scalar.hpp"
 
@@ -23,7 +24,7 @@ std::optional<std::string> take_base64(FlatObject& object, std::string_view name
   const auto text = object.take_string(name);
   if (!text) return std::nullopt;
   std::string bytes;
-  Base64Decoder decoder;
+  sdk::Base64Decoder decoder;
   if (!decoder.feed(*text, &bytes) || !decoder.finish()) {
     throw object.error(name, "not valid base64");
   }
@@ -134,7 +135,7 @@ uint64_t take_ttl_ms(FlatObject& object) {
   if (!object.has("ttl")) return 0;
   const auto text = object.is_string("ttl") ? object.take_string("ttl")
                                             : std::to_string(*object.take_unsigned("ttl"));
-  const auto ms = parse_duration_ms(*text, kTtlMaxMs);
+  const auto ms = sdk::parse_duration_ms(*text, kTtlMaxMs);
   if (!ms || *ms == 0) throw object.error("ttl", "must be a duration such as 250ms, 30s or 5m");
   return *ms;
 }

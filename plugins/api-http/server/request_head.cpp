@@ -4,6 +4,8 @@
 #include <cstring>
 #include <string>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include "text/scalar.hpp"
 
 namespace kvstore::http {
@@ -132,7 +134,7 @@ void RequestHead::refuse_duplicates() const {
   uint32_t seen = 0;
   for (const auto& [name, value] : fields_) {
     for (size_t i = 0; i < std::size(kSingleFields); ++i) {
-      if (!equal_ignoring_case(name, kSingleFields[i])) continue;
+      if (!sdk::equal_ignoring_case(name, kSingleFields[i])) continue;
       if ((seen >> i & 1) != 0) {
         throw refused(400, "header field " + std::string(kSingleFields[i]) + " is given twice");
       }
@@ -159,10 +161,10 @@ void RequestHead::take_target(std::string_view target) {
 void RequestHead::take_connection() {
   const auto connection = find("Connection");
   if (http_1_1_) {
-    keep_alive_ = !connection || !equal_ignoring_case(*connection, "close");
+    keep_alive_ = !connection || !sdk::equal_ignoring_case(*connection, "close");
     if (!find("Host")) throw refused(400, "header field Host is missing");
   } else {
-    keep_alive_ = connection && equal_ignoring_case(*connection, "keep-alive");
+    keep_alive_ = connection && sdk::equal_ignoring_case(*connection, "keep-alive");
   }
   if (const auto host = find("Host"); host && !is_host(*host)) {
     throw refused(400, "header field Host is malformed");
@@ -177,7 +179,7 @@ void RequestHead::take_length() {
       throw refused(400, "Content-Length and Transfer-Encoding cannot be combined");
     }
     if (!http_1_1_) throw refused(400, "HTTP/1.0 does not support Transfer-Encoding");
-    if (!equal_ignoring_case(*encoding, "chunked")) {
+    if (!sdk::equal_ignoring_case(*encoding, "chunked")) {
       ApiError error(501, "unsupported", "the only Transfer-Encoding supported is chunked");
       error.close = true;
       throw error;
@@ -193,7 +195,7 @@ void RequestHead::take_expect() {
   expects_continue_ = false;
   const auto expect = find("Expect");
   if (!expect) return;
-  if (!equal_ignoring_case(*expect, "100-continue")) {
+  if (!sdk::equal_ignoring_case(*expect, "100-continue")) {
     throw refused(417, "the only expectation supported is 100-continue");
   }
   expects_continue_ = http_1_1_;
@@ -201,7 +203,7 @@ void RequestHead::take_expect() {
 
 std::optional<std::string_view> RequestHead::find(std::string_view name) const {
   for (const Field& field : fields_) {
-    if (equal_ignoring_case(field.name, name)) return field.value;
+    if (sdk::equal_ignoring_case(field.name, name)) return field.value;
   }
   return std::nullopt;
 }

@@ -5,6 +5,8 @@
 #include <thread>
 #include <utility>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 namespace kvstore::http {
 namespace {
 
@@ -28,7 +30,7 @@ std::vector<std::unique_ptr<ServerLoop>> make_loops(const Service& service) {
 
 }  // namespace
 
-Server::Server(Service* service, const ListenAddress& address)
+Server::Server(Service* service, const sdk::HostPort& address)
     : clients_(service->connections()),
       loops_(make_loops(*service)),
       listener_(std::make_shared<net::Listener>(

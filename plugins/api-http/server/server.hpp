@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include <Poco/Net/SocketAddress.h>
 
 #include "net/listener.hpp"
@@ -20,7 +22,7 @@ namespace kvstore::http {
 // begins accepting connections. stop(), called once, closes them and joins all threads.
 class Server {
  public:
-  Server(Service* service, const ListenAddress& address);
+  Server(Service* service, const sdk::HostPort& address);
   ~Server() { stop(); }
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;

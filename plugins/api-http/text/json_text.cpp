@@ -2,20 +2,11 @@
 
 #include <charconv>
 
-#include "text/base64.hpp"
-#include "text/utf8.hpp"
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 namespace kvstore::http {
 namespace {
-
-// Length of the well-formed sequence at the start of `s`; 0 when there is none.
-size_t sequence_length(std::string_view s) {
-  Utf8Check check;
-  for (size_t i = 0; i < s.size() && check.next(s[i]); ++i) {
-    if (check.is_complete()) return i + 1;
-  }
-  return 0;
-}
 
 void append_escaped(char c, std::string* out) {
   switch (c) {
@@ -44,15 +35,6 @@ void append_escaped(char c, std::string* out) {
 
 }  // namespace
 
-bool is_utf8(std::string_view text) {
-  for (size_t i = 0; i < text.size();) {
-    size_t length = sequence_length(text.substr(i));
-    if (length == 0) return false;
-    i += length;
-  }
-  return true;
-}
-
 void append_json_string(std::string_view text, std::string* out) {
   out->push_back('"');
   size_t plain = 0;
@@ -73,20 +55,20 @@ void append_number(uint64_t n, std::string* out) {
 }
 
 void append_key(std::string_view key, std::string* out) {
-  if (is_utf8(key)) {
+  if (sdk::is_utf8(key)) {
     out->append("\"key\":");
     append_json_string(key, out);
     return;
   }
   out->append("\"key_base64\":\"");
-  base64_append(key, out);
+  sdk::base64_append(key, out);
   out->push_back('"');
 }
 
 std::string to_utf8(std::string_view text) {
   std::string out;
   for (size_t i = 0; i < text.size();) {
-    size_t length = sequence_length(text.substr(i));
+    size_t length = sdk::utf8_length(text.substr(i));
     if (length == 0) {
       out.append("\xEF\xBF\xBD");
       ++i;

@@ -7,8 +7,6 @@
 
 namespace kvstore::http {
 
-bool is_utf8(std::string_view text);
-
 // Appends `text` as a quoted JSON string. Precondition: is_utf8(text). See append_key() for
 // arbitrary bytes.
 void append_json_string(std::string_view text, std::string* out);

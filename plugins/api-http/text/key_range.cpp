@@ -1,8 +1,7 @@
 #include "text/key_range.hpp"
 
 #include <kvstore/sdk/slice.hpp>
-
-#include "text/base64.hpp"
+#include <kvstore/sdk/text/base64.hpp>
 
 namespace kvstore::http {
 namespace {
@@ -77,12 +76,12 @@ kvs_range KeyRange::to_abi() const {
 }
 
 std::string encode_cursor(const KeyRange& range, std::string_view last_key) {
-  return base64url_encode(cursor_head(range).append(last_key));
+  return sdk::base64url_encode(cursor_head(range).append(last_key));
 }
 
 std::optional<std::string> decode_cursor(const KeyRange& range, std::string_view text) {
   std::string bytes;
-  if (!base64url_decode(text, &bytes)) return std::nullopt;
+  if (!sdk::base64url_decode(text, &bytes)) return std::nullopt;
   const std::string head = cursor_head(range);
   if (bytes.size() <= head.size() || bytes.compare(0, head.size(), head) != 0) return std::nullopt;
   return bytes.substr(head.size());

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include "text/json_text.hpp"
 
 namespace kvstore::http {
@@ -196,7 +198,7 @@ bool PutBodyParser::emit(std::string_view bytes, std::string* value) {
 bool PutBodyParser::end_string() {
   if (state_ == State::kName) return end_name();
   if (state_ == State::kKey) {
-    if (!is_utf8(key_)) return fail("key: not valid UTF-8");
+    if (!sdk::is_utf8(key_)) return fail("key: not valid UTF-8");
     has_key_ = true;
   } else {
     if (!utf8_.is_complete()) return fail("text: not valid UTF-8");

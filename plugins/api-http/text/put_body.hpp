@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "text/base64.hpp"
-#include "text/utf8.hpp"
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 namespace kvstore::http {
 
@@ -64,8 +64,8 @@ class PutBodyParser {
   std::string key_;
   bool has_key_ = false;
   bool has_value_ = false;
-  Base64Decoder decoder_;
-  Utf8Check utf8_;  // validates "text"
+  sdk::Base64Decoder decoder_;
+  sdk::Utf8Check utf8_;  // validates "text"
   std::string error_;
 };
 

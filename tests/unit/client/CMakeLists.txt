@@ -16,5 +16,5 @@ kvs_test(client_bench_test LABEL unit
   SOURCES bench_test.cpp bench_run_test.cpp scripted_server.cpp ../../support/fake_names.cpp
   LINK kvstore_client_cli nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
 
-kvs_test(client_text_test LABEL unit SOURCES text_test.cpp LINK kvstore_client)
+kvs_test(client_text_test LABEL unit SOURCES text_test.cpp LINK kvstore_client kvstore::sdk)
 target_include_directories(client_text_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../../../client/lib)

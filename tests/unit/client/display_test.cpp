@@ -4,6 +4,8 @@
 
 #include <sstream>
 
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include <doctest/doctest.h>
 
 namespace kvstore::cli::display_test {
@@ -29,9 +31,9 @@ TEST_CASE("is_text and is_utf8") {
   CHECK_FALSE(is_text("a\x1b", true));
   CHECK_FALSE(is_text("a\xff", true));
   CHECK(is_text("", false));
-  CHECK(is_utf8("a\x1b\nü"));
-  CHECK_FALSE(is_utf8("\xe2\x82"));
-  CHECK_FALSE(is_utf8("\xe0\x80\x80"));
+  CHECK(sdk::is_utf8("a\x1b\nü"));
+  CHECK_FALSE(sdk::is_utf8("\xe2\x82"));
+  CHECK_FALSE(sdk::is_utf8("\xe0\x80\x80"));
 }
 
 TEST_CASE("shorten counts characters and keeps escapes whole") {

@@ -306,10 +306,11 @@ TEST_CASE("durations") {
   CHECK(parse_duration("500ms") == milliseconds(500));
   CHECK(parse_duration("2s") == milliseconds(2000));
   CHECK(parse_duration("2") == milliseconds(2000));
+  CHECK(parse_duration("1.5s") == milliseconds(1500));
   CHECK(parse_duration("5m") == milliseconds(300'000));
   CHECK(parse_duration("1h") == milliseconds(3'600'000));
-  for (const char* text : {"", "0", "0ms", "-1s", "1.5s", "s", "1d", "61m", "3600001ms", "1 s",
-                           "99999999999999999999s"}) {
+  for (const char* text :
+       {"", "0", "0ms", "-1s", "s", "1d", "61m", "3600001ms", "1 s", "99999999999999999999s"}) {
     CAPTURE(text);
     CHECK_FALSE(parse_duration(text));
   }

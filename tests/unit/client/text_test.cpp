@@ -2,6 +2,9 @@
 // Method: tables of inputs and outputs, and a round trip of every byte.
 #include "text.hpp"
 
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/base64.hpp>
+
 #include <doctest/doctest.h>
 
 #include "endpoint.hpp"
@@ -21,19 +24,19 @@ TEST_CASE("percent_encode leaves only unreserved characters") {
 TEST_CASE("base64 round trip of every byte and length") {
   std::string bytes;
   for (int i = 0; i < 256; ++i) {
-    const auto decoded = base64_decode(base64_encode(bytes));
+    const auto decoded = sdk::base64_decode(sdk::base64_encode(bytes));
     REQUIRE(decoded);
     CHECK(*decoded == bytes);
     bytes.push_back(static_cast<char>(i * 37));
   }
-  CHECK(base64_encode("Hello, World!") == "SGVsbG8sIFdvcmxkIQ==");
+  CHECK(sdk::base64_encode("Hello, World!") == "SGVsbG8sIFdvcmxkIQ==");
 }
 
 TEST_CASE("base64_decode refuses what is not canonical") {
   for (const char* text :
        {"A", "AA", "AAA", "A===", "AB==", "AAB=", "AA=A", "AA A", "====", "A_-A"}) {
     CAPTURE(text);
-    CHECK_FALSE(base64_decode(text));
+    CHECK_FALSE(sdk::base64_decode(text));
   }
 }
 
@@ -56,8 +59,8 @@ TEST_CASE("endpoints") {
 }
 
 TEST_CASE("header names are compared without regard to case") {
-  CHECK(equal_ignoring_case("Content-Type", "content-TYPE"));
-  CHECK_FALSE(equal_ignoring_case("a", "ab"));
+  CHECK(sdk::equal_ignoring_case("Content-Type", "content-TYPE"));
+  CHECK_FALSE(sdk::equal_ignoring_case("a", "ab"));
 }
 
 }  // namespace

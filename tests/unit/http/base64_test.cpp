@@ -1,8 +1,8 @@
 // Goal: base64 is exact and strict, however its input is cut.
 // Method: RFC 4648's vectors, round trips over all lengths and cuts, a list of what is refused.
-#include "text/base64.hpp"
-
 #include <random>
+
+#include <kvstore/sdk/text/base64.hpp>
 
 #include <doctest/doctest.h>
 
@@ -11,12 +11,12 @@ namespace {
 
 std::string encode(std::string_view in) {
   std::string out;
-  base64_append(in, &out);
+  sdk::base64_append(in, &out);
   return out;
 }
 
 bool decode(std::string_view in, std::string* out) {
-  Base64Decoder decoder;
+  sdk::Base64Decoder decoder;
   return decoder.feed(in, out) && decoder.finish();
 }
 
@@ -42,7 +42,7 @@ TEST_CASE("RFC 4648 vectors") {
     std::string out;
     CHECK(decode(encoded, &out));
     CHECK(out == plain);
-    CHECK(base64_length(std::string_view(plain).size()) == std::string_view(encoded).size());
+    CHECK(sdk::base64_length(std::string_view(plain).size()) == std::string_view(encoded).size());
   }
 }
 
@@ -63,7 +63,7 @@ TEST_CASE("decoding does not depend on how the input is cut") {
   const std::string bytes = random_bytes(101);
   const std::string text = encode(bytes);
   for (size_t cut = 0; cut <= text.size(); ++cut) {
-    Base64Decoder decoder;
+    sdk::Base64Decoder decoder;
     std::string out;
     CHECK(decoder.feed(std::string_view(text).substr(0, cut), &out));
     CHECK(decoder.feed(std::string_view(text).substr(cut), &out));
@@ -75,8 +75,8 @@ TEST_CASE("decoding does not depend on how the input is cut") {
 TEST_CASE("encoding in pieces of three") {
   const std::string bytes = random_bytes(1000);
   std::string out;
-  base64_append(std::string_view(bytes).substr(0, 999), &out);
-  base64_append(std::string_view(bytes).substr(999), &out);
+  sdk::base64_append(std::string_view(bytes).substr(0, 999), &out);
+  sdk::base64_append(std::string_view(bytes).substr(999), &out);
   CHECK(out == encode(bytes));
 }
 
@@ -92,7 +92,7 @@ TEST_CASE("what is not canonical is refused") {
 TEST_CASE("take() stops before the first byte that does not belong there") {
   for (size_t n = 0; n < 40; ++n) {
     const std::string text = encode(random_bytes(n * 3));
-    Base64Decoder decoder;
+    sdk::Base64Decoder decoder;
     std::string out;
     CHECK(decoder.take(text + "\"AAAA", &out) == text.size());
     CHECK(out.size() == n * 3);
@@ -102,16 +102,16 @@ TEST_CASE("take() stops before the first byte that does not belong there") {
 TEST_CASE("the URL alphabet") {
   for (size_t n = 0; n < 60; ++n) {
     const std::string bytes = random_bytes(n);
-    const std::string text = base64url_encode(bytes);
+    const std::string text = sdk::base64url_encode(bytes);
     CHECK(text.find_first_of("+/=") == std::string::npos);
     std::string out;
-    CHECK(base64url_decode(text, &out));
+    CHECK(sdk::base64url_decode(text, &out));
     CHECK(out == bytes);
   }
   std::string out;
-  CHECK(!base64url_decode("Zg==", &out));
-  CHECK(!base64url_decode("a", &out));
-  CHECK(!base64url_decode("+/+/", &out));
+  CHECK(!sdk::base64url_decode("Zg==", &out));
+  CHECK(!sdk::base64url_decode("a", &out));
+  CHECK(!sdk::base64url_decode("+/+/", &out));
 }
 
 }  // namespace kvstore::http::base64_test

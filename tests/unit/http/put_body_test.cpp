@@ -6,6 +6,8 @@
 
 #include <random>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
@@ -66,7 +68,7 @@ Outcome expected(const std::string& text) {
     outcome.ok = true;
     return outcome;
   }
-  Base64Decoder decoder;
+  sdk::Base64Decoder decoder;
   if (!decoder.feed(document["value"].get<std::string>(), &outcome.value) || !decoder.finish()) {
     return {};
   }

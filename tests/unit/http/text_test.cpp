@@ -2,6 +2,9 @@
 // written exactly. Method: tables of inputs and results.
 #include <set>
 
+#include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
@@ -40,14 +43,14 @@ TEST_CASE("durations") {
       {"0", 0},       {"1.5s", 1500}, {"0.25", 250},   {"1.5m", 90'000},  {"24h", 86'400'000}};
   for (const auto& [text, ms] : good) {
     CAPTURE(text);
-    CHECK(parse_duration_ms(text) == ms);
+    CHECK(sdk::parse_duration_ms(text) == ms);
   }
-  CHECK(parse_duration_ms("8760h", kTtlMaxMs) == kTtlMaxMs);
-  CHECK(!parse_duration_ms("8760.1h", kTtlMaxMs));
+  CHECK(sdk::parse_duration_ms("8760h", kTtlMaxMs) == kTtlMaxMs);
+  CHECK(!sdk::parse_duration_ms("8760.1h", kTtlMaxMs));
   for (const char* bad : {"", "s", "ms", "-1s", "1x", "1 s", "1.s", ".5s", "1.2.3s", "25h", "1e3",
                           "99999999999999999999", "1.1234567s", "5 m", "1sm"}) {
     CAPTURE(bad);
-    CHECK(!parse_duration_ms(bad));
+    CHECK(!sdk::parse_duration_ms(bad));
   }
 }
 
@@ -85,14 +88,14 @@ TEST_CASE("entity tags") {
 TEST_CASE("UTF-8") {
   for (const char* good : {"", "a", "\xC3\xA9", "\xE2\x82\xAC", "\xF0\x9F\x98\x80", "\xED\x9F\xBF",
                            "\xEE\x80\x80", "\xF4\x8F\xBF\xBF"}) {
-    CHECK(is_utf8(good));
+    CHECK(sdk::is_utf8(good));
     CHECK(to_utf8(good) == good);
   }
   for (const char* bad :
        {"\x80", "\xC0\x80", "\xC1\xBF", "\xE0\x80\x80", "\xED\xA0\x80", "\xF0\x80\x80\x80",
         "\xF4\x90\x80\x80", "\xF5\x80\x80\x80", "\xC3", "\xE2\x82", "a\xFF"}) {
-    CHECK(!is_utf8(bad));
-    CHECK(is_utf8(to_utf8(bad)));
+    CHECK(!sdk::is_utf8(bad));
+    CHECK(sdk::is_utf8(to_utf8(bad)));
   }
 }
 

@@ -1,0 +1,50 @@
+// Network addresses of the form "host:port" or "[IPv6 address]:port".
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include <kvstore/sdk/text/ascii.hpp>
+
+namespace kvstore::sdk {
+
+struct HostPort {
+  std::string host;  // without brackets
+  uint16_t port = 0;
+
+  std::string text() const {
+    const bool is_ipv6 = host.find(':') != host.npos;
+    return (is_ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
+  }
+  friend bool operator==(const HostPort&, const HostPort&) = default;
+};
+
+// Checks only the syntax.  If `text` is invalid, returns nullopt and sets `*error` to the reason.
+inline std::optional<HostPort> parse_host_port(std::string_view text,
+                                               std::string* error = nullptr) {
+  const auto fail = [error](const char* reason) {
+    if (error != nullptr) *error = reason;
+    return std::nullopt;
+  };
+  const size_t colon = text.rfind(':');
+  if (colon == text.npos || text.ends_with(']')) return fail("the port is missing");
+  std::string_view host = text.substr(0, colon);
+  const bool is_ipv6 = host.find(':') != host.npos;
+  if (host.starts_with('[') && host.ends_with(']')) {
+    if (!is_ipv6) return fail("brackets are for IPv6 addresses");
+    host = host.substr(1, host.size() - 2);
+  } else if (is_ipv6) {
+    return fail("an IPv6 address must be enclosed in brackets, as in [::1]:7000");
+  }
+  if (host.empty()) return fail("the host is missing");
+  if (host.find_first_of(" \t/[]") != host.npos || host.find('\0') != host.npos) {
+    return fail("the host contains an invalid character");
+  }
+  const auto port = parse_number<uint16_t>(text.substr(colon + 1));
+  if (!port) return fail("the port is not a number from 0 to 65535");
+  return HostPort{std::string(host), *port};
+}
+
+}  // namespace kvstore::sdk
