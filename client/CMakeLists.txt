@@ -1,5 +1,6 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_package(CLI11 REQUIRED)
+find_package(fmt REQUIRED)
 
 add_library(kvstore_client STATIC
   lib/answer.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
@@ -31,13 +32,12 @@ add_library(kvstore_client_cli STATIC
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp
-  cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp cli/options_bench.cpp
-  cli/options_lease.cpp cli/options_snapshot.cpp
+  cli/command.cpp cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp
   cli/progress.cpp cli/run.cpp cli/value_io.cpp)
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
-  PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed to verify snapshot files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire)
 kvs_warnings(kvstore_client_cli)

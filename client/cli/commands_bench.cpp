@@ -1,9 +1,14 @@
 // The bench command.
+#include <algorithm>
 #include <csignal>
+
+#include <kvstore/sdk/text/ascii.hpp>
+
+#include <fmt/format.h>
 
 #include "bench/runner.hpp"
 #include "bench_report.hpp"
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "progress.hpp"
@@ -61,8 +66,6 @@ int fail_bench(const Options& options, Io& io, client::ErrorKind kind, const cha
   return fail(options, io, {kind, code, message});
 }
 
-}  // namespace
-
 int run_bench(const Options& options, client::Client& client, Io& io) {
   Config config = options.bench;
   config.consistency = options.read.consistency;
@@ -109,6 +112,145 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
                                      : "more errors than --max-errors allows")
          << '\n';
   return kExitNotFound;
+}
+
+// Adds a numeric option in min..max.  The current value of `target` is the default.
+template <typename Number>
+CLI::Option* add_bounded(CLI::App& app, const std::string& name, Number& target,
+                         std::type_identity_t<Number> min, std::type_identity_t<Number> max,
+                         const std::string& help) {
+  const auto parse = [=, &target](const std::string& text) {
+    const auto number = sdk::parse_number<Number>(text);
+    if (!(number >= min && number <= max)) {  // also rejects NaN
+      reject(name, text,
+             fmt::format("is not a {} from {} to {}",
+                         std::is_integral_v<Number> ? "whole number" : "number", min, max));
+    }
+    target = *number;
+  };
+  return app.add_option_function<std::string>(name, parse, help)
+      ->type_name("N")
+      ->default_str(fmt::to_string(target));
+}
+
+// "256" or "256..4096".
+void parse_value_bytes(const std::string& text, Config* config) {
+  constexpr uint64_t kMax = uint64_t{64} << 20;
+  const size_t dots = text.find("..");
+  const auto min = sdk::parse_number<uint64_t>(text.substr(0, dots));
+  const auto max =
+      dots == std::string::npos ? min : sdk::parse_number<uint64_t>(text.substr(dots + 2));
+  if (!min || !max || *min > *max || *max > kMax) {
+    reject("--value-bytes", text,
+           "is not a size N or range MIN..MAX of sizes from 0 to " + std::to_string(kMax));
+  }
+  config->value_bytes_min = *min;
+  config->value_bytes_max = *max;
+}
+
+// "put=10,get=90".
+void parse_mix(const std::string& text, Config* config) {
+  config->percent = {};
+  uint32_t sum = 0;
+  bool good = true;
+  for (size_t begin = 0; begin <= text.size() && good;) {
+    const size_t comma = std::min(text.find(',', begin), text.size());
+    const std::string part = text.substr(begin, comma - begin);
+    const size_t equal = std::min(part.find('='), part.size());
+    const auto name = std::find(bench::kOperationNames.begin(), bench::kOperationNames.end(),
+                                part.substr(0, equal));
+    const auto percent = sdk::parse_number<uint32_t>(part.substr(std::min(equal + 1, part.size())));
+    good = name != bench::kOperationNames.end() && percent && *percent <= 100;
+    if (good) {
+      auto& slot = config->percent[static_cast<size_t>(name - bench::kOperationNames.begin())];
+      good = slot == 0;
+      slot = *percent;
+      sum += *percent;
+    }
+    begin = comma + 1;
+  }
+  if (good && sum == 100) return;
+  reject("--mix", text,
+         "is not a valid mix: give put, get, delete and list at most once each, with "
+         "percentages that add up to 100, such as put=10,get=90");
+}
+
+void add_load_options(CLI::App& app, Options& options) {
+  Config& config = options.bench;
+  add_bounded(
+      app, "--connections", config.connections, 1, 10'000,
+      "Keep-alive connections, 1 to 10000, assigned to the servers round-robin; each has one "
+      "request in flight");
+  add_bounded(
+      app, "--rate", config.rate, 0, 10'000'000,
+      "Total requests per second, up to 10000000, evenly spaced (open loop); latency is measured "
+      "from the scheduled start. 0: every connection sends as fast as it can (closed loop)");
+  config.duration = 10s;
+  config.warmup = 1s;
+  CLI::Option* duration =
+      add_duration(app, "--duration", config.duration, 1ms, 1h, "How long to measure, 1ms to 1h")
+          ->default_str("10s");
+  add_bounded(app, "--count", config.count, 0, 1'000'000'000,
+              "Measure this many requests instead, up to 1000000000; 0: measure for --duration")
+      ->excludes(duration);
+  add_duration(app, "--warmup", config.warmup, 0ms, 1h, "Warm-up time before measuring, 0 to 1h")
+      ->default_str("1s");
+  add_bounded(app, "--max-errors", options.max_error_percent, 0, 100,
+              "Exit with code 1 if more than this percentage of requests fail, 0 to 100")
+      ->type_name("PERCENT");
+}
+
+void add_data_options(CLI::App& app, Options& options) {
+  Config& config = options.bench;
+  app.add_option_function<std::string>(
+         "--mix", [&config](const std::string& text) { parse_mix(text, &config); },
+         "Percentage of each operation (put, get, delete, list); must add up to 100")
+      ->type_name("OP=N[,OP=N]")
+      ->default_str("get=100");
+  add_bounded(app, "--keys", config.keys, 1, 1'000'000'000,
+              "Number of distinct keys, 1 to 1000000000");
+  using enum bench::Distribution;
+  add_choice(app, "--distribution", config.distribution,
+             {{"sequential", kSequential}, {"uniform", kUniform}, {"zipfian", kZipfian}},
+             "Key access distribution");
+  add_bounded(app, "--theta", config.theta, 0.01, 10,
+              "Zipfian skew, 0.01 to 10; higher is more skewed")
+      ->type_name("NUMBER");
+  app.add_option_function<std::string>(
+         "--value-bytes", [&config](const std::string& text) { parse_value_bytes(text, &config); },
+         "Value size in bytes, or a range of uniformly distributed sizes, 0 to 67108864")
+      ->type_name("N|MIN..MAX")
+      ->default_str("256");
+  add_bounded(app, "--batch", config.batch, 1, 1000,
+              "Puts per request, 1 to 1000 and at most --keys; above 1 they are sent as one batch");
+  add_bounded(app, "--list-limit", config.list_limit, 1, 1000, "Keys per list request, 1 to 1000");
+  app.add_option(
+         "--prefix", config.prefix,
+         "Key prefix, at most 1024 bytes; the test writes and deletes keys with this prefix")
+      ->type_name("TEXT")
+      ->capture_default_str();
+  app.add_flag(
+      "--request-ids", config.request_ids,
+      "Send a random Idempotency-Key with each put, delete and batch, as the client library does");
+  app.add_flag("--preload", options.preload, "Write every key once before the test");
+  add_bounded(app, "--seed", config.seed, 0, UINT64_MAX, "Random seed, 0 to 18446744073709551615");
+}
+
+}  // namespace
+
+void add_bench_command(CLI::App& app, Options& options) {
+  CLI::App& bench = add_command(app, options, "bench", run_bench,
+                                "Run a load test and measure latency and throughput");
+  add_load_options(bench, options);
+  add_data_options(bench, options);
+  add_consistency(bench, options);
+  bench.footer(
+      "--timeout applies to each request and to connecting.  Ctrl-C stops the test and prints the "
+      "results.");
+  bench.callback([&config = options.bench] {
+    require(config.batch <= config.keys, "--batch must not exceed --keys");
+    require(config.prefix.size() <= 1024, "--prefix is longer than 1024 bytes");
+  });
 }
 
 }  // namespace kvstore::cli

@@ -1,5 +1,5 @@
 // cluster-status, health, member, transfer-leader, compact, metrics.
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -69,8 +69,6 @@ int print_added(const Options& options, const client::AddResult& added, bool lea
   io.out << '\n';
   return kExitDone;
 }
-
-}  // namespace
 
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
@@ -193,6 +191,46 @@ int run_metrics(const Options& options, client::Client& client, Io& io) {
     io.out << *text;
   }
   return kExitDone;
+}
+
+}  // namespace
+
+void add_cluster_commands(CLI::App& app, Options& options) {
+  add_command(app, options, "cluster-status", run_cluster_status,
+              "Show the leader, the members and their replication progress");
+  add_command(app, options, "health", run_health, "Show whether the node can serve requests");
+  const auto add_name = [&](CLI::App& command) {
+    command.add_option("NAME", options.node_id, "The node's name (its --node-id)")
+        ->required()
+        ->type_name("");
+  };
+
+  CLI::App& member = add_group(app, "member", "Add, remove or list members");
+  CLI::App& add = add_command(member, options, "add", run_member_add, "Add a node to the cluster");
+  add_name(add);
+  add.add_option("ADDRESS", options.address, "The node's Raft address, HOST:PORT")
+      ->required()
+      ->type_name("");
+  add.add_flag("--learner", options.learner, "Keep the node as a non-voting learner");
+  CLI::App& remove =
+      add_command(member, options, "remove", run_member_remove, "Remove a node permanently");
+  add_name(remove);
+  remove.add_flag("--force", options.force,
+                  "Remove the node even if the cluster may lose its quorum");
+  add_command(member, options, "list", run_member_list, "List the members");
+  add_name(add_command(member, options, "promote", run_member_promote,
+                       "Promote a learner to a voter once it has caught up"));
+
+  add_name(add_command(app, options, "transfer-leader", run_transfer_leader,
+                       "Transfer leadership to a member"));
+  CLI::App& compact = add_command(app, options, "compact", run_compact, "Discard old revisions");
+  CLI::Option* revision = add_number(compact, "--revision", options.revision,
+                                     "Oldest revision to keep (default: the latest)");
+  compact.callback([&options, revision] {
+    require(revision->count() == 0 || options.revision != 0,
+            "--revision must be a positive number");
+  });
+  add_command(app, options, "metrics", run_metrics, "Print the node's Prometheus metrics");
 }
 
 }  // namespace kvstore::cli

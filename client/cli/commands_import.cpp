@@ -4,7 +4,7 @@
 #include <fstream>
 #include <vector>
 
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "import_reader.hpp"
@@ -187,10 +187,25 @@ class Import {
   uint64_t leased_ = 0, flagged_ = 0;
 };
 
-}  // namespace
-
 int run_import(const Options& options, client::Client& client, Io& io) {
   return Import(options, client, io).run();
+}
+
+}  // namespace
+
+void add_import_command(CLI::App& app, Options& options) {
+  CLI::App& command = add_command(app, options, "import", run_import,
+                                  "Import keys exported from kvstore, Consul or etcd");
+  command
+      .add_option("FILE", options.file,
+                  "Output of list --all --format json, consul kv export, or etcdctl get --prefix "
+                  "\"\" -w json; - reads standard input")
+      ->required()
+      ->type_name("PATH");
+  command.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
+  add_number(command, "--skip", options.skip,
+             "Skip the first N entries, to resume an interrupted command")
+      ->capture_default_str();
 }
 
 }  // namespace kvstore::cli

@@ -1,5 +1,5 @@
 // put, get, list, delete.
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -130,8 +130,6 @@ int list_all(const Options& options, client::Client& client, Io& io) {
   return result ? kExitDone : fail(options, io, result.error());
 }
 
-}  // namespace
-
 int run_put(const Options& options, client::Client& client, Io& io) {
   std::string error;
   const auto input = options.file.empty() ? ValueInput::of(options.value)
@@ -221,6 +219,124 @@ int run_delete(const Options& options, client::Client& client, Io& io) {
     io.out << "OK revision " << result->info.revision << '\n';
   }
   return kExitDone;
+}
+
+void add_read_options(CLI::App& app, Options& options) {
+  add_consistency(app, options);
+  add_duration(app, "--max-staleness", options.read.max_staleness, 1ms, 1h,
+               "With --consistency stale: fail if the data may be older than this, 1ms to 1h "
+               "(default: no limit)");
+  app.add_option("--min-revision", options.read.min_revision,
+                 "Wait until the node has applied this revision; 0: any")
+      ->check(check_whole_number)
+      ->type_name("N")
+      ->capture_default_str();
+  app.add_option("--revision", options.read.revision, "Read at this revision; 0: the latest")
+      ->check(check_whole_number)
+      ->type_name("N")
+      ->capture_default_str();
+}
+
+void check_read_options(const client::ReadOptions& read) {
+  require(!read.max_staleness || read.consistency == client::Consistency::kStale,
+          "--max-staleness needs --consistency stale");
+}
+
+void add_if_revision(CLI::App& app, Options& options) {
+  add_number(app, "--if-revision", options.condition.mod_revision,
+             "Only if the key's current mod_revision is N");
+}
+
+void add_key_argument(CLI::App& app, Options& options) {
+  app.add_option("KEY", options.key, "The key")->required()->type_name("");
+}
+
+void add_lifetime(CLI::App& app, Options& options) {
+  CLI::Option* ttl = add_duration(app, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
+                                  "Delete the key after this time, 100ms to 8760h");
+  app.add_option("--lease", options.lifetime.lease, "Delete the key when this lease ends")
+      ->check(check_lease_id)
+      ->excludes(ttl)
+      ->type_name("ID");
+}
+
+void add_put_command(CLI::App& app, Options& options) {
+  CLI::App& put = add_command(app, options, "put", run_put, "Store a value under a key");
+  add_key_argument(put, options);
+  CLI::Option* value = put.add_option("VALUE", options.value, "The value; - reads standard input");
+  value->type_name("");
+  put.add_option("--file", options.file, "Read the value from this file; - reads standard input")
+      ->excludes(value)
+      ->type_name("PATH");
+  add_if_revision(put, options);
+  put.add_flag("--if-absent", options.condition.absent, "Only if the key does not exist");
+  add_lifetime(put, options);
+  add_request_id(put, options);
+  put.callback([&options, value] {
+    require(value->count() != 0 || !options.file.empty(), "VALUE or --file is required");
+    if (options.value == "-") options.file = "-";
+  });
+}
+
+void add_get_command(CLI::App& app, Options& options) {
+  CLI::App& get = add_command(app, options, "get", run_get, "Print the value of a key");
+  add_key_argument(get, options);
+  get.add_flag("--raw", options.raw, "Print the raw bytes, without a newline");
+  get.add_option("--output", options.output, "Write the bytes to this file")->type_name("FILE");
+  add_read_options(get, options);
+  get.callback([&options] {
+    check_read_options(options.read);
+    require(!options.raw || (options.format != Format::kJson && options.output.empty()),
+            "--raw cannot be combined with --format json or --output");
+  });
+}
+
+void add_list_command(CLI::App& app, Options& options) {
+  CLI::App& list = add_command(app, options, "list", run_list, "List keys in byte order");
+  list.add_option("--prefix", options.list.prefix, "List only keys with this prefix");
+  CLI::Option* limit =
+      list.add_option("--limit", options.list.limit, "Maximum number of keys; 0: no limit")
+          ->check(check_whole_number)
+          ->type_name("N")
+          ->capture_default_str();
+  list.add_flag("--all", options.all,
+                "Stream all keys at a single revision, with their full values")
+      ->excludes(limit);
+  list.add_flag("--reverse", options.list.reverse, "List in descending order");
+  list.add_flag("--keys-only", options.list.keys_only, "Omit the values");
+  add_read_options(list, options);
+  list.callback([&options] {
+    check_read_options(options.read);
+    options.list.read = options.read;
+    if (options.all) options.list.limit = 0;
+  });
+}
+
+void add_delete_command(CLI::App& app, Options& options) {
+  CLI::App& del = add_command(app, options, "delete", run_delete, "Delete one or more keys");
+  CLI::Option* key = del.add_option("KEY", options.key, "The key");
+  key->type_name("");
+  CLI::Option* prefix =
+      del.add_option("--prefix", options.prefix, "Delete all keys with this prefix, in chunks");
+  del.add_flag("--all", options.all, "Delete all keys, in chunks");
+  add_if_revision(del, options);
+  add_request_id(del, options);
+  del.callback([&options, key, prefix] {
+    require(key->count() + prefix->count() + options.all == 1,
+            "exactly one of KEY, --prefix and --all is required");
+    require(prefix->count() == 0 || !options.prefix.empty(),
+            "--prefix is empty; use --all to delete every key");
+    require(key->count() != 0 || !options.condition.mod_revision, "--if-revision needs a KEY");
+  });
+}
+
+}  // namespace
+
+void add_key_commands(CLI::App& app, Options& options) {
+  add_put_command(app, options);
+  add_get_command(app, options);
+  add_list_command(app, options);
+  add_delete_command(app, options);
 }
 
 }  // namespace kvstore::cli

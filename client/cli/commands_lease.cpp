@@ -3,7 +3,7 @@
 #include <chrono>
 #include <thread>
 
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -32,8 +32,6 @@ int print_lease(const Options& options, const client::Result<client::Lease>& lea
   }
   return kExitDone;
 }
-
-}  // namespace
 
 int run_lease_grant(const Options& options, client::Client& client, Io& io) {
   return print_lease(options, client.grant_lease(options.lifetime.ttl, options.lease_id), io);
@@ -116,6 +114,34 @@ int run_lease_revoke(const Options& options, client::Client& client, Io& io) {
            << '\n';
   }
   return kExitDone;
+}
+
+}  // namespace
+
+void add_lease_commands(CLI::App& app, Options& options) {
+  CLI::App& lease = add_group(app, "lease", "Grant, keep alive, show or revoke leases");
+  const auto add_id = [&](CLI::App& command) {
+    command.add_option("ID", options.lease_id, "The lease id")
+        ->required()
+        ->check(check_lease_id)
+        ->type_name("");
+  };
+  CLI::App& grant = add_command(lease, options, "grant", run_lease_grant, "Create a lease");
+  add_duration(grant, "TTL", options.lifetime.ttl, kTtlMin, kTtlMax,
+               "Lifetime without a keepalive, 100ms to 8760h")
+      ->required()
+      ->type_name("");
+  grant.add_option("--id", options.lease_id, "Lease id (default: chosen by the server)")
+      ->check(check_lease_id)
+      ->type_name("ID");
+  CLI::App& keepalive = add_command(lease, options, "keepalive", run_lease_keepalive,
+                                    "Renew a lease periodically until interrupted");
+  add_id(keepalive);
+  keepalive.add_flag("--once", options.once, "Renew once, then exit");
+  add_id(add_command(lease, options, "get", run_lease_get, "Show a lease and its keys"));
+  add_command(lease, options, "list", run_lease_list, "List all leases");
+  add_id(add_command(lease, options, "revoke", run_lease_revoke,
+                     "Revoke a lease and delete its keys"));
 }
 
 }  // namespace kvstore::cli

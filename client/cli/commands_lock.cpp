@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "child_process.hpp"
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "event_loop.hpp"
 #include "exit_code.hpp"
@@ -281,16 +281,40 @@ class Lock {
   std::optional<int> exit_code_;  // set at the end
 };
 
-}  // namespace
-
-int run_lock(const Options& options, const client::ClientOptions& servers, Io& io) {
+// Must be the last command in the process, because it blocks signals permanently.
+int run_lock(const Options& options, client::Client&, Io& io) {
   EventLoop loop;
   client::AsyncOptions pool;
-  pool.client = servers;
+  pool.client = options.client_options();
   pool.threads = 2;  // one waits for the lock, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
   return Lock(options, io, loop, *client).run();
+}
+
+}  // namespace
+
+void add_lock_command(CLI::App& app, Options& options) {
+  CLI::App& lock = add_command(app, options, "lock", run_lock,
+                               "Run a command while holding a lock, one holder at a time");
+  lock.add_option("KEY", options.key, "The lock's name")->required()->type_name("");
+  lock.add_option("COMMAND", options.command_line, "The command and its arguments, after --")
+      ->required()
+      ->type_name("");
+  add_duration(lock, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
+               "How long the lock outlives a disconnected holder, 100ms to 8760h (default: 15s)");
+  add_duration(lock, "--wait", options.wait, 1ms, kTtlMax,
+               "Maximum time to wait for the lock, 1ms to 8760h (default: no limit)");
+  lock.footer(
+      "KVSTORE_LOCK_KEY and KVSTORE_LOCK_REVISION are set in the command's environment.  The\n"
+      "revision increases with each holder.  If the lock is lost, the command receives SIGTERM,\n"
+      "then SIGKILL after a third of --ttl.\n"
+      "Exit code: the command's own, or 128 + N after signal N; 124 --wait expired, 125 the lock\n"
+      "failed or was lost, 126 the command cannot be run, 127 the command was not found.");
+  lock.callback([&options] {
+    if (options.lifetime.ttl == 0ms) options.lifetime.ttl = 15s;
+    options.format = Format::kTable;  // standard output belongs to the command
+  });
 }
 
 }  // namespace kvstore::cli

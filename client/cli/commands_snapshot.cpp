@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
 #include "exit_code.hpp"
@@ -222,8 +222,6 @@ Failure write_plan(const fs::path& dir, uint32_t fingerprint, uint64_t revision)
   return plan.commit(/*replace=*/true);
 }
 
-}  // namespace
-
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
   std::error_code status;
@@ -250,7 +248,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
-int run_snapshot_status(const Options& options, Io& io) {
+int run_snapshot_status(const Options& options, client::Client&, Io& io) {
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
   if (Failure failed = read_file(options.file, &progress, &reader)) {
@@ -278,7 +276,7 @@ int run_snapshot_status(const Options& options, Io& io) {
   return kExitDone;
 }
 
-int run_snapshot_restore(const Options& options, Io& io) {
+int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   const fs::path dir = options.data_dir;
   const std::string place = (dir / wire::kRestoreFileName).string();
   if (Failure failed = check_data_dir(dir, options.force)) {
@@ -320,6 +318,48 @@ int run_snapshot_restore(const Options& options, Io& io) {
               "cluster.\n";
   }
   return kExitDone;
+}
+
+}  // namespace
+
+void add_snapshot_commands(CLI::App& app, Options& options) {
+  CLI::App& snapshot =
+      add_group(app, "snapshot", "Back up a cluster, or create a new one from a backup");
+  const auto add_file = [&](CLI::App& command, const char* text) {
+    command.add_option("FILE", options.file, text)->required()->type_name("FILE");
+  };
+  CLI::App& save = add_command(snapshot, options, "save", run_snapshot_save,
+                               "Download a point-in-time snapshot to a file and verify it");
+  add_file(save, "Output file; - writes to standard output");
+  save.add_flag("--force", options.force, "Overwrite an existing file");
+  add_consistency(save, options);
+  save.callback([&options] {
+    require(options.file != "-" || options.format != Format::kJson,
+            "--format json cannot be used when FILE is standard output");
+  });
+  add_file(add_command(snapshot, options, "status", run_snapshot_status,
+                       "Verify a snapshot file and show a summary (offline)"),
+           "The snapshot file");
+  CLI::App& restore = add_command(snapshot, options, "restore", run_snapshot_restore,
+                                  "Verify a snapshot file and prepare a data directory for "
+                                  "kvstore-server --bootstrap (offline)");
+  add_file(restore, "The snapshot file");
+  restore
+      .add_option("--data-dir", options.data_dir,
+                  "Data directory of the new cluster's first node; must be new or empty")
+      ->required()
+      ->type_name("DIR");
+  restore.add_flag("--force", options.force, "Overwrite the snapshot left by an earlier restore");
+  CLI::Option* gap =
+      add_number(restore, "--revision-gap", options.revision_gap,
+                 "Advance the revision by N, to avoid reusing revisions that the old cluster "
+                 "created after the snapshot (default: 1000000000)");
+  restore
+      .add_flag("--keep-revisions", options.keep_revisions,
+                "Continue from the snapshot's revision. Use only for a planned migration with no "
+                "writes after the snapshot")
+      ->excludes(gap);
+  restore.callback([&options] { require(!options.data_dir.empty(), "--data-dir is empty"); });
 }
 
 }  // namespace kvstore::cli

@@ -1,5 +1,5 @@
 // The txn command.
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -61,8 +61,6 @@ void print_table(const client::TxnResult& txn, Io& io) {
   table.print(io.out, io.colours);
 }
 
-}  // namespace
-
 int run_txn(const Options& options, client::Client& client, Io& io) {
   std::string error;
   const auto document = read_document(options, io, &error);
@@ -76,6 +74,18 @@ int run_txn(const Options& options, client::Client& client, Io& io) {
     print_table(*result, io);
   }
   return result->succeeded ? kExitDone : kExitNotFound;
+}
+
+}  // namespace
+
+void add_txn_command(CLI::App& app, Options& options) {
+  CLI::App& txn =
+      add_command(app, options, "txn", run_txn,
+                  "Run a transaction: comparisons select one of two lists of operations");
+  txn.add_option("FILE", options.file, "The JSON body for POST /txn; - reads standard input")
+      ->required()
+      ->type_name("PATH");
+  add_request_id(txn, options);
 }
 
 }  // namespace kvstore::cli

@@ -1,5 +1,5 @@
 // The watch command.
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -39,8 +39,6 @@ void print_text_line(const client::Change& change, Io& io) {
   io.out << '\n';
 }
 
-}  // namespace
-
 int run_watch(const Options& options, client::Client& client, Io& io) {
   client::WatchOptions watch = options.watch;
   watch.key = options.key;
@@ -56,6 +54,29 @@ int run_watch(const Options& options, client::Client& client, Io& io) {
     return io.out.good() && ++count != options.count;
   });
   return ended ? kExitDone : fail(options, io, ended.error());
+}
+
+}  // namespace
+
+void add_watch_command(CLI::App& app, Options& options) {
+  client::WatchOptions& watch = options.watch;
+  CLI::App& command = add_command(app, options, "watch", run_watch,
+                                  "Print changes as they happen, until interrupted");
+  CLI::Option* key = command.add_option("KEY", options.key, "Watch only this key");
+  key->type_name("");
+  command.add_option("--prefix", watch.prefix, "Watch keys with this prefix (default: all keys)")
+      ->excludes(key);
+  command
+      .add_option("--from-revision", watch.from_revision,
+                  "Start at this revision; 0: new changes only")
+      ->check(check_whole_number)
+      ->type_name("N")
+      ->capture_default_str();
+  command.add_flag("--prev", watch.with_prev, "Also print the previous value");
+  command.add_option("--count", options.count, "Exit after N changes; 0: no limit")
+      ->check(check_whole_number)
+      ->type_name("N")
+      ->capture_default_str();
 }
 
 }  // namespace kvstore::cli

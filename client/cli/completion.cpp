@@ -3,7 +3,7 @@
 #include <map>
 #include <set>
 
-#include "options_parser.hpp"
+#include "command.hpp"
 
 namespace kvstore::cli {
 namespace {

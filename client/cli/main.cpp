@@ -5,7 +5,7 @@
 
 #include <unistd.h>
 
-#include "commands.hpp"
+#include "run.hpp"
 
 namespace {
 

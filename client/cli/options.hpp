@@ -10,49 +10,25 @@
 #include <variant>
 #include <vector>
 
-#include <kvstore/client/types.hpp>
-#include <kvstore/client/watch.hpp>
+#include <kvstore/client/client.hpp>
 
 #include "bench/config.hpp"
 
 namespace kvstore::cli {
 
-enum class Command {
-  kPut,
-  kGet,
-  kList,
-  kDelete,
-  kWatch,
-  kTxn,
-  kImport,
-  kClusterStatus,
-  kHealth,
-  kMemberAdd,
-  kMemberRemove,
-  kMemberList,
-  kMemberPromote,
-  kLeaseGrant,
-  kLeaseKeepAlive,
-  kLeaseGet,
-  kLeaseList,
-  kLeaseRevoke,
-  kLock,
-  kTransferLeader,
-  kCompact,
-  kSnapshotSave,
-  kSnapshotStatus,
-  kSnapshotRestore,
-  kMetrics,
-  kBench,
-  kCompletion,
-};
+struct Io;
+struct Options;
+
+// Runs a command and returns its exit code.  `client` does not connect until it is used.
+using Handler = int (*)(const Options& options, client::Client& client, Io& io);
 
 enum class Format { kTable, kJson };
 
 struct Options {
-  Command command = Command::kHealth;
+  std::string command;  // such as "member add"
+  Handler handler = nullptr;
   // Global options.
-  std::vector<std::string> servers;
+  std::vector<std::string> servers = client::ClientOptions().servers;
   std::string cluster;  // expected cluster id; if empty, taken from the first response
   std::chrono::milliseconds timeout{5000};
   Format format = Format::kTable;
@@ -91,14 +67,16 @@ struct Options {
   bool preload = false;
   double max_error_percent = 1;
 
+  client::ClientOptions client_options() const;
   // "put mykey", for messages.
   std::string title() const;
 };
 
 // Parses "500ms", "2s", "5m", "1h" or a number of seconds.  Returns nullopt if the text is invalid
-// or the duration is outside 1 ms..`max`.
+// or the duration is outside min..max.
 std::optional<std::chrono::milliseconds> parse_duration(
-    std::string_view text, std::chrono::milliseconds max = std::chrono::hours(1));
+    std::string_view text, std::chrono::milliseconds min = std::chrono::milliseconds(1),
+    std::chrono::milliseconds max = std::chrono::hours(1));
 
 // Returns the options, or an exit code if there is nothing left to run.  The code is 0 after
 // printing help, the version or a completion script to `out`, and 2 after printing a usage error to

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "commands.hpp"
+#include "run.hpp"
 
 namespace kvstore::cli {
 

@@ -1,82 +1,14 @@
+#include "run.hpp"
+
 #include <poll.h>
 #include <unistd.h>
 
-#include "commands.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
 
 namespace kvstore::cli {
 namespace {
-
-client::ClientOptions client_options(const Options& options) {
-  client::ClientOptions out;
-  out.servers = options.servers;
-  out.cluster = options.cluster;
-  out.timeout = options.timeout;
-  out.request_ids = options.request_ids;
-  return out;
-}
-
-int dispatch(const Options& options, client::Client& client, Io& io) {
-  switch (options.command) {
-    case Command::kPut:
-      return run_put(options, client, io);
-    case Command::kGet:
-      return run_get(options, client, io);
-    case Command::kList:
-      return run_list(options, client, io);
-    case Command::kDelete:
-      return run_delete(options, client, io);
-    case Command::kWatch:
-      return run_watch(options, client, io);
-    case Command::kTxn:
-      return run_txn(options, client, io);
-    case Command::kImport:
-      return run_import(options, client, io);
-    case Command::kClusterStatus:
-      return run_cluster_status(options, client, io);
-    case Command::kHealth:
-      return run_health(options, client, io);
-    case Command::kMemberAdd:
-      return run_member_add(options, client, io);
-    case Command::kMemberRemove:
-      return run_member_remove(options, client, io);
-    case Command::kMemberList:
-      return run_member_list(options, client, io);
-    case Command::kMemberPromote:
-      return run_member_promote(options, client, io);
-    case Command::kLeaseGrant:
-      return run_lease_grant(options, client, io);
-    case Command::kLeaseKeepAlive:
-      return run_lease_keepalive(options, client, io);
-    case Command::kLeaseGet:
-      return run_lease_get(options, client, io);
-    case Command::kLeaseList:
-      return run_lease_list(options, client, io);
-    case Command::kLeaseRevoke:
-      return run_lease_revoke(options, client, io);
-    case Command::kLock:
-      return run_lock(options, client_options(options), io);
-    case Command::kTransferLeader:
-      return run_transfer_leader(options, client, io);
-    case Command::kCompact:
-      return run_compact(options, client, io);
-    case Command::kSnapshotSave:
-      return run_snapshot_save(options, client, io);
-    case Command::kSnapshotStatus:
-      return run_snapshot_status(options, io);
-    case Command::kSnapshotRestore:
-      return run_snapshot_restore(options, io);
-    case Command::kMetrics:
-      return run_metrics(options, client, io);
-    case Command::kBench:
-      return run_bench(options, client, io);
-    case Command::kCompletion:
-      break;  // handled by parse_options()
-  }
-  return kExitUsage;
-}
 
 // Returns true if the program reading standard output, such as `head`, has exited.
 bool reader_has_ended(const Io& io) {
@@ -127,9 +59,9 @@ int run(int argc, const char* const* argv, Io& io) {
   auto parsed = parse_options(argc, argv, io.out, io.err);
   if (const int* code = std::get_if<int>(&parsed)) return *code;
   const Options& options = std::get<Options>(parsed);
-  auto client = client::Client::create(client_options(options));
+  auto client = client::Client::create(options.client_options());
   if (!client) return fail(options, io, client.error());
-  const int code = dispatch(options, *client, io);
+  const int code = options.handler(options, *client, io);
   io.out.flush();
   // A failed write to standard output, such as on a full disk, must not look like success.
   if (!io.out && !reader_has_ended(io)) {

@@ -9,7 +9,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "commands.hpp"
+#include "run.hpp"
 #include "scripted_server.hpp"
 
 namespace kvstore::test {

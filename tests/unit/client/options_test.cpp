@@ -40,7 +40,7 @@ struct Parse {
 TEST_CASE("defaults") {
   const Parse p({"health"});
   REQUIRE(p.accepted);
-  CHECK(p.options.command == Command::kHealth);
+  CHECK(p.options.command == "health");
   CHECK(p.options.servers == std::vector<std::string>{"http://127.0.0.1:8081"});
   CHECK(p.options.timeout == milliseconds(5000));
   CHECK(p.options.format == Format::kTable);
@@ -55,7 +55,7 @@ TEST_CASE("options of the program stand before or after the command") {
     const Parse p(arguments);
     CAPTURE(p.err);
     REQUIRE(p.accepted);
-    CHECK(p.options.command == Command::kPut);
+    CHECK(p.options.command == "put");
     CHECK(p.options.key == "k");
     CHECK(p.options.value == "v");
     CHECK(p.options.servers == std::vector<std::string>{"a:1", "b:2"});
@@ -68,7 +68,7 @@ TEST_CASE("options of nested commands may follow them too") {
   const Parse p({"member", "add", "node4", "127.0.0.1:7004", "--learner", "--timeout", "1m"});
   CAPTURE(p.err);
   REQUIRE(p.accepted);
-  CHECK(p.options.command == Command::kMemberAdd);
+  CHECK(p.options.command == "member add");
   CHECK(p.options.node_id == "node4");
   CHECK(p.options.address == "127.0.0.1:7004");
   CHECK(p.options.learner);
@@ -89,13 +89,13 @@ TEST_CASE("every command parses") {
   CHECK(list.options.list.read.consistency == client::Consistency::kLease);
   CHECK(Parse({"delete", "k", "--if-revision", "5"}).options.condition.mod_revision == 5u);
   CHECK(Parse({"put", "k", "v", "--if-absent"}).options.condition.absent);
-  CHECK(Parse({"cluster-status"}).options.command == Command::kClusterStatus);
+  CHECK(Parse({"cluster-status"}).options.command == "cluster-status");
   CHECK(Parse({"member", "remove", "n", "--force"}).options.force);
-  CHECK(Parse({"member", "list"}).options.command == Command::kMemberList);
-  CHECK(Parse({"transfer-leader", "n"}).options.command == Command::kTransferLeader);
-  CHECK(Parse({"metrics"}).options.command == Command::kMetrics);
+  CHECK(Parse({"member", "list"}).options.command == "member list");
+  CHECK(Parse({"transfer-leader", "n"}).options.command == "transfer-leader");
+  CHECK(Parse({"metrics"}).options.command == "metrics");
   CHECK(Parse({"txn", "-"}).options.file == "-");
-  CHECK(Parse({"txn", "f.json"}).options.command == Command::kTxn);
+  CHECK(Parse({"txn", "f.json"}).options.command == "txn");
   CHECK(Parse({"delete", "--prefix", "p/"}).options.prefix == "p/");
   CHECK(Parse({"delete", "--prefix", "p/"}).options.title() == "delete p/");
   CHECK(Parse({"delete", "--all"}).options.all);
@@ -135,16 +135,16 @@ TEST_CASE("leases and TTLs") {
   CHECK(Parse({"put", "k", "v", "--lease", "7"}).options.lifetime.lease == 7);
   const Parse grant({"lease", "grant", "10s", "--id", "9007199254740991"});
   REQUIRE(grant.accepted);
-  CHECK(grant.options.command == Command::kLeaseGrant);
+  CHECK(grant.options.command == "lease grant");
   CHECK(grant.options.lifetime.ttl == milliseconds(10'000));
   CHECK(grant.options.lease_id == 9007199254740991);
   const Parse keep({"lease", "keepalive", "7"});
-  CHECK(keep.options.command == Command::kLeaseKeepAlive);
+  CHECK(keep.options.command == "lease keepalive");
   CHECK(keep.options.lease_id == 7);
   CHECK(keep.options.title() == "lease keepalive 7");
-  CHECK(Parse({"lease", "get", "7"}).options.command == Command::kLeaseGet);
-  CHECK(Parse({"lease", "list"}).options.command == Command::kLeaseList);
-  CHECK(Parse({"lease", "revoke", "7"}).options.command == Command::kLeaseRevoke);
+  CHECK(Parse({"lease", "get", "7"}).options.command == "lease get");
+  CHECK(Parse({"lease", "list"}).options.command == "lease list");
+  CHECK(Parse({"lease", "revoke", "7"}).options.command == "lease revoke");
   for (const auto& wrong :
        std::vector<std::vector<std::string>>{{"put", "k", "v", "--ttl", "99ms"},
                                              {"put", "k", "v", "--ttl", "8761h"},

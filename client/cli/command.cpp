@@ -1,0 +1,70 @@
+#include "command.hpp"
+
+#include <fmt/format.h>
+
+namespace kvstore::cli {
+
+CLI::App& add_command(CLI::App& parent, Options& options, const std::string& name, Handler handler,
+                      const std::string& description) {
+  CLI::App* command = parent.add_subcommand(name, description);
+  command->fallthrough();  // global options may follow the command
+  command->preparse_callback([&options, handler](size_t) { options.handler = handler; });
+  return *command;
+}
+
+CLI::App& add_group(CLI::App& app, const std::string& name, const std::string& description) {
+  return *app.add_subcommand(name, description)->fallthrough()->require_subcommand(1);
+}
+
+void require(bool condition, const std::string& message) {
+  if (!condition) throw CLI::ValidationError(message);
+}
+
+void reject(const std::string& option, const std::string& value, const std::string& reason) {
+  throw CLI::ValidationError(option, "'" + value + "' " + reason);
+}
+
+std::chrono::milliseconds require_duration(const std::string& option, const std::string& text,
+                                           std::chrono::milliseconds min, std::chrono::hours max) {
+  if (const auto duration = parse_duration(text, min, max)) return *duration;
+  reject(option, text,
+         fmt::format("is not a duration from {}ms to {}h, such as 500ms or 2s", min.count(),
+                     max.count()));
+}
+
+std::string check_whole_number(const std::string& text) {
+  const bool digits = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
+  return digits ? "" : "'" + text + "' is not a whole number";
+}
+
+std::string check_lease_id(const std::string& text) {
+  if (std::string problem = check_whole_number(text); !problem.empty()) return problem;
+  constexpr uint64_t kMax = (uint64_t{1} << 53) - 1;
+  const bool in_range = text.size() <= 16 && std::stoull(text) >= 1 && std::stoull(text) <= kMax;
+  return in_range ? "" : "'" + text + "' is not in 1.." + std::to_string(kMax);
+}
+
+void add_consistency(CLI::App& app, Options& options) {
+  using enum client::Consistency;
+  add_choice(app, "--consistency", options.read.consistency,
+             {{"linearizable", kLinearizable}, {"lease", kLease}, {"stale", kStale}},
+             "Read consistency: linearizable sees every acknowledged write; lease does too if "
+             "clock drift is bounded; stale sees the contacted node's local state")
+      ->type_name("LEVEL");
+}
+
+void add_request_id(CLI::App& app, Options& options) {
+  CLI::Option* id = app.add_option("--request-id", options.request.id,
+                                   "Execute the write only once, even if it is resent with this "
+                                   "id; 1 to 128 visible ASCII characters (default: random)")
+                        ->type_name("ID");
+  add_number(app, "--request-revision", options.request.revision,
+             "When retrying a write: the revision that was reported with its request id")
+      ->needs(id);
+  app.add_flag_callback(
+         "--no-request-id", [&options] { options.request_ids = false; },
+         "Send no request id, and do not retry a write whose response is lost")
+      ->excludes(id);
+}
+
+}  // namespace kvstore::cli

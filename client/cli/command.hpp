@@ -1,0 +1,92 @@
+// Building blocks for declaring a command and its options.  See "Extending" in client/README.md.
+#pragma once
+
+#include <chrono>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <CLI/CLI.hpp>
+
+#include "options.hpp"
+#include "run.hpp"
+
+namespace kvstore::cli {
+
+using namespace std::chrono_literals;
+
+inline constexpr const char* kProgram = "kvstore-client";
+inline constexpr std::chrono::milliseconds kTtlMin = 100ms;
+inline constexpr std::chrono::hours kTtlMax = 365 * 24h;
+
+// Adds a command that `handler` runs.  To check combinations of options, set the callback() of the
+// result.  It is called once all options are parsed.
+CLI::App& add_command(CLI::App& parent, Options& options, const std::string& name, Handler handler,
+                      const std::string& description);
+// Adds a parent for related commands, such as "lease".
+CLI::App& add_group(CLI::App& app, const std::string& name, const std::string& description);
+
+// These end parsing with a usage error.  Call them only from the parser's callbacks.
+void require(bool condition, const std::string& message);
+[[noreturn]] void reject(const std::string& option, const std::string& value,
+                         const std::string& reason);
+std::chrono::milliseconds require_duration(const std::string& option, const std::string& text,
+                                           std::chrono::milliseconds min, std::chrono::hours max);
+
+// Validators for CLI::Option::check().  They return the error, or "" if `text` is valid.
+std::string check_whole_number(const std::string& text);
+std::string check_lease_id(const std::string& text);
+
+// Adds an unsigned option.  CLI11 alone would parse "-1" as a very large number.
+template <typename Target>
+CLI::Option* add_number(CLI::App& app, const std::string& name, Target& target,
+                        const std::string& help) {
+  return app.add_option(name, target, help)->check(check_whole_number)->type_name("N");
+}
+
+template <typename Target>
+CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target,
+                          std::chrono::milliseconds min, std::chrono::hours max,
+                          const std::string& help) {
+  const auto parse = [=, &target](const std::string& text) {
+    target = require_duration(name, text, min, max);
+  };
+  return app.add_option_function<std::string>(name, parse, help)->type_name("DURATION");
+}
+
+// Adds an option that selects one of `choices` by name.  The current value is the default.
+template <typename Enum>
+CLI::Option* add_choice(CLI::App& app, const std::string& name, Enum& target,
+                        const std::vector<std::pair<std::string, Enum>>& choices,
+                        const std::string& help) {
+  const auto parse = [choices, &target](const std::string& text) {
+    for (const auto& [word, value] : choices) {
+      if (word == text) target = value;
+    }
+  };
+  CLI::Option* option = app.add_option_function<std::string>(name, parse, help);
+  for (const auto& [word, value] : choices) {
+    if (value == target) option->default_str(word);
+  }
+  return option->check(CLI::IsMember(choices))->type_name("NAME");
+}
+
+// Options that several commands share.
+void add_consistency(CLI::App& app, Options& options);
+void add_request_id(CLI::App& app, Options& options);
+
+// One function for each commands_*.cpp file.
+void add_key_commands(CLI::App& app, Options& options);
+void add_txn_command(CLI::App& app, Options& options);
+void add_import_command(CLI::App& app, Options& options);
+void add_watch_command(CLI::App& app, Options& options);
+void add_lease_commands(CLI::App& app, Options& options);
+void add_lock_command(CLI::App& app, Options& options);
+void add_cluster_commands(CLI::App& app, Options& options);
+void add_snapshot_commands(CLI::App& app, Options& options);
+void add_bench_command(CLI::App& app, Options& options);
+
+// Returns the "bash" or "zsh" completion script for everything that `app` defines.
+std::string completion_script(const CLI::App& app, const std::string& shell);
+
+}  // namespace kvstore::cli

@@ -1,0 +1,31 @@
+// The entry point of kvstore-client, and error reporting for its commands.
+#pragma once
+
+#include <istream>
+#include <ostream>
+
+#include "options.hpp"
+
+namespace kvstore::cli {
+
+// The standard streams, which tests can replace.
+struct Io {
+  std::istream& in;
+  std::ostream& out;
+  std::ostream& err;
+  bool colours = false;   // `out` is a terminal with colours enabled
+  bool progress = false;  // `err` is a terminal, so progress may be shown
+  bool out_is_terminal = false;
+};
+
+// Runs the program and returns its exit code.
+int run(int argc, const char* const* argv, Io& io);
+
+// Reports an error on `err`, and also on `out` with --format json.  Returns the exit code.
+int fail(const Options& options, Io& io, const client::Error& error);
+// Like fail(), for local errors such as an unreadable file.
+int fail_locally(const Options& options, Io& io, const std::string& message);
+// Prints one JSON document.  Reports invalid JSON as a malformed response.
+int print_json_text(const Options& options, Io& io, const std::string& text);
+
+}  // namespace kvstore::cli
