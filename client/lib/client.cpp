@@ -6,7 +6,6 @@
 #include "client_impl.hpp"
 #include "codec.hpp"
 #include "item_lines.hpp"
-#include "query.hpp"
 #include "request_id.hpp"
 #include "text.hpp"
 

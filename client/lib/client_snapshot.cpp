@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "client_impl.hpp"
-#include "query.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -13,35 +12,22 @@ namespace {
 constexpr size_t kEndBytes = 1 + 4 + 4 + 16;
 constexpr std::string_view kEndBegins("\x02\x10\0\0\0", 5);
 
-// Keeps the last kEndBytes bytes of a stream.
-class Tail {
- public:
-  void begin() { bytes_.clear(); }
-  void add(std::string_view piece) {
-    bytes_.append(piece.substr(piece.size() - std::min(piece.size(), kEndBytes)));
-    if (bytes_.size() > kEndBytes) bytes_.erase(0, bytes_.size() - kEndBytes);
-  }
-  bool is_end() const { return bytes_.size() == kEndBytes && bytes_.starts_with(kEndBegins); }
-
- private:
-  std::string bytes_;
-};
-
 }  // namespace
 
 Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const ValueSink& sink) {
-  Tail tail;
+  std::string tail;  // the last kEndBytes bytes
   Call call = read_call(with_query(kApi + "/admin/snapshot", read_query(options)));
   call.request.headers.emplace_back("Accept", "application/octet-stream");
   call.request.progress_extends = true;
   call.request.sink = [&](uint64_t offset, std::string_view bytes) {
-    if (offset == 0) tail.begin();
-    tail.add(bytes);
+    if (offset == 0) tail.clear();
+    tail.append(bytes.substr(bytes.size() - std::min(bytes.size(), kEndBytes)));
+    if (tail.size() > kEndBytes) tail.erase(0, tail.size() - kEndBytes);
     return sink(offset, bytes);
   };
   auto answer = impl_->run(call);
   if (!answer) return answer.error();
-  if (!tail.is_end()) {
+  if (tail.size() != kEndBytes || !tail.starts_with(kEndBegins)) {
     return Error{ErrorKind::kUnreachable, "connection_lost",
                  answer->info.server + ": the snapshot is truncated"};
   }
