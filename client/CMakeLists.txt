@@ -3,8 +3,8 @@ find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
 
 add_library(kvstore_client STATIC
-  lib/answer.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
-  lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/text.cpp
+  lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
+  lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
   lib/txn_codec.cpp lib/watcher.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
@@ -20,7 +20,7 @@ kvs_unchecked_enums(kvstore_client)
 kvs_precompile(kvstore_client json)
 
 add_library(kvstore_client_bench STATIC
-  bench/answer_reader.cpp bench/connection.cpp bench/histogram.cpp bench/keys.cpp bench/pacer.cpp
+  bench/response_reader.cpp bench/connection.cpp bench/histogram.cpp bench/keys.cpp bench/pacer.cpp
   bench/results.cpp bench/runner.cpp bench/workload.cpp)
 target_include_directories(kvstore_client_bench PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvstore_client_bench PUBLIC kvstore_client kvstore::sdk)

@@ -206,7 +206,7 @@ Status check_raft(const Config& c) {
 }
 
 // Checks constraints that involve several keys.  Runs after all sources are merged.
-Status check_together(const Config& c) {
+Status check_consistency(const Config& c) {
   if (Status s = check_reachable(c); !s) return s;
   if (c.bootstrap && !c.initial_members.empty()) {
     return bad("/initial_members",
@@ -431,7 +431,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   }
   Config config = read_config(document_->json);
   fill_names(&config);
-  if (Status status = check_together(config); !status) {
+  if (Status status = check_consistency(config); !status) {
     return bad(document_->source_of(status.message()), status.message());
   }
   if (config.data_dir.empty()) config.data_dir = "data/" + config.node_id;

@@ -180,7 +180,8 @@ Result<const void*> Loader::interface(const std::string& name, const char* id,
   Result<Plugin*> loaded = load(name);
   if (!loaded) return loaded.status();
   const Plugin& plugin = **loaded;
-  if (Status status = check_offers(plugin.info.path, *plugin.manifest, id); !status) return status;
+  if (Status status = check_interface(plugin.info.path, *plugin.manifest, id); !status)
+    return status;
   if (plugin.manifest->config_schema != nullptr) {
     Status valid = validate_options(plugin.manifest->config_schema, options_json, where);
     if (valid.code() == Code::kInternal) {

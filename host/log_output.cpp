@@ -112,7 +112,7 @@ struct LogOutput::Writer {
   bool write_all(const std::string& text);
   bool wait_writable();
   void report_dropped();
-  void take_next_target();
+  void switch_target();
   void check_file();
   void close_target() {
     if (target.fd >= 0) ::close(target.fd);
@@ -130,7 +130,7 @@ struct LogOutput::Writer {
   // Accessed only by the writer thread.
   Target target;
   uint64_t dropped_reported = 0;
-  bool in_line = false;  // a partial line has been written
+  bool has_partial_line = false;  // a partial line has been written
   std::chrono::steady_clock::time_point checked;
 };
 
@@ -146,7 +146,7 @@ void LogOutput::Writer::run() {
 }
 
 void LogOutput::Writer::write_line(const std::string& line) {
-  take_next_target();
+  switch_target();
   check_file();
   if (dropped != dropped_reported) report_dropped();
   if (!write_all(line)) {
@@ -165,7 +165,7 @@ void LogOutput::Writer::report_dropped() {
 
 // Returns false if the line could not be written completely.
 bool LogOutput::Writer::write_all(const std::string& line) {
-  const std::string text = in_line ? '\n' + line : line;
+  const std::string text = has_partial_line ? '\n' + line : line;
   size_t done = 0;
   while (done < text.size()) {
     if (!wait_writable()) return false;
@@ -173,7 +173,7 @@ bool LogOutput::Writer::write_all(const std::string& line) {
         ::write(target.fd, text.data() + done, std::min<size_t>(text.size() - done, PIPE_BUF));
     if (n > 0) {
       done += static_cast<size_t>(n);
-      in_line = done < text.size();
+      has_partial_line = done < text.size();
     } else if (n < 0 && errno != EINTR && errno != EAGAIN) {
       return false;
     }
@@ -187,18 +187,18 @@ bool LogOutput::Writer::wait_writable() {
   while (target.fd >= 0) {
     pollfd one{target.fd, POLLOUT, 0};
     if (::poll(&one, 1, kNewTargetMs) > 0) return true;
-    take_next_target();
+    switch_target();
   }
   return false;
 }
 
-void LogOutput::Writer::take_next_target() {
+void LogOutput::Writer::switch_target() {
   std::lock_guard lock(mutex);
   if (!next) return;
   close_target();
   target = std::move(*next);
   next.reset();
-  in_line = false;
+  has_partial_line = false;
 }
 
 // Reopens the file if log rotation has renamed or deleted it.
@@ -215,7 +215,7 @@ void LogOutput::Writer::check_file() {
   }
   close_target();
   target.fd = open_file(target.path);
-  in_line = false;
+  has_partial_line = false;
 }
 
 uint64_t log_lines_dropped() {

@@ -17,7 +17,7 @@ std::string version_text(uint16_t major, uint16_t minor) {
 }
 
 // While the major version is 0, every minor version may change the layout.
-bool abi_fits(const kvs_plugin_manifest& m) {
+bool is_abi_compatible(const kvs_plugin_manifest& m) {
   return m.abi_major == KVS_ABI_MAJOR && (KVS_ABI_MAJOR != 0 || m.abi_minor == KVS_ABI_MINOR);
 }
 
@@ -133,7 +133,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
                             " bytes, this host needs " + std::to_string(sizeof *m) +
                             "; rebuild it with this host's headers");
   }
-  if (!abi_fits(*m)) {
+  if (!is_abi_compatible(*m)) {
     return plugin_error(
         Code::kIncompatible, path,
         "it was built for ABI " + version_text(m->abi_major, m->abi_minor) + ", this host has " +
@@ -151,8 +151,8 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
   return check_functions(path, *m);
 }
 
-Status check_offers(const std::string& path, const kvs_plugin_manifest& m,
-                    const std::string& interface_id) {
+Status check_interface(const std::string& path, const kvs_plugin_manifest& m,
+                       const std::string& interface_id) {
   for (uint32_t i = 0; i < m.interface_count; ++i) {
     const kvs_interface_ref& one = m.interfaces[i];
     if (one.id != interface_id) continue;

@@ -19,8 +19,8 @@ Status plugin_error(Code code, const std::string& path, const std::string& what)
 Status check_manifest(const std::string& path, const kvs_plugin_manifest* manifest);
 
 // Checks that the plugin offers `interface_id` and supports this host's minor version of it.
-Status check_offers(const std::string& path, const kvs_plugin_manifest& manifest,
-                    const std::string& interface_id);
+Status check_interface(const std::string& path, const kvs_plugin_manifest& manifest,
+                       const std::string& interface_id);
 
 // Checks that a function table is large enough and has every function.
 Status check_table(const std::string& path, const std::string& interface_id, const void* table);

@@ -34,7 +34,7 @@ double boot_time_seconds() {
 }  // namespace
 
 ProcessStats read_process_stats() {
-  ProcessStats figures;
+  ProcessStats stats;
   std::istringstream stat;
   if (read_stat(&stat)) {
     const double ticks = static_cast<double>(sysconf(_SC_CLK_TCK));
@@ -48,22 +48,22 @@ ProcessStats read_process_stats() {
     skip(11);  // fields 3..13
     stat >> user >> system;
     skip(4);  // 16..19
-    stat >> figures.threads;
+    stat >> stats.threads;
     skip(1);  // 21
-    stat >> started >> figures.virtual_bytes >> resident_pages;
-    figures.cpu_seconds = (user + system) / ticks;
-    figures.start_time_seconds = boot_time_seconds() + started / ticks;
-    figures.resident_bytes = resident_pages * page;
+    stat >> started >> stats.virtual_bytes >> resident_pages;
+    stats.cpu_seconds = (user + system) / ticks;
+    stats.start_time_seconds = boot_time_seconds() + started / ticks;
+    stats.resident_bytes = resident_pages * page;
   }
   std::error_code error;
   for (std::filesystem::directory_iterator it("/proc/self/fd", error), end; !error && it != end;
        it.increment(error)) {
-    ++figures.open_fds;
+    ++stats.open_fds;
   }
-  if (figures.open_fds > 0) --figures.open_fds;  // exclude the directory iterator's own
+  if (stats.open_fds > 0) --stats.open_fds;  // exclude the directory iterator's own
   rlimit limit{};
-  if (getrlimit(RLIMIT_NOFILE, &limit) == 0) figures.max_fds = limit.rlim_cur;
-  return figures;
+  if (getrlimit(RLIMIT_NOFILE, &limit) == 0) stats.max_fds = limit.rlim_cur;
+  return stats;
 }
 
 }  // namespace kvstore::host

@@ -22,7 +22,7 @@ Connection::Connection(Connection&& other) noexcept
       head_(std::move(other.head_)),
       body_(other.body_),
       sent_(other.sent_),
-      answer_(std::move(other.answer_)) {}
+      response_(std::move(other.response_)) {}
 
 Connection::Outcome Connection::connect() {
   untried_ = server_.addresses.size();
@@ -73,7 +73,7 @@ Connection::Outcome Connection::send(const Request& request) {
   head_ = request.head;
   body_ = request.body;
   sent_ = 0;
-  answer_.reset();
+  response_.reset();
   state_ = State::kBusy;
   return send_rest() ? Outcome::kNothing : fail(Outcome::kLost);
 }
@@ -123,19 +123,19 @@ Connection::Outcome Connection::receive(char* buffer, size_t capacity) {
     if (got < 0 && errno == EAGAIN) return Outcome::kNothing;
     if (state_ == State::kIdle) return fail(Outcome::kClosedIdle);
     if (got <= 0) return fail(Outcome::kLost);
-    switch (answer_.feed({buffer, static_cast<size_t>(got)})) {
-      case AnswerReader::State::kMalformed:
+    switch (response_.feed({buffer, static_cast<size_t>(got)})) {
+      case ResponseReader::State::kMalformed:
         return fail(Outcome::kMalformed);
-      case AnswerReader::State::kMore:
+      case ResponseReader::State::kMore:
         continue;
-      case AnswerReader::State::kDone:
+      case ResponseReader::State::kDone:
         break;
     }
     // The connection cannot be reused if the request was only partly sent.
-    const bool reusable = !answer_.closes() && sent_ == head_.size() + body_.size();
+    const bool reusable = !response_.closes() && sent_ == head_.size() + body_.size();
     state_ = State::kIdle;
     if (!reusable) close();
-    return Outcome::kAnswered;
+    return Outcome::kResponded;
   }
 }
 

@@ -7,7 +7,7 @@
 
 #include <kvstore/sdk/host_addresses.hpp>
 
-#include "answer_reader.hpp"
+#include "response_reader.hpp"
 #include "workload.hpp"
 
 namespace kvstore::bench {
@@ -25,7 +25,7 @@ class Connection {
     kNothing,        // wait for more events
     kConnected,      // now idle
     kConnectFailed,  // now closed
-    kAnswered,       // now idle, or closed if the server ends the connection
+    kResponded,      // now idle, or closed if the server ends the connection
     kLost,           // no response arrived; now closed
     kMalformed,      // the response could not be parsed; now closed
     kClosedIdle,     // the server closed an idle connection or sent unexpected data; now closed
@@ -47,7 +47,7 @@ class Connection {
   void close();
 
   State state() const { return state_; }
-  const AnswerReader& answer() const { return answer_; }
+  const ResponseReader& response() const { return response_; }
   const std::string& host() const { return server_.host; }
 
  private:
@@ -68,7 +68,7 @@ class Connection {
   std::string head_;
   std::string_view body_;
   size_t sent_ = 0;  // bytes sent, counting head and body
-  AnswerReader answer_;
+  ResponseReader response_;
 };
 
 }  // namespace kvstore::bench

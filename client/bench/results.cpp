@@ -8,7 +8,7 @@ Histogram Results::total() const {
   return all;
 }
 
-uint64_t Results::answered() const {
+uint64_t Results::succeeded() const {
   uint64_t count = 0;
   for (const OperationResult& operation : operations) count += operation.latency.count();
   return count;
@@ -22,7 +22,7 @@ uint64_t Results::error_count() const {
 
 double Results::error_share() const {
   const auto failed = static_cast<double>(error_count());
-  return failed == 0 ? 0 : failed / (failed + static_cast<double>(answered()));
+  return failed == 0 ? 0 : failed / (failed + static_cast<double>(succeeded()));
 }
 
 }  // namespace kvstore::bench

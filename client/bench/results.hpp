@@ -26,7 +26,7 @@ struct Results {
   double seconds = 0;  // measured time
 
   Histogram total() const;
-  uint64_t answered() const;
+  uint64_t succeeded() const;
   uint64_t error_count() const;
   // The fraction of measured requests that failed, 0..1.
   double error_share() const;

@@ -63,7 +63,8 @@ std::optional<std::string> Runner::run(Results* results) {
   if (!stopped_) count_unfinished(end);
   // Include time after the last response if requests were scheduled during it.
   const uint64_t planned = std::min(pacer_->end_ns(), end);
-  const uint64_t last = config_.count != 0 ? last_answer_ns_ : std::max(planned, last_answer_ns_);
+  const uint64_t last =
+      config_.count != 0 ? last_response_ns_ : std::max(planned, last_response_ns_);
   const uint64_t first = std::min(pacer_->measure_ns(), last);
   results_->seconds = static_cast<double>(last - first) / 1e9;
   if (last_connected_ns_ == 0) return "no server could be reached";
@@ -125,8 +126,8 @@ bool Runner::is_over(uint64_t now) const {
   // The test must end even if no server is reachable or responds.
   const uint64_t timeout = ns_of(config_.timeout);
   const uint64_t open_ns = std::max(last_connected_ns_, started_ns_);
-  const bool hopeless = last_connected_ns_ == 0 || config_.count != 0;
-  if (hopeless && now > open_ns + timeout) return true;
+  const bool needs_connection = last_connected_ns_ == 0 || config_.count != 0;
+  if (needs_connection && now > open_ns + timeout) return true;
   if (busy_ == 0 && pacer_->next_ns(now) == Pacer::kNever) return true;
   return pacer_->end_ns() != Pacer::kNever && now > pacer_->end_ns() + timeout;
 }
@@ -159,15 +160,15 @@ void Runner::begin(Link& link, size_t index, const Pacer::Start& start) {
   link.start = start;
   link.since_ns = now_ns();
   ++busy_;
-  settle(link, index, link.connection.send(request_));
+  handle_outcome(link, index, link.connection.send(request_));
 }
 
 void Runner::handle_events(size_t index) {
   Link& link = links_[index];
-  settle(link, index, link.connection.handle_events(buffer_.data(), buffer_.size()));
+  handle_outcome(link, index, link.connection.handle_events(buffer_.data(), buffer_.size()));
 }
 
-void Runner::settle(Link& link, size_t index, Connection::Outcome outcome) {
+void Runner::handle_outcome(Link& link, size_t index, Connection::Outcome outcome) {
   using Outcome = Connection::Outcome;
   if (outcome == Outcome::kNothing) return;
   const uint64_t now = now_ns();
@@ -181,7 +182,7 @@ void Runner::settle(Link& link, size_t index, Connection::Outcome outcome) {
       if (now >= pacer_->measure_ns()) ++results_->errors["connect"];
       link.since_ns = now + kReconnectNs;
       return;
-    case Outcome::kAnswered:
+    case Outcome::kResponded:
       --busy_;
       record(link, now);
       break;
@@ -204,8 +205,8 @@ void Runner::settle(Link& link, size_t index, Connection::Outcome outcome) {
 }
 
 void Runner::record(const Link& link, uint64_t now) {
-  last_answer_ns_ = now;
-  const int status = link.connection.answer().status();
+  last_response_ns_ = now;
+  const int status = link.connection.response().status();
   const bool miss = status == 404 && link.operation == Operation::kGet;
   // 207: some operations of a batch failed.
   if ((status / 100 != 2 || status == 207) && !miss) {
@@ -215,7 +216,7 @@ void Runner::record(const Link& link, uint64_t now) {
   if (!link.start.measured) return;
   OperationResult& result = results_->operations[static_cast<size_t>(link.operation)];
   result.latency.record(now - link.start.intended_ns);
-  result.bytes += link.connection.answer().body_bytes();
+  result.bytes += link.connection.response().body_bytes();
   if (miss) ++result.misses;
 }
 
@@ -225,7 +226,7 @@ void Runner::fail(const Link& link, const char* kind) {
 
 void Runner::connect(Link& link, size_t index, uint64_t now) {
   link.since_ns = now;
-  settle(link, index, link.connection.connect());
+  handle_outcome(link, index, link.connection.connect());
 }
 
 void Runner::tick(uint64_t now) {
@@ -242,14 +243,14 @@ void Runner::tick(uint64_t now) {
     if (state == Connection::State::kIdle || now < link.since_ns + timeout) continue;
     link.connection.close();
     if (state == Connection::State::kConnecting) {
-      settle(link, i, Connection::Outcome::kConnectFailed);
+      handle_outcome(link, i, Connection::Outcome::kConnectFailed);
       continue;
     }
     --busy_;
     fail(link, "timeout");
     connect(link, i, now);
   }
-  if (on_tick_ && !on_tick_(share_done(now), results_->answered())) stopped_ = true;
+  if (on_tick_ && !on_tick_(share_done(now), results_->succeeded())) stopped_ = true;
 }
 
 double Runner::share_done(uint64_t now) const {

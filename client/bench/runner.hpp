@@ -17,7 +17,7 @@ namespace kvstore::bench {
 
 // Called about every 50 ms with the completed fraction of the test (0..1) and the number of
 // responses so far.  Return false to stop the test.
-using OnTick = std::function<bool(double share, uint64_t answered)>;
+using OnTick = std::function<bool(double share, uint64_t succeeded)>;
 
 class Runner {
  public:
@@ -41,7 +41,7 @@ class Runner {
   void dispatch();
   void handle_events(size_t index);
   void begin(Link& link, size_t index, const Pacer::Start& start);
-  void settle(Link& link, size_t index, Connection::Outcome outcome);
+  void handle_outcome(Link& link, size_t index, Connection::Outcome outcome);
   void record(const Link& link, uint64_t now_ns);
   void fail(const Link& link, const char* kind);
   void connect(Link& link, size_t index, uint64_t now_ns);
@@ -61,7 +61,7 @@ class Runner {
   int epoll_fd_ = -1, timer_fd_ = -1;
   uint64_t armed_ns_ = 0, next_tick_ns_ = 0, started_ns_ = 0;
   uint64_t last_connected_ns_ = 0;  // when some connection was last open; 0: never
-  uint64_t last_answer_ns_ = 0;
+  uint64_t last_response_ns_ = 0;
   size_t busy_ = 0;
   bool stopped_ = false;
 };

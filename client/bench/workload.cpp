@@ -5,7 +5,7 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 
-#include "lib/text.hpp"
+#include "lib/percent.hpp"
 
 namespace kvstore::bench {
 namespace {

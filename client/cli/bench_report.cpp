@@ -99,7 +99,7 @@ Json bench_document(const Config& config, const Results& results) {
     if (static_cast<bench::Operation>(i) == bench::Operation::kGet) {
       operation["misses"] = results.operations[i].misses;
     }
-    operation["answer_bytes"] = results.operations[i].bytes;
+    operation["response_bytes"] = results.operations[i].bytes;
     operations[bench::kOperationNames[i]] = std::move(operation);
   }
   Json errors = Json::object();

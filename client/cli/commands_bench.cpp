@@ -54,8 +54,8 @@ std::optional<std::string> run_phase(const Config& config, const char* title, Io
                                      Results* results) {
   Progress progress(io, title);
   progress.set_total(1000, "");
-  bench::Runner runner(config, [&](double share, uint64_t answered) {
-    progress.update(static_cast<uint64_t>(share * 1000), std::to_string(answered) + " responses");
+  bench::Runner runner(config, [&](double share, uint64_t succeeded) {
+    progress.update(static_cast<uint64_t>(share * 1000), std::to_string(succeeded) + " responses");
     return signalled == 0;
   });
   return runner.run(results);
@@ -104,12 +104,12 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
   } else {
     print_bench_table(config, results, io.out, io.colours);
   }
-  if (results.answered() != 0 && results.error_share() * 100 <= options.max_error_percent) {
+  if (results.succeeded() != 0 && results.error_share() * 100 <= options.max_error_percent) {
     return kExitDone;
   }
   io.err << "kvstore-client: bench: "
-         << (results.answered() == 0 ? "no request succeeded"
-                                     : "more errors than --max-errors allows")
+         << (results.succeeded() == 0 ? "no request succeeded"
+                                      : "more errors than --max-errors allows")
          << '\n';
   return kExitNotFound;
 }

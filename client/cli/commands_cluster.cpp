@@ -46,7 +46,7 @@ void print_members(const client::ClusterStatus& status, Io& io) {
   }
 }
 
-void print_answer_document(const std::string& name, Json fields, Io& io) {
+void print_member_result(const std::string& name, Json fields, Io& io) {
   Json document = {{"node_id", name}};
   document.update(fields);
   print_json(document, io.out);
@@ -134,7 +134,7 @@ int run_member_remove(const Options& options, client::Client& client, Io& io) {
   const auto removed = client.remove_member(options.node_id, options.force);
   if (!removed) return fail(options, io, removed.error());
   if (options.format == Format::kJson) {
-    print_answer_document(options.node_id, {{"removed", true}}, io);
+    print_member_result(options.node_id, {{"removed", true}}, io);
   } else {
     io.out << "OK " << escape(options.node_id) << " removed\n";
   }
@@ -157,7 +157,7 @@ int run_transfer_leader(const Options& options, client::Client& client, Io& io) 
   const auto done = client.transfer_leader(options.node_id);
   if (!done) return fail(options, io, done.error());
   if (options.format == Format::kJson) {
-    print_answer_document(options.node_id, {{"leader", true}}, io);
+    print_member_result(options.node_id, {{"leader", true}}, io);
   } else {
     io.out << "OK " << escape(options.node_id) << " is the leader\n";
   }

@@ -30,7 +30,7 @@ constexpr int kExitSignal = 128;  // plus the signal number
 
 constexpr std::chrono::milliseconds kRetryPause{300};
 
-struct Held {
+struct Contender {
   std::string key;
   uint64_t revision = 0;  // increases with each holder
 };
@@ -56,15 +56,16 @@ bool is_contender(const client::Item& item, const std::string& prefix) {
 // longer exists.
 client::Result<std::optional<client::Item>> find_predecessor(client::Client& client,
                                                              const std::string& prefix,
-                                                             const Held& own, uint64_t* revision) {
+                                                             const Contender& own,
+                                                             uint64_t* revision) {
   std::optional<client::Item> before;
-  bool is_there = false;
-  client::ListOptions line;
-  line.prefix = prefix;
-  line.limit = 0;
-  const auto listed = client.stream(line, [&](const client::Item& item) {
+  bool own_key_exists = false;
+  client::ListOptions queue;
+  queue.prefix = prefix;
+  queue.limit = 0;
+  const auto listed = client.stream(queue, [&](const client::Item& item) {
     if (item.key == own.key) {
-      is_there = true;
+      own_key_exists = true;
     } else if (is_contender(item, prefix) && item.create_revision < own.revision &&
                (!before || item.create_revision > before->create_revision)) {
       before = item;
@@ -72,7 +73,7 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
     return true;
   });
   if (!listed) return listed.error();
-  if (!is_there) {
+  if (!own_key_exists) {
     return client::Error{client::ErrorKind::kNotFound, "lease_not_found", "the lease has ended"};
   }
   *revision = listed->info.revision;
@@ -80,10 +81,11 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
 }
 
 // Joins the queue and blocks until the key for `lease` is first.
-client::Result<Held> wait_for_lock(client::Client& client, const std::string& name, uint64_t lease,
-                                   const std::function<void(const std::string& holder)>& on_wait) {
+client::Result<Contender> wait_for_lock(
+    client::Client& client, const std::string& name, uint64_t lease,
+    const std::function<void(const std::string& holder)>& on_wait) {
   const std::string prefix = name + "/";
-  Held own{prefix + std::to_string(lease), 0};
+  Contender own{prefix + std::to_string(lease), 0};
   const auto put = client.put(own.key, describe_self(), {}, {lease, {}});
   if (!put) return put.error();
   own.revision = put->revision;
@@ -157,11 +159,11 @@ class Lock {
         [name = options_.key, lease = lease_, on_wait](client::Client& c) {
           return wait_for_lock(c, name, lease, on_wait);
         },
-        [this](client::Result<Held> held) { loop_.post([this, held] { on_turn(held); }); },
+        [this](client::Result<Contender> held) { loop_.post([this, held] { on_acquired(held); }); },
         waiting_);
   }
 
-  void on_turn(const client::Result<Held>& held) {
+  void on_acquired(const client::Result<Contender>& held) {
     if (exit_code_) return;
     if (!held) return fail_with(held.error());
     wait_until_.reset();

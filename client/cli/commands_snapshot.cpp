@@ -112,7 +112,7 @@ class Download {
 
   Failure open() { return file_ ? file_->open() : std::nullopt; }
 
-  bool take(uint64_t offset, std::string_view bytes) {
+  bool feed(uint64_t offset, std::string_view bytes) {
     failure_ = write(offset, bytes);
     progress_.update(reader_->bytes());
     return !failure_;
@@ -169,13 +169,13 @@ Failure check_data_dir(const fs::path& dir, bool force) {
   if (fs::exists(dir / "node.json", status)) {
     return dir.string() + " already belongs to a cluster: restore into an empty directory";
   }
-  const std::string placed = wire::kRestoreFileName, plan = wire::kRestorePlanName;
+  const std::string snapshot = wire::kRestoreFileName, plan = wire::kRestorePlanName;
   for (fs::directory_iterator it(dir, status), end; !status && it != end; it.increment(status)) {
     const std::string name = it->path().filename().string();
-    if (name == "LOCK" || name == "lost+found" || name == placed + ".tmp") continue;
+    if (name == "LOCK" || name == "lost+found" || name == snapshot + ".tmp") continue;
     if (name == plan || name == plan + ".tmp") continue;
-    if (name == placed && force) continue;
-    if (name == placed) {
+    if (name == snapshot && force) continue;
+    if (name == snapshot) {
       return it->path().string() +
              " already exists and is ready for kvstore-server --bootstrap; use --force to replace "
              "it";
@@ -212,8 +212,8 @@ std::variant<uint64_t, std::string> new_revision(const Options& options, uint64_
 
 // The plan must be written before the snapshot, so that a new cluster never starts without it.
 Failure write_plan(const fs::path& dir, uint32_t fingerprint, uint64_t revision) {
-  const std::string place = (dir / wire::kRestorePlanName).string();
-  DurableOutput plan(place, place + ".tmp");
+  const std::string path = (dir / wire::kRestorePlanName).string();
+  DurableOutput plan(path, path + ".tmp");
   if (Failure failed = plan.open()) return failed;
   if (Failure failed =
           plan.write(Json{{"file", fingerprint}, {"revision", revision}}.dump() + "\n")) {
@@ -232,7 +232,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (Failure failed = download.open()) return fail_locally(options, io, *failed);
   const auto saved = client.save_snapshot(
       options.read,
-      [&](uint64_t offset, std::string_view bytes) { return download.take(offset, bytes); });
+      [&](uint64_t offset, std::string_view bytes) { return download.feed(offset, bytes); });
   download.end_progress();
   if (download.failure()) return fail_locally(options, io, *download.failure());
   if (!saved) return fail(options, io, saved.error());
@@ -278,7 +278,7 @@ int run_snapshot_status(const Options& options, client::Client&, Io& io) {
 
 int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   const fs::path dir = options.data_dir;
-  const std::string place = (dir / wire::kRestoreFileName).string();
+  const std::string path = (dir / wire::kRestoreFileName).string();
   if (Failure failed = check_data_dir(dir, options.force)) {
     return fail_locally(options, io, *failed);
   }
@@ -299,7 +299,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Failure failed = write_plan(dir, first.fingerprint(), std::get<uint64_t>(revision))) {
     return fail_locally(options, io, *failed);
   }
-  DurableOutput copy(place, place + ".tmp");
+  DurableOutput copy(path, path + ".tmp");
   if (Failure failed = copy.open()) return fail_locally(options, io, *failed);
   SnapshotFileReader reader;
   const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
@@ -308,11 +308,11 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (failed) return fail_locally(options, io, *failed);
   if (options.format == Format::kJson) {
     Json document = document_of(reader);
-    document["path"] = place;
+    document["path"] = path;
     document["new_revision"] = std::get<uint64_t>(revision);
     print_json(document, io.out);
   } else {
-    io.out << "OK " << summary_of(reader) << " in " << escape(place) << '\n'
+    io.out << "OK " << summary_of(reader) << " in " << escape(path) << '\n'
            << "The new cluster starts at revision " << std::get<uint64_t>(revision) << ".\n"
            << "Start kvstore-server with --bootstrap on this data directory to create the new "
               "cluster.\n";

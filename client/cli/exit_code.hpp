@@ -27,7 +27,7 @@ inline int exit_code(client::ErrorKind kind) {
       return kExitUnknown;
     case client::ErrorKind::kRefused:
     case client::ErrorKind::kCancelled:
-    case client::ErrorKind::kMalformedAnswer:
+    case client::ErrorKind::kMalformedResponse:
       return kExitRefused;
   }
   return kExitRefused;

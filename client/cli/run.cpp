@@ -48,7 +48,7 @@ int print_json_text(const Options& options, Io& io, const std::string& text) {
   const Json document = Json::parse(text, nullptr, false);
   if (document.is_discarded()) {
     return fail(options, io,
-                {client::ErrorKind::kMalformedAnswer, "malformed_answer",
+                {client::ErrorKind::kMalformedResponse, "malformed_response",
                  "the response is not valid JSON"});
   }
   print_json(document, io.out);

@@ -45,8 +45,8 @@ class AsyncClient::Pool {
   }
 
   std::optional<Error> enqueue(Task task, const CallLimits& limits) {
-    Deadline begin_by = Clock::now() + timeout_;
-    if (limits.deadline) begin_by = std::min(begin_by, *limits.deadline);
+    Deadline start_deadline = Clock::now() + timeout_;
+    if (limits.deadline) start_deadline = std::min(start_deadline, *limits.deadline);
     {
       const std::lock_guard lock(mutex_);
       if (stopping_) return cancelled();
@@ -54,7 +54,7 @@ class AsyncClient::Pool {
         return Error{ErrorKind::kOverloaded, "overloaded",
                      std::to_string(queue_max_) + " calls are already queued"};
       }
-      queue_.push_back({std::move(task), limits, begin_by});
+      queue_.push_back({std::move(task), limits, start_deadline});
     }
     changed_.notify_one();
     return std::nullopt;
@@ -64,12 +64,12 @@ class AsyncClient::Pool {
   struct Entry {
     Task task;
     CallLimits limits;
-    Deadline begin_by;
+    Deadline start_deadline;
   };
 
   void work(Client& client) {
     while (auto entry = next()) {
-      if (auto error = obstacle(*entry)) {
+      if (auto error = start_error(*entry)) {
         entry->task(nullptr, &*error);
         continue;
       }
@@ -88,9 +88,9 @@ class AsyncClient::Pool {
   }
 
   // Returns an error if the call was cancelled or timed out while queued.
-  std::optional<Error> obstacle(const Entry& entry) const {
+  std::optional<Error> start_error(const Entry& entry) const {
     if (entry.limits.cancel && entry.limits.cancel->is_cancelled()) return cancelled();
-    if (Clock::now() < entry.begin_by) return std::nullopt;
+    if (Clock::now() < entry.start_deadline) return std::nullopt;
     return Error{ErrorKind::kUnreachable, "timeout",
                  "timed out waiting for a free thread: nothing was sent"};
   }

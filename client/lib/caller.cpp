@@ -8,7 +8,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr size_t kNamedLeadersMax = 16;
+constexpr size_t kDiscoveredLeadersMax = 16;
 constexpr int kLeaderHopsMax = 5;  // redirects followed per round
 constexpr milliseconds kBackoffFirst{50};
 constexpr milliseconds kBackoffLast{500};
@@ -30,8 +30,9 @@ constexpr milliseconds kAttemptMin{250};
 // Gives the server a slightly shorter timeout than the client's, because an error response is more
 // informative than no response.
 std::string with_server_timeout(const std::string& target, Clock::duration limit) {
-  const auto patience = std::max(limit / 2, std::min(limit * 9 / 10, limit - kAttemptMin * 2 / 5));
-  const auto wait = std::chrono::duration_cast<milliseconds>(patience).count();
+  const auto server_timeout =
+      std::max(limit / 2, std::min(limit * 9 / 10, limit - kAttemptMin * 2 / 5));
+  const auto wait = std::chrono::duration_cast<milliseconds>(server_timeout).count();
   const char separator = target.find('?') == std::string::npos ? '?' : '&';
   return target + separator + "timeout=" + std::to_string(std::max<int64_t>(wait, 1)) + "ms";
 }
@@ -52,13 +53,13 @@ struct Caller::Progress {
   bool any_connected = false;  // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
-  uint64_t revision = 0;              // the latest revision known before the first attempt
-  std::optional<Error> last_refusal;  // from the last server that responded
+  uint64_t revision = 0;            // the latest revision known before the first attempt
+  std::optional<Error> last_error;  // from the last server that responded
   std::vector<std::pair<std::string, std::string>>
-      notes;                         // the failure of each server in this round
-  std::optional<Error> unknown;      // set if a write was sent and its outcome is unknown
-  std::optional<Answer> incomplete;  // the last partially successful response
-  std::optional<Result<Answer>> result;
+      notes;                           // the failure of each server in this round
+  std::optional<Error> unknown;        // set if a write was sent and its outcome is unknown
+  std::optional<Response> incomplete;  // the last partially successful response
+  std::optional<Result<Response>> result;
 };
 
 Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
@@ -70,7 +71,7 @@ Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluste
   for (auto& server : servers) connections_.emplace_back(std::move(server), cluster_);
 }
 
-Result<Answer> Caller::run(const Call& call) {
+Result<Response> Caller::run(const Call& call) {
   Progress progress;
   progress.revision = newest_revision_;
   if (call.request_id.revision != 0) {
@@ -78,7 +79,7 @@ Result<Answer> Caller::run(const Call& call) {
     progress.unknown = Error{ErrorKind::kUnknownOutcome, "retry_failed",
                              "outcome unknown: an earlier call may have executed the write"};
   }
-  Result<Answer> result = run_attempts(call, progress);
+  Result<Response> result = run_attempts(call, progress);
   const RequestId request =
       call.has_request_id() ? RequestId(call.request_id.id, progress.revision) : RequestId();
   if (result) {
@@ -91,13 +92,13 @@ Result<Answer> Caller::run(const Call& call) {
   return error;
 }
 
-Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
-  Result<Answer> result = run_rounds(call, progress);
+Result<Response> Caller::run_attempts(const Call& call, Progress& progress) {
+  Result<Response> result = run_rounds(call, progress);
   const bool repeated = progress.unknown || progress.incomplete;
   if (!result && progress.incomplete && !is_state_machine_error(result.error())) {
     result = std::move(*progress.incomplete);
   }
-  if (result) result->is_repetition = repeated;
+  if (result) result->is_retry = repeated;
   if (result || !progress.unknown || result.error().kind == ErrorKind::kUnknownOutcome) {
     return result;
   }
@@ -109,7 +110,7 @@ Result<Answer> Caller::run_attempts(const Call& call, Progress& progress) {
   return error;
 }
 
-Result<Answer> Caller::run_rounds(const Call& call, Progress& progress) {
+Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
   const uint64_t bytes = call.request.body ? call.request.body->bytes : 0;
   const Deadline now = Clock::now();
   progress.deadline = now + timeout_ + milliseconds(bytes * 1000 / kBytesPerSecond);
@@ -119,7 +120,7 @@ Result<Answer> Caller::run_rounds(const Call& call, Progress& progress) {
   }
   for (bool first = true;; first = false) {
     // The backoff sleep may have overrun the deadline.
-    if (!first && Clock::now() >= progress.deadline) return give_up(call, progress);
+    if (!first && Clock::now() >= progress.deadline) return timeout_error(call, progress);
     progress.servers_left = connections_.size();
     progress.any_connected = false;
     progress.any_other_cluster = false;
@@ -140,7 +141,7 @@ Result<Answer> Caller::run_rounds(const Call& call, Progress& progress) {
       return Error{ErrorKind::kUnreachable, "unreachable",
                    "no server reachable: " + join(progress.notes)};
     }
-    if (!wait_for_next_round(progress)) return give_up(call, progress);
+    if (!wait_for_next_round(progress)) return timeout_error(call, progress);
   }
 }
 
@@ -175,9 +176,9 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   // Two kinds of write get all the remaining time: one without an id, whose outcome would otherwise
   // be unknown, and a large one, which is expensive to resend.
   const bool large = call.request.body != nullptr && call.request.body->bytes > kLargeBytes;
-  const bool patient =
-      (call.is_write && (large || !repeats_unknown(call))) || progress.servers_left == 1;
-  const Deadline deadline = patient ? progress.deadline : share_from(connected);
+  const bool gets_all_time =
+      (call.is_write && (large || !retries_unknown(call))) || progress.servers_left == 1;
+  const Deadline deadline = gets_all_time ? progress.deadline : share_from(connected);
   request.target = with_server_timeout(request.target, deadline - connected);
   if (call.has_request_id()) {
     request.headers.emplace_back("Idempotency-Revision", std::to_string(progress.revision));
@@ -190,12 +191,12 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
   const Endpoint& endpoint = connections_[current_].endpoint();
   (exchange.end == ExchangeEnd::kOtherCluster ? progress.any_other_cluster
                                               : progress.any_connected) = true;
-  const auto finish = [&](Result<Answer> result) {
+  const auto finish = [&](Result<Response> result) {
     progress.result = std::move(result);
     return Step::kFinished;
   };
   switch (exchange.end) {
-    case ExchangeEnd::kAnswered: {
+    case ExchangeEnd::kResponded: {
       const int status = exchange.response.status;
       newest_revision_ =
           std::max(newest_revision_, read_info(exchange.response, endpoint).revision);
@@ -203,12 +204,12 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
         return handle_error_response(call, exchange.response, progress);
       }
       ResponseInfo info = read_info(exchange.response, endpoint);
-      Answer answer{std::move(exchange.response), std::move(info)};
-      if (!call.is_incomplete || !call.is_incomplete(answer.response)) {
-        return finish(std::move(answer));
+      Response response{std::move(exchange.response), std::move(info)};
+      if (!call.is_incomplete || !call.is_incomplete(response.http)) {
+        return finish(std::move(response));
       }
       progress.notes.emplace_back(endpoint.url(), "some operations did not complete");
-      progress.incomplete = std::move(answer);
+      progress.incomplete = std::move(response);
       return Step::kNextServer;
     }
     case ExchangeEnd::kSinkStopped:
@@ -216,9 +217,10 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
     case ExchangeEnd::kSourceFailed:
       return finish(Error{ErrorKind::kCancelled, "cancelled", exchange.message});
     case ExchangeEnd::kTooLarge:
-      return finish(Error{call.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedAnswer,
-                          "malformed_answer", endpoint.url() + ": " + exchange.message});
-    case ExchangeEnd::kOtherClusterAnswered:
+      return finish(
+          Error{call.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedResponse,
+                "malformed_response", endpoint.url() + ": " + exchange.message});
+    case ExchangeEnd::kOtherClusterResponded:
       // Two calls began at the same time, before a cluster was chosen.
       if (!call.is_write) break;
       return finish(Error{ErrorKind::kUnknownOutcome, "wrong_cluster",
@@ -248,7 +250,7 @@ Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exch
                            : exchange.end == ExchangeEnd::kTimedOut ? "timeout"
                                                                     : "connection_lost",
                            "outcome unknown: " + url + ": " + why + " after the request was sent"};
-  if (repeats_unknown(call)) return Step::kNextServer;
+  if (retries_unknown(call)) return Step::kNextServer;
   progress.result = *progress.unknown;
   return Step::kFinished;
 }
@@ -256,21 +258,21 @@ Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exch
 Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse& response,
                                            Progress& progress) {
   const std::string url = connections_[current_].endpoint().url();
-  Refusal refusal = read_refusal(response, call.is_write);
-  if (refusal.error.code == kTooOld)
-    return handle_too_old(call, std::move(refusal.error), progress);
-  const bool unknown = refusal.error.kind == ErrorKind::kUnknownOutcome;
-  if (unknown) progress.unknown = refusal.error;
-  const bool repeat = refusal.retryable || (unknown && repeats_unknown(call));
-  if (!repeat && !refusal.follow) {
-    progress.result = std::move(refusal.error);
+  ErrorResponse failure = read_error_response(response, call.is_write);
+  if (failure.error.code == kTooOld)
+    return handle_too_old(call, std::move(failure.error), progress);
+  const bool unknown = failure.error.kind == ErrorKind::kUnknownOutcome;
+  if (unknown) progress.unknown = failure.error;
+  const bool repeat = failure.retryable || (unknown && retries_unknown(call));
+  if (!repeat && !failure.follow) {
+    progress.result = std::move(failure.error);
     return Step::kFinished;
   }
-  progress.notes.emplace_back(url, refusal.error.message);
-  progress.last_refusal = std::move(refusal.error);
-  progress.retry_after = refusal.retry_after;
-  if (refusal.follow && refusal.leader && progress.hops < kLeaderHopsMax) {
-    const size_t leader = find_or_add(*refusal.leader);
+  progress.notes.emplace_back(url, failure.error.message);
+  progress.last_error = std::move(failure.error);
+  progress.retry_after = failure.retry_after;
+  if (failure.follow && failure.leader && progress.hops < kLeaderHopsMax) {
+    const size_t leader = find_or_add(*failure.leader);
     if (leader != current_) {
       ++progress.hops;
       current_ = leader;
@@ -292,7 +294,7 @@ Caller::Step Caller::handle_too_old(const Call& call, Error error, Progress& pro
   const bool is_renewed = newest_revision_ > progress.revision;
   progress.revision = newest_revision_;
   progress.notes.emplace_back(connections_[current_].endpoint().url(), error.message);
-  progress.last_refusal = std::move(error);
+  progress.last_error = std::move(error);
   return is_renewed ? Step::kFollowLeader : Step::kNextServer;
 }
 
@@ -311,9 +313,9 @@ bool Caller::wait_for_next_round(Progress& progress) const {
   return true;
 }
 
-Error Caller::give_up(const Call& call, const Progress& progress) const {
-  if (progress.last_refusal) {
-    Error error = *progress.last_refusal;
+Error Caller::timeout_error(const Call& call, const Progress& progress) const {
+  if (progress.last_error) {
+    Error error = *progress.last_error;
     error.kind = ErrorKind::kNoLeader;
     error.message = "could not complete within " + std::to_string(timeout_.count()) +
                     " ms: " + join(progress.notes);
@@ -328,7 +330,7 @@ size_t Caller::find_or_add(const Endpoint& endpoint) {
   for (size_t i = 0; i < connections_.size(); ++i) {
     if (connections_[i].endpoint() == endpoint) return i;
   }
-  if (connections_.size() - configured_count_ >= kNamedLeadersMax) {
+  if (connections_.size() - configured_count_ >= kDiscoveredLeadersMax) {
     connections_.back() = HttpConnection(endpoint, cluster_);
   } else {
     connections_.emplace_back(endpoint, cluster_);

@@ -11,8 +11,8 @@
 #include <kvstore/client/result.hpp>
 #include <kvstore/client/types.hpp>
 
-#include "answer.hpp"
 #include "http.hpp"
+#include "response.hpp"
 
 namespace kvstore::client {
 
@@ -28,11 +28,11 @@ struct Call {
   bool has_request_id() const { return !request_id.id.empty(); }
 };
 
-struct Answer {
-  HttpResponse response;
+struct Response {
+  HttpResponse http;
   ResponseInfo info;
   // If true, an earlier attempt may have executed operations that this response reports as failed.
-  bool is_repetition = false;
+  bool is_retry = false;
   bool is_write = false;
   RequestId request{};  // identifies the write in a later retry
 };
@@ -45,25 +45,25 @@ class Caller {
   void set_limits(CallLimits limits) { limits_ = std::move(limits); }
 
   // Blocks until there is a response, a permanent error or a timeout.
-  Result<Answer> run(const Call& call);
+  Result<Response> run(const Call& call);
 
  private:
   struct Progress;
   enum class Step { kNextServer, kFollowLeader, kFinished };
 
-  Result<Answer> run_attempts(const Call& call, Progress& progress);
-  Result<Answer> run_rounds(const Call& call, Progress& progress);
+  Result<Response> run_attempts(const Call& call, Progress& progress);
+  Result<Response> run_rounds(const Call& call, Progress& progress);
   Step attempt(const Call& call, Progress& progress);
   Step handle_exchange(const Call& call, Exchange& exchange, Progress& progress);
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
   Step handle_too_old(const Call& call, Error error, Progress& progress) const;
   bool wait_for_next_round(Progress& progress) const;
-  bool repeats_unknown(const Call& call) const {
+  bool retries_unknown(const Call& call) const {
     return call.has_request_id() || repeat_unknown_writes_;
   }
   bool is_cancelled() const { return limits_.cancel && limits_.cancel->is_cancelled(); }
-  Error give_up(const Call& call, const Progress& progress) const;
+  Error timeout_error(const Call& call, const Progress& progress) const;
   size_t find_or_add(const Endpoint& endpoint);
 
   const std::shared_ptr<ClusterPin> cluster_;

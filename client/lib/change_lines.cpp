@@ -19,11 +19,11 @@ void ChangeLines::reconnect() {
 }
 
 bool ChangeLines::fail(const char* what) {
-  error_ = Error{ErrorKind::kMalformedAnswer, "malformed_answer", what};
+  error_ = Error{ErrorKind::kMalformedResponse, "malformed_response", what};
   return false;
 }
 
-bool ChangeLines::take(std::string_view bytes) {
+bool ChangeLines::feed(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
     rest_.append(bytes.substr(0, end));
@@ -31,21 +31,21 @@ bool ChangeLines::take(std::string_view bytes) {
     if (end == std::string_view::npos) return true;
     bytes.remove_prefix(end + 1);
     const std::string line = std::exchange(rest_, {});
-    if (!line.empty() && !take_line(line)) return false;
+    if (!line.empty() && !handle_line(line)) return false;
   }
   return true;
 }
 
-bool ChangeLines::take_line(const std::string& line) {
+bool ChangeLines::handle_line(const std::string& line) {
   const auto document = parse_object(line);
   const std::string type = document ? get_string(*document, "type") : std::string();
-  if (type == "put" || type == "delete") return take_change(*document);
-  if (type == "progress") return take_progress(get_number(*document, "revision"));
-  if (type == "error") return take_end(*document);
+  if (type == "put" || type == "delete") return handle_change(*document);
+  if (type == "progress") return handle_progress(get_number(*document, "revision"));
+  if (type == "error") return handle_end(*document);
   return fail("a line in the watch stream is not a change");
 }
 
-bool ChangeLines::take_change(const Json& line) {
+bool ChangeLines::handle_change(const Json& line) {
   auto change = read_change(line);
   if (!change || change->revision == UINT64_MAX)
     return fail("malformed change in the watch stream");
@@ -61,7 +61,7 @@ bool ChangeLines::take_change(const Json& line) {
   return (*sink_)(*change);
 }
 
-bool ChangeLines::take_progress(uint64_t revision) {
+bool ChangeLines::handle_progress(uint64_t revision) {
   if (revision == UINT64_MAX) return fail("malformed line in the watch stream");
   if (revision + 1 > next_) {
     next_ = revision + 1;
@@ -72,7 +72,7 @@ bool ChangeLines::take_progress(uint64_t revision) {
 }
 
 // Only compaction ends the watch.  After any other error, it reconnects.
-bool ChangeLines::take_end(const Json& line) {
+bool ChangeLines::handle_end(const Json& line) {
   const Json* error = find_object(line, "error");
   const std::string code = error != nullptr ? get_string(*error, "code") : "";
   end_reason_ = error != nullptr ? get_string(*error, "message") : "";

@@ -28,7 +28,7 @@ class ChangeLines {
 
   // Consumes `bytes` and delivers all complete changes.  Returns false if the sink stopped the
   // watch or error() is set.
-  bool take(std::string_view bytes);
+  bool feed(std::string_view bytes);
 
   // The first revision that has not been fully delivered, or 0 if not yet known.
   uint64_t next() const { return next_; }
@@ -37,10 +37,10 @@ class ChangeLines {
   const std::string& end_reason() const { return end_reason_; }
 
  private:
-  bool take_line(const std::string& line);
-  bool take_change(const Json& line);
-  bool take_progress(uint64_t revision);
-  bool take_end(const Json& line);
+  bool handle_line(const std::string& line);
+  bool handle_change(const Json& line);
+  bool handle_progress(uint64_t revision);
+  bool handle_end(const Json& line);
   bool fail(const char* what);
 
   const ChangeSink* sink_;

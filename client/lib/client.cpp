@@ -6,8 +6,8 @@
 #include "client_impl.hpp"
 #include "codec.hpp"
 #include "item_lines.hpp"
+#include "percent.hpp"
 #include "request_id.hpp"
-#include "text.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -60,10 +60,10 @@ bool is_cluster_id(std::string_view text) {
                     });
 }
 
-Result<Lease> lease_answer(const Answer& answer) {
-  auto lease = parse_lease(answer.response.body);
-  if (!lease) return malformed(answer, "lease");
-  lease->info = answer.info;
+Result<Lease> lease_result(const Response& response) {
+  auto lease = parse_lease(response.http.body);
+  if (!lease) return malformed(response, "lease");
+  lease->info = response.info;
   return std::move(*lease);
 }
 
@@ -123,9 +123,9 @@ Result<PutResult> Client::put(std::string_view key, const ValueSource& value,
   add_condition(condition, call.request.headers);
   if (auto error = impl_->identify(&call, request)) return *error;
   call.request.body = &value;
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  return PutResult{answer->info.revision, answer->info};
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  return PutResult{response->info.revision, response->info};
 }
 
 Result<PutResult> Client::put(std::string_view key, std::string_view value,
@@ -138,11 +138,11 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options) 
   if (key.empty()) return invalid_argument("the key is empty");
   Call call = read_call(with_query(key_target(key), read_query(options)));
   call.request.headers.emplace_back("Accept", "application/json");
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  auto item = parse_item(answer->response.body);
-  if (!item) return malformed(*answer, "key-value item");
-  return GetResult{std::move(*item), answer->info};
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  auto item = parse_item(response->http.body);
+  if (!item) return malformed(*response, "key-value item");
+  return GetResult{std::move(*item), response->info};
 }
 
 Result<GetResult> Client::get(std::string_view key, const ReadOptions& options,
@@ -152,12 +152,12 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options,
   call.request.headers.emplace_back("Accept", "application/octet-stream");
   call.request.sink = sink;
   call.request.on_size = options.on_size;
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
+  auto response = impl_->run(call);
+  if (!response) return response.error();
   GetResult result;
   result.item.key = key;
-  result.item.mod_revision = read_etag(answer->response);
-  result.info = answer->info;
+  result.item.mod_revision = read_etag(response->http);
+  result.info = response->info;
   return result;
 }
 
@@ -167,11 +167,11 @@ Result<DeleteResult> Client::del(std::string_view key, const Condition& conditio
   Call call = write_call("DELETE", key_target(key));
   add_condition(condition, call.request.headers);
   if (auto error = impl_->identify(&call, request)) return *error;
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(*answer, "delete result");
-  return DeleteResult{get_number(*document, "deleted"), answer->info};
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "delete result");
+  return DeleteResult{get_number(*document, "deleted"), response->info};
 }
 
 Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink) {
@@ -181,17 +181,18 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
     const uint64_t left = options.limit == 0 ? kPageItems : options.limit - result.count;
     std::string query = list_query(options, std::min(left, kPageItems));
     if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
-    auto answer = impl_->run(read_call(with_query(kApi + "/kv", std::move(query))));
-    if (!answer) return answer.error();
-    auto page = parse_page(answer->response.body);
-    if (!page) return malformed(*answer, "list of keys");
-    result.info = answer->info;
+    auto response = impl_->run(read_call(with_query(kApi + "/kv", std::move(query))));
+    if (!response) return response.error();
+    auto page = parse_page(response->http.body);
+    if (!page) return malformed(*response, "list of keys");
+    result.info = response->info;
     for (const Item& item : page->items) {
       if (!sink(item)) return Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"};
       ++result.count;
     }
     if (page->cursor.empty()) return result;
-    if (page->cursor == cursor) return malformed(*answer, "next page: the cursor did not advance");
+    if (page->cursor == cursor)
+      return malformed(*response, "next page: the cursor did not advance");
     cursor = std::move(page->cursor);
     result.more = options.limit != 0 && result.count >= options.limit;
     if (result.more) return result;
@@ -202,9 +203,10 @@ Result<WatchEnd> Client::watch(const WatchOptions& options, const ChangeSink& si
   if (!options.key.empty() && !options.prefix.empty()) {
     return invalid_argument("a watch takes a key or a prefix, not both");
   }
-  if (options.patience < std::chrono::milliseconds(1) ||
-      options.silence < std::chrono::milliseconds(1)) {
-    return invalid_argument("the watch options patience and silence must be at least 1 ms");
+  if (options.reconnect_timeout < std::chrono::milliseconds(1) ||
+      options.idle_timeout < std::chrono::milliseconds(1)) {
+    return invalid_argument(
+        "the watch options reconnect_timeout and idle_timeout must be at least 1 ms");
   }
   return impl_->watch(options, sink);
 }
@@ -212,45 +214,45 @@ Result<WatchEnd> Client::watch(const WatchOptions& options, const ChangeSink& si
 Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
   Json document = {{"ttl", std::to_string(ttl.count()) + "ms"}};
   if (id != 0) document["id"] = id;
-  auto answer = impl_->run_json(write_call("POST", kApi + "/leases"), document);
-  if (!answer) return answer.error();
-  return lease_answer(*answer);
+  auto response = impl_->run_json(write_call("POST", kApi + "/leases"), document);
+  if (!response) return response.error();
+  return lease_result(*response);
 }
 
 Result<Lease> Client::keep_alive(uint64_t id) {
   // A keep-alive is safe to retry, so treat it as a read.
   Call call = read_call(lease_target(id) + "/keepalive");
   call.request.method = "POST";
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  return lease_answer(*answer);
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  return lease_result(*response);
 }
 
 Result<Lease> Client::get_lease(uint64_t id) {
-  auto answer = impl_->run(read_call(lease_target(id)));
-  if (!answer) return answer.error();
-  return lease_answer(*answer);
+  auto response = impl_->run(read_call(lease_target(id)));
+  if (!response) return response.error();
+  return lease_result(*response);
 }
 
 Result<RevokeResult> Client::revoke_lease(uint64_t id) {
-  auto answer = impl_->run(write_call("DELETE", lease_target(id)));
-  if (!answer) return answer.error();
-  const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(*answer, "lease revoke result");
-  return RevokeResult{get_number(*document, "deleted"), answer->info};
+  auto response = impl_->run(write_call("DELETE", lease_target(id)));
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "lease revoke result");
+  return RevokeResult{get_number(*document, "deleted"), response->info};
 }
 
 Result<LeaseList> Client::list_leases() {
   LeaseList list;
   while (true) {
     const uint64_t after = list.leases.empty() ? 0 : list.leases.back().id;
-    auto answer = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
-    if (!answer) return answer.error();
-    auto page = parse_leases(answer->response.body);
-    if (!page) return malformed(*answer, "list of leases");
-    list.info = answer->info;
+    auto response = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
+    if (!response) return response.error();
+    auto page = parse_leases(response->http.body);
+    if (!page) return malformed(*response, "list of leases");
+    list.info = response->info;
     for (Lease& lease : page->leases) {
-      if (lease.id <= after) return malformed(*answer, "sorted list of leases");
+      if (lease.id <= after) return malformed(*response, "sorted list of leases");
       list.leases.push_back(std::move(lease));
     }
     if (!page->more || page->leases.empty()) return list;
@@ -267,26 +269,26 @@ Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& si
     // After a failover the stream restarts, which is safe only if nothing was delivered.
     if (offset == 0 && lines.count() == 0) lines = ItemLines(&sink);
     again = offset == 0 && lines.count() > 0;
-    return !again && lines.take(bytes);
+    return !again && lines.feed(bytes);
   };
-  auto answer = impl_->run(call);
+  auto response = impl_->run(call);
   if (lines.error()) return *lines.error();
-  if (again || (answer && !lines.ended())) {
+  if (again || (response && !lines.ended())) {
     return Error{ErrorKind::kUnreachable, "connection_lost",
                  "the stream was interrupted after " + std::to_string(lines.count()) + " keys"};
   }
-  if (!answer) return answer.error();
-  ListResult result{lines.count(), lines.more(), answer->info};
+  if (!response) return response.error();
+  ListResult result{lines.count(), lines.more(), response->info};
   result.info.revision = lines.revision();
   return result;
 }
 
 Result<ClusterStatus> Client::status() {
-  auto answer = impl_->run(read_call(kApi + "/cluster/status"));
-  if (!answer) return answer.error();
-  auto status = parse_status(answer->response.body);
-  if (!status) return malformed(*answer, "cluster status");
-  status->info = answer->info;
+  auto response = impl_->run(read_call(kApi + "/cluster/status"));
+  if (!response) return response.error();
+  auto status = parse_status(response->http.body);
+  if (!status) return malformed(*response, "cluster status");
+  status->info = response->info;
   return std::move(*status);
 }
 
@@ -294,11 +296,11 @@ Result<AddResult> Client::add_member(const std::string& name, const std::string&
                                      bool learner) {
   Json document = {{"node_id", name}, {"address", address}};
   if (learner) document["learner"] = true;
-  auto answer = impl_->run_json(write_call("POST", kApi + "/cluster/nodes"), document);
-  if (!answer) return answer.error();
-  auto added = parse_add(answer->response.body);
-  if (!added) return malformed(*answer, "member add result");
-  added->info = answer->info;
+  auto response = impl_->run_json(write_call("POST", kApi + "/cluster/nodes"), document);
+  if (!response) return response.error();
+  auto added = parse_add(response->http.body);
+  if (!added) return malformed(*response, "member add result");
+  added->info = response->info;
   return std::move(*added);
 }
 
@@ -315,32 +317,33 @@ Result<AddResult> Client::promote_member(const std::string& name) {
 Result<ResponseInfo> Client::remove_member(const std::string& name, bool force) {
   if (name.empty()) return invalid_argument("the member's name is empty");
   const std::string target = kApi + "/cluster/nodes/" + percent_encode(name);
-  auto answer = impl_->run(write_call("DELETE", target + (force ? "?force=true" : "")));
-  if (!answer) return answer.error();
-  return answer->info;
+  auto response = impl_->run(write_call("DELETE", target + (force ? "?force=true" : "")));
+  if (!response) return response.error();
+  return response->info;
 }
 
 Result<ResponseInfo> Client::transfer_leader(const std::string& name) {
-  auto answer = impl_->run_json(write_call("POST", kApi + "/cluster/leader"), {{"node_id", name}});
-  if (!answer) return answer.error();
-  return answer->info;
+  auto response =
+      impl_->run_json(write_call("POST", kApi + "/cluster/leader"), {{"node_id", name}});
+  if (!response) return response.error();
+  return response->info;
 }
 
 Result<Health> Client::health() {
   Call call = read_call(kApi + "/health");
   call.accepted_status = 503;
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  auto health = parse_health(answer->response.body);
-  if (!health) return malformed(*answer, "health document");
-  health->info = answer->info;
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  auto health = parse_health(response->http.body);
+  if (!health) return malformed(*response, "health document");
+  health->info = response->info;
   return std::move(*health);
 }
 
 Result<std::string> Client::metrics() {
-  auto answer = impl_->run(read_call(kApi + "/metrics"));
-  if (!answer) return answer.error();
-  return std::move(answer->response.body);
+  auto response = impl_->run(read_call(kApi + "/metrics"));
+  if (!response) return response.error();
+  return std::move(response->http.body);
 }
 
 }  // namespace kvstore::client

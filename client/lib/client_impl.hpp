@@ -23,12 +23,12 @@ inline Error invalid_argument(std::string message) {
 }
 
 // Reports a successful response whose body is not a valid `what`.  A write may have taken effect.
-inline Error malformed(const Answer& answer, const std::string& what) {
-  return {.kind = answer.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedAnswer,
-          .code = "malformed_answer",
-          .message = answer.info.server + ": the response is not a valid " + what +
+inline Error malformed(const Response& response, const std::string& what) {
+  return {.kind = response.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedResponse,
+          .code = "malformed_response",
+          .message = response.info.server + ": the response is not a valid " + what +
                      " (is it a kvstore server?)",
-          .request = answer.request};
+          .request = response.request};
 }
 
 inline std::string read_query(const ReadOptions& options) {
@@ -101,14 +101,14 @@ class Client::Impl {
     return std::nullopt;
   }
 
-  Result<Answer> run(const Call& call) { return caller_.run(call); }
+  Result<Response> run(const Call& call) { return caller_.run(call); }
 
-  Result<Answer> run_json(Call call, const Json& document) {
+  Result<Response> run_json(Call call, const Json& document) {
     return run_text(std::move(call), document.dump(-1, ' ', false, Json::error_handler_t::replace));
   }
 
   // `json` is borrowed for the call.
-  Result<Answer> run_text(Call call, std::string_view json) {
+  Result<Response> run_text(Call call, std::string_view json) {
     const ValueSource body = ValueSource::of(json);
     call.request.body = &body;
     call.request.headers.emplace_back("Content-Type", "application/json");

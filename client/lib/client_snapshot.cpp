@@ -10,7 +10,7 @@ namespace {
 // A snapshot file ends with a frame of type 2 that holds a checksum and a 16-byte payload.  See
 // core/wire/README.md.
 constexpr size_t kEndBytes = 1 + 4 + 4 + 16;
-constexpr std::string_view kEndBegins("\x02\x10\0\0\0", 5);
+constexpr std::string_view kEndPrefix("\x02\x10\0\0\0", 5);
 
 }  // namespace
 
@@ -25,30 +25,30 @@ Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const Val
     if (tail.size() > kEndBytes) tail.erase(0, tail.size() - kEndBytes);
     return sink(offset, bytes);
   };
-  auto answer = impl_->run(call);
-  if (!answer) return answer.error();
-  if (tail.size() != kEndBytes || !tail.starts_with(kEndBegins)) {
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  if (tail.size() != kEndBytes || !tail.starts_with(kEndPrefix)) {
     return Error{ErrorKind::kUnreachable, "connection_lost",
-                 answer->info.server + ": the snapshot is truncated"};
+                 response->info.server + ": the snapshot is truncated"};
   }
-  return answer->info;
+  return response->info;
 }
 
 Result<TakenSnapshot> Client::take_snapshot() {
-  auto answer = impl_->run(read_call(kApi + "/admin/snapshot", "POST"));
-  if (!answer) return answer.error();
-  const Json document = Json::parse(answer->response.body, nullptr, false);
+  auto response = impl_->run(read_call(kApi + "/admin/snapshot", "POST"));
+  if (!response) return response.error();
+  const Json document = Json::parse(response->http.body, nullptr, false);
   TakenSnapshot taken;
   for (auto [name, field] :
        {std::pair{"index", &taken.index}, std::pair{"term", &taken.term},
         std::pair{"revision", &taken.revision}, std::pair{"first_index", &taken.first_index}}) {
     const auto found = document.find(name);
     if (found == document.end() || !found->is_number_unsigned()) {
-      return malformed(*answer, "snapshot result");
+      return malformed(*response, "snapshot result");
     }
     *field = found->get<uint64_t>();
   }
-  taken.info = answer->info;
+  taken.info = response->info;
   return taken;
 }
 

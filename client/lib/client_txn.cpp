@@ -43,11 +43,11 @@ Result<TxnResult> Client::txn_json(std::string_view document, const RequestId& r
   if (call.is_write) {
     if (auto error = impl_->identify(&call, request)) return *error;
   }
-  auto answer = impl_->run_text(std::move(call), document);
-  if (!answer) return answer.error();
-  auto result = parse_txn_result(answer->response.body);
-  if (!result) return malformed(*answer, "transaction result");
-  result->info = answer->info;
+  auto response = impl_->run_text(std::move(call), document);
+  if (!response) return response.error();
+  auto result = parse_txn_result(response->http.body);
+  if (!result) return malformed(*response, "transaction result");
+  result->info = response->info;
   return std::move(*result);
 }
 
@@ -59,20 +59,20 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
     if (auto error = impl_->identify(&call, request)) return *error;
   }
   if (call.has_request_id()) call.is_incomplete = is_incomplete_batch;
-  auto answer = impl_->run_json(std::move(call), batch_document(operations));
-  if (!answer) return answer.error();
-  auto result = parse_batch_result(answer->response.body);
+  auto response = impl_->run_json(std::move(call), batch_document(operations));
+  if (!response) return response.error();
+  auto result = parse_batch_result(response->http.body);
   if (!result || result->results.size() != operations.size()) {
-    return malformed(*answer, "batch result");
+    return malformed(*response, "batch result");
   }
   for (size_t i = 0; i < operations.size(); ++i) {
     std::optional<Error>& error = result->results[i].error;
     if (!error || !writes(operations[i])) continue;
     // An earlier attempt may have executed an operation that failed in this one.
-    if (answer->is_repetition && is_transient(*error)) error->kind = ErrorKind::kUnknownOutcome;
-    if (error->kind == ErrorKind::kUnknownOutcome) error->request = answer->request;
+    if (response->is_retry && is_transient(*error)) error->kind = ErrorKind::kUnknownOutcome;
+    if (error->kind == ErrorKind::kUnknownOutcome) error->request = response->request;
   }
-  result->info = answer->info;
+  result->info = response->info;
   return std::move(*result);
 }
 
@@ -110,15 +110,15 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
       const RequestId chunk_id(request.id + "." + std::to_string(chunk), request.revision);
       if (auto error = impl_->identify(&call, chunk_id)) return *error;
     }
-    auto answer = impl_->run(call);
-    if (!answer) return fail(answer.error());
-    if (chunk == 0) first_revision = answer->request.revision;
-    const auto document = parse_object(answer->response.body);
+    auto response = impl_->run(call);
+    if (!response) return fail(response.error());
+    if (chunk == 0) first_revision = response->request.revision;
+    const auto document = parse_object(response->http.body);
     if (!document || find_field(*document, "deleted") == nullptr) {
-      return fail(malformed(*answer, "delete result"));
+      return fail(malformed(*response, "delete result"));
     }
     result.deleted += get_number(*document, "deleted");
-    result.info = answer->info;
+    result.info = response->info;
     if (!get_bool(*document, "more")) return result;
     if (options.on_progress && !options.on_progress(result.deleted)) {
       return Error{ErrorKind::kCancelled, "cancelled",
@@ -128,15 +128,15 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
 }
 
 Result<CompactResult> Client::compact(uint64_t revision) {
-  auto answer =
+  auto response =
       impl_->run_json(write_call("POST", kApi + "/admin/compact"), {{"revision", revision}});
-  if (!answer) return answer.error();
-  const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(*answer, "compaction result");
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "compaction result");
   CompactResult result;
   result.compacted_revision = get_number(*document, "compacted_revision");
-  result.json = answer->response.body;
-  result.info = answer->info;
+  result.json = response->http.body;
+  result.info = response->info;
   return result;
 }
 

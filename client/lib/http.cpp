@@ -181,16 +181,16 @@ std::optional<std::string> HttpConnection::connect(Deadline deadline, const Canc
     // The connection was closed.  Open a new one below.
   }
   session_.reset();
-  const auto is_over = [&] {
+  const auto must_stop = [&] {
     return Clock::now() >= deadline || (cancel != nullptr && cancel->is_cancelled());
   };
   sdk::HostAddresses::Found found;
   do {
     found = addresses_->find(kCancelInterval);
-  } while (found.is_pending && !is_over());
+  } while (found.is_pending && !must_stop());
   std::string error = found.error;
   for (const sdk::SocketAddress& address : found.addresses) {
-    if (!error.empty() && is_over()) break;
+    if (!error.empty() && must_stop()) break;
     try {
       session_ = std::make_unique<Session>(endpoint_);
       session_->open(address, std::min<Deadline>(deadline, Clock::now() + kConnectLimit));
@@ -218,7 +218,7 @@ Exchange HttpConnection::exchange(const HttpRequest& request, Deadline deadline)
   } catch (const Poco::Exception& e) {
     result = {ExchangeEnd::kConnectionLost, {}, describe(e)};
   }
-  const bool reusable = result.end == ExchangeEnd::kAnswered && session_ &&
+  const bool reusable = result.end == ExchangeEnd::kResponded && session_ &&
                         !sdk::equal_ignoring_case(result.response.header("Connection"), "close");
   if (!reusable) session_.reset();
   return result;
@@ -249,18 +249,18 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
     if (!complete) session_->abandon_request();
   }
 
-  Poco::Net::HTTPResponse answer;
+  Poco::Net::HTTPResponse response_head;
   rearm();
-  std::istream& in = session_->receiveResponse(answer);
-  const std::string cluster = answer.get(kClusterField, "");
-  if (!cluster.empty() && !cluster_->accepts(cluster, answer.getStatus() < 500)) {
-    return {wanted.empty() ? ExchangeEnd::kOtherClusterAnswered : ExchangeEnd::kOtherCluster,
+  std::istream& in = session_->receiveResponse(response_head);
+  const std::string cluster = response_head.get(kClusterField, "");
+  if (!cluster.empty() && !cluster_->accepts(cluster, response_head.getStatus() < 500)) {
+    return {wanted.empty() ? ExchangeEnd::kOtherClusterResponded : ExchangeEnd::kOtherCluster,
             {},
             "belongs to cluster " + cluster + ", not to " + cluster_->id()};
   }
   Exchange result;
-  result.response.status = static_cast<int>(answer.getStatus());
-  result.response.headers = copy_headers(answer);
+  result.response.status = static_cast<int>(response_head.getStatus());
+  result.response.headers = copy_headers(response_head);
   if (!complete) result.response.headers.emplace_back("Connection", "close");
 
   bool too_large = false;
@@ -270,17 +270,17 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
     return !too_large;
   };
   const bool to_sink = request.sink && result.response.status == 200;
-  if (to_sink && request.on_size && answer.hasContentLength()) {
-    request.on_size(static_cast<uint64_t>(answer.getContentLength64()));
+  if (to_sink && request.on_size && response_head.hasContentLength()) {
+    request.on_size(static_cast<uint64_t>(response_head.getContentLength64()));
   }
-  if (to_sink && request.silence.count() != 0) {
+  if (to_sink && request.idle_timeout.count() != 0) {
     const Download ended = receive_stream(
-        in, request.sink, [&] { session_->set_deadline(Clock::now() + request.silence); });
+        in, request.sink, [&] { session_->set_deadline(Clock::now() + request.idle_timeout); });
     if (const auto* error = session_->networkException()) error->rethrow();
     result.response.headers.emplace_back("Connection", "close");
     result.end = ended == Download::kStopped ? ExchangeEnd::kSinkStopped
                  : ended == Download::kLost  ? ExchangeEnd::kConnectionLost
-                                             : ExchangeEnd::kAnswered;
+                                             : ExchangeEnd::kResponded;
     result.message = "the response ended";
     return result;
   }
@@ -291,12 +291,12 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
   if (download == Download::kStopped) return {ExchangeEnd::kSinkStopped, {}, "stopped"};
   if (download == Download::kTimedOut) return {ExchangeEnd::kTimedOut, {}, "timed out"};
   if (const auto* error = session_->networkException()) error->rethrow();
-  const bool short_body = answer.hasContentLength() && request.method != "HEAD" &&
-                          total != static_cast<uint64_t>(answer.getContentLength64());
+  const bool short_body = response_head.hasContentLength() && request.method != "HEAD" &&
+                          total != static_cast<uint64_t>(response_head.getContentLength64());
   if (download == Download::kLost || short_body) {
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   }
-  result.end = ExchangeEnd::kAnswered;
+  result.end = ExchangeEnd::kResponded;
   return result;
 }
 

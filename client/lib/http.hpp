@@ -38,7 +38,7 @@ struct HttpRequest {
   CancelState* cancel = nullptr;  // borrowed; may be null
   // If nonzero, the body of a 200 response is streamed to the sink with this idle timeout.  The
   // deadline then applies only to the response header.
-  std::chrono::milliseconds silence{0};
+  std::chrono::milliseconds idle_timeout{0};
 };
 
 struct HttpResponse {
@@ -53,20 +53,20 @@ struct HttpResponse {
 inline constexpr uint64_t kResponseBytesMax = uint64_t{256} << 20;
 
 enum class ExchangeEnd {
-  kAnswered,              // a complete response was received
-  kNotConnected,          // the server never saw the request
-  kTimedOut,              // sent, and the deadline passed before the response was complete
-  kConnectionLost,        // sent, and the connection failed before the response was complete
-  kTooLarge,              // the response is larger than kResponseBytesMax
-  kSourceFailed,          // HttpRequest::body could not be read; the server has no complete request
-  kSinkStopped,           // HttpRequest::sink returned false
-  kOtherCluster,          // the server belongs to another cluster and did nothing
-  kOtherClusterAnswered,  // as above, but it may have executed the request
+  kResponded,       // a complete response was received
+  kNotConnected,    // the server never saw the request
+  kTimedOut,        // sent, and the deadline passed before the response was complete
+  kConnectionLost,  // sent, and the connection failed before the response was complete
+  kTooLarge,        // the response is larger than kResponseBytesMax
+  kSourceFailed,    // HttpRequest::body could not be read; the server has no complete request
+  kSinkStopped,     // HttpRequest::sink returned false
+  kOtherCluster,    // the server belongs to another cluster and did nothing
+  kOtherClusterResponded,  // as above, but it may have executed the request
 };
 
 struct Exchange {
   ExchangeEnd end = ExchangeEnd::kNotConnected;
-  HttpResponse response;  // valid when kAnswered
+  HttpResponse response;  // valid when kResponded
   std::string message;    // otherwise a readable reason, such as "connection refused"
 };
 

@@ -7,12 +7,12 @@ namespace kvstore::client {
 namespace {
 
 Error malformed(const std::string& what) {
-  return {ErrorKind::kMalformedAnswer, "malformed_answer", "the stream of keys " + what};
+  return {ErrorKind::kMalformedResponse, "malformed_response", "the stream of keys " + what};
 }
 
 }  // namespace
 
-bool ItemLines::take(std::string_view bytes) {
+bool ItemLines::feed(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
     line_.append(bytes.substr(0, end));
@@ -22,14 +22,14 @@ bool ItemLines::take(std::string_view bytes) {
     }
     if (end == std::string_view::npos) return true;
     bytes.remove_prefix(end + 1);
-    const bool go_on = take_line(line_);
+    const bool proceed = handle_line(line_);
     line_.clear();
-    if (!go_on) return false;
+    if (!proceed) return false;
   }
   return true;
 }
 
-bool ItemLines::take_line(const std::string& line) {
+bool ItemLines::handle_line(const std::string& line) {
   if (ended_) {
     error_ = malformed("continues after its end marker");
     return false;

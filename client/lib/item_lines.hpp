@@ -17,7 +17,7 @@ class ItemLines {
 
   // Consumes `bytes` and delivers all complete items.  Returns false if the sink stopped the stream
   // or error() is set.
-  bool take(std::string_view bytes);
+  bool feed(std::string_view bytes);
 
   // True once the end marker has been received.
   bool ended() const { return ended_; }
@@ -28,7 +28,7 @@ class ItemLines {
   bool stopped() const { return stopped_; }
 
  private:
-  bool take_line(const std::string& line);
+  bool handle_line(const std::string& line);
 
   const ItemSink* sink_;
   std::string line_;  // the incomplete last line

@@ -2,9 +2,9 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 
-#include "answer.hpp"
 #include "codec.hpp"
-#include "text.hpp"
+#include "percent.hpp"
+#include "response.hpp"
 
 namespace kvstore::client {
 namespace {

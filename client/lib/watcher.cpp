@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <thread>
 
-#include "answer.hpp"
-#include "text.hpp"
+#include "percent.hpp"
+#include "response.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -23,7 +23,7 @@ Watcher::Watcher(std::vector<Endpoint> servers, const std::shared_ptr<ClusterPin
       options_(options),
       timeout_(timeout),
       lines_(options.from_revision, &sink, options.on_progress),
-      give_up_(Clock::now() + timeout) {
+      reconnect_deadline_(Clock::now() + timeout) {
   for (Endpoint& server : servers) connections_.emplace_back(std::move(server), cluster);
 }
 
@@ -31,9 +31,10 @@ Result<WatchEnd> Watcher::run() {
   milliseconds backoff = kBackoffFirst;
   for (size_t turn = 0; !result_; ++turn) {
     HttpConnection& connection = connections_[turn % connections_.size()];
-    if (turn % connections_.size() == 0 && turn != 0 && !heard_) {
+    if (turn % connections_.size() == 0 && turn != 0 && !received_data_) {
       // Every server has been tried without success.
-      const auto left = std::chrono::duration_cast<milliseconds>(give_up_ - Clock::now());
+      const auto left =
+          std::chrono::duration_cast<milliseconds>(reconnect_deadline_ - Clock::now());
       if (left <= backoff) {
         return Error{ErrorKind::kUnreachable, "unreachable",
                      "no server can serve the watch" + notes_};
@@ -50,8 +51,8 @@ Result<WatchEnd> Watcher::run() {
       return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     }
     const Exchange exchange = connect(connection);
-    if (heard_) backoff = kBackoffFirst;
-    if (!judge(exchange, connection.endpoint())) break;
+    if (received_data_) backoff = kBackoffFirst;
+    if (!handle_exchange(exchange, connection.endpoint())) break;
   }
   return *result_;
 }
@@ -67,15 +68,15 @@ std::string Watcher::target() const {
 
 Exchange Watcher::connect(HttpConnection& connection) {
   lines_.reconnect();
-  heard_ = false;
+  received_data_ = false;
   server_ = connection.endpoint().url();
   ++opened_;
   HttpRequest request;
   request.method = "GET";
   request.target = target();
   request.headers.emplace_back("Accept", "application/x-ndjson");
-  request.silence = options_.silence;
-  request.sink = [this](uint64_t, std::string_view text) { return take_text(text); };
+  request.idle_timeout = options_.idle_timeout;
+  request.sink = [this](uint64_t, std::string_view text) { return handle_text(text); };
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
   if (auto error = connection.connect(Clock::now() + timeout_, request.cancel)) {
     return {ExchangeEnd::kNotConnected, {}, std::move(*error)};
@@ -85,9 +86,9 @@ Exchange Watcher::connect(HttpConnection& connection) {
 }
 
 void Watcher::alive() {
-  heard_ = true;
+  received_data_ = true;
   notes_.clear();
-  give_up_ = Clock::now() + options_.patience;
+  reconnect_deadline_ = Clock::now() + options_.reconnect_timeout;
 }
 
 bool Watcher::stop(Error error) {
@@ -95,28 +96,28 @@ bool Watcher::stop(Error error) {
   return false;
 }
 
-bool Watcher::take_text(std::string_view text) {
+bool Watcher::handle_text(std::string_view text) {
   alive();
-  if (lines_.take(text)) return true;
+  if (lines_.feed(text)) return true;
   if (!lines_.error()) {
     result_ = WatchEnd{lines_.next() - 1, opened_};
     return false;
   }
   Error error = *lines_.error();
-  if (error.kind == ErrorKind::kMalformedAnswer) error.message = server_ + ": " + error.message;
+  if (error.kind == ErrorKind::kMalformedResponse) error.message = server_ + ": " + error.message;
   return stop(std::move(error));
 }
 
 // Returns true if the watch should reconnect.
-bool Watcher::judge(const Exchange& exchange, const Endpoint& server) {
+bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) {
   if (result_) return false;
   if (!lines_.end_reason().empty()) notes_ += "; " + server.url() + ": " + lines_.end_reason();
-  if (exchange.end != ExchangeEnd::kAnswered) {
+  if (exchange.end != ExchangeEnd::kResponded) {
     notes_ += "; " + server.url() + ": " + exchange.message;
     return true;
   }
   if (exchange.response.status == 200) return true;
-  Refusal refusal = read_refusal(exchange.response, false);
+  ErrorResponse refusal = read_error_response(exchange.response, false);
   notes_ += "; " + server.url() + ": " + refusal.error.message;
   if (refusal.retryable) return true;
   return stop(std::move(refusal.error));

@@ -28,8 +28,8 @@ class Watcher {
 
  private:
   // These return true if the watch should continue.
-  bool take_text(std::string_view text);
-  bool judge(const Exchange& exchange, const Endpoint& server);
+  bool handle_text(std::string_view text);
+  bool handle_exchange(const Exchange& exchange, const Endpoint& server);
   bool stop(Error error);
   Exchange connect(HttpConnection& connection);
   std::string target() const;
@@ -43,9 +43,9 @@ class Watcher {
   ChangeLines lines_;
   std::string server_;  // URL of the current server
   std::string notes_;   // failures since data was last received
-  Deadline give_up_;
+  Deadline reconnect_deadline_;
   uint64_t opened_ = 0;
-  bool heard_ = false;  // data was received on this connection
+  bool received_data_ = false;  // data was received on this connection
   std::optional<Result<WatchEnd>> result_;
 };
 

@@ -37,7 +37,7 @@ constexpr unsigned kFinalMessageSecondsMax = 1;
 constexpr int kStderrMsMax = 1'000;
 
 // Prints an error and returns `exit_code`.  Drops the message if stderr stays blocked.
-int complain(const std::string& message, int exit_code) {
+int report_error(const std::string& message, int exit_code) {
   pollfd one{STDERR_FILENO, POLLOUT, 0};
   if (poll(&one, 1, kStderrMsMax) > 0) {
     std::fprintf(stderr, "kvstore-server: %s\n", message.c_str());
@@ -73,7 +73,7 @@ int list_plugins(const Config& config, Services* services) {
   for (const std::string& name : loader.available()) {
     Result<PluginInfo> info = loader.inspect(name);
     if (!info) {
-      exit_code = complain(info.status().message(), 1);
+      exit_code = report_error(info.status().message(), 1);
       continue;
     }
     std::string interfaces;
@@ -92,7 +92,7 @@ void print_error_from_handler(const char* text) {
   static_cast<void>(ignored);
 }
 
-void exit_late(int) {
+void on_stop_timeout(int) {
   // stderr may be on the stalled disk.  If the writes below block, a second alarm exits.
   signal(SIGALRM, [](int) { _exit(1); });
   alarm(kFinalMessageSecondsMax);
@@ -105,10 +105,10 @@ void exit_late(int) {
 
 // Stops the server, and exits the process if that takes too long, so that a supervisor never waits
 // on a hung shutdown.  This is safe because all acknowledged writes are on disk.
-void stop_in_time(node::runtime::Server* server) {
+void stop_with_timeout(node::runtime::Server* server) {
   stopping_server = server;
   struct sigaction action {};
-  action.sa_handler = exit_late;
+  action.sa_handler = on_stop_timeout;
   action.sa_flags = SA_NODEFER;
   sigaction(SIGALRM, &action, nullptr);
   alarm(kStopSecondsMax);
@@ -191,15 +191,15 @@ int serve(node::runtime::ServerOptions options, const std::function<void()>& rel
 
   node::runtime::Server server(std::move(options));
   if (Status s = server.start(); !s) {
-    stop_in_time(&server);
-    return complain(s.message(), 1);
+    stop_with_timeout(&server);
+    return report_error(s.message(), 1);
   }
   for (const auto& [name, address] : server.api_addresses()) {
     KVS_LOG(kInfo, "server", "ready api={} address={} raft={}", name, address,
             server.raft_address());
   }
   loop.run();
-  stop_in_time(&server);
+  stop_with_timeout(&server);
   KVS_LOG(kInfo, "server", "stopped");
   return failed ? 1 : 0;
 }
@@ -233,7 +233,7 @@ int print_config(Config config, Loader* loader) {
   Result<std::vector<PluginOptions>> plugins = plugin_options(&config, loader);
   if (plugins) add_defaults(*plugins);
   std::printf("%s\n", to_json(config).c_str());
-  return plugins ? 0 : complain(plugins.status().message(), 0);
+  return plugins ? 0 : report_error(plugins.status().message(), 0);
 }
 
 // Lowers plugin limits to fit the process's open file limit.
@@ -253,9 +253,9 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
   const bool serves = line.action == Action::kRun;
   Status status = serves ? fit_to_limits(&config, loader) : Status();
-  if (!status) return complain(line.config_prefix + status.message(), kExitUsage);
+  if (!status) return report_error(line.config_prefix + status.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
-  if (!options) return complain(line.config_prefix + options.status().message(), kExitUsage);
+  if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
   if (!serves) {
     std::printf("the configuration is valid\n");
     return 0;
@@ -267,14 +267,14 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
 int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   const Config& config = line.config;
   Result<LogLevels> levels = parse_log_levels(config.log_level);
-  if (!levels) return complain(levels.status().message(), kExitUsage);
+  if (!levels) return report_error(levels.status().message(), kExitUsage);
   // Commands that only print information should not emit routine log lines.
   if (line.action != Action::kRun) levels = parse_log_levels("warn");
   LogOutput log(std::move(*levels), config.node_id);
   if (line.action == Action::kRun) {
     signal(SIGHUP, SIG_IGN);  // until serve() handles it
     umask(077);
-    if (Status s = log.open(config.log_file); !s) return complain(s.message(), 1);
+    if (Status s = log.open(config.log_file); !s) return report_error(s.message(), 1);
   }
   set_log_sink(&log);
   active_log = &log;
@@ -304,7 +304,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
 int run_daemon(const std::vector<std::string>& arguments) {
   signal(SIGPIPE, SIG_IGN);
   Result<CommandLine> line = read_command_line(arguments);
-  if (!line) return complain(line.status().message(), kExitUsage);
+  if (!line) return report_error(line.status().message(), kExitUsage);
   if (line->action != Action::kExit) return run(*line, arguments);
   std::fputs(line->output.c_str(), stdout);
   return 0;

@@ -5,16 +5,16 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 
-#include "answer.hpp"
 #include "change_lines.hpp"
 #include "cli/options.hpp"
 #include "codec.hpp"
 #include "endpoint.hpp"
 #include "http.hpp"
 #include "item_lines.hpp"
+#include "percent.hpp"
+#include "response.hpp"
 #include "sockets.hpp"
 #include "target.hpp"
-#include "text.hpp"
 #include "txn_codec.hpp"
 
 namespace kvstore::fuzz {
@@ -24,7 +24,7 @@ namespace {
 
 void judge(const client::HttpResponse& response) {
   for (const bool is_write : {false, true}) {
-    const client::Refusal refusal = client::read_refusal(response, is_write);
+    const client::ErrorResponse refusal = client::read_error_response(response, is_write);
     KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
     // What may have happened must never be repeated without being asked.
     const bool unknown = refusal.error.kind == client::ErrorKind::kUnknownOutcome;
@@ -128,12 +128,12 @@ class Watching {
   explicit Watching(size_t most) : most_(most), lines_(0, &sink_, {}) {}
 
   // In pieces of so many bytes; false when it has ended.
-  bool take(Bytes text, size_t piece_bytes) {
+  bool feed(Bytes text, size_t piece_bytes) {
     while (!text.empty() && !told_.ended) {
       const Bytes piece = text.substr(0, piece_bytes);
       text.remove_prefix(piece.size());
       const uint64_t before = lines_.next();
-      told_.ended = !lines_.take(piece);
+      told_.ended = !lines_.feed(piece);
       KVS_ASSERT(lines_.next() >= before);
       KVS_ASSERT(!lines_.error() || !lines_.error()->message.empty() ||
                  !lines_.error()->code.empty());
@@ -187,17 +187,17 @@ void run_lost_watch(Bytes text, size_t lost_after) {
   const auto lines = proper_lines(text);
   if (lines.empty()) return;
   Watching whole(SIZE_MAX), resumed(SIZE_MAX);
-  for (const auto& [revision, line] : lines) KVS_ASSERT(whole.take(line, line.size()));
+  for (const auto& [revision, line] : lines) KVS_ASSERT(whole.feed(line, line.size()));
   size_t bytes = 0;
   for (const auto& [revision, line] : lines) {
     const size_t left = lost_after > bytes ? lost_after - bytes : 0;
     bytes += line.size();
-    if (!resumed.take(Bytes(line).substr(0, left), 7)) break;
+    if (!resumed.feed(Bytes(line).substr(0, left), 7)) break;
   }
   resumed.lines().reconnect();
   const uint64_t from = resumed.lines().next();
   for (const auto& [revision, line] : lines) {
-    if (revision >= from) KVS_ASSERT(resumed.take(line, 1000));
+    if (revision >= from) KVS_ASSERT(resumed.feed(line, 1000));
   }
   KVS_ASSERT(whole.told() == resumed.told());
 }
@@ -207,8 +207,8 @@ void run_client_watch(Bytes input) {
   const size_t cut = take_choice(&input, 256);
   for (const size_t most : {SIZE_MAX, size_t{2}}) {
     Watching at_once(most), in_pieces(most);
-    static_cast<void>(at_once.take(input, std::max<size_t>(1, input.size())));
-    static_cast<void>(in_pieces.take(input, 1 + cut % 16));
+    static_cast<void>(at_once.feed(input, std::max<size_t>(1, input.size())));
+    static_cast<void>(in_pieces.feed(input, 1 + cut % 16));
     KVS_ASSERT(at_once.told() == in_pieces.told());
     KVS_ASSERT(at_once.lines().error().has_value() == in_pieces.lines().error().has_value());
   }
@@ -254,7 +254,7 @@ void run_client_list(Bytes input) {
     for (Bytes rest = input; !rest.empty() && goes_on;) {
       const Bytes part = rest.substr(0, i == 0 ? rest.size() : piece);
       rest.remove_prefix(part.size());
-      goes_on = lines.take(part);
+      goes_on = lines.feed(part);
     }
     KVS_ASSERT(goes_on || lines.error());
     KVS_ASSERT(lines.count() == keys[i].size());

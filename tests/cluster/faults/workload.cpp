@@ -15,7 +15,7 @@ using std::chrono::milliseconds;
 Outcome outcome_of(const client::Error& error) {
   switch (error.kind) {
     case ErrorKind::kUnknownOutcome:
-    case ErrorKind::kMalformedAnswer:
+    case ErrorKind::kMalformedResponse:
       return Outcome::kUnknown;
     default:
       return Outcome::kNotDone;

@@ -82,7 +82,7 @@ TEST_CASE("an answer of something else than kvstore") {
   CHECK(put_error(missing).kind == ErrorKind::kRefused);
   CHECK(put_error(missing).code == "http_404");
   const Error nonsense = get_error({200, "hello", {}, Reply::Action::kAnswer});
-  CHECK(nonsense.kind == ErrorKind::kMalformedAnswer);
+  CHECK(nonsense.kind == ErrorKind::kMalformedResponse);
   CHECK(nonsense.message.find("is it a kvstore server?") != std::string::npos);
 }
 
@@ -91,14 +91,14 @@ TEST_CASE("malformed documents never become values") {
                            R"({"key":5,"value":"AAAA"})", R"({"key_base64":"*","value":""})",
                            R"({"key":"k","value":"AB=="})"}) {
     CAPTURE(body);
-    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedAnswer);
+    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedResponse);
   }
   for (const char* body : {R"({})", R"({"items":5})", R"({"items":[5]})"}) {
     CAPTURE(body);
     Fixture f(json_reply(200, body));
     const auto result = f.client.list({}, [](const Item&) { return true; });
     REQUIRE_FALSE(result);
-    CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   }
 }
 
@@ -108,7 +108,7 @@ TEST_CASE("a list whose cursor stands still ends instead of going on for ever") 
   options.limit = 0;
   const auto result = f.client.list(options, [](const Item&) { return true; });
   REQUIRE_FALSE(result);
-  CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   CHECK(f.server.requests().size() == 2);
 }
 

@@ -10,10 +10,10 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "bench/answer_reader.hpp"
 #include "bench/histogram.hpp"
 #include "bench/keys.hpp"
 #include "bench/pacer.hpp"
+#include "bench/response_reader.hpp"
 #include "bench/workload.hpp"
 
 namespace kvstore::bench::bench_test {
@@ -351,17 +351,17 @@ TEST_CASE("answers are read in pieces of any size") {
       "HTTP/1.1 404 Not Found\r\nX: y\r\ncontent-length: 5\r\nConnection: close\r\n\r\nhello";
   for (size_t step = 1; step <= answer.size(); ++step) {
     CAPTURE(step);
-    AnswerReader reader;
+    ResponseReader reader;
     for (size_t begin = 0; begin < answer.size(); begin += step) {
       const auto state = reader.feed(std::string_view(answer).substr(begin, step));
       const bool last = begin + step >= answer.size();
-      REQUIRE(state == (last ? AnswerReader::State::kDone : AnswerReader::State::kMore));
+      REQUIRE(state == (last ? ResponseReader::State::kDone : ResponseReader::State::kMore));
     }
     CHECK(reader.status() == 404);
     CHECK(reader.closes());
     CHECK(reader.body_bytes() == 5);
     reader.reset();
-    CHECK(reader.feed("HTTP/1.1 304 Not Modified\r\n\r\n") == AnswerReader::State::kDone);
+    CHECK(reader.feed("HTTP/1.1 304 Not Modified\r\n\r\n") == ResponseReader::State::kDone);
     CHECK_FALSE(reader.closes());
   }
 }
@@ -373,14 +373,14 @@ TEST_CASE("answers that are none are told apart") {
         "HTTP/1.1 2x0 OK\r\nContent-Length: 0\r\n\r\n", "HTTP/1.1 200 OK\r\nbad line\r\n\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nab"}) {
     CAPTURE(text);
-    AnswerReader reader;
-    CHECK(reader.feed(text) == AnswerReader::State::kMalformed);
+    ResponseReader reader;
+    CHECK(reader.feed(text) == ResponseReader::State::kMalformed);
   }
-  AnswerReader endless;
-  AnswerReader::State state = AnswerReader::State::kMore;
+  ResponseReader endless;
+  ResponseReader::State state = ResponseReader::State::kMore;
   const std::string line(1000, 'x');
-  for (int i = 0; i < 70 && state == AnswerReader::State::kMore; ++i) state = endless.feed(line);
-  CHECK(state == AnswerReader::State::kMalformed);
+  for (int i = 0; i < 70 && state == ResponseReader::State::kMore; ++i) state = endless.feed(line);
+  CHECK(state == ResponseReader::State::kMalformed);
 }
 
 }  // namespace

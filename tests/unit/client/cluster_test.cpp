@@ -113,7 +113,7 @@ TEST_CASE("a watch stays with the cluster of the calls") {
   ScriptedServer b(member_of(kOther, &other));
   Client client = connect(options_of({b.url()}, kOurs));
   WatchOptions watch;
-  watch.patience = std::chrono::milliseconds(100);
+  watch.reconnect_timeout = std::chrono::milliseconds(100);
   const auto end = client.watch(watch, [](const Change&) { return true; });
   REQUIRE_FALSE(end);
   CHECK(end.error().message.find("belongs to cluster " + kOther) != std::string::npos);

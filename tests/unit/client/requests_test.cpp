@@ -118,7 +118,7 @@ TEST_CASE("a list of leases that stands still is a malformed answer, not an endl
       [](const SeenRequest&) { return json_reply(200, R"({"leases":[{"id":7}],"more":true})"); });
   const auto list = connect(server).list_leases();
   REQUIRE_FALSE(list);
-  CHECK(list.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(list.error().kind == ErrorKind::kMalformedResponse);
   CHECK(server.requests().size() == 2);
 }
 
@@ -182,9 +182,9 @@ TEST_CASE("a stream that ends with an error, the wrong count or no line of its o
                 ErrorKind::kRefused, "compacted"},
            Case{R"({"error":{"code":"closed","message":"m","retryable":true}})",
                 ErrorKind::kUnreachable, "closed"},
-           Case{R"({"end":true,"revision":9,"count":3,"more":false})", ErrorKind::kMalformedAnswer,
-                "malformed_answer"},
-           Case{"nonsense", ErrorKind::kMalformedAnswer, "malformed_answer"},
+           Case{R"({"end":true,"revision":9,"count":3,"more":false})",
+                ErrorKind::kMalformedResponse, "malformed_response"},
+           Case{"nonsense", ErrorKind::kMalformedResponse, "malformed_response"},
        }) {
     CAPTURE(c.line);
     auto [keys, result] = stream_of(lines_reply(std::string(kTwoLines) + c.line + "\n"));

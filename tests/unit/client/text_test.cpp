@@ -1,13 +1,12 @@
 // Goal: URLs, percent-encoding and base64 as HTTP and the API define them.
 // Method: tables of inputs and outputs, and a round trip of every byte.
-#include "text.hpp"
-
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/base64.hpp>
 
 #include <doctest/doctest.h>
 
 #include "endpoint.hpp"
+#include "percent.hpp"
 
 namespace kvstore::client::text_test {
 namespace {

@@ -240,7 +240,7 @@ TEST_CASE("answers that are none of this API") {
     Txn txn;
     txn.then_ops = {Operation::get("a")};
     CAPTURE(body);
-    CHECK(client.txn(txn).error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(client.txn(txn).error().kind == ErrorKind::kMalformedResponse);
     CHECK(client.delete_range(KeyRange::all()).error().kind == ErrorKind::kUnknownOutcome);
   }
 }

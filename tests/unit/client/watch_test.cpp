@@ -172,7 +172,7 @@ TEST_CASE("a watch ends when nobody serves it, when it is cancelled, and for wha
   Client wrong = connect({other.url()});
   end = log.follow(wrong, options, "");
   REQUIRE_FALSE(end);
-  CHECK(end.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(end.error().kind == ErrorKind::kMalformedResponse);
   options.key = "k";
   options.prefix = "p";
   end = log.follow(wrong, options, "");

@@ -85,7 +85,7 @@ class Client {
   // Errors:
   // - kCancelled if the token set by limit_calls() is cancelled.
   // - kRefused, code "compacted", if the required history has been compacted.
-  // - kUnreachable if no server is available for options.patience.
+  // - kUnreachable if no server is available for options.reconnect_timeout.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink);
   // Creates a lease that keys can be attached to.  `id` must be in 1..2^53-1, or 0 to let the
   // server choose.  Returns kConditionFailed if the id is in use.

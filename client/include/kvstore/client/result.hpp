@@ -14,16 +14,16 @@ namespace kvstore::client {
 // The category of an error.  After kUnknownOutcome, a write may or may not have taken effect.
 // After any other error, it has not, except for the completed chunks of a range delete.
 enum class ErrorKind {
-  kInvalidArgument,  // rejected by the library; nothing was sent
-  kNotFound,         // no such key, lease or member
-  kConditionFailed,  // a condition in the request is not met
-  kUnreachable,      // no server was reachable, or a read timed out
-  kNoLeader,         // servers respond, but the cluster could not accept the request in time
-  kUnknownOutcome,   // the write was sent and may or may not take effect
-  kRefused,          // the server rejected the request; retrying will not help
-  kCancelled,        // stopped by a callback, a token or the client's destructor
-  kOverloaded,       // the AsyncClient queue is full; nothing was sent
-  kMalformedAnswer,  // the response to a read does not conform to this API
+  kInvalidArgument,    // rejected by the library; nothing was sent
+  kNotFound,           // no such key, lease or member
+  kConditionFailed,    // a condition in the request is not met
+  kUnreachable,        // no server was reachable, or a read timed out
+  kNoLeader,           // servers respond, but the cluster could not accept the request in time
+  kUnknownOutcome,     // the write was sent and may or may not take effect
+  kRefused,            // the server rejected the request; retrying will not help
+  kCancelled,          // stopped by a callback, a token or the client's destructor
+  kOverloaded,         // the AsyncClient queue is full; nothing was sent
+  kMalformedResponse,  // the response to a read does not conform to this API
 };
 
 // Identifies a write across retries.
@@ -43,7 +43,7 @@ struct Error {
   ErrorKind kind = ErrorKind::kRefused;
   // The server's machine readable code ("precondition_failed"), or one of the library's own:
   // "invalid_argument", "unreachable", "timeout", "connection_lost", "cancelled", "overloaded",
-  // "malformed_answer", "retry_failed", "wrong_cluster".
+  // "malformed_response", "retry_failed", "wrong_cluster".
   std::string code;
   std::string message;  // one human-readable line, without a final full stop
   int http_status = 0;  // 0 if the error did not come from a server

@@ -20,10 +20,10 @@ struct WatchOptions {
   bool with_prev = false;  // also deliver the previous item
   // How long to keep reconnecting after data was last received, at least 1 ms.  The first
   // connection uses ClientOptions::timeout instead.
-  std::chrono::milliseconds patience{60'000};
+  std::chrono::milliseconds reconnect_timeout{60'000};
   // Switch servers if nothing is received for this long.  Must be at least 1 ms and longer than the
   // servers' watch_heartbeat_ms.
-  std::chrono::milliseconds silence{45'000};
+  std::chrono::milliseconds idle_timeout{45'000};
   // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
 };

@@ -1,4 +1,4 @@
-#include "answer_reader.hpp"
+#include "response_reader.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -19,14 +19,14 @@ bool parse_number(std::string_view text, Number* out) {
 
 }  // namespace
 
-void AnswerReader::reset() {
+void ResponseReader::reset() {
   head_.clear();
   in_body_ = has_length_ = closes_ = false;
   status_ = 0;
   body_bytes_ = left_ = 0;
 }
 
-AnswerReader::State AnswerReader::feed(std::string_view bytes) {
+ResponseReader::State ResponseReader::feed(std::string_view bytes) {
   if (!in_body_) {
     const size_t searched = head_.size() - std::min(head_.size(), kEndOfHead.size() - 1);
     const size_t before = head_.size();
@@ -45,7 +45,7 @@ AnswerReader::State AnswerReader::feed(std::string_view bytes) {
   return left_ == 0 ? State::kDone : State::kMore;
 }
 
-bool AnswerReader::parse_head(std::string_view head) {
+bool ResponseReader::parse_head(std::string_view head) {
   constexpr std::string_view kVersion = "HTTP/1.1 ";
   const size_t line_end = std::min(head.find("\r\n"), head.size());
   const std::string_view line = head.substr(0, line_end);
@@ -60,7 +60,7 @@ bool AnswerReader::parse_head(std::string_view head) {
   return has_length_ || status_ == 204 || status_ == 304;
 }
 
-bool AnswerReader::parse_field(std::string_view line) {
+bool ResponseReader::parse_field(std::string_view line) {
   const size_t colon = line.find(':');
   if (colon == std::string_view::npos) return false;
   const std::string_view name = line.substr(0, colon);

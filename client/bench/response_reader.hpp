@@ -7,7 +7,7 @@
 
 namespace kvstore::bench {
 
-class AnswerReader {
+class ResponseReader {
  public:
   enum class State : uint8_t {
     kMore,

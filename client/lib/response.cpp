@@ -1,4 +1,4 @@
-#include "answer.hpp"
+#include "response.hpp"
 
 #include <algorithm>
 
@@ -20,8 +20,8 @@ ErrorKind kind_of(int status, const std::string& code, bool retryable) {
 }
 
 // Interprets a response without an error document, as sent by a proxy or an unrelated server.
-Refusal read_non_api_error(const HttpResponse& response, bool is_write) {
-  Refusal out;
+ErrorResponse read_non_api_error(const HttpResponse& response, bool is_write) {
+  ErrorResponse out;
   out.error.http_status = response.status;
   out.error.code = "http_" + std::to_string(response.status);
   out.error.message = "the server returned HTTP " + std::to_string(response.status) +
@@ -53,10 +53,10 @@ Error error_of(const Json& error, int status, bool is_write) {
   return out;
 }
 
-Refusal read_refusal(const HttpResponse& response, bool is_write) {
+ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
   const Json document = Json::parse(response.body, nullptr, false);
   const Json* error = document.is_object() ? find_object(document, "error") : nullptr;
-  Refusal out = read_non_api_error(response, is_write);
+  ErrorResponse out = read_non_api_error(response, is_write);
   if (error != nullptr) {
     const bool not_done = is_not_done(*error);
     out.error = error_of(*error, response.status, is_write);

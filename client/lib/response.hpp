@@ -15,7 +15,7 @@
 namespace kvstore::client {
 
 // An error response and its retry hints.
-struct Refusal {
+struct ErrorResponse {
   Error error;
   bool retryable = false;  // safe to retry later or on another server
   bool follow = false;     // only the leader accepts this request
@@ -25,7 +25,7 @@ struct Refusal {
 
 // Parses an unsuccessful response.  If `is_write` is true and the response does not state the
 // outcome, the error is kUnknownOutcome.
-Refusal read_refusal(const HttpResponse& response, bool is_write);
+ErrorResponse read_error_response(const HttpResponse& response, bool is_write);
 
 // Converts the "error" object of a response or batch operation.  `is_write` is as above.
 Error error_of(const Json& error, int status, bool is_write);

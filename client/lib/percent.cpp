@@ -1,4 +1,4 @@
-#include "text.hpp"
+#include "percent.hpp"
 
 #include <cstdint>
 
