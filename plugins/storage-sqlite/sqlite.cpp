@@ -36,6 +36,8 @@ kvs_status status_of(int code, int sys_errno) {
       if (code == SQLITE_IOERR_SHORT_READ || code == SQLITE_IOERR_CORRUPTFS) return KVS_E_CORRUPT;
       // Data that was written but cannot be read is also corrupt.
       if (code == SQLITE_IOERR_READ) return KVS_E_CORRUPT;
+      // The index of the write-ahead file could not grow.  A failed COMMIT does not report errno.
+      if (code == SQLITE_IOERR_SHMSIZE) return KVS_E_NO_SPACE;
       return sdk::status_of_errno(sys_errno);
     case SQLITE_CANTOPEN:
       return sdk::status_of_errno(sys_errno);
@@ -50,8 +52,16 @@ kvs_status status_of(int code, int sys_errno) {
 
 // Returns true if the error means that the database lacks an expected table or column.
 bool lacks_schema(int code, const char* message) {
-  return (code & 0xFF) == SQLITE_ERROR && (std::strstr(message, "no such table") != nullptr ||
-                                           std::strstr(message, "no such column") != nullptr);
+  return (code & 0xFF) == SQLITE_ERROR &&
+         (std::strstr(message, "no such table") != nullptr ||
+          std::strstr(message, "no such column") != nullptr ||
+          std::strstr(message, "unsupported file format") != nullptr);
+}
+
+// The file can be written, but the version in its header forbids it.
+bool has_bad_write_version(int code, sqlite3* db, const std::string& path) {
+  return code == SQLITE_READONLY && sqlite3_db_readonly(db, "main") == 1 &&
+         ::access(path.c_str(), W_OK) == 0;
 }
 
 }  // namespace
@@ -63,6 +73,8 @@ uint64_t row_sum(uint64_t seed, std::string_view a, std::string_view b) {
 Statement::Statement(Connection& connection, const std::string& sql) : connection_(&connection) {
   int code = sqlite3_prepare_v3(connection.raw(), sql.c_str(), static_cast<int>(sql.size() + 1),
                                 SQLITE_PREPARE_PERSISTENT, &stmt_, nullptr);
+  // The statements are fixed, so one that does not compile has met a damaged schema.
+  if (code == SQLITE_ERROR) code = SQLITE_CORRUPT;
   if (code != SQLITE_OK) connection.fail(code, "prepare");
 }
 
@@ -157,8 +169,8 @@ void Connection::rollback() noexcept {
 }
 
 // Waits if `error` means that the disk is full.  Rethrows it otherwise.
-void Connection::wait_for_space(const sdk::Error& error) {
-  if (error.code() != KVS_E_NO_SPACE || !space_.again()) throw error;
+void Connection::wait_for_space(const sdk::Error& error, sdk::SpaceWait* space) {
+  if (error.code() != KVS_E_NO_SPACE || !space->again()) throw error;
   // The database may already have room for the pages of the write-ahead file.
   sqlite3_wal_checkpoint_v2(db_, nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, nullptr);
 }
@@ -170,13 +182,17 @@ void Connection::fail(int code, const char* what) {
   if ((code & 0xFF) == SQLITE_IOERR || (code & 0xFF) == SQLITE_CANTOPEN) {
     text += std::string(" (") + std::strerror(sys_errno) + ")";
   }
-  const bool damaged = lacks_schema(code, message);
+  const bool damaged = lacks_schema(code, message) || has_bad_write_version(code, db_, path_);
   throw sdk::Error(damaged ? KVS_E_CORRUPT : status_of(code, sys_errno), text, sys_errno);
 }
 
 void Connection::exec(const std::string& sql) {
   int code = sqlite3_exec(db_, sql.c_str(), nullptr, nullptr, nullptr);
   if (code != SQLITE_OK) fail(code, sql.c_str());
+}
+
+void Connection::keep_wal(bool keep) {
+  sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep ? 1 : 0, nullptr);
 }
 
 void Connection::set_full_sync(bool full) {
@@ -214,7 +230,7 @@ bool Connection::shrink(uint64_t pages_max) {
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";
   const int code = sqlite3_exec(db_, vacuum.c_str(), nullptr, nullptr, nullptr);
   // Moving pages needs space, too.  On a full disk the vacuum is rolled back, and retried later.
-  if (code == SQLITE_FULL) return false;
+  if (code == SQLITE_FULL || code == SQLITE_IOERR_SHMSIZE) return false;
   if (code != SQLITE_OK) fail(code, vacuum.c_str());
   return true;
 }

@@ -15,7 +15,7 @@
 namespace kvstore::conformance {
 namespace {
 
-constexpr uint64_t kAll = std::numeric_limits<uint64_t>::max();
+constexpr uint64_t kNoLimit = std::numeric_limits<uint64_t>::max();
 
 kvs_status ignore_slice(void*, const kvs_slice*) noexcept {
   return KVS_OK;
@@ -64,7 +64,7 @@ void log_reads_beside_writes(Context& c) {
       while (!crew.done()) {
         const uint64_t seen = written.load();
         const kvs_status status =
-            log.driver.read(first, 50 + static_cast<uint64_t>(reader) * 500, kAll, &got);
+            log.driver.read(first, 50 + static_cast<uint64_t>(reader) * 500, kNoLimit, &got);
         if (status == KVS_E_COMPACTED) {
           first = log.driver.state().base.index + 1;
           continue;
@@ -99,7 +99,7 @@ void log_reads_beside_truncation(Context& c) {
   crew.run([&] {
     std::vector<Entry> got;
     while (!crew.done()) {
-      const kvs_status status = log.driver.read(40, kAll, kAll, &got);
+      const kvs_status status = log.driver.read(40, kNoLimit, kNoLimit, &got);
       KIT_CHECK(status == KVS_OK || status == KVS_E_END);
       // One consistent moment: indexes are contiguous and terms do not go back.
       for (size_t i = 1; i < got.size(); ++i) {

@@ -257,7 +257,7 @@ void expect_states(Context& c, const std::vector<std::string>& dirs, const State
   }
 }
 
-void fill(MirroredState& state) {
+void fill_before_crash(MirroredState& state) {
   for (int i = 0; i < 30; ++i) {
     state.write(
         {put("key" + std::to_string(i), std::string(200, 'v')), put("same", std::to_string(i))},
@@ -268,7 +268,7 @@ void fill(MirroredState& state) {
 void crash_in_state_write(Context& c) {
   interpose::Recorder recorder(c.sub("state"));
   MirroredState state(c);
-  fill(state);
+  fill_before_crash(state);
   const StateModel before = state.model;
   const auto dirs = pictures(c, "picture", recorder, [&] {
     state.write({del_range("key1", "key2"), put("key15", "again"),
@@ -301,7 +301,7 @@ void crash_in_large_delete(Context& c) {
 void crash_in_restore(Context& c) {
   interpose::Recorder recorder(c.sub("state"));
   MirroredState state(c);
-  fill(state);
+  fill_before_crash(state);
   const StateModel before = state.model;
   StateModel next;
   next.applied = {9, 900};
