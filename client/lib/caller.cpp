@@ -259,8 +259,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
                                            Progress& progress) {
   const std::string url = connections_[current_].endpoint().url();
   ErrorResponse failure = read_error_response(response, call.is_write);
-  if (failure.error.code == kTooOld)
-    return handle_too_old(call, std::move(failure.error), progress);
+  if (failure.error.code == kTooOld) return handle_too_old(std::move(failure.error), progress);
   const bool unknown = failure.error.kind == ErrorKind::kUnknownOutcome;
   if (unknown) progress.unknown = failure.error;
   const bool repeat = failure.retryable || (unknown && retries_unknown(call));
@@ -284,7 +283,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
 
 // Handles "request_too_old": the cluster cannot tell whether an earlier attempt was executed.  If
 // there was no earlier attempt, it is safe to retry with a newer revision.
-Caller::Step Caller::handle_too_old(const Call& call, Error error, Progress& progress) const {
+Caller::Step Caller::handle_too_old(Error error, Progress& progress) const {
   const bool is_first = !progress.unknown && !progress.incomplete;
   if (!is_first) {
     progress.result = std::move(error);

@@ -57,7 +57,7 @@ class Caller {
   Step handle_exchange(const Call& call, Exchange& exchange, Progress& progress);
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
-  Step handle_too_old(const Call& call, Error error, Progress& progress) const;
+  Step handle_too_old(Error error, Progress& progress) const;
   bool wait_for_next_round(Progress& progress) const;
   bool retries_unknown(const Call& call) const {
     return call.has_request_id() || repeat_unknown_writes_;
