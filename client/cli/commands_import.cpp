@@ -204,7 +204,7 @@ void add_import_command(CLI::App& app, Options& options) {
       ->type_name("PATH");
   command.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
   add_number(command, "--skip", options.skip,
-             "Skip the first N entries, to resume an interrupted command")
+             "Skip the first N entries, to resume an interrupted import")
       ->capture_default_str();
 }
 
