@@ -297,9 +297,9 @@ void run_client_http(Bytes input) {
     const auto deadline = client::Clock::now() + std::chrono::seconds(20);
     KVS_ASSERT(!connection.connect(deadline, nullptr));
     const client::Exchange exchange = connection.exchange(request, deadline);
-    KVS_ASSERT(exchange.end == client::ExchangeEnd::kAnswered || !exchange.message.empty());
+    KVS_ASSERT(exchange.end == client::ExchangeEnd::kResponded || !exchange.message.empty());
     KVS_ASSERT(exchange.end != client::ExchangeEnd::kTimedOut);
-    if (exchange.end == client::ExchangeEnd::kAnswered) {
+    if (exchange.end == client::ExchangeEnd::kResponded) {
       KVS_ASSERT(exchange.response.body.size() <= input.size());
       if (exchange.response.status != 200) judge(exchange.response);
     }
