@@ -22,9 +22,32 @@ inline Error invalid_argument(std::string message) {
   return {ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
 }
 
-inline Error malformed(const ResponseInfo& info, const std::string& what) {
-  return {ErrorKind::kMalformedAnswer, "malformed_answer",
-          info.server + ": the response is not a valid " + what + " (is it a kvstore server?)"};
+// Reports a successful response whose body is not a valid `what`.  A write may have taken effect.
+inline Error malformed(const Response& response, const std::string& what) {
+  return {.kind = response.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedResponse,
+          .code = "malformed_response",
+          .message = response.info.server + ": the response is not a valid " + what +
+                     " (is it a kvstore server?)",
+          .request = response.request};
+}
+
+inline std::string read_query(const ReadOptions& options) {
+  std::string query;
+  if (options.consistency == Consistency::kLease) query += "&consistency=lease";
+  if (options.consistency == Consistency::kStale) query += "&consistency=stale";
+  if (options.max_staleness) {
+    query += "&max_staleness=" + std::to_string(options.max_staleness->count()) + "ms";
+  }
+  if (options.min_revision != 0) query += "&min_revision=" + std::to_string(options.min_revision);
+  if (options.revision != 0) query += "&revision=" + std::to_string(options.revision);
+  return query;
+}
+
+// "&a=1&b=2" becomes "?a=1&b=2".
+inline std::string with_query(const std::string& target, std::string query) {
+  if (query.empty()) return target;
+  query.front() = '?';
+  return target + query;
 }
 
 // Builds a call that is safe to retry.  This includes some POST requests.
@@ -78,14 +101,14 @@ class Client::Impl {
     return std::nullopt;
   }
 
-  Result<Answer> run(const Call& call) { return caller_.run(call); }
+  Result<Response> run(const Call& call) { return caller_.run(call); }
 
-  Result<Answer> run_json(Call call, const Json& document) {
+  Result<Response> run_json(Call call, const Json& document) {
     return run_text(std::move(call), document.dump(-1, ' ', false, Json::error_handler_t::replace));
   }
 
   // `json` is borrowed for the call.
-  Result<Answer> run_text(Call call, std::string_view json) {
+  Result<Response> run_text(Call call, std::string_view json) {
     const ValueSource body = ValueSource::of(json);
     call.request.body = &body;
     call.request.headers.emplace_back("Content-Type", "application/json");

@@ -19,12 +19,13 @@ using test::SeenRequest;
 // A server with one response for everything, and a client that gives up soon.
 struct Fixture {
   explicit Fixture(Reply reply)
-      : server([reply](const SeenRequest&) { return reply; }), client(make(server)) {}
+      : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply.status)) {}
 
-  static Client make(const ScriptedServer& server) {
+  static Client make(const ScriptedServer& server, int status) {
     ClientOptions options;
     options.servers = {server.url()};
-    options.timeout = std::chrono::milliseconds(300);
+    // Server errors are retried until the timeout.  Other calls must not depend on it.
+    options.timeout = std::chrono::seconds(status >= 500 ? 1 : 10);
     auto client = Client::create(options);
     REQUIRE(client);
     return std::move(*client);
@@ -82,7 +83,7 @@ TEST_CASE("a response from a server that is not kvstore") {
   CHECK(put_error(missing).kind == ErrorKind::kRefused);
   CHECK(put_error(missing).code == "http_404");
   const Error nonsense = get_error({200, "hello", {}, Reply::Action::kAnswer});
-  CHECK(nonsense.kind == ErrorKind::kMalformedAnswer);
+  CHECK(nonsense.kind == ErrorKind::kMalformedResponse);
   CHECK(nonsense.message.find("is it a kvstore server?") != std::string::npos);
 }
 
@@ -91,14 +92,14 @@ TEST_CASE("malformed documents never become values") {
                            R"({"key":5,"value":"AAAA"})", R"({"key_base64":"*","value":""})",
                            R"({"key":"k","value":"AB=="})"}) {
     CAPTURE(body);
-    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedAnswer);
+    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedResponse);
   }
   for (const char* body : {R"({})", R"({"items":5})", R"({"items":[5]})"}) {
     CAPTURE(body);
     Fixture f(json_reply(200, body));
     const auto result = f.client.list({}, [](const Item&) { return true; });
     REQUIRE_FALSE(result);
-    CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   }
 }
 
@@ -108,7 +109,7 @@ TEST_CASE("a list whose cursor does not advance terminates") {
   options.limit = 0;
   const auto result = f.client.list(options, [](const Item&) { return true; });
   REQUIRE_FALSE(result);
-  CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   CHECK(f.server.requests().size() == 2);
 }
 

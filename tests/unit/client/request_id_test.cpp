@@ -87,7 +87,7 @@ TEST_CASE("all other writes have an id, as does each chunk of a range delete") {
   CHECK(batch->results[0].replayed);
   REQUIRE(client.batch(txn.then_ops));
   DeleteRangeOptions range;
-  range.request_id = "of-range";
+  range.request.id = "of-range";
   const auto deleted = client.delete_range(KeyRange::all(), range);
   REQUIRE(deleted);
   CHECK(deleted->deleted == 10'003);
@@ -103,7 +103,7 @@ TEST_CASE("all other writes have an id, as does each chunk of a range delete") {
   CHECK(id_of(requests[5]) == R"("of-range.1")");
   CHECK(id_of(requests[6]).size() == 36);
   CHECK(id_of(requests[6]).substr(0, 34) == id_of(requests[7]).substr(0, 34));
-  range.request_id.assign(101, 'x');
+  range.request.id.assign(101, 'x');
   CHECK(client.delete_range(KeyRange::all(), range).error().kind == ErrorKind::kInvalidArgument);
   // A read-only transaction has no id.
   txn.then_ops = {Operation::get("a")};
@@ -153,7 +153,7 @@ TEST_CASE("a batch that times out reports the outcome of each operation") {
       if (calls <= 2) return json_reply(207, batch_half_done("busy", "no"));
       return error_reply(400, "invalid", false, "no");
     });
-    Client client = connect({server.url()}, 400);
+    Client client = connect({server.url()});
     const auto batch = client.batch({Operation::put("a", "1"), Operation::put("b", "1")});
     REQUIRE(batch);
     CHECK(batch->failed == 1);
@@ -227,7 +227,7 @@ TEST_CASE("a single server is retried until it is back") {
 
 TEST_CASE("when no attempt brings a response the outcome stays unknown") {
   ScriptedServer server([](const SeenRequest&) { return dropped(); });
-  Client client = connect({server.url()}, 300);
+  Client client = connect({server.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnknownOutcome);
@@ -321,7 +321,7 @@ TEST_CASE("a large value waits for its response, a small one goes to the next se
   ScriptedServer good([](const SeenRequest&) { return done(); });
   Client small = connect({silent.url(), good.url()}, 2000);
   CHECK(small.put("k", "v"));
-  Client large = connect({silent.url(), good.url()}, 200);
+  Client large = connect({silent.url(), good.url()}, 1000);
   const auto result = large.put("k", std::string((1 << 20) + 1, 'x'));
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnknownOutcome);
@@ -337,6 +337,44 @@ TEST_CASE("ids are checked and quoted") {
   CHECK(is_request_id(std::string(128, 'x')));
   CHECK_FALSE(is_request_id(std::string(129, 'x')));
   CHECK(quoted_string(R"(a"b\c)") == R"("a\"b\\c")");
+}
+
+TEST_CASE("a write with an unreadable success response has an unknown outcome") {
+  ScriptedServer server([](const SeenRequest&) { return json_reply(200, "{"); });
+  Client client = connect({server.url()});
+  Txn txn;
+  txn.then_ops = {Operation::put("a", "1")};
+  for (const Error& error :
+       {client.del("k").error(), client.txn(txn).error(), client.batch(txn.then_ops).error(),
+        client.delete_range(KeyRange::all()).error()}) {
+    CAPTURE(error.message);
+    CHECK(error.kind == ErrorKind::kUnknownOutcome);
+    CHECK(error.request.id.size() == 32);
+    CHECK(error.request.revision == 1);
+  }
+  CHECK(client.grant_lease(std::chrono::seconds(1)).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.revoke_lease(7).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.add_member("n", "h:1", false).error().kind == ErrorKind::kUnknownOutcome);
+  CHECK(client.compact(1).error().kind == ErrorKind::kUnknownOutcome);
+}
+
+TEST_CASE("a batch operation with an unknown outcome reports the request id") {
+  std::atomic<int> calls = 0;
+  ScriptedServer server([&](const SeenRequest&) {
+    if (++calls == 1) return json_reply(207, batch_half_done("timeout", "unknown"));
+    return error_reply(400, "invalid", false, "no");
+  });
+  const auto batch =
+      connect({server.url()}).batch({Operation::del("a"), Operation::del("b")}, "id");
+  REQUIRE(batch);
+  CHECK(batch->results[1].error->request.id == "id");
+  CHECK(batch->results[1].error->request.revision == 1);
+}
+
+TEST_CASE("a later retry that reaches no server leaves the outcome unknown") {
+  const Error error = connect({dead_url()}).del("k", {}, {"id", 17}).error();
+  CHECK(error.kind == ErrorKind::kUnknownOutcome);
+  CHECK(error.request.revision == 17);
 }
 
 }  // namespace

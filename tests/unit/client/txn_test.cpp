@@ -23,7 +23,7 @@ Client connect(const ScriptedServer& server, bool request_ids = true) {
   ClientOptions options;
   options.servers = {server.url()};
   options.request_ids = request_ids;
-  options.timeout = std::chrono::milliseconds(500);
+  options.timeout = std::chrono::seconds(2);
   auto client = Client::create(options);
   REQUIRE(client);
   return std::move(*client);
@@ -168,7 +168,7 @@ TEST_CASE("a batch has an outcome for each operation") {
       {"op": "get", "key_base64": "ZA=="}]})"));
   // A response with the wrong number of operations is malformed.
   operations.pop_back();
-  CHECK(client.batch(operations).error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(client.batch(operations).error().kind == ErrorKind::kUnknownOutcome);
 }
 
 TEST_CASE("puts of transactions and batches may have a lifetime") {
@@ -240,8 +240,8 @@ TEST_CASE("responses that do not match the API") {
     Txn txn;
     txn.then_ops = {Operation::get("a")};
     CAPTURE(body);
-    CHECK(client.txn(txn).error().kind == ErrorKind::kMalformedAnswer);
-    CHECK(client.delete_range(KeyRange::all()).error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(client.txn(txn).error().kind == ErrorKind::kMalformedResponse);
+    CHECK(client.delete_range(KeyRange::all()).error().kind == ErrorKind::kUnknownOutcome);
   }
 }
 

@@ -171,7 +171,7 @@ TEST_CASE("a watch ends without a server, on cancellation and on a malformed str
   Client wrong = connect({other.url()});
   end = log.follow(wrong, options, "");
   REQUIRE_FALSE(end);
-  CHECK(end.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(end.error().kind == ErrorKind::kMalformedResponse);
   options.key = "k";
   options.prefix = "p";
   end = log.follow(wrong, options, "");
