@@ -1,4 +1,4 @@
-// Goal: every wanted peer is dialled in the end, also when the transport had no room for it.
+// Goal: every wanted peer is dialled in the end, even when the transport had no room for it.
 // Method: a transport that counts.
 #include "node/peer_directory.hpp"
 
@@ -56,7 +56,7 @@ TEST_CASE("only a node's own handshake shows that an address leads to itself") {
   CHECK_FALSE(is_self(validate_hello(copy, {}, hello, raft::kNoNode)));
 }
 
-TEST_CASE("a contact that opens a connection to this node is known to do so") {
+TEST_CASE("an incoming connection from a contact is recorded") {
   SmallTransport transport;
   PeerDirectory directory(&transport);
   const raft::NodeId contact = provisional_id("a:1");
