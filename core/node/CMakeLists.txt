@@ -1,6 +1,19 @@
 kvs_library(kvstore_node
-  SOURCES bootstrap.cpp compaction.cpp forward_table.cpp freshness.cpp history_retention.cpp identity.cpp leadership_clock.cpp lease_clock.cpp log_clock.cpp membership.cpp membership_manager.cpp membership_policy.cpp node.cpp
-          node_admission.cpp node_bootstrap.cpp node_control.cpp node_hash.cpp node_history.cpp node_joining.cpp node_leases.cpp node_level.cpp node_membership.cpp node_reads.cpp node_requests.cpp node_snapshot.cpp node_space.cpp node_status.cpp outgoing_snapshot.cpp
-          peer_directory.cpp proposal_table.cpp read_table.cpp state_hashes.cpp
+  SOURCES context.cpp identity.cpp membership.cpp membership_policy.cpp node.cpp
+          outgoing_snapshot.cpp raft_messages.cpp
+          leases/lease_clock.cpp leases/leases.cpp
+          maintenance/compaction.cpp maintenance/hash_comparer.cpp maintenance/history_compactor.cpp
+          maintenance/history_retention.cpp maintenance/log_compactor.cpp
+          maintenance/periodic_tasks.cpp maintenance/snapshot_transfers.cpp
+          maintenance/state_hashes.cpp
+          members/auto_membership.cpp members/bootstrap.cpp members/dialer.cpp
+          members/foreign_claim.cpp members/formation.cpp members/leadership_transfer.cpp
+          members/level_raiser.cpp members/member_changes.cpp members/membership_manager.cpp
+          members/peer_directory.cpp members/view_publisher.cpp members/voter_check.cpp
+          reads/freshness.cpp reads/leadership_clock.cpp reads/read_table.cpp reads/reads.cpp
+          requests/disk_reserve.cpp requests/forward_table.cpp requests/forwarder.cpp
+          requests/held_calls.cpp requests/level_check.cpp requests/log_clock.cpp
+          requests/proposal_table.cpp requests/proposer.cpp requests/router.cpp
+          status/health.cpp status/status_report.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)
 target_link_libraries(kvstore_node PRIVATE nlohmann_json::nlohmann_json)

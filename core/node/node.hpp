@@ -4,75 +4,47 @@
 // batch of calls with flush(), which performs their effects. begin_shutdown() and fail() stop it.
 // Concurrency: runs on one executor (the raft thread or the simulator). Never locks or blocks.
 //
-// Source files:
-//   node.cpp             turns events into Raft steps, and Raft output into port calls
-//   node_admission.cpp   adding members
-//   node_bootstrap.cpp   creating or finding a cluster
-//   node_control.cpp     control verbs
-//   node_hash.cpp        comparing member states
-//   node_history.cpp     history compaction
-//   node_joining.cpp     automatic membership changes
-//   node_leases.cpp      leases
-//   node_level.cpp       the feature level
-//   node_membership.cpp  handshakes and dialling
-//   node_reads.cpp       reads
-//   node_requests.cpp    proposals and forwarding
-//   node_snapshot.cpp    the verb admin.snapshot
-//   node_space.cpp       the disk reserve
-//   node_status.cpp      status and health reports
+// Node owns the parts that do the work (see README.md) and passes each event to them in order.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
-#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include <nlohmann/json_fwd.hpp>
-
-#include "node/apply_delay.hpp"
-#include "node/bootstrap.hpp"
-#include "node/compaction.hpp"
-#include "node/forward_table.hpp"
-#include "node/freshness.hpp"
-#include "node/history_retention.hpp"
-#include "node/leadership_clock.hpp"
-#include "node/lease_clock.hpp"
-#include "node/log_clock.hpp"
-#include "node/membership_manager.hpp"
-#include "node/options.hpp"
-#include "node/peer_directory.hpp"
-#include "node/ports.hpp"
-#include "node/proposal_table.hpp"
-#include "node/read_table.hpp"
-#include "node/state_hashes.hpp"
-#include "raft/raft_node.hpp"
-
-namespace kvstore::kv {
-class StateMachine;
-}
+#include "node/context.hpp"
+#include "node/leases/lease_clock.hpp"
+#include "node/leases/leases.hpp"
+#include "node/maintenance/compaction.hpp"
+#include "node/maintenance/hash_comparer.hpp"
+#include "node/maintenance/history_compactor.hpp"
+#include "node/maintenance/log_compactor.hpp"
+#include "node/maintenance/periodic_tasks.hpp"
+#include "node/maintenance/snapshot_transfers.hpp"
+#include "node/members/auto_membership.hpp"
+#include "node/members/dialer.hpp"
+#include "node/members/foreign_claim.hpp"
+#include "node/members/formation.hpp"
+#include "node/members/leadership_transfer.hpp"
+#include "node/members/level_raiser.hpp"
+#include "node/members/member_changes.hpp"
+#include "node/members/membership_manager.hpp"
+#include "node/members/peer_directory.hpp"
+#include "node/members/view_publisher.hpp"
+#include "node/raft_messages.hpp"
+#include "node/reads/reads.hpp"
+#include "node/requests/disk_reserve.hpp"
+#include "node/requests/forwarder.hpp"
+#include "node/requests/held_calls.hpp"
+#include "node/requests/level_check.hpp"
+#include "node/requests/proposer.hpp"
+#include "node/requests/router.hpp"
+#include "node/status/health.hpp"
+#include "node/status/status_report.hpp"
 
 namespace kvstore::node {
-
-// The state machine's progress after applying a batch.
-struct AppliedReport {
-  // Moves the pending lease changes out of `machine`. The caller fills in `bytes`.
-  static AppliedReport of(kv::StateMachine* machine);
-
-  raft::Index index;
-  uint64_t revision = 0;
-  uint64_t newest_time_ms = 0;
-  uint64_t open_uploads = 0;
-  uint64_t oldest_upload_ms = 0;
-  uint64_t compacted_revision = 0;
-  uint64_t oldest_change = 1;
-  uint64_t history_bytes = 0;
-  uint32_t feature_level = kv::kFeatureLevelMin;
-  uint64_t bytes = 0;  // written since the last report
-  kv::LeaseChanges leases;
-};
 
 // The initial state of a node.
 struct Start {
@@ -81,32 +53,6 @@ struct Start {
   raft::Restored restored;
   AppliedReport applied;
   wire::ClusterId new_cluster{};  // the id to use if this node creates a cluster
-};
-
-// Rejected lease requests, by reason.
-struct LeaseRefusals {
-  uint64_t not_found = 0;
-  uint64_t exists = 0;
-  uint64_t too_many = 0;
-  uint64_t invalid = 0;
-};
-
-struct Counters {
-  uint64_t proposals = 0;
-  uint64_t reads = 0;
-  uint64_t lease_reads = 0;      // reads served under the leader lease
-  uint64_t too_stale_reads = 0;  // rejected
-  uint64_t forwarded = 0;
-  uint64_t leader_changes = 0;
-  uint64_t snapshots_sent = 0;
-  uint64_t snapshots_installed = 0;
-  uint64_t messages_dropped = 0;   // malformed or from another cluster
-  uint64_t state_divergences = 0;  // hash comparisons that found a mismatch
-  // Counted while this node is the leader.
-  uint64_t leases_granted = 0;
-  uint64_t leases_revoked = 0;
-  uint64_t lease_keepalives = 0;
-  LeaseRefusals lease_refusals;  // lease.* requests
 };
 
 class Node {
@@ -118,9 +64,9 @@ class Node {
   void tick();
 
   // ---- requests
-  void submit(std::vector<ProposalPtr> proposals);
-  void read(std::vector<ReadPtr> reads);
-  void control(ControlPtr control);
+  void submit(std::vector<ProposalPtr> proposals) { router_.submit(std::move(proposals)); }
+  void read(std::vector<ReadPtr> reads) { router_.read(std::move(reads)); }
+  void control(ControlPtr control) { router_.control(std::move(control)); }
 
   // ---- transport
   void on_message(raft::NodeId from, const SharedBytes& payload);
@@ -131,11 +77,8 @@ class Node {
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
   // A handshake passed validate_hello(). `dialed` is kNoNode for an incoming connection.
   void on_hello(const wire::Hello& hello, raft::NodeId dialed = raft::kNoNode);
-  // After a handshake for which claims_us() is true, the node rejects requests and transfers
-  // leadership for kForeignClaimMs. The claim is ignored if members of this cluster hold most of
-  // the other cluster's addresses, because that cluster can never serve again.
-  static constexpr uint64_t kForeignClaimMs = 60'000;
-  void on_foreign_hello(const wire::Hello& hello);
+  // A handshake arrived for which claims_us() is true.
+  void on_foreign_hello(const wire::Hello& hello) { claim_.on_hello(hello); }
 
   // ---- storage
   void on_persisted(uint64_t sequence);
@@ -172,289 +115,65 @@ class Node {
   // Stops the node, for example after a disk failure or corruption. Pending requests fail, and
   // later calls have no effect.
   void fail(const Status& why);
-  bool failed() const { return !failure_.is_ok(); }
+  bool failed() const { return ctx_.failed(); }
 
-  const raft::RaftNode& raft() const { return *raft_; }
-  const Membership& membership() const { return membership_; }
-  const Identity& identity() const { return identity_; }
-  const Counters& counters() const { return counters_; }
-  const Options& options() const { return options_; }
-  uint64_t forwarded_requests() const { return forwarded_requests_; }  // from other nodes
-  uint64_t lease_until_ms() const { return lease_.until_ms(); }
-  const LeaseClock& lease_clock() const { return lease_clock_; }
-  const AppliedReport& applied() const { return applied_; }
-  raft::LogId state_durable() const { return state_durable_; }
-  uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
+  const raft::RaftNode& raft() const { return ctx_.raft(); }
+  const Membership& membership() const { return ctx_.membership(); }
+  const Identity& identity() const { return ctx_.identity(); }
+  const Counters& counters() const { return ctx_.counters(); }
+  const Options& options() const { return ctx_.options(); }
+  uint64_t forwarded_requests() const { return router_.forwarded_requests(); }  // from other nodes
+  uint64_t lease_until_ms() const { return reads_.lease_until_ms(); }
+  const LeaseClock& lease_clock() const { return leases_.clock(); }
+  const AppliedReport& applied() const { return ctx_.applied(); }
+  raft::LogId state_durable() const { return log_.state_durable(); }
+  uint64_t free_bytes() const { return reserve_.free_bytes(); }  // UINT64_MAX: unknown
 
  private:
-  // node.cpp
-  void step(raft::Event event);
-  // Calls fail() and notifies the observer. For errors that the node detects itself.
-  void stop_for(const Status& why);
+  std::vector<Verb> verbs();
   bool carry_out();
-  void send_messages(std::vector<raft::Message> messages);
-  void apply(std::vector<raft::Entry> committed);
-  void compact_log(bool keep_tail = true);
-  raft::Index follow_peers();
-  void send_snapshot(raft::NodeId peer);
+  void record_applied(const AppliedReport& report);
   void on_role_changed();
   void on_configuration_changed();
-  void publish_view();
-  void maybe_sync_state(uint64_t now_ms);
-  void sync_state(uint64_t now_ms);
-  void maybe_save_holdings(uint64_t now_ms);
-  void maybe_sweep_uploads(uint64_t now_ms);
+  // Calls fail() and notifies the observer. For errors that the node detects itself.
+  void stop_for(const Status& why);
+  void fail_waiting(Code code, const std::string& message);
 
-  // node_requests.cpp
-  Status refusal() const;
-  bool leads() const { return raft_->role() == raft::Role::kLeader; }
-  void propose_local(std::vector<ProposalPtr> proposals);
-  void forward(ForwardTable::Request request);
-  Status send_to(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages);
-  Status send_frame(raft::NodeId to, std::string frame);
-  void send_request(raft::NodeId to, std::string frame, uint64_t number);
-  void pause_after_refusal(raft::NodeId from, Code code);
-  void resubmit_waiting();
-  void on_forward_request(raft::NodeId from, const SharedBytes& payload);
-  void on_control_request(raft::NodeId from, const SharedBytes& payload);
-  bool reserve_forwarded(uint64_t bytes);
-  void respond(raft::NodeId to, std::string frame);
+  // Each part uses only parts above it.
+  Context ctx_;
+  PeerDirectory peers_{ctx_.ports().transport};
 
-  // node_reads.cpp
-  void read_stale(ReadPtr read);
-  bool lease_holds(uint64_t now_ms) const;
-  std::optional<uint64_t> staleness_ms(uint64_t now_ms) const;
-  void ask_reads();
-  void publish_local_reads();
+  HeldCalls held_;
+  Forwarder forwarder_{ctx_};
+  LevelCheck level_check_{ctx_, peers_};
+  DiskReserve reserve_{ctx_};
+  Proposer proposer_{ctx_, level_check_, reserve_, forwarder_, held_};
+  Reads reads_{ctx_};
+  RaftMessages messages_{ctx_, reads_};
+  Leases leases_{ctx_, proposer_, reads_, forwarder_, held_};
 
-  // node_space.cpp
-  std::string members_low_on_space() const;
-  uint64_t history_bytes_max() const;
-  bool enforce_disk_reserve(std::vector<ProposalPtr>* proposals);
-
-  // node_level.cpp
-  bool cluster_is_new() const;
-  uint32_t supported_by_all() const;
-  void maybe_raise_level();
-  void on_level(uint32_t level);
-  Status check_level(uint32_t level) const;
-  Status check_supported(const Proposal& proposal) const;
-  void refuse_unsupported(std::vector<ProposalPtr>* proposals);
-  uint64_t payload_bytes_max(uint32_t level) const;
-  void limit_appends();
-
-  // node_membership.cpp
-  bool accept_cluster_of(raft::NodeId from);
-  bool adopt(const wire::ClusterId& cluster);
-  void redial_admitted(uint64_t now_ms);
-  void refresh_dialing();
-  void dial_listed(std::map<raft::NodeId, std::string>* wanted) const;
-  void search_members(uint64_t now_ms);
-  void correct_addresses();
-  bool has_replaced(const wire::Hello& hello) const;
-  void check_foreign_claim(uint64_t now_ms);
-
-  // node_bootstrap.cpp
-  bool is_empty() const;
-  void seek_cluster(uint64_t now_ms);
-  void create_cluster(const std::vector<MemberInfo>& voters);
-
-  // node_joining.cpp
-  void bind_joining_node(const wire::Hello& hello);
-  void remove_silent(uint64_t now_ms);
-  void control_moved(ControlPtr control);
-
-  // node_control.cpp
-  void execute(ControlPtr control);
-  void control_remove(ControlPtr control);
-  void control_transfer(ControlPtr control);
-  void settle_removals();
-  void check_transfer();
-  void start_leadership_transfer();
-  // The condition that a change of voters waits for.
-  struct VoterCheck {
-    bool force = false;
-    const char* remedy = "start the others first";
-    // The round that the voters must acknowledge (0: not started), and the index that their logs
-    // must reach.
-    uint64_t round = 0;
-    raft::Index held;
-    uint64_t deadline_ms = 0;
-  };
-  Status check_voters(const raft::Configuration& wanted, VoterCheck* check,
-                      std::string* code) const;
-  void finish_edit(ControlPtr control, const Status& status, const std::string& code);
-
-  // node_admission.cpp
-  // A cluster.add request, with its deadline for the node to reach its role.
-  struct AddCall {
-    ControlPtr control;
-    Admission admission;
-    uint64_t role_deadline_ms = 0;
-  };
-  void control_add(ControlPtr control);
-  void admit(AddCall call);
-  void check_moves(uint64_t now_ms);
-  Obstacle obstacle_of(const std::string& name) const;
-
-  // node_hash.cpp
-  struct HashComparison;
-  void control_hash(ControlPtr control);
-  void control_hash_at(ControlPtr control);
-  void compare_hashes(const ProposalOutcome& checkpoint);
-  void ask_member(raft::NodeId member, ControlPtr control);
-  void finish_comparison(HashComparison* comparison);
-  void end_comparison(Code code, const std::string& message);
-
-  // node_history.cpp
-  HistoryState history_state() const;
-  void maybe_compact_history();
-  void control_compact(ControlPtr control);
-  void control_bump(ControlPtr control);
-
-  // node_snapshot.cpp
-  void control_snapshot(ControlPtr control);
-  void settle_snapshot_calls();
-
-  // node_leases.cpp
-  void apply_leases(const kv::LeaseChanges& changes);
-  void maybe_begin_leases();
-  void maybe_end_leases(uint64_t now_ms);
-  void end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms);
-  void on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
-                       const ProposalOutcome& outcome);
-  void refuse_lease_call(ControlPtr control, Code code, const std::string& message);
-  void propose_internal(const kv::Command& command, uint64_t deadline_ms,
-                        std::function<void(ProposalOutcome&&)> done);
-  uint64_t hold_call(ControlPtr control, Status late = {});
-  ControlPtr take_call(uint64_t number);
-  void expire_held_calls(uint64_t now_ms);
-  void fail_held_calls(Code code, const std::string& message);
-  void confirm_leading(ControlPtr control, void (Node::*serve)(ControlPtr));
-  void redirect_to_leader(ControlPtr call);
-  void execute_lease(ControlPtr control);
-  uint64_t choose_lease_id();
-  void control_lease_grant(ControlPtr control);
-  void control_lease_revoke(ControlPtr control);
-  void revoke_lease(uint64_t number, uint64_t id, uint64_t deleted);
-  void control_lease_keepalive(ControlPtr control);
-  void control_lease_list(ControlPtr control);
-  void control_lease_get(ControlPtr control);
-
-  // node_status.cpp
-  std::string slow_disk() const;
-  std::string missing_quorum() const;
-  struct MissingLeader {
-    std::string check;  // name of the failing health check
-    std::string why;    // includes the remedy; empty if there is a leader
-  };
-  MissingLeader missing_leader() const;
-  void log_missing_leader(const std::string& why, uint64_t now_ms);
-  void control_health(ControlPtr control);
-  void control_status(ControlPtr control);
-  std::string status_json(const std::string& leaders_members) const;
-  nlohmann::ordered_json members_json() const;
-
-  Options options_;
-  Identity identity_;
-  Ports ports_;
-  std::unique_ptr<raft::RaftNode> raft_;
-  raft::Output out_;
-  Membership membership_;
-
-  ProposalTable proposals_;
-  ApplyDelay apply_delay_;
-  ReadTable reads_;
-  LeadershipClock lease_;
-  Freshness freshness_;
-  ForwardTable forwards_;
-  PeerDirectory peers_;
-  Bootstrap bootstrap_;
-  wire::ClusterId new_cluster_;
-  uint64_t cluster_heard_ms_ = 0;  // when an empty node last had a leader or joined a cluster
-  std::string no_cluster_;         // why an empty node has no cluster yet
-  SilentMembers silent_{options_.step_ms_max};
-  bool removes_silent_ = false;  // a removal is in progress
-  bool member_missing_ = false;  // at the last check
-  bool searching_ = false;       // for missing members, at every known address
-  uint64_t last_search_ms_ = 0;
+  ViewPublisher view_{ctx_, peers_};
+  Dialer dialer_{ctx_, peers_};
+  Formation formation_;
+  ForeignClaim claim_{ctx_};
   MembershipManager manager_;
-  std::vector<AddCall> moves_;  // wait for the member to respond at its new address
-  CompactionPolicy compaction_;
-  HistoryRetention retention_;
-  bool compaction_proposed_ = false;
-  LeaseClock lease_clock_{options_.step_ms_max};
-  raft::Term leases_led_in_;  // the term in which lease_clock_ started
-  uint64_t lease_ends_in_flight_ = 0;
-  uint64_t lease_seed_;
-  // Requests whose result comes from another thread. They are kept here so that a shutdown or their
-  // deadline can fail them.
-  struct HeldCall {
-    ControlPtr control;
-    Status late;  // the error at the deadline; OK if the awaited operation has its own timeout
-  };
-  std::map<uint64_t, HeldCall> held_calls_;
-  uint64_t last_held_call_ = 0;
-  // An admin.snapshot request: its key in held_calls_, and the state that must become durable.
-  struct SnapshotCall {
-    uint64_t number = 0;
-    raft::LogId at;
-    uint64_t revision = 0;
-  };
-  std::vector<SnapshotCall> snapshot_calls_;
-  StateHashes hashes_;
-  std::shared_ptr<HashComparison> comparison_;
+  MemberChanges changes_{ctx_, peers_, dialer_, manager_, forwarder_};
+  AutoMembership auto_membership_{ctx_, manager_};
+  LeadershipTransfer transfer_{ctx_};
+  LevelRaiser level_{ctx_, peers_, proposer_, view_};
 
-  AppliedReport applied_;
-  raft::LogId state_durable_;
-  uint32_t level_proposed_ = 0;  // level of the RaiseLevel in flight; 0: none
-  uint64_t last_token_;          // for read index requests; differs after every restart
-  LogClock log_clock_;
+  CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
+  LogCompactor log_{ctx_, compaction_, reserve_, held_};
+  SnapshotTransfers snapshots_{ctx_, compaction_};
+  HistoryCompactor history_{ctx_, proposer_, reserve_, level_check_};
+  HashComparer hashes_{ctx_, proposer_, forwarder_};
+  PeriodicTasks tasks_{ctx_, proposer_};
+
+  Health health_{ctx_, peers_, formation_, claim_, reserve_};
+  StatusReport status_{ctx_, peers_, changes_, reserve_, health_, forwarder_};
+  Router router_{ctx_, claim_, level_check_, proposer_, reads_, forwarder_, verbs()};
+
   raft::NodeId known_leader_;
-  bool dialing_stale_ = true;
-  bool view_unsettled_ = false;            // published while a configuration was not committed
-  std::vector<raft::NodeId> unreachable_;  // reported to Raft at the next flush
-
-  bool sync_running_ = false;
-  uint64_t compacted_ms_ = 0;  // when the log was last compacted as far as possible
-  uint64_t last_sync_ms_ = 0;
-  uint64_t unsynced_bytes_ = 0;
-  raft::Index synced_index_;
-  uint64_t last_sweep_ms_ = 0;
-  std::vector<raft::Holding> saved_holdings_;
-  uint64_t holdings_saved_ms_ = 0;
-  uint64_t last_greeting_ms_ = 0;
-  uint64_t next_resubmit_ms_ = 0;
-  std::string no_leader_;  // the reason at the last tick, and when it last changed
-  uint64_t no_leader_since_ms_ = 0;
-  bool no_leader_logged_ = false;
-
-  std::function<void(Status)> install_decided_;
-
-  // A request that waits for a leadership transfer.
-  struct Transfer {
-    ControlPtr control;
-    raft::NodeId target;
-    std::string name;
-  };
-  Transfer transfer_;
-
-  // Requests in progress that other nodes forwarded here. They may complete on other threads, so
-  // the budget is released on the executor, where respond() also runs.
-  uint64_t forwarded_requests_ = 0;
-  uint64_t forwarded_bytes_ = 0;
-
-  uint64_t free_bytes_ = UINT64_MAX;
-  bool space_low_ = false;
-  raft::Index last_deletion_;  // proposed while a disk was nearly full
-  uint64_t last_deletion_ms_ = 0;
-  uint64_t free_before_deletions_ = 0;
-
-  bool draining_ = false;
-  Status failure_;
-  std::string foreign_;
-  uint64_t foreign_until_ms_ = 0;
-  Counters counters_;
 };
 
 }  // namespace kvstore::node

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "node/bootstrap.hpp"
-#include "node/history_retention.hpp"
+#include "node/maintenance/history_retention.hpp"
+#include "node/members/bootstrap.hpp"
 #include "raft/raft_node.hpp"
 #include "wire/frame.hpp"
 #include "wire/message_limits.hpp"
@@ -46,6 +46,12 @@ struct Options {
   // Limits on requests of all kinds forwarded to this node. Further requests get BUSY.
   uint64_t forwarded_requests_max = 8192;
   uint64_t forwarded_bytes_max = 256 << 20;
+
+  // The largest command or result that every member of a cluster of this level can receive.
+  uint64_t payload_bytes_max(uint32_t level) const {
+    return (level == wire::kVersionMin ? message_bytes_max_lowest_level : message_bytes_max) -
+           wire::kMessageHeadBytesMax;
+  }
 };
 
 }  // namespace kvstore::node

@@ -1,6 +1,6 @@
 // Goal: a node knows for how long committed entries have waited to be applied.
 // Method: commit index, applied index and time are given.
-#include "node/apply_delay.hpp"
+#include "node/status/apply_delay.hpp"
 
 #include <doctest/doctest.h>
 

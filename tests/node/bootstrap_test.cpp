@@ -1,6 +1,6 @@
 // Goal: a cluster is created by one node only, and never beside data that survived.
 // Method: decisions for what the other nodes answered, one rule per case.
-#include "node/bootstrap.hpp"
+#include "node/members/bootstrap.hpp"
 
 #include <doctest/doctest.h>
 

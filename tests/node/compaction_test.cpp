@@ -1,6 +1,6 @@
 // Goal: the log loses only what the state made durable and no peer is about to need.
 // Method: a log of known entries; each bound alone and the strictest of several.
-#include "node/compaction.hpp"
+#include "node/maintenance/compaction.hpp"
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Goal: a forwarded request ends exactly once, and is repeated only when nothing was proposed.
 // Method: answers of every kind, lost connections, deadlines and answers that are not for us.
-#include "node/forward_table.hpp"
+#include "node/requests/forward_table.hpp"
 
 #include "table_testing.hpp"
 

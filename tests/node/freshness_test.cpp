@@ -1,6 +1,6 @@
 // Goal: a state is never taken for newer than what a leader's heartbeat proves.
 // Method: tokens come back early, late, twice, from another life, and before the state is there.
-#include "node/freshness.hpp"
+#include "node/reads/freshness.hpp"
 
 #include <doctest/doctest.h>
 

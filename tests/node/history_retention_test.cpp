@@ -1,7 +1,7 @@
 // Goal: history stays as long as it is among the newest revisions or young, and never takes more
 // than its bytes; what goes, goes in pieces.
 // Method: states as the machine would report them, one revision a second unless a case says else.
-#include "node/history_retention.hpp"
+#include "node/maintenance/history_retention.hpp"
 
 #include <doctest/doctest.h>
 

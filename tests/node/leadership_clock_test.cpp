@@ -1,7 +1,7 @@
 // Goal: a lease is counted from before its round's first message could leave, and ends at once with
 // what it stands on.
 // Method: the rounds of a leader are shown one by one with the time at which they are seen.
-#include "node/leadership_clock.hpp"
+#include "node/reads/leadership_clock.hpp"
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 // alive; what may be ending is not kept alive.
 // Method: a table that is told times and changes, step by step; and random lives against a plain
 // reckoning.
-#include "node/lease_clock.hpp"
+#include "node/leases/lease_clock.hpp"
 
 #include <map>
 #include <random>

@@ -1,6 +1,6 @@
 // Goal: the time of the log passes as elapsed time does, on whichever node leads.
 // Method: clocks of nodes that started at different moments, by hand.
-#include "node/log_clock.hpp"
+#include "node/requests/log_clock.hpp"
 
 #include <doctest/doctest.h>
 

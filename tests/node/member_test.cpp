@@ -463,7 +463,7 @@ TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving")
   CHECK(cluster.wait(write) == Code::kUnreachable);
   CHECK(write->outcome->committed == node::Committed::kNo);
   // It serves again when the claims have ended.
-  cluster.run_for((node::Node::kForeignClaimMs + 1'000) * kMs);
+  cluster.run_for((node::ForeignClaim::kDurationMs + 1'000) * kMs);
   CHECK(cluster.wait(cluster.put(1, "k", "w")) == Code::kOk);
   // A cluster that lost most of its addresses to this one can never have a quorum again.
   twin.members.push_back({97, "n1", cluster[0].address()});

@@ -1,6 +1,6 @@
 // Goal: membership edits go one at a time and each caller hears how its own ended.
 // Method: the manager drives a real consensus core of one voter, whose disk answers when told to.
-#include "node/membership_manager.hpp"
+#include "node/members/membership_manager.hpp"
 
 #include <map>
 

@@ -1,6 +1,6 @@
 // Goal: every wanted peer is dialled in the end, also when the transport had no room for it.
 // Method: a transport that counts.
-#include "node/peer_directory.hpp"
+#include "node/members/peer_directory.hpp"
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Goal: a proposal in the log ends exactly once, and with a "no" only when that is certain.
 // Method: entries are committed, displaced, truncated, expired and skipped by snapshots.
-#include "node/proposal_table.hpp"
+#include "node/requests/proposal_table.hpp"
 
 #include "table_testing.hpp"
 

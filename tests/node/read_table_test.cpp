@@ -1,6 +1,6 @@
 // Goal: a read is served only at an index that was confirmed for it, and always ends.
 // Method: questions are answered, lost, refused and late, in every order that matters.
-#include "node/read_table.hpp"
+#include "node/reads/read_table.hpp"
 
 #include "table_testing.hpp"
 

@@ -1,6 +1,6 @@
 // Goal: whoever asks for the hash at an index gets it, or hears that it will not come.
 // Method: hashes and callers in every order.
-#include "node/state_hashes.hpp"
+#include "node/maintenance/state_hashes.hpp"
 
 #include "table_testing.hpp"
 

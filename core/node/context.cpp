@@ -1,0 +1,73 @@
+#include "node/context.hpp"
+
+#include <algorithm>
+
+#include "kv/apply/state_machine.hpp"
+
+namespace kvstore::node {
+
+AppliedReport AppliedReport::of(kv::StateMachine* machine) {
+  AppliedReport r;
+  r.index = {machine->applied_index()};
+  r.revision = machine->revision();
+  r.newest_time_ms = machine->newest_time_ms();
+  r.open_uploads = machine->open_uploads();
+  r.oldest_upload_ms = machine->oldest_upload_ms();
+  r.compacted_revision = machine->compacted_revision();
+  r.oldest_change = machine->oldest_change();
+  r.history_bytes = machine->history_bytes();
+  r.feature_level = machine->feature_level();
+  r.leases = machine->take_lease_changes();
+  return r;
+}
+
+Context::Context(Options options, Identity identity, raft::Restored restored,
+                 const AppliedReport& applied, const Ports& ports)
+    : options_(std::move(options)),
+      ports_(ports),
+      identity_(std::move(identity)),
+      raft_(options_.raft, std::move(restored)) {
+  KVS_ASSERT(identity_.id && identity_.id == options_.raft.id);
+  identity_.version_max = options_.feature_level_max;
+  identity_.version_min = std::max(wire::kVersionMin, applied.feature_level);
+  set_applied(applied);
+}
+
+bool Context::is_empty() const {
+  return applied_.index.value == 0 && raft_.log().last().index.value == 0 && !installing_;
+}
+
+void Context::step(raft::Event event) {
+  if (!failed()) raft_.step(std::move(event), &output_);
+}
+
+Status Context::send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) const {
+  Status sent = ports_.transport->send(to, lane, std::move(messages));
+  KVS_ASSERT(sent.code() != Code::kInvalid);
+  return sent;
+}
+
+Status Context::send_frame(raft::NodeId to, std::string frame) const {
+  std::vector<wire::EncodedMessage> one(1);
+  one[0].bytes = frame.size();
+  one[0].parts.push_back(SharedBytes(std::move(frame)));
+  return send(to, Lane::kClient, std::move(one));
+}
+
+void Context::set_applied(const AppliedReport& report) {
+  applied_ = report;
+  applied_.leases = {};
+  limit_appends();
+}
+
+// The configured size of appends may be above what older members accept.
+void Context::limit_appends() {
+  raft_.limit_appends(
+      std::min(options_.raft.append_bytes_max, options_.payload_bytes_max(applied_.feature_level)));
+}
+
+uint64_t first_number(uint64_t seed, Clock* clock) {
+  return (seed ^ clock->wall_ms() * 0x9e3779b97f4a7c15u) >> 2;
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,125 @@
+// What all parts of a node share: options, ports, the Raft state machine and the applied progress.
+//
+// The context knows none of the parts, so a test can run any part on a context with fake ports.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "node/options.hpp"
+#include "node/ports.hpp"
+#include "raft/raft_node.hpp"
+
+namespace kvstore::kv {
+class StateMachine;
+}
+
+namespace kvstore::node {
+
+// The state machine's progress after applying a batch.
+struct AppliedReport {
+  // Moves the pending lease changes out of `machine`. The caller fills in `bytes`.
+  static AppliedReport of(kv::StateMachine* machine);
+
+  raft::Index index;
+  uint64_t revision = 0;
+  uint64_t newest_time_ms = 0;
+  uint64_t open_uploads = 0;
+  uint64_t oldest_upload_ms = 0;
+  uint64_t compacted_revision = 0;
+  uint64_t oldest_change = 1;
+  uint64_t history_bytes = 0;
+  uint32_t feature_level = kv::kFeatureLevelMin;
+  uint64_t bytes = 0;  // written since the last report
+  kv::LeaseChanges leases;
+};
+
+// Rejected lease requests, by reason.
+struct LeaseRefusals {
+  uint64_t not_found = 0;
+  uint64_t exists = 0;
+  uint64_t too_many = 0;
+  uint64_t invalid = 0;
+};
+
+struct Counters {
+  uint64_t proposals = 0;
+  uint64_t reads = 0;
+  uint64_t lease_reads = 0;      // reads served under the leader lease
+  uint64_t too_stale_reads = 0;  // rejected
+  uint64_t forwarded = 0;
+  uint64_t leader_changes = 0;
+  uint64_t snapshots_sent = 0;
+  uint64_t snapshots_installed = 0;
+  uint64_t messages_dropped = 0;   // malformed or from another cluster
+  uint64_t state_divergences = 0;  // hash comparisons that found a mismatch
+  // Counted while this node is the leader.
+  uint64_t leases_granted = 0;
+  uint64_t leases_revoked = 0;
+  uint64_t lease_keepalives = 0;
+  LeaseRefusals lease_refusals;  // lease.* requests
+};
+
+class Context {
+ public:
+  Context(Options options, Identity identity, raft::Restored restored, const AppliedReport& applied,
+          const Ports& ports);
+
+  const Options& options() const { return options_; }
+  const Ports& ports() const { return ports_; }
+  const raft::RaftNode& raft() const { return raft_; }
+  const Membership& membership() const { return membership_; }  // of raft().configuration()
+  const AppliedReport& applied() const { return applied_; }     // without the lease changes
+  const Identity& identity() const { return identity_; }
+  Identity& mutable_identity() { return identity_; }
+  const Counters& counters() const { return counters_; }
+  Counters& counters() { return counters_; }
+
+  uint64_t now_ms() const { return ports_.clock->now_ms(); }
+  bool leads() const { return raft_.role() == raft::Role::kLeader; }
+  // An empty node cannot have acknowledged anything, regardless of node.json.
+  bool is_empty() const;
+  bool installing() const { return installing_; }  // a snapshot is replacing the state and the log
+  bool draining() const { return draining_; }      // the node is shutting down
+  bool failed() const { return !failure_.is_ok(); }
+  const Status& failure() const { return failure_; }
+
+  // Steps Raft, unless the node has failed. The effects collect in output() until the next flush.
+  void step(raft::Event event);
+  raft::Output& output() { return output_; }
+
+  // Callers must respect the size limits. An oversized message would be rejected, or close the
+  // connection, on every retry.
+  Status send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) const;
+  // Sends one message on the lane for requests and responses.
+  Status send_frame(raft::NodeId to, std::string frame) const;
+
+  void set_applied(const AppliedReport& report);
+  void set_membership(Membership membership) { membership_ = std::move(membership); }
+  void set_installing(bool installing) { installing_ = installing; }
+  void set_draining() { draining_ = true; }
+  void set_failure(Status why) { failure_ = std::move(why); }
+
+ private:
+  void limit_appends();
+
+  const Options options_;
+  const Ports ports_;
+  Identity identity_;
+  raft::RaftNode raft_;
+  raft::Output output_;
+  Membership membership_;
+  AppliedReport applied_;
+  Counters counters_;
+  bool installing_ = false;
+  bool draining_ = false;
+  Status failure_;
+};
+
+// Returns the first number for requests to other nodes. It is far from the numbers used before a
+// restart, so that late responses do not match new requests.
+uint64_t first_number(uint64_t seed, Clock* clock);
+
+}  // namespace kvstore::node

@@ -1,0 +1,280 @@
+#include "node/leases/leases.hpp"
+
+#include <optional>
+#include <utility>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "kv/commands/validate.hpp"
+#include "node/json_bytes.hpp"
+#include "node/json_fields.hpp"
+
+namespace kvstore::node {
+namespace {
+
+using nlohmann::ordered_json;
+
+constexpr uint64_t kEndDeadlineMs = 60'000;
+// Limit on LeaseEnd commands in flight. Each covers up to kLeaseEndMax leases and kLeaseEndKeysMax
+// keys. Two are enough to keep the apply thread busy, and a write waits for at most two.
+constexpr uint64_t kEndsInFlightMax = 2;
+constexpr uint64_t kListMax = 1'000;
+constexpr uint64_t kKeysMax = 1'000;
+
+// Returns the code for the error document, or null if there is none.
+const char* refusal_code(Code code) {
+  switch (code) {
+    case Code::kNotFound:
+      return "lease_not_found";
+    case Code::kConflict:
+      return "lease_exists";
+    case Code::kInvalid:
+      return "invalid_argument";
+    default:
+      return nullptr;
+  }
+}
+
+// Returns the lease id argument.
+Result<uint64_t> required_id(const Control& control) {
+  JsonFields args(control.json);
+  const uint64_t id = args.number("id", 0);
+  if (!args.error().empty()) return Status(Code::kInvalid, args.error());
+  if (id == 0 || id > kv::kLeaseIdMax)
+    return Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+  return id;
+}
+
+ordered_json to_json(const LeaseClock::Lease& lease) {
+  return {{"id", lease.id}, {"ttl_ms", lease.ttl_ms}, {"remaining_ms", lease.remaining_ms}};
+}
+
+}  // namespace
+
+Leases::Leases(Context& ctx, Proposer& proposer, Reads& reads, Forwarder& forwarder,
+               HeldCalls& held)
+    : ctx_(ctx),
+      proposer_(proposer),
+      reads_(reads),
+      forwarder_(forwarder),
+      held_(held),
+      clock_(ctx.options().step_ms_max),
+      id_seed_(first_number(~ctx.options().raft.seed, ctx.ports().clock)) {}
+
+void Leases::on_applied(const kv::LeaseChanges& changes) {
+  clock_.advance(ctx_.now_ms());
+  clock_.apply(changes);
+}
+
+void Leases::maybe_begin_leading() {
+  if (!ctx_.leads() || led_in_ == ctx_.raft().term()) return;
+  led_in_ = ctx_.raft().term();
+  clock_.advance(ctx_.now_ms());
+  clock_.begin_leading();
+}
+
+void Leases::expire(uint64_t now_ms) {
+  maybe_begin_leading();
+  clock_.advance(now_ms);
+  if (!ctx_.leads() || !ctx_.raft().leader_ready() || ctx_.draining()) return;
+  while (ends_in_flight_ < kEndsInFlightMax) {
+    std::vector<kv::LeaseRef> due = clock_.take_due(kv::kLeaseEndMax);
+    if (due.empty()) return;
+    end_leases(std::move(due), now_ms + kEndDeadlineMs);
+  }
+}
+
+void Leases::end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms) {
+  ++ends_in_flight_;
+  const kv::Command command = kv::LeaseEnd{due};
+  proposer_.propose(command, deadline_ms,
+                    [this, due = std::move(due), term = led_in_](ProposalOutcome&& outcome) {
+                      --ends_in_flight_;
+                      on_end_answered(due, term, outcome);
+                    });
+}
+
+void Leases::on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
+                             const ProposalOutcome& outcome) {
+  // The state machine reports commands that were applied. While a command may still be applied, its
+  // leases must not be renewed.
+  const bool applied = outcome.at.index != raft::Index{};
+  if (!applied && outcome.committed == Committed::kNo && term == led_in_)
+    clock_.end_not_proposed(due);
+  // A rejected command is retried on the next tick.
+  if (outcome.code == Code::kOk) expire(ctx_.now_ms());
+}
+
+void Leases::grant(ControlPtr control) {
+  JsonFields args(control->json);
+  const uint64_t wanted = args.number("id", 0);
+  const uint64_t ttl_ms = args.number("ttl_ms", 0);
+  Status valid =
+      args.error().empty() ? kv::validate_ttl(ttl_ms) : Status(Code::kInvalid, args.error());
+  if (valid && wanted > kv::kLeaseIdMax)
+    valid = Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+  if (!valid) return reject(std::move(control), valid.code(), valid.message());
+  const uint64_t id = wanted != 0 ? wanted : choose_id();
+  auto done = [this, id, ttl_ms](ControlPtr call, const ProposalOutcome& outcome) {
+    if (outcome.code == Code::kNotLeader) {
+      forwarder_.redirect(std::move(call));
+    } else if (outcome.code != Code::kOk) {
+      reject(std::move(call), outcome.code, outcome.message);
+    } else {
+      ++ctx_.counters().leases_granted;
+      call->finish(Code::kOk, {}, ordered_json{{"id", id}, {"ttl_ms", ttl_ms}}.dump());
+    }
+  };
+  proposer_.propose_for(std::move(control), kv::LeaseGrant{id, ttl_ms}, std::move(done));
+}
+
+// Returns an id that is very unlikely to be in use. The state machine rejects duplicates.
+uint64_t Leases::choose_id() {
+  id_seed_ += 0x9e3779b97f4a7c15u;
+  uint64_t x = id_seed_;
+  x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
+  x = (x ^ x >> 27) * 0x94d049bb133111ebu;
+  x = (x ^ x >> 31) & kv::kLeaseIdMax;
+  return x == 0 ? choose_id() : x;
+}
+
+void Leases::revoke(ControlPtr control) {
+  const Result<uint64_t> id = required_id(*control);
+  if (!id) return reject(std::move(control), id.status().code(), id.status().message());
+  clock_.hold(*id);
+  revoke_batch(std::move(control), *id, 0);
+}
+
+// Proposes LeaseEnd repeatedly until no key is left.
+void Leases::revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted) {
+  auto done = [this, id, deleted](ControlPtr call, const ProposalOutcome& outcome) {
+    const bool ok = outcome.code == Code::kOk;
+    const uint64_t count = deleted + (ok ? outcome.result.ops.front().count : 0);
+    if (ok && outcome.result.ops.front().more) return revoke_batch(std::move(call), id, count);
+    // Any remaining keys are deleted as for an expired lease.
+    clock_.release(id);
+    // Once revocation has begun, the leader continues it automatically and may finish first.
+    if (ok || (deleted != 0 && outcome.code == Code::kNotFound)) {
+      ++ctx_.counters().leases_revoked;
+      call->finish(Code::kOk, {},
+                   ordered_json{{"id", id}, {"revoked", true}, {"deleted", count}}.dump());
+    } else if (deleted != 0) {
+      // The next leader continues the revocation. Reporting "no effect" would be wrong. So would
+      // forwarding the request, because that leader may find the lease already gone.
+      call->finish(
+          Code::kIndeterminate,
+          fmt::format(
+              "lease {} is being revoked: {} of its keys are deleted, and the rest will follow", id,
+              deleted));
+    } else if (outcome.code == Code::kNotLeader) {
+      forwarder_.redirect(std::move(call));
+    } else {
+      reject(std::move(call), outcome.code, outcome.message);
+    }
+  };
+  proposer_.propose_for(std::move(control), kv::LeaseEnd{{{id, 0}}}, std::move(done));
+}
+
+void Leases::keepalive(ControlPtr control) {
+  confirm_leading(std::move(control), &Leases::serve_keepalive);
+}
+
+void Leases::list(ControlPtr control) {
+  confirm_leading(std::move(control), &Leases::serve_list);
+}
+
+void Leases::get(ControlPtr control) {
+  confirm_leading(std::move(control), &Leases::serve_get);
+}
+
+// Calls `serve` once this node has confirmed that it was the leader after the request arrived, and
+// has applied everything committed before that.
+void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr)) {
+  auto read = std::make_unique<Read>();
+  read->deadline_ms = control->deadline_ms;
+  const uint64_t number = held_.hold(std::move(control));
+  read->done = Completion<ReadOutcome>([this, number, serve](ReadOutcome&& outcome) {
+    ctx_.ports().executor->post([this, number, serve, outcome] {
+      ControlPtr call = held_.take(number);
+      if (!call) return;
+      if (outcome.code != Code::kOk) {
+        call->finish(outcome.code, outcome.message);
+      } else if (!ctx_.leads()) {
+        forwarder_.redirect(std::move(call));
+      } else {
+        maybe_begin_leading();
+        clock_.advance(ctx_.now_ms());
+        (this->*serve)(std::move(call));
+      }
+    });
+  });
+  reads_.add(std::move(read));
+}
+
+void Leases::serve_keepalive(ControlPtr control) {
+  const Result<uint64_t> id = required_id(*control);
+  Status status = id.status();
+  if (status && !clock_.renew(*id)) status = kv::lease_not_found(*id);
+  if (!status) return reject(std::move(control), status.code(), status.message());
+  ++ctx_.counters().lease_keepalives;
+  control->finish(Code::kOk, {},
+                  ordered_json{{"id", *id}, {"ttl_ms", clock_.find(*id)->ttl_ms}}.dump());
+}
+
+void Leases::serve_list(ControlPtr control) {
+  JsonFields args(control->json);
+  const uint64_t after = args.number("after", 0);
+  const uint64_t limit = args.number("limit", kListMax);
+  if (!args.error().empty() || limit == 0 || limit > kListMax) {
+    return reject(
+        std::move(control), Code::kInvalid,
+        !args.error().empty() ? args.error() : fmt::format("'limit' must be in 1..{}", kListMax));
+  }
+  std::vector<LeaseClock::Lease> leases = clock_.list(after, limit + 1);
+  const bool more = leases.size() > limit;
+  if (more) leases.pop_back();
+  ordered_json out{{"leases", ordered_json::array()}, {"more", more}};
+  for (const LeaseClock::Lease& lease : leases) out["leases"].push_back(to_json(lease));
+  control->finish(Code::kOk, {}, out.dump());
+}
+
+void Leases::serve_get(ControlPtr control) {
+  const Result<uint64_t> wanted = required_id(*control);
+  Status status = wanted.status();
+  const uint64_t id = wanted ? *wanted : 0;
+  const std::optional<LeaseClock::Lease> lease = clock_.find(id);
+  if (status && (!lease || lease->ends)) status = kv::lease_not_found(id);
+  if (!status) return reject(std::move(control), status.code(), status.message());
+  const uint64_t number =
+      held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
+  ctx_.ports().state->read_lease_keys(
+      id, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
+        ctx_.ports().executor->post([this, number, lease, keys = std::move(keys)] {
+          ControlPtr call = held_.take(number);
+          if (!call) return;
+          if (!keys) {
+            call->finish(keys.status().code(), keys.status().message());
+            return;
+          }
+          ordered_json out = to_json(*lease);
+          out["keys"] = ordered_json::array();
+          for (const std::string& key : keys->keys) out["keys"].push_back(key_json(key));
+          out["more_keys"] = keys->more;
+          call->finish(Code::kOk, {}, out.dump());
+        });
+      });
+}
+
+// Fails a lease request and counts the reason.
+void Leases::reject(ControlPtr control, Code code, const std::string& message) {
+  LeaseRefusals& refusals = ctx_.counters().lease_refusals;
+  refusals.not_found += code == Code::kNotFound ? 1 : 0;
+  refusals.exists += code == Code::kConflict ? 1 : 0;
+  refusals.invalid += code == Code::kInvalid ? 1 : 0;
+  refusals.too_many += kv::is_too_many_leases(code, message) ? 1 : 0;
+  const char* name = refusal_code(code);
+  control->finish(code, message, name != nullptr ? code_json(name) : "");
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,64 @@
+// Lease expiry, which the leader's clock decides, and the verbs lease.*.
+//
+// A keep-alive is acknowledged after a read round. The round proves that this node was still the
+// leader after the request arrived. Any later leader therefore restarts the full TTL after that
+// point, and any LeaseEnd proposed earlier has been applied.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "node/context.hpp"
+#include "node/leases/lease_clock.hpp"
+#include "node/reads/reads.hpp"
+#include "node/requests/forwarder.hpp"
+#include "node/requests/held_calls.hpp"
+#include "node/requests/proposer.hpp"
+
+namespace kvstore::node {
+
+class Leases {
+ public:
+  Leases(Context& ctx, Proposer& proposer, Reads& reads, Forwarder& forwarder, HeldCalls& held);
+
+  // The verbs lease.*.
+  void grant(ControlPtr control);
+  void revoke(ControlPtr control);
+  void keepalive(ControlPtr control);
+  void list(ControlPtr control);
+  void get(ControlPtr control);
+
+  void on_applied(const kv::LeaseChanges& changes);
+  // Restarts the lease clock once per term in which this node is the leader.
+  void maybe_begin_leading();
+  // Proposes to end the expired leases. Call on each tick and after each apply, so that the next
+  // batch of a lease with many keys does not wait for a tick.
+  void expire(uint64_t now_ms);
+  const LeaseClock& clock() const { return clock_; }
+
+ private:
+  void end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms);
+  void on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
+                       const ProposalOutcome& outcome);
+  uint64_t choose_id();
+  void revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted);
+  void confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr));
+  void serve_keepalive(ControlPtr control);
+  void serve_list(ControlPtr control);
+  void serve_get(ControlPtr control);
+  void reject(ControlPtr control, Code code, const std::string& message);
+
+  Context& ctx_;
+  Proposer& proposer_;
+  Reads& reads_;
+  Forwarder& forwarder_;
+  HeldCalls& held_;
+
+  LeaseClock clock_;
+  raft::Term led_in_;  // the term in which clock_ started
+  uint64_t ends_in_flight_ = 0;
+  uint64_t id_seed_;
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,102 @@
+#include "node/maintenance/history_compactor.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "node/json_fields.hpp"
+
+namespace kvstore::node {
+namespace {
+
+constexpr uint64_t kCompactDeadlineMs = 60'000;
+
+// Returns the `revision` argument. If it is missing or invalid, fails the request and returns 0.
+uint64_t take_revision(Control* control) {
+  JsonFields args(control->json);
+  const uint64_t revision = args.number("revision", 0);
+  if (args.error().empty() && revision != 0) return revision;
+  control->finish(
+      Code::kInvalid,
+      args.error().empty() ? "'revision' is required and must be a positive integer" : args.error(),
+      code_json("invalid_argument"));
+  return 0;
+}
+
+}  // namespace
+
+HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
+                                   const DiskReserve& reserve, const LevelCheck& level)
+    : ctx_(ctx),
+      proposer_(proposer),
+      reserve_(reserve),
+      level_(level),
+      retention_(ctx.options().history) {
+  on_state_replaced();
+}
+
+HistoryState HistoryCompactor::history_state() const {
+  const AppliedReport& applied = ctx_.applied();
+  return {applied.revision, applied.newest_time_ms, applied.compacted_revision,
+          applied.oldest_change, applied.history_bytes};
+}
+
+void HistoryCompactor::on_applied() {
+  retention_.on_applied(history_state());
+  maybe_compact();
+}
+
+void HistoryCompactor::maybe_compact() {
+  if (compaction_proposed_ || ctx_.draining() || !ctx_.leads() || !ctx_.raft().leader_ready())
+    return;
+  retention_.set_bytes_max(reserve_.history_bytes_max());
+  std::optional<kv::Compact> due = retention_.due(proposer_.log_time_ms());
+  if (!due) return;
+  compaction_proposed_ = true;
+  proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs,
+                    [this](ProposalOutcome&&) { compaction_proposed_ = false; });
+}
+
+void HistoryCompactor::compact(ControlPtr control) {
+  const uint64_t revision = take_revision(control.get());
+  if (revision == 0) return;
+  auto done = [this, revision](ControlPtr call, const ProposalOutcome& outcome) {
+    if (outcome.code == Code::kInvalid) {
+      call->finish(outcome.code, outcome.message, code_json("future_revision"));
+    } else if (outcome.code != Code::kOk) {
+      call->finish(outcome.code, outcome.message);
+    } else {
+      // The applied report may not include the latest compaction yet.
+      const kv::OpResult& removed = outcome.result.ops.front();
+      call->finish(Code::kOk, {},
+                   nlohmann::ordered_json{{"compacted_revision",
+                                           std::max(ctx_.applied().compacted_revision, revision)},
+                                          {"revision", outcome.result.revision},
+                                          {"removed", removed.count},
+                                          {"more", removed.more}}
+                       .dump());
+    }
+  };
+  proposer_.propose_for(std::move(control), kv::Compact{revision, kv::kCompactChangesMax},
+                        std::move(done));
+}
+
+void HistoryCompactor::bump_revision(ControlPtr control) {
+  const uint64_t revision = take_revision(control.get());
+  if (revision == 0) return;
+  if (Status supported = level_.check_level(kv::kBumpRevisionLevel); !supported)
+    return control->finish(supported.code(), supported.message());
+  auto done = [](ControlPtr call, const ProposalOutcome& outcome) {
+    const uint64_t reached = outcome.result.revision;
+    if (outcome.code != Code::kOk) return call->finish(outcome.code, outcome.message);
+    call->finish(
+        Code::kOk, {},
+        nlohmann::ordered_json{{"revision", reached}, {"compacted_revision", reached}}.dump());
+  };
+  proposer_.propose_for(std::move(control), kv::BumpRevision{revision}, done);
+}
+
+}  // namespace kvstore::node

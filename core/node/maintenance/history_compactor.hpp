@@ -1,0 +1,38 @@
+// History compaction: automatic on the leader, and on request.
+#pragma once
+
+#include "node/context.hpp"
+#include "node/maintenance/history_retention.hpp"
+#include "node/requests/disk_reserve.hpp"
+#include "node/requests/level_check.hpp"
+#include "node/requests/proposer.hpp"
+
+namespace kvstore::node {
+
+class HistoryCompactor {
+ public:
+  HistoryCompactor(const Context& ctx, Proposer& proposer, const DiskReserve& reserve,
+                   const LevelCheck& level);
+
+  // The verbs admin.compact and admin.bump-revision.
+  void compact(ControlPtr control);
+  void bump_revision(ControlPtr control);
+
+  // Proposes one command at a time: the next one waits until the previous one is applied locally.
+  void maybe_compact();
+  void on_applied();
+  void on_state_replaced() { retention_.reset(history_state()); }
+
+ private:
+  HistoryState history_state() const;
+
+  const Context& ctx_;
+  Proposer& proposer_;
+  const DiskReserve& reserve_;
+  const LevelCheck& level_;
+
+  HistoryRetention retention_;
+  bool compaction_proposed_ = false;
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,82 @@
+#include "node/members/auto_membership.hpp"
+
+#include "base/log.hpp"
+#include "node/members/voter_check.hpp"
+
+namespace kvstore::node {
+namespace {
+
+constexpr uint64_t kRemovalTimeoutMs = 10'000;
+
+}  // namespace
+
+void AutoMembership::bind_joining_node(const wire::Hello& hello, uint32_t level) {
+  const raft::NodeId id{hello.node};
+  if (!ctx_.leads() || ctx_.membership().is_removed(id) || ctx_.membership().find(id) != nullptr)
+    return;
+  if (hello.version_max < level) return;
+  const Admission* admission = ctx_.membership().find_admission(hello.name);
+  const MemberInfo* old = ctx_.membership().find_name(hello.name);
+  const MembershipPolicy& policy = ctx_.options().membership;
+  if (old != nullptr) {
+    if (policy.replace_ms == 0 || !hello.empty || silent_.silent_ms(old->id) < policy.replace_ms)
+      return;
+  } else if (admission == nullptr && !policy.admits(hello.name)) {
+    return;
+  }
+  const bool admitted = admission != nullptr;
+  const MemberInfo member{id, hello.name, admitted ? admission->address : hello.raft_address};
+  const raft::NodeId replaced = old != nullptr ? old->id : raft::kNoNode;
+  const raft::Member* before = ctx_.raft().configuration().find(replaced);
+  const bool auto_promote = admitted            ? !admission->learner
+                            : before != nullptr ? before->voter || before->auto_promote
+                                                : true;
+  auto voters = std::make_shared<VoterCheck>(ctx_);
+  manager_.enqueue(
+      [=, this](Membership* membership, raft::Configuration* configuration) {
+        if (replaced) {
+          if (membership->find(replaced) == nullptr) return Status(Code::kNotFound, "was removed");
+          if (silent_.silent_ms(replaced) < ctx_.options().membership.replace_ms)
+            return Status(Code::kConflict, "the member is responding again");
+          configuration->remove(replaced);
+          membership->remove(replaced);
+        }
+        if (!admitted) {
+          if (Status s = membership->admit({member.name, member.address, false}); !s) return s;
+        }
+        if (Status s = membership->bind(member); !s) return s;
+        configuration->set({.id = member.id, .voter = false, .auto_promote = auto_promote});
+        return voters->check(*configuration);
+      },
+      UINT64_MAX,
+      [member, replaced](const Status& status) {
+        KVS_LOG(kInfo, "node", "binding name={} id={:016x} instead of id={:016x}: {}", member.name,
+                member.id.value, replaced.value, status.to_string());
+      });
+}
+
+void AutoMembership::remove_silent(uint64_t now_ms) {
+  silent_.look(ctx_.raft().peers(), now_ms);
+  const raft::NodeId id = silent_.to_remove(ctx_.raft().configuration(), ctx_.options().membership);
+  if (!id || removes_silent_) return;
+  removes_silent_ = true;
+  auto voters = std::make_shared<VoterCheck>(ctx_);
+  manager_.enqueue(
+      [this, id, voters](Membership* membership, raft::Configuration* configuration) {
+        if (configuration->voter_count() <= SilentMembers::kVotersMin)
+          return Status(Code::kConflict, "too few voters would remain");
+        if (silent_.silent_ms(id) < ctx_.options().membership.remove_silent_ms)
+          return Status(Code::kConflict, "the member is responding again");
+        configuration->remove(id);
+        membership->remove(id);
+        return voters->check(*configuration);
+      },
+      now_ms + kRemovalTimeoutMs,
+      [this, id](const Status& status) {
+        removes_silent_ = false;
+        KVS_LOG(kWarn, "node", "removing unresponsive member id={:016x}: {}", id.value,
+                status.to_string());
+      });
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,165 @@
+#include "node/members/dialer.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "base/log.hpp"
+#include "node/json_bytes.hpp"
+
+namespace kvstore::node {
+namespace {
+
+constexpr uint64_t kRedialIntervalMs = 1'000;
+constexpr uint64_t kSearchIntervalMs = 1'000;
+
+}  // namespace
+
+void Dialer::refresh() {
+  std::map<raft::NodeId, std::string> wanted;
+  // An old configuration may list another member at this node's current address.
+  auto want = [&](const MemberInfo& m) {
+    const std::string& address = peers_.address_of(m);
+    if (m.id != ctx_.identity().id && address != ctx_.identity().raft_address)
+      wanted.emplace(m.id, address);
+  };
+  for (const MemberInfo& m : ctx_.membership().members()) want(m);
+  // Keep dialling a member until its removal is committed, so that it can learn of the removal.
+  if (ctx_.raft().configuration_change_pending()) {
+    if (auto before =
+            Membership::decode(ctx_.raft().configuration_at(ctx_.raft().applied_index()))) {
+      for (const MemberInfo& m : before->members()) want(m);
+    }
+  }
+  if (ctx_.leads()) {
+    for (const Admission& a : ctx_.membership().admissions()) {
+      wanted[provisional_id(a.address)] = a.address;
+    }
+    for (const std::string& address : probes_) wanted[provisional_id(address)] = address;
+  }
+  dial_listed(&wanted);
+  // Respond to any node of our cluster, even if our configuration does not list it yet. A joining
+  // node knows no members until it receives its first entries.
+  peers_.each([&](const wire::Hello& hello) {
+    raft::NodeId id{hello.node};
+    bool ours = ctx_.identity().joined() && hello.cluster == ctx_.identity().cluster;
+    if (ours && ctx_.membership().find(id) == nullptr && !ctx_.membership().is_removed(id)) {
+      wanted.emplace(id, hello.raft_address);
+    }
+  });
+  const bool dialed = peers_.dial(wanted);
+  stale_ = !dialed || ctx_.raft().configuration_change_pending();
+}
+
+// Adds the addresses to probe for a cluster to join, or for members that have moved.
+void Dialer::dial_listed(std::map<raft::NodeId, std::string>* wanted) const {
+  const bool member = ctx_.membership().find(ctx_.identity().id) != nullptr;
+  if (member && !searching_) return;
+  std::set<std::string> addresses(ctx_.options().peers.begin(), ctx_.options().peers.end());
+  for (const ListedNode& node : ctx_.options().initial_members) {
+    if (node.name != ctx_.identity().name) addresses.insert(node.address);
+  }
+  peers_.each([&](const wire::Hello& hello) {
+    if (member && ctx_.membership().find({hello.node}) != nullptr)
+      addresses.insert(hello.raft_address);
+    // The leader may not be listed, but the listed nodes know it.
+    if (ctx_.identity().joined() || hello.cluster == wire::ClusterId{}) return;
+    for (const wire::HelloMember& m : hello.members) addresses.insert(m.address);
+  });
+  addresses.erase(ctx_.identity().raft_address);
+  for (const MemberInfo& m : ctx_.membership().members()) {
+    if (peers_.is_connected(m.id)) addresses.erase(peers_.address_of(m));
+  }
+  for (const std::string& address : addresses) (*wanted)[provisional_id(address)] = address;
+}
+
+void Dialer::redial(raft::NodeId id) {
+  peers_.hang_up(id);
+  invalidate();
+}
+
+void Dialer::set_probes(std::vector<std::string> addresses) {
+  probes_ = std::move(addresses);
+  invalidate();
+}
+
+void Dialer::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
+  if (why.code() == Code::kBusy) return;  // the peer is starting; the next attempt will succeed
+  peers_.on_rejected(dialed, why, by_peer);
+  // A member that looks for the others may find another cluster.
+  if (!by_peer || (is_provisional(dialed) && ctx_.membership().find(ctx_.identity().id) != nullptr))
+    return;
+  // NOT_FOUND comes from a lagging peer that does not know this node yet. Other rejections are
+  // permanent and reported only once, possibly while this node still follows the leader that
+  // removed it.
+  if (ctx_.raft().leader() && why.code() == Code::kNotFound) return;
+  if (!ctx_.raft().leader() && peers_.refusal() != why.message()) {
+    KVS_LOG(kWarn, "node", "a peer rejected this node: {}", why.message());
+  }
+  peers_.set_refusal(why.message());
+}
+
+void Dialer::tick(uint64_t now_ms) {
+  redial_admitted(now_ms);
+  if (stale_) refresh();
+}
+
+// Repeats the handshake with admitted nodes. The first one may have arrived before this node became
+// leader, or the binding may have been lost to a leader change or a full queue.
+void Dialer::redial_admitted(uint64_t now_ms) {
+  if (!ctx_.leads() || now_ms - last_redial_ms_ < kRedialIntervalMs) return;
+  last_redial_ms_ = now_ms;
+  for (const Admission& admission : ctx_.membership().admissions()) {
+    if (peers_.forget(admission.name)) redial(provisional_id(admission.address));
+  }
+}
+
+// Searches every known address for unreachable members. If all members have moved, the
+// configuration cannot provide their addresses: updating it would need a majority first.
+std::vector<ControlPtr> Dialer::search_members(uint64_t now_ms) {
+  // Runs on each tick, because a configuration change invalidates earlier results.
+  for (const auto& [id, contact] : peers_.contacts()) {
+    const MemberInfo* member = ctx_.membership().find({contact.hello.node});
+    if (!searching_ || !contact.connected || member == nullptr) continue;
+    const std::string at = peers_.dialed_address(id);
+    if (at.empty() || peers_.is_connected(member->id) || at == peers_.address_of(*member)) continue;
+    KVS_LOG(kInfo, "node", "member {} was found at {} instead of {}", member->name, at,
+            member->address);
+    peers_.found_at(*member, at);
+    invalidate();
+  }
+  if (now_ms - last_search_ms_ < kSearchIntervalMs) return {};
+  last_search_ms_ = now_ms;
+  const auto& members = ctx_.membership().members();
+  const bool missing = ctx_.membership().find(ctx_.identity().id) != nullptr &&
+                       std::any_of(members.begin(), members.end(), [&](const MemberInfo& m) {
+                         return m.id != ctx_.identity().id && !peers_.is_connected(m.id);
+                       });
+  const bool was_missing = std::exchange(member_missing_, missing);
+  if (missing || searching_) invalidate();
+  searching_ = missing && was_missing;
+  return report_moves();
+}
+
+// Asks the leader to record the advertised addresses of moved members. If the leader has moved,
+// the nodes that found it report its address. The address at which a member was found is not
+// recorded: it may work only from this node, and other nodes would change it again.
+std::vector<ControlPtr> Dialer::report_moves() const {
+  std::vector<ControlPtr> reports;
+  for (const MemberInfo& m : ctx_.membership().members()) {
+    if (!peers_.was_found_elsewhere(m) || !peers_.is_connected(m.id)) continue;
+    const std::string& announced = peers_.find(m.id)->hello.raft_address;
+    if (announced == m.address || (!ctx_.leads() && m.id != ctx_.raft().leader())) continue;
+    auto report = std::make_unique<Control>();
+    report->verb = "cluster.moved";
+    report->json = text_of(nlohmann::json{{"node_id", m.name}, {"address", announced}});
+    report->deadline_ms = ctx_.now_ms() + kSearchIntervalMs;
+    report->done = Completion<ControlOutcome>([](ControlOutcome&&) {});
+    reports.push_back(std::move(report));
+  }
+  return reports;
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,267 @@
+#include "node/members/member_changes.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "node/json_fields.hpp"
+#include "node/members/voter_check.hpp"
+
+namespace kvstore::node {
+namespace {
+
+// A node may still be rejected for this long after its admission.
+constexpr uint64_t kStaleRefusalMs = 1'000;
+// Limit on concurrent address changes.
+constexpr size_t kMovesMax = MembershipManager::kQueueMax;
+
+std::string no_answer(const std::string& name, const std::string& address) {
+  return fmt::format(
+      "no kvstore node responds at {}: start '{}' there, or specify its --bind-address instead of "
+      "its HTTP port",
+      address, name);
+}
+
+void refuse(Control* control, const std::string& message) {
+  control->finish(Code::kConflict, message, code_json("no_contact"));
+}
+
+// Returns the default error code for a failed membership edit.
+const char* edit_code(Code code) {
+  switch (code) {
+    case Code::kNotFound:
+      return "not_a_member";
+    case Code::kInvalid:
+      return "invalid_argument";
+    case Code::kConflict:
+      return "address_taken";
+    case Code::kBusy:
+      return "change_in_progress";
+    case Code::kNotLeader:
+      return "no_leader";
+    default:
+      return nullptr;
+  }
+}
+
+std::string removed_json(const std::string& name) {
+  return nlohmann::json{{"node_id", name}, {"removed", true}}.dump();
+}
+
+}  // namespace
+
+void MemberChanges::add(ControlPtr control) {
+  JsonFields args(control->json);
+  AddCall call;
+  Admission& wanted = call.admission;
+  wanted.name = args.string("node_id");
+  wanted.address = args.string("address");
+  wanted.learner = args.boolean("learner", false);
+  const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
+  if (!args.error().empty()) {
+    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+  }
+  // Finish shortly before the caller's deadline, so that the response can report the progress.
+  const uint64_t now_ms = ctx_.now_ms();
+  const uint64_t left_ms = control->deadline_ms > now_ms ? control->deadline_ms - now_ms : 0;
+  call.role_deadline_ms = now_ms + std::min(timeout_ms, left_ms - left_ms / 10);
+  call.control = std::move(control);
+  const MemberInfo* member = ctx_.membership().find_name(wanted.name);
+  // A malformed or taken address is rejected without contacting any node.
+  const bool moves = member != nullptr && member->address != wanted.address &&
+                     Membership(ctx_.membership()).move(member->id, wanted.address).is_ok();
+  if (!moves ||
+      (member->id == ctx_.identity().id && wanted.address == ctx_.identity().raft_address))
+    return admit(std::move(call));
+  if (member->id == ctx_.identity().id) {
+    return refuse(call.control.get(), fmt::format("'{}' is the leader and advertises the address "
+                                                  "{}: restart it with the new address first",
+                                                  wanted.name, ctx_.identity().raft_address));
+  }
+  if (moves_.size() >= kMovesMax)
+    return call.control->finish(Code::kBusy, "too many address changes are in progress");
+  dialer_.redial(provisional_id(wanted.address));
+  moves_.push_back(std::move(call));
+  probe_moves();
+}
+
+void MemberChanges::tick(uint64_t now_ms) {
+  check_moves(now_ms);
+  manager_.check_role_waits(ctx_.raft(), ctx_.membership(), now_ms,
+                            [this](const std::string& name) { return obstacle_of(name); });
+}
+
+// A member's address changes only once the member responds at the new one. Otherwise a typo would
+// cut off a healthy member.
+void MemberChanges::check_moves(uint64_t now_ms) {
+  if (moves_.empty()) return;
+  for (AddCall& call : std::exchange(moves_, {})) {
+    const Admission& wanted = call.admission;
+    const MemberInfo* member = ctx_.membership().find_name(wanted.name);
+    const Dialed* dialed = peers_.dialed(provisional_id(wanted.address));
+    const bool answered = dialed != nullptr && (dialed->found || !dialed->refused.is_ok());
+    if (!ctx_.leads()) {
+      fail_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"},
+                /*quorum_loss=*/false);
+    } else if (member == nullptr || (answered && dialed->found == member->id)) {
+      admit(std::move(call));
+    } else if (answered || now_ms >= call.role_deadline_ms) {
+      const PeerInfo* other = answered ? peers_.find(dialed->found) : nullptr;
+      const std::string why =
+          other != nullptr ? fmt::format("'{}' responds at {}", other->hello.name, wanted.address)
+          : answered       ? dialed->refused.message()
+                           : no_answer(wanted.name, wanted.address);
+      refuse(call.control.get(),
+             fmt::format("'{}' is already a member and keeps the address {}: {}", wanted.name,
+                         member->address, why));
+    } else {
+      moves_.push_back(std::move(call));
+    }
+  }
+  probe_moves();
+}
+
+void MemberChanges::probe_moves() {
+  std::vector<std::string> addresses;
+  for (const AddCall& move : moves_) addresses.push_back(move.admission.address);
+  dialer_.set_probes(std::move(addresses));
+}
+
+void MemberChanges::admit(AddCall call) {
+  // An earlier rejection may be out of date.
+  const MemberInfo* known = ctx_.membership().find_name(call.admission.name);
+  const raft::NodeId id = known != nullptr ? known->id : provisional_id(call.admission.address);
+  if (const Dialed* dialed = peers_.dialed(id); dialed != nullptr && !dialed->refused.is_ok()) {
+    dialer_.redial(id);
+  }
+  MembershipManager::RoleWait wait;
+  wait.name = call.admission.name;
+  wait.learner_is_enough = call.admission.learner;
+  wait.deadline_ms = call.role_deadline_ms;
+  const uint64_t deadline_ms = call.control->deadline_ms;
+  auto shared = std::make_shared<ControlPtr>(std::move(call.control));
+  auto voters = std::make_shared<VoterCheck>(ctx_);
+  manager_.enqueue(
+      [admission = call.admission, voters](Membership* membership,
+                                           raft::Configuration* configuration) {
+        const MemberInfo* member = membership->find_name(admission.name);
+        if (member == nullptr) return membership->admit(admission);
+        if (admission.learner || !configuration->is_voter(member->id)) {
+          configuration->set(
+              {.id = member->id, .voter = false, .auto_promote = !admission.learner});
+        }
+        const bool moves = member->address != admission.address;
+        Status moved = moves ? membership->move(member->id, admission.address) : Status::ok();
+        return moved ? voters->check(*configuration) : moved;
+      },
+      deadline_ms,
+      [this, shared, voters, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
+          const Status& status) {
+        if (!status) return fail_edit(std::move(*shared), status, voters->blocks());
+        dialer_.invalidate();
+        wait->control = std::move(*shared);
+        wait->grace_until_ms = ctx_.now_ms() + kStaleRefusalMs;
+        manager_.wait_for_role(std::move(*wait));
+      });
+}
+
+void MemberChanges::remove(ControlPtr control) {
+  JsonFields args(control->json);
+  std::string name = args.string("node_id");
+  const Force force = args.boolean("force", false) ? Force::kYes : Force::kNo;
+  if (!args.error().empty())
+    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+  auto voters = std::make_shared<VoterCheck>(ctx_, force);
+  uint64_t deadline_ms = control->deadline_ms;
+  auto shared = std::make_shared<ControlPtr>(std::move(control));
+  manager_.enqueue(
+      [name, voters](Membership* membership, raft::Configuration* configuration) {
+        const MemberInfo* member = membership->find_name(name);
+        if (member == nullptr && membership->find_admission(name) == nullptr)
+          return Status(Code::kNotFound, "'" + name + "' is not a member");
+        if (member != nullptr) {
+          const raft::NodeId id = member->id;
+          configuration->remove(id);
+          membership->remove(id);
+        }
+        membership->remove_admission(name);
+        return voters->check(*configuration);
+      },
+      deadline_ms,
+      [this, shared, name, voters](const Status& status) {
+        if (!status) return fail_edit(std::move(*shared), status, voters->blocks());
+        (*shared)->finish(Code::kOk, {}, removed_json(name));
+      });
+}
+
+// A leader that removes itself is disconnected as soon as the others learn of it, often before its
+// response arrives. In that case the local configuration shows the outcome.
+void MemberChanges::settle_removals() {
+  if (forwarder_.idle() || ctx_.raft().configuration_change_pending()) return;
+  std::vector<ControlPtr> done = forwarder_.take_settled([this](raft::NodeId sent_to,
+                                                                const Control& control) {
+    if (control.verb != "cluster.remove" || ctx_.membership().find(sent_to) != nullptr)
+      return false;
+    const std::string name = JsonFields(control.json).string("node_id");
+    return ctx_.membership().find_name(name) == nullptr && ctx_.membership().is_removed(sent_to);
+  });
+  for (ControlPtr& control : done) {
+    const std::string name = JsonFields(control->json).string("node_id");
+    control->finish(Code::kOk, {}, removed_json(name));
+  }
+}
+
+// Handles a report that a member was reached at an address other than its configured one.
+void MemberChanges::moved(ControlPtr control) {
+  JsonFields args(control->json);
+  const std::string name = args.string("node_id"), address = args.string("address");
+  if (!args.error().empty()) return control->finish(Code::kInvalid, args.error());
+  auto shared = std::make_shared<ControlPtr>(std::move(control));
+  manager_.enqueue(
+      [name, address](Membership* membership, raft::Configuration*) {
+        const MemberInfo* member = membership->find_name(name);
+        if (member == nullptr) return Status(Code::kNotFound, "not a member");
+        return membership->record_move(member->id, address);
+      },
+      (*shared)->deadline_ms,
+      [shared](const Status& status) { (*shared)->finish(status.code(), status.message()); });
+}
+
+// Fails a request whose membership edit was not made, or forwards it to the next leader.
+void MemberChanges::fail_edit(ControlPtr control, const Status& status, bool quorum_loss) {
+  if (status.code() == Code::kNotLeader && control->may_forward)
+    return forwarder_.redirect(std::move(control));
+  const char* code = quorum_loss ? "quorum_loss" : edit_code(status.code());
+  control->finish(status.code(), status.message(), code != nullptr ? code_json(code) : "");
+}
+
+void MemberChanges::fail_all(Code code, const std::string& message) {
+  for (AddCall& move : std::exchange(moves_, {})) move.control->finish(code, message);
+}
+
+Obstacle MemberChanges::obstacle_of(const std::string& name) const {
+  const MemberInfo* member = ctx_.membership().find_name(name);
+  const Admission* admission = ctx_.membership().find_admission(name);
+  if ((member == nullptr && admission == nullptr) || (member && member->id == ctx_.identity().id))
+    return {};
+  const std::string& address = member != nullptr ? member->address : admission->address;
+  const raft::NodeId id = member != nullptr ? member->id : provisional_id(address);
+  const std::vector<raft::NodeId> reverted = ctx_.raft().reverted_members();
+  if (std::find(reverted.begin(), reverted.end(), id) != reverted.end()) {
+    return {fmt::format("'{0}' was restored from an old copy of its disk: remove '{0}', empty its "
+                        "data directory and add it again",
+                        name),
+            true};
+  }
+  const PeerInfo* peer = peers_.find(id);
+  const Dialed* dialed = peers_.dialed(id);
+  const bool found = dialed != nullptr && dialed->found;  // it will join shortly
+  if (found || (peer != nullptr && peer->connected)) return {};
+  if (dialed == nullptr || dialed->refused.is_ok()) return {no_answer(name, address), false};
+  // NOT_FOUND is temporary: the handshake may have happened before this node knew of the admission.
+  return {dialed->refused.message(), dialed->refused.code() != Code::kNotFound};
+}
+
+}  // namespace kvstore::node

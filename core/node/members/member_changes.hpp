@@ -1,0 +1,58 @@
+// Membership changes on request: admits and removes nodes, and changes their addresses and roles.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "node/context.hpp"
+#include "node/members/dialer.hpp"
+#include "node/members/membership_manager.hpp"
+#include "node/members/peer_directory.hpp"
+#include "node/requests/forwarder.hpp"
+
+namespace kvstore::node {
+
+class MemberChanges {
+ public:
+  MemberChanges(const Context& ctx, const PeerDirectory& peers, Dialer& dialer,
+                MembershipManager& manager, Forwarder& forwarder)
+      : ctx_(ctx), peers_(peers), dialer_(dialer), manager_(manager), forwarder_(forwarder) {}
+
+  // The verbs cluster.add, cluster.remove and cluster.moved.
+  void add(ControlPtr control);
+  void remove(ControlPtr control);
+  void moved(ControlPtr control);
+
+  // Advances the cluster.add requests that wait for a node to respond or to reach its role.
+  void tick(uint64_t now_ms);
+  // Completes forwarded cluster.remove requests whose recipient has removed itself.
+  void settle_removals();
+  void fail_all(Code code, const std::string& message);
+
+  // Returns why this member or admitted node is not participating.
+  Obstacle obstacle_of(const std::string& name) const;
+
+ private:
+  // A cluster.add request, with its deadline for the node to reach its role.
+  struct AddCall {
+    ControlPtr control;
+    Admission admission;
+    uint64_t role_deadline_ms = 0;
+  };
+
+  void admit(AddCall call);
+  void check_moves(uint64_t now_ms);
+  void probe_moves();
+  void fail_edit(ControlPtr control, const Status& status, bool quorum_loss);
+
+  const Context& ctx_;
+  const PeerDirectory& peers_;
+  Dialer& dialer_;
+  MembershipManager& manager_;
+  Forwarder& forwarder_;
+
+  std::vector<AddCall> moves_;  // wait for the member to respond at its new address
+};
+
+}  // namespace kvstore::node

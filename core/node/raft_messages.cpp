@@ -1,0 +1,61 @@
+#include "node/raft_messages.hpp"
+
+#include <map>
+#include <utility>
+
+#include "base/log.hpp"
+
+namespace kvstore::node {
+namespace {
+
+// A malformed configuration must not reach the log, where it would stop this node.
+Status check_memberships(const raft::Message& message) {
+  for (const raft::Entry& entry : message.entries) {
+    if (entry.kind != raft::EntryKind::kConfiguration) continue;
+    Result<raft::Configuration> configuration = raft::Configuration::decode(entry.data.view());
+    if (!configuration) return configuration.status();
+    Result<Membership> membership = Membership::decode(*configuration);
+    if (!membership) return membership.status();
+  }
+  return Status::ok();
+}
+
+}  // namespace
+
+void RaftMessages::receive(raft::NodeId from, const SharedBytes& payload) {
+  Result<raft::Message> message = wire::decode_message(payload);
+  if (!message || message->from != from || message->to != ctx_.identity().id) {
+    ++ctx_.counters().messages_dropped;
+    KVS_LOG(kWarn, "node", "dropped a raft message from={:016x}: {}", from.value,
+            message ? "wrong sender or receiver" : message.status().message());
+    return;
+  }
+  if (Status valid = check_memberships(*message); !valid) {
+    ++ctx_.counters().messages_dropped;
+    KVS_LOG(kError, "node", "dropped log entries from={:016x}: {}", from.value, valid.message());
+    return;
+  }
+  reads_.on_received(*message);
+  ctx_.step(raft::MessageReceived{std::move(*message)});
+}
+
+void RaftMessages::send(std::vector<raft::Message> messages) {
+  // Appends share the LOG lane so that they stay in order. Other messages are small and must not
+  // wait behind them.
+  std::map<std::pair<raft::NodeId, Lane>, std::vector<wire::EncodedMessage>> batches;
+  for (raft::Message& m : messages) {
+    reads_.on_sending(&m);
+    Lane lane = m.type == raft::MessageType::kAppend ? Lane::kLog : Lane::kControl;
+    batches[{m.to, lane}].push_back(wire::encode_message(m));
+  }
+  for (auto& [key, batch] : batches) {
+    Status sent = ctx_.send(key.first, key.second, std::move(batch));
+    if (!sent && key.second == Lane::kLog) unreachable_.push_back(key.first);
+  }
+}
+
+void RaftMessages::report_unreachable() {
+  for (raft::NodeId peer : std::exchange(unreachable_, {})) ctx_.step(raft::PeerUnreachable{peer});
+}
+
+}  // namespace kvstore::node

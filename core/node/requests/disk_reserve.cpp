@@ -1,0 +1,138 @@
+#include "node/requests/disk_reserve.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "base/log.hpp"
+#include "kv/commands/command_codec.hpp"
+
+namespace kvstore::node {
+namespace {
+
+// A store releases the space of deleted keys when it rewrites its files, some seconds later.
+constexpr uint64_t kReleaseMsMax = 5'000;
+constexpr uint64_t kHistoryPartsMax = kv::kTxnHistoryBytesMax / kv::kPartBytes;
+
+// Upper bound on what a command writes: almost nothing, history only, or more than it removes.
+struct Effect {
+  bool grows = false;
+  uint64_t history_bytes = 0;
+  bool divisible = false;  // a range delete that the client can split
+};
+
+void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
+  for (const kv::Op& op : ops) {
+    if (op.kind == kv::Op::Kind::kPut) effect->grows = true;
+    if (op.kind != kv::Op::Kind::kDelete) continue;
+    const uint64_t limit = op.range.kind == kv::Range::Kind::kKey ? 1 : op.limit;
+    const uint64_t keys = limit == 0 ? kHistoryPartsMax : std::min(limit, kHistoryPartsMax);
+    effect->history_bytes += keys * kv::kPartBytes;
+    effect->divisible |= keys > 1;
+  }
+}
+
+// A command that does not decode is refused elsewhere.
+Effect effect_of(Bytes encoded) {
+  Effect effect;
+  Result<kv::DecodedCommand> command = kv::decode_command(encoded);
+  if (!command) return effect;
+  if (const auto* txn = std::get_if<kv::Txn>(&command->command)) {
+    add_effect(txn->then_ops, &effect);
+    add_effect(txn->else_ops, &effect);
+  } else if (std::holds_alternative<kv::LeaseEnd>(command->command)) {
+    effect.history_bytes = kv::kTxnHistoryBytesMax;
+  } else {
+    effect.grows = std::holds_alternative<kv::UploadPart>(command->command) ||
+                   std::holds_alternative<kv::LeaseGrant>(command->command);
+  }
+  return effect;
+}
+
+}  // namespace
+
+bool DiskReserve::on_disk_space(uint64_t free_bytes) {
+  free_bytes_ = free_bytes;
+  const uint64_t reserve = ctx_.options().disk_reserve_bytes;
+  // Hysteresis: recover only somewhat above the reserve, to avoid flapping.
+  const bool low = free_bytes < (space_low_ ? reserve + reserve / 8 : reserve);
+  if (low == space_low_) return false;
+  space_low_ = low;
+  if (low) {
+    KVS_LOG(kError, "node", "low disk space: {} MiB free, less than disk_reserve_bytes ({} MiB)",
+            free_bytes >> 20, reserve >> 20);
+  } else {
+    KVS_LOG(kInfo, "node", "disk space recovered: {} MiB free", free_bytes >> 20);
+  }
+  ctx_.step(raft::DiskSpace{low});
+  return low;
+}
+
+uint64_t DiskReserve::history_bytes_max() const {
+  const uint64_t usually = ctx_.options().history.bytes_max;
+  return ctx_.raft().any_space_low() ? std::min(usually, ctx_.options().disk_reserve_bytes / 16)
+                                     : usually;
+}
+
+// Returns the names of the active members whose disk is nearly full, or "" if there are none.
+std::string DiskReserve::members_low_on_space() const {
+  std::string names = space_low_ ? ctx_.identity().name : "";
+  for (const raft::PeerStatus& peer : ctx_.raft().peers()) {
+    if (!peer.space_low || !peer.recently_active) continue;
+    const MemberInfo* member = ctx_.membership().find(peer.id);
+    if (member != nullptr) names += (names.empty() ? "" : ", ") + member->name;
+  }
+  return names;
+}
+
+bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred) {
+  if (!ctx_.leads() || !ctx_.raft().any_space_low()) return false;
+  const std::string low = members_low_on_space();
+  if (low.empty()) return false;
+  const raft::Index last_deletion = std::min(last_deletion_, ctx_.raft().log().last().index);
+  const uint64_t reserve = ctx_.options().disk_reserve_bytes;
+  const uint64_t room = reserve / 4;
+  const bool waited = ctx_.now_ms() >= last_deletion_ms_ + kReleaseMsMax;
+  if (free_bytes_ >= reserve - room || waited) free_before_deletions_ = free_bytes_;
+  const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_;
+  const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
+                       ctx_.applied().history_bytes <= reserve / 8;
+  uint64_t taken = 0;
+  bool any = false;
+  std::erase_if(*proposals, [&](ProposalPtr& proposal) {
+    const Effect effect = effect_of(proposal->command);
+    if (effect.grows) {
+      proposal->fail(Code::kNoSpace,
+                     fmt::format("the disk of {} is nearly full (limits.disk_reserve_bytes): only "
+                                 "deletes and reads are served",
+                                 low),
+                     Committed::kNo);
+      return true;
+    }
+    if (effect.history_bytes == 0) return false;
+    // Its history might not fit on the disk, and then the state store would block forever.
+    if (effect.divisible && effect.history_bytes > room) {
+      proposal->fail(Code::kInvalid,
+                     fmt::format("the disk of {} is nearly full: delete the range in batches of at "
+                                 "most {} keys (limit)",
+                                 low, std::max<uint64_t>(1, room / kv::kPartBytes)),
+                     Committed::kNo);
+      return true;
+    }
+    // The first delete is allowed regardless of its size.
+    const bool goes = settled && (taken == 0 || taken + effect.history_bytes <= room);
+    taken += effect.history_bytes;
+    any |= goes;
+    if (!goes) deferred->push_back(std::move(proposal));
+    return !goes;
+  });
+  return any;
+}
+
+void DiskReserve::on_deletes_appended() {
+  last_deletion_ = ctx_.raft().log().last().index;
+  last_deletion_ms_ = ctx_.now_ms();
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,45 @@
+// The disk reserve. While any member's disk is nearly full:
+// * Commands that grow the state are rejected before they reach the log.
+// * Old history and the log tail are compacted early.
+// * Deletes are throttled, because deleted data is first written to the history. The next batch
+//   waits until that history is compacted and the store has released the space.
+// * A range delete whose history might not fit is rejected, so that the client splits it.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "node/context.hpp"
+
+namespace kvstore::node {
+
+class DiskReserve {
+ public:
+  explicit DiskReserve(Context& ctx) : ctx_(ctx) {}
+
+  // Records the free space of this node's disk. Returns true if it has just become low.
+  bool on_disk_space(uint64_t free_bytes);
+  uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
+  bool space_low() const { return space_low_; }
+  // The current size limit of the history.
+  uint64_t history_bytes_max() const;
+
+  // Fails and removes the rejected proposals, and moves those that must wait to `deferred`. Returns
+  // true if throttled deletes remain; call on_deletes_appended() once they are in the log.
+  bool enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
+  void on_deletes_appended();
+
+ private:
+  std::string members_low_on_space() const;
+
+  Context& ctx_;
+
+  uint64_t free_bytes_ = UINT64_MAX;
+  bool space_low_ = false;
+  raft::Index last_deletion_;  // proposed while a disk was nearly full
+  uint64_t last_deletion_ms_ = 0;
+  uint64_t free_before_deletions_ = 0;
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,62 @@
+#include "node/requests/level_check.hpp"
+
+#include <algorithm>
+#include <string>
+
+#include <fmt/format.h>
+
+namespace kvstore::node {
+
+Status LevelCheck::check_level(uint32_t level) const {
+  if (ctx_.applied().feature_level >= level) return Status::ok();
+  std::vector<std::string> old, unknown;
+  if (ctx_.options().feature_level_max < level) old.push_back(ctx_.identity().name);
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    if (member.id == ctx_.identity().id) continue;
+    const PeerInfo* peer = peers_.find(member.id);
+    if (peer == nullptr || peer->hello.node != member.id.value) {
+      unknown.push_back(member.name);
+    } else if (peer->hello.version_max < level) {
+      old.push_back(member.name);
+    }
+  }
+  if (!old.empty()) {
+    return {Code::kUnsupported,
+            fmt::format("this request needs feature level {}, and the cluster has level {}: "
+                        "upgrade {}",
+                        level, ctx_.applied().feature_level, fmt::join(old, ", "))};
+  }
+  if (!ctx_.leads()) return Status::ok();  // let the leader decide
+  if (!unknown.empty()) {
+    return {Code::kUnsupported,
+            fmt::format("this request needs feature level {}, and the cluster has level {} until "
+                        "these members connect: {}",
+                        level, ctx_.applied().feature_level, fmt::join(unknown, ", "))};
+  }
+  return {Code::kBusy, fmt::format("the cluster is being raised to feature level {}", level)};
+}
+
+// Checks that every member understands the command and can receive it. An entry that a member
+// cannot receive would block all later entries for that member.
+Status LevelCheck::check_supported(const Proposal& proposal) const {
+  const uint64_t bytes = proposal.command.size();
+  if (bytes > ctx_.options().payload_bytes_max(ctx_.options().feature_level_max)) {
+    return {Code::kInvalid,
+            fmt::format("the request is {} bytes, but nodes accept at most {}", bytes,
+                        ctx_.options().payload_bytes_max(ctx_.options().feature_level_max))};
+  }
+  return check_level(bytes > ctx_.options().payload_bytes_max(wire::kVersionMin)
+                         ? std::max(proposal.level, wire::kVersionMin + 1)
+                         : proposal.level);
+}
+
+void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals) const {
+  std::erase_if(*proposals, [this](ProposalPtr& proposal) {
+    const Status supported = check_supported(*proposal);
+    if (supported) return false;
+    proposal->fail(supported.code(), supported.message(), Committed::kNo);
+    return true;
+  });
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,108 @@
+#include "node/requests/proposer.hpp"
+
+#include <utility>
+
+#include "kv/commands/command_codec.hpp"
+
+namespace kvstore::node {
+namespace {
+
+// Size limit for the commands in one log write. A single command may exceed it. See LogThread.
+constexpr uint64_t kProposeBytesMax = 1 << 20;
+
+}  // namespace
+
+Proposer::Proposer(Context& ctx, const LevelCheck& level, DiskReserve& reserve,
+                   Forwarder& forwarder, HeldCalls& held)
+    : ctx_(ctx), level_(level), reserve_(reserve), forwarder_(forwarder), held_(held) {
+  on_applied();
+}
+
+void Proposer::propose(std::vector<ProposalPtr> proposals) {
+  fail_expired(&proposals, ctx_.now_ms());
+  level_.refuse_unsupported(&proposals);
+  std::vector<ProposalPtr> deferred;
+  const bool deletes = reserve_.enforce(&proposals, &deferred);
+  for (ProposalPtr& proposal : deferred) forwarder_.retry_later(std::move(proposal));
+  const uint64_t time_ms = log_time_ms();
+  KVS_ASSERT(ctx_.output().proposals.empty());
+  // Keep the commands, so that a rejected one can be sent to the next leader. Sharing avoids a
+  // copy.
+  std::vector<SharedBytes> commands;
+  commands.reserve(proposals.size());
+  raft::Propose event;
+  uint64_t event_bytes = 0;
+  for (size_t i = 0; i < proposals.size(); ++i) {
+    kv::stamp_time(&proposals[i]->command, time_ms);
+    commands.emplace_back(std::move(proposals[i]->command));
+    event.proposals.push_back({i, commands.back()});
+    event_bytes += commands.back().size();
+    if (event_bytes < kProposeBytesMax && i + 1 < proposals.size()) continue;
+    ctx_.step(std::exchange(event, {}));
+    event_bytes = 0;
+  }
+  if (deletes) reserve_.on_deletes_appended();
+  for (const raft::ProposeResult& result : std::exchange(ctx_.output().proposals, {})) {
+    ProposalPtr proposal = std::move(proposals[result.token]);
+    if (result.code == Code::kOk) {
+      table_.add(result.id, std::move(proposal));
+    } else if (proposal->may_forward &&
+               (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
+      proposal->command = commands[result.token].view();
+      forwarder_.retry_later(std::move(proposal));
+    } else if (result.code == Code::kBusy && !ctx_.raft().transferring()) {
+      proposal->fail(Code::kBusy, "too many writes are waiting to be committed and applied",
+                     Committed::kNo);
+    } else {
+      proposal->fail(Code::kNotLeader, "this node is not the leader", Committed::kNo);
+    }
+  }
+}
+
+void Proposer::propose(ProposalPtr proposal) {
+  std::vector<ProposalPtr> one;
+  one.push_back(std::move(proposal));
+  propose(std::move(one));
+}
+
+void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
+                       std::function<void(ProposalOutcome&&)> done) {
+  auto proposal = std::make_unique<Proposal>();
+  proposal->command = kv::encode_command(command);
+  proposal->deadline_ms = deadline_ms;
+  proposal->may_forward = false;
+  proposal->done = Completion<ProposalOutcome>([executor = ctx_.ports().executor,
+                                                done = std::move(done)](ProposalOutcome&& outcome) {
+    if (!done) return;
+    // The completion runs on the apply thread.
+    executor->post([done, outcome = std::move(outcome)]() mutable { done(std::move(outcome)); });
+  });
+  propose(std::move(proposal));
+}
+
+void Proposer::propose_for(ControlPtr control, const kv::Command& command,
+                           std::function<void(ControlPtr, const ProposalOutcome&)> done) {
+  const uint64_t deadline_ms = control->deadline_ms;
+  const uint64_t number = held_.hold(std::move(control));
+  propose(command, deadline_ms, [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
+    if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
+  });
+}
+
+void Proposer::apply(std::vector<raft::Entry> committed) {
+  ApplyBatch batch;
+  for (size_t i = 0; i < committed.size(); ++i) {
+    if (CommittedPtr proposal = table_.commit(committed[i].id)) {
+      batch.proposals.emplace_back(i, std::move(proposal));
+    }
+  }
+  batch.entries = std::move(committed);
+  ctx_.ports().state->apply(std::move(batch));
+}
+
+void Proposer::on_applied() {
+  log_clock_.on_applied(ctx_.applied().newest_time_ms, ctx_.now_ms());
+  table_.on_applied(ctx_.applied().index);
+}
+
+}  // namespace kvstore::node

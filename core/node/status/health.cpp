@@ -1,0 +1,152 @@
+#include "node/status/health.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "base/log.hpp"
+#include "node/json_bytes.hpp"
+
+namespace kvstore::node {
+namespace {
+
+using nlohmann::ordered_json;
+
+// A missing leader is logged after this long. A normal leader change takes less.
+constexpr uint64_t kNoLeaderLogMs = 5'000;
+// A voter counts as silent once it has ignored several elections, which are two to four
+// read_retry_ms apart.
+constexpr uint64_t kSilentRetries = 12;
+
+bool is_required(const ordered_json& check) {
+  return check.value("required", true);
+}
+
+}  // namespace
+
+void Health::check(ControlPtr control) const {
+  ordered_json checks;
+  const MissingLeader missing = missing_leader();
+  const auto report = [&](const std::string& name, const std::string& problem,
+                          const std::string& fine = "ok") {
+    const std::string& why = name == missing.check ? missing.why : problem;
+    checks[name] = {{"ok", why.empty()}, {"message", why.empty() ? fine : why}};
+  };
+  report("storage", ctx_.failed() ? ctx_.failure().message() : "");
+  report("cluster", claim_.problem());
+  report("bootstrap", "");
+  const bool member = ctx_.raft().configuration().find(ctx_.identity().id) != nullptr;
+  report("membership", member ? "" : "not a member of a cluster", "member");
+  report("disk", slow_disk());
+  report("replication", ctx_.raft().reverted()
+                            ? "this node lost entries that it had acknowledged (restored from an "
+                              "old copy of its disk?) and does not count toward a quorum: remove "
+                              "it, empty its data directory and add it again"
+                            : "");
+  report("space", reserve_.space_low()
+                      ? fmt::format("{} MiB are free, less than limits.disk_reserve_bytes",
+                                    reserve_.free_bytes() >> 20)
+                      : "");
+  // A node that is low on space still serves reads and deletes, so it stays ready.
+  checks["space"]["required"] = false;
+  const bool has_leader = ctx_.raft().leader() && (!ctx_.leads() || ctx_.raft().leader_ready());
+  const MemberInfo* leader = ctx_.membership().find(ctx_.raft().leader());
+  report("leader", has_leader ? "" : "no leader is known",
+         leader != nullptr ? leader->name : "known");
+  report("serving", ctx_.draining() ? "shutting down" : "");
+
+  bool ok = true;
+  std::string reasons;
+  for (const auto& [name, check] : checks.items()) {
+    if (check["ok"].get<bool>() || !is_required(check)) continue;
+    ok = false;
+    reasons += (reasons.empty() ? "" : "; ") + name + ": " + check["message"].get<std::string>();
+  }
+  ordered_json out;
+  out["status"] = !ok ? "unavailable" : reserve_.space_low() ? "degraded" : "ok";
+  out["node_id"] = ctx_.identity().name;
+  out["role"] = role_name(ctx_.raft().role());
+  out["checks"] = std::move(checks);
+  control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
+}
+
+// Returns why writes are delayed, or "" if they are not.
+std::string Health::slow_disk() const {
+  if (ctx_.raft().disk_stalled()) return "a log write is stalled";
+  const uint64_t delay_ms = apply_delay_.oldest_ms(ctx_.now_ms());
+  if (delay_ms < ctx_.options().apply_delay_ms_max) return "";
+  return fmt::format("the state store is slow: committed entries have waited {} ms to be applied",
+                     delay_ms);
+}
+
+Health::MissingLeader Health::missing_leader() const {
+  if (ctx_.raft().leader()) return {};
+  if (!formation_.no_cluster().empty())
+    return {formation_.bootstraps() ? "bootstrap" : "membership", formation_.no_cluster()};
+  if (!peers_.refusal().empty())
+    return {"membership", "a peer rejected this node: " + peers_.refusal()};
+  if (std::string quorum = missing_quorum(); !quorum.empty()) return {"replication", quorum};
+  return {"leader", "no leader is known"};
+}
+
+// Describes the voters that prevent an election, with the remedy. Returns "" if there is a quorum.
+std::string Health::missing_quorum() const {
+  const raft::Configuration& configuration = ctx_.raft().configuration();
+  const std::vector<raft::NodeId> reverted = ctx_.raft().reverted_members();
+  // A hung process keeps its connection open. It is detected when it ignores repeated vote
+  // requests.
+  const bool asks = ctx_.raft().role() == raft::Role::kPreCandidate ||
+                    ctx_.raft().role() == raft::Role::kCandidate;
+  const uint64_t now_ms = ctx_.now_ms();
+  const auto takes_part = [&](const PeerInfo* peer) {
+    return peer != nullptr && peer->connected &&
+           (!asks || now_ms - peer->heard_ms < kSilentRetries * ctx_.options().read_retry_ms);
+  };
+  size_t reached = 0;
+  std::set<std::string> silent, outdated;
+  for (const raft::Member& member : configuration.members) {
+    if (!member.voter) continue;
+    const MemberInfo* info = ctx_.membership().find(member.id);
+    const std::string name = info != nullptr ? info->name : fmt::format("{:016x}", member.id.value);
+    const PeerInfo* peer = peers_.find(member.id);
+    if (std::find(reverted.begin(), reverted.end(), member.id) != reverted.end()) {
+      outdated.insert(name);
+    } else if (member.id == ctx_.identity().id || takes_part(peer)) {
+      ++reached;
+    } else {
+      silent.insert(name);
+    }
+  }
+  if (reached >= configuration.quorum()) return "";
+  std::string text = fmt::format("{} of {} voters reachable", reached, configuration.voter_count());
+  if (!outdated.empty())
+    text += fmt::format("; not counting {} (restored from an old copy of the disk)",
+                        fmt::join(outdated, ", "));
+  if (!silent.empty())
+    text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
+  return text +
+         ". If their disks are lost, save this node's data ('kvstore-client snapshot save FILE "
+         "--consistency stale') and restore it into a new cluster";
+}
+
+void Health::tick(uint64_t now_ms, const std::string& no_leader) {
+  apply_delay_.look(ctx_.raft().commit_index(), ctx_.applied().index, now_ms);
+  log_missing_leader(no_leader, now_ms);
+}
+
+void Health::log_missing_leader(const std::string& why, uint64_t now_ms) {
+  if (why != no_leader_) {
+    no_leader_ = why;
+    no_leader_since_ms_ = now_ms;
+    no_leader_logged_ = false;
+  }
+  if (why.empty() || no_leader_logged_ || now_ms - no_leader_since_ms_ < kNoLeaderLogMs) return;
+  no_leader_logged_ = true;
+  KVS_LOG(kWarn, "node", "no leader: {}", why);
+}
+
+}  // namespace kvstore::node

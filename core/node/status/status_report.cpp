@@ -1,0 +1,188 @@
+#include "node/status/status_report.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "node/json_bytes.hpp"
+
+namespace kvstore::node {
+namespace {
+
+using nlohmann::json;
+using nlohmann::ordered_json;
+
+// How long a follower waits for the leader's member list before it responds with its own.
+constexpr uint64_t kProgressTimeoutMs = 500;
+
+const char* state_name(raft::PeerStatus::State state) {
+  switch (state) {
+    case raft::PeerStatus::State::kProbe:
+      return "probe";
+    case raft::PeerStatus::State::kReplicate:
+      return "replicate";
+    case raft::PeerStatus::State::kSnapshot:
+      return "snapshot";
+  }
+  return "unknown";
+}
+
+std::string id_text(raft::NodeId id) {
+  return fmt::format("{:016x}", id.value);
+}
+
+// Converts the "role=id/version" strings of a handshake to JSON objects.
+ordered_json plugins_json(const std::vector<std::string>& plugins) {
+  ordered_json out = ordered_json::array();
+  for (const std::string& plugin : plugins) {
+    const size_t equal = plugin.find('='), slash = plugin.rfind('/');
+    if (equal == std::string::npos || slash == std::string::npos || slash < equal) continue;
+    out.push_back({{"role", plugin.substr(0, equal)},
+                   {"id", plugin.substr(equal + 1, slash - equal - 1)},
+                   {"version", plugin.substr(slash + 1)}});
+  }
+  return out;
+}
+
+// Parses a member list from another node. Returns null if it is malformed.
+ordered_json parse_members(const std::string& text) {
+  ordered_json members = ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
+  const auto is_member = [](const ordered_json& entry) {
+    return entry.is_object() && (!entry.contains("id") || entry["id"].is_string());
+  };
+  const bool valid = members.is_array() && std::all_of(members.begin(), members.end(), is_member);
+  return valid ? members : nullptr;
+}
+
+}  // namespace
+
+void StatusReport::cluster_status(ControlPtr control) {
+  raft::NodeId leader = ctx_.raft().leader();
+  const PeerInfo* peer = peers_.find(leader);
+  if (!leader || peer == nullptr || !peer->connected) {
+    control->finish(Code::kOk, {}, status_json(""));
+    return;
+  }
+  uint64_t now_ms = ctx_.now_ms();
+  auto ask = std::make_unique<Control>();
+  ask->verb = "cluster.members";
+  ask->deadline_ms = std::min(control->deadline_ms, now_ms + kProgressTimeoutMs);
+  auto shared = std::make_shared<ControlPtr>(std::move(control));
+  ask->done = Completion<ControlOutcome>([this, shared](ControlOutcome&& outcome) {
+    (*shared)->finish(Code::kOk, {}, status_json(outcome.json));
+  });
+  forwarder_.forward(std::move(ask));
+}
+
+void StatusReport::cluster_members(ControlPtr control) const {
+  control->finish(Code::kOk, {}, text_of(members_json()));
+}
+
+// `leaders_members` is the leader's response to cluster.members, or empty if there is none.
+std::string StatusReport::status_json(const std::string& leaders_members) const {
+  ordered_json out;
+  out["cluster_name"] = ctx_.options().cluster_name;
+  out["cluster_id"] = ctx_.identity().joined() ? cluster_id_text(ctx_.identity().cluster) : "";
+  ordered_json node;
+  node["node_id"] = ctx_.identity().name;
+  node["id"] = id_text(ctx_.identity().id);
+  node["role"] = role_name(ctx_.raft().role());
+  node["address"] = ctx_.identity().raft_address;
+  node["api_addresses"] = ordered_json::object();
+  for (const auto& [api, address] : ctx_.identity().api_addresses)
+    node["api_addresses"][api] = address;
+  json info = json::parse(ctx_.options().node_info_json, nullptr, /*allow_exceptions=*/false);
+  if (info.is_object()) node.update(info);
+  out["node"] = std::move(node);
+
+  raft::NodeId leader = ctx_.raft().leader();
+  out["leader"] = nullptr;
+  const PeerInfo* peer = peers_.find(leader);
+  const wire::Hello hello = leader && peer != nullptr ? peer->hello : wire::Hello();
+  // A joining node knows its leader before it knows any member.
+  const MemberInfo* member = ctx_.membership().find(leader);
+  if (member != nullptr || hello.node != 0) {
+    const auto& apis =
+        leader == ctx_.identity().id ? ctx_.identity().api_addresses : hello.api_addresses;
+    out["leader"] = {{"node_id", member != nullptr ? member->name : hello.name},
+                     {"id", id_text(leader)},
+                     {"address", member != nullptr ? member->address : hello.raft_address}};
+    if (!apis.empty()) out["leader"]["api_address"] = apis.front().second;
+  }
+  out["term"] = ctx_.raft().term().value;
+  out["commit_index"] = ctx_.raft().commit_index().value;
+  out["applied_index"] = ctx_.raft().applied_index().value;
+  out["first_index"] = ctx_.raft().log().first_index().value;
+  out["last_index"] = ctx_.raft().log().last().index.value;
+  out["revision"] = ctx_.applied().revision;
+  out["feature_level"] = ctx_.applied().feature_level;
+  ordered_json members = parse_members(leaders_members);
+  const bool from_leader = ctx_.leads() || !members.is_null();
+  if (members.is_null()) members = members_json();
+  for (ordered_json& entry : members) {
+    const std::string id = entry.value("id", "");
+    const auto describe = [&](raft::NodeId who, const std::vector<std::string>& plugins,
+                              uint32_t version_max) {
+      if (id != id_text(who)) return;
+      entry["plugins"] = plugins_json(plugins);
+      entry["feature_level_max"] = version_max;
+    };
+    describe(ctx_.identity().id, ctx_.identity().plugins, ctx_.identity().version_max);
+    peers_.each([&](const wire::Hello& other) {
+      describe({other.node}, other.plugins, other.version_max);
+    });
+  }
+  out["members"] = std::move(members);
+  out["source"] = from_leader ? "leader" : "local";
+  if (const std::string why = health_.missing_leader().why; !why.empty()) out["problem"] = why;
+  return text_of(out);
+}
+
+// Returns the members and admissions known to this node. The leader adds their progress.
+ordered_json StatusReport::members_json() const {
+  std::map<raft::NodeId, json> progress;
+  const uint64_t last = ctx_.raft().log().last().index.value;
+  const auto add = [&](raft::NodeId id, uint64_t match, bool healthy, const char* state,
+                       bool space_low) {
+    progress[id] = {{"match_index", match},
+                    {"lag", last - std::min(last, match)},
+                    {"healthy", healthy},
+                    {"state", state},
+                    {"space_low", space_low}};
+  };
+  if (ctx_.leads())
+    add(ctx_.identity().id, ctx_.raft().durable_index().value, true, "replicate",
+        reserve_.space_low());
+  for (const raft::PeerStatus& peer : ctx_.raft().peers()) {
+    add(peer.id, peer.match.value, peer.recently_active && !peer.reverted,
+        peer.reverted ? "reverted" : state_name(peer.state), peer.space_low);
+  }
+  const auto add_problem = [this](ordered_json* entry) {
+    if (!ctx_.leads()) return;
+    const Obstacle obstacle = changes_.obstacle_of(entry->value("node_id", ""));
+    if (obstacle) (*entry)["problem"] = obstacle.reason;
+  };
+  ordered_json members = ordered_json::array();
+  for (const MemberInfo& m : ctx_.membership().members()) {
+    ordered_json entry{{"node_id", m.name}, {"id", id_text(m.id)}, {"address", m.address}};
+    entry["role"] = ctx_.raft().configuration().is_voter(m.id) ? "voter" : "learner";
+    entry["is_leader"] = m.id == ctx_.raft().leader();
+    if (auto it = progress.find(m.id); it != progress.end()) entry.update(it->second);
+    add_problem(&entry);
+    members.push_back(std::move(entry));
+  }
+  for (const Admission& a : ctx_.membership().admissions()) {
+    ordered_json entry{
+        {"node_id", a.name}, {"address", a.address}, {"role", "pending"}, {"is_leader", false}};
+    add_problem(&entry);
+    members.push_back(std::move(entry));
+  }
+  return members;
+}
+
+}  // namespace kvstore::node

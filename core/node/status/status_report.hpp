@@ -1,0 +1,45 @@
+// Describes this node and its cluster as JSON.
+#pragma once
+
+#include <string>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "node/context.hpp"
+#include "node/members/member_changes.hpp"
+#include "node/members/peer_directory.hpp"
+#include "node/requests/disk_reserve.hpp"
+#include "node/requests/forwarder.hpp"
+#include "node/status/health.hpp"
+
+namespace kvstore::node {
+
+class StatusReport {
+ public:
+  StatusReport(const Context& ctx, const PeerDirectory& peers, const MemberChanges& changes,
+               const DiskReserve& reserve, const Health& health, Forwarder& forwarder)
+      : ctx_(ctx),
+        peers_(peers),
+        changes_(changes),
+        reserve_(reserve),
+        health_(health),
+        forwarder_(forwarder) {}
+
+  // The verb cluster.status. A follower first asks the leader for the members' progress.
+  void cluster_status(ControlPtr control);
+  // The verb cluster.members.
+  void cluster_members(ControlPtr control) const;
+
+ private:
+  std::string status_json(const std::string& leaders_members) const;
+  nlohmann::ordered_json members_json() const;
+
+  const Context& ctx_;
+  const PeerDirectory& peers_;
+  const MemberChanges& changes_;
+  const DiskReserve& reserve_;
+  const Health& health_;
+  Forwarder& forwarder_;
+};
+
+}  // namespace kvstore::node
