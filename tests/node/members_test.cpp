@@ -1,0 +1,149 @@
+// Goal: a node joins one cluster, dials the right addresses and changes members safely.
+// Method: the parts run on a PartFixture, without a Node.
+#include "node/members/auto_membership.hpp"
+#include "node/members/foreign_claim.hpp"
+#include "node/members/formation.hpp"
+#include "node/members/leadership_transfer.hpp"
+#include "node/members/level_raiser.hpp"
+#include "node/members/member_changes.hpp"
+#include "node/members/voter_check.hpp"
+#include "part_testing.hpp"
+
+namespace kvstore::node::members_test {
+namespace {
+
+struct MemberFixture : PartFixture {
+  Status fatal;
+  ViewPublisher view{ctx, peers};
+  Dialer dialer{ctx, peers};
+  Formation formation{ctx, peers, dialer, view, {}, [this](const Status& why) { fatal = why; }};
+  MembershipManager manager;
+  MemberChanges changes{ctx, peers, dialer, manager, forwarder};
+
+  void pump() {
+    manager.pump(ctx.raft(), ctx.membership(), ports.time_ms,
+                 [this](raft::Event event) { ctx.step(std::move(event)); });
+    for (const auto& result : std::exchange(ctx.output().proposals, {}))
+      manager.on_proposed(result);
+  }
+  void commit_change() {
+    pump();
+    commit();
+    pump();
+  }
+};
+
+TEST_CASE_FIXTURE(MemberFixture, "Formation: an empty node keeps its first cluster for a while") {
+  CHECK_FALSE(formation.accept_cluster({}));
+  CHECK(formation.accept_cluster({1}));
+  CHECK(ports.view.cluster == wire::ClusterId{1});
+  formation.tick(advance(4'999));
+  CHECK_FALSE(formation.accept_cluster({2}));
+  formation.tick(advance(1));
+  CHECK(formation.accept_cluster({2}));
+}
+
+TEST_CASE_FIXTURE(MemberFixture, "Formation: failing to save the cluster id is fatal") {
+  ports.save_status = {Code::kIo, "disk"};
+  CHECK_FALSE(formation.accept_cluster({1}));
+  CHECK(fatal.code() == Code::kIo);
+  CHECK_FALSE(ctx.identity().joined());
+}
+
+TEST_CASE_FIXTURE(MemberFixture,
+                  "ViewPublisher and Dialer: a removal counts once it is committed") {
+  lead();
+  changes.remove(call(R"({"node_id":"n2"})"));
+  pump();
+  ctx.set_membership(Membership::decode(ctx.raft().configuration()).value());
+  view.publish();
+  dialer.refresh();
+  CHECK(ports.view.membership.members().size() == 2);
+  CHECK(ports.dialed.contains(kN2));
+
+  commit_change();
+  view.publish_if_settled();
+  dialer.tick(ports.time_ms);
+  CHECK(ports.view.membership.members().size() == 1);
+  CHECK(ports.dialed.empty());
+}
+
+TEST_CASE_FIXTURE(MemberFixture, "MemberChanges: a new address is probed until the deadline") {
+  lead();
+  changes.add(call(R"({"node_id":"n2","address":"new:1"})"));
+  dialer.tick(ports.time_ms);
+  CHECK(ports.dialed.contains(provisional_id("new:1")));
+  changes.tick(advance(kTimeoutMs));
+  dialer.tick(ports.time_ms);
+  CHECK(response()["code"] == "no_contact");
+  CHECK_FALSE(ports.dialed.contains(provisional_id("new:1")));
+}
+
+TEST_CASE_FIXTURE(MemberFixture,
+                  "AutoMembership: binds only admitted nodes that support the level") {
+  lead();
+  AutoMembership automatic(ctx, manager);
+  const auto binds = [&](const wire::Hello& hello) {
+    automatic.bind_joining_node(hello, wire::kVersionMax);
+    commit_change();
+    return ctx.membership().find({hello.node}) != nullptr;
+  };
+  CHECK_FALSE(binds(hello_of(3)));
+  changes.add(call(R"({"node_id":"n3","address":"h3:1"})"));
+  commit_change();
+  CHECK_FALSE(binds(hello_of(3, wire::kVersionMin)));
+  CHECK(binds(hello_of(3)));
+}
+
+TEST_CASE_FIXTURE(PartFixture, "VoterCheck: waits for silent voters and then rejects the change") {
+  lead();
+  VoterCheck voters(ctx);
+  CHECK(voters.check(two_voters()).code() == Code::kBusy);
+  advance(kTimeoutMs);
+  CHECK(voters.check(two_voters()).code() == Code::kConflict);
+  CHECK(VoterCheck(ctx, Force::kYes).check(two_voters()).is_ok());
+  CHECK(VoterCheck(ctx, Force::kYes).check({}).code() == Code::kConflict);
+}
+
+TEST_CASE_FIXTURE(PartFixture, "LeadershipTransfer: only a voter can be the target") {
+  lead();
+  LeadershipTransfer leadership(ctx);
+  leadership.transfer(call(R"({"node_id":"n2"})"));
+  CHECK(outcome().code == Code::kNotFound);
+  leadership.transfer(call(R"({"node_id":"n1"})"));
+  CHECK(outcome().code == Code::kOk);
+  leadership.step_down();
+  CHECK_FALSE(ctx.raft().transferring());
+}
+
+TEST_CASE_FIXTURE(PartFixture, "ForeignClaim: needs a cluster that can still serve and expires") {
+  lead();
+  ForeignClaim claim(ctx);
+  wire::Hello hello = hello_of(9);
+  hello.members = {{8, "n8", "h1:1"}};
+  claim.on_hello(hello);
+  CHECK_FALSE(claim.active());
+  hello.members.push_back({9, "n9", "h9:1"});
+  claim.on_hello(hello);
+  claim.expire(advance(ForeignClaim::kDurationMs - 1));
+  CHECK(claim.active());
+  claim.expire(advance(1));
+  CHECK_FALSE(claim.active());
+}
+
+TEST_CASE_FIXTURE(MemberFixture, "LevelRaiser: proposes once when every member is upgraded") {
+  lead();
+  LevelRaiser raiser(ctx, peers, proposer, view);
+  peers.set_connected(kN2, true);
+  peers.on_hello(hello_of(2, wire::kVersionMin), kN2, ports.time_ms);
+  raiser.maybe_raise();
+  CHECK(uncommitted() == 0);
+  peers.on_hello(hello_of(2), kN2, ports.time_ms);
+  raiser.maybe_raise();
+  raiser.maybe_raise();
+  CHECK(uncommitted() == 1);
+  CHECK(raiser.required() == wire::kVersionMax);
+}
+
+}  // namespace
+}  // namespace kvstore::node::members_test
