@@ -237,7 +237,7 @@ void seed_http_connection(Seeds* out) {
                  "Content-Length: 16\r\n\r\n{\"node_id\": \"a\"}");
 }
 
-constexpr Target kTargets[] = {
+constexpr Target kHttpServerTargets[] = {
     {"http_head", run_http_head, seed_http_head},
     {"http_body", run_http_body, seed_http_body},
     {"http_connection", run_http_connection, seed_http_connection},
@@ -246,7 +246,7 @@ constexpr Target kTargets[] = {
 }  // namespace
 
 std::span<const Target> http_server_targets() {
-  return kTargets;
+  return kHttpServerTargets;
 }
 
 }  // namespace kvstore::fuzz

@@ -347,7 +347,7 @@ void seed_idempotency_key(Seeds* out) {
   *out = {"5f0c1d8e-2b7a", R"("with space, \"quotes\" and \\")", " \t padded\t", "a,b", R"("open)"};
 }
 
-constexpr Target kTargets[] = {
+constexpr Target kHttpTextTargets[] = {
     {"percent", run_percent, seed_percent},
     {"query", run_query, seed_query},
     {"base64", run_base64, seed_base64},
@@ -365,7 +365,7 @@ constexpr Target kTargets[] = {
 }  // namespace
 
 std::span<const Target> http_text_targets() {
-  return kTargets;
+  return kHttpTextTargets;
 }
 
 }  // namespace kvstore::fuzz

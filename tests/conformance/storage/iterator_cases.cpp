@@ -23,12 +23,12 @@ Pairs expected(const StateModel& model, const Scan& scan) {
   return out;
 }
 
-const std::vector<std::string> kKeys = {""s,   "\0"s,   "a"s,    "a\0"s,  "ab"s,      "b"s,
-                                        "ba"s, "\x7F"s, "\x80"s, "\xFF"s, "\xFF\xFF"s};
+const std::vector<std::string> kSortedKeys = {""s,   "\0"s,   "a"s,    "a\0"s,  "ab"s,      "b"s,
+                                              "ba"s, "\x7F"s, "\x80"s, "\xFF"s, "\xFF\xFF"s};
 
 void fill(MirroredState& state) {
   std::vector<Op> ops;
-  for (const std::string& key : kKeys) ops.push_back(put(key, "value of " + key));
+  for (const std::string& key : kSortedKeys) ops.push_back(put(key, "value of " + key));
   for (uint32_t space : {1u, 2u, 15u}) ops.push_back(put("neighbour", "x", space));
   state.write(std::move(ops));
 }
@@ -37,7 +37,7 @@ void bounds(Context& c) {
   MirroredState state(c);
   fill(state);
   ViewDriver view(state.driver.api(), state.driver.handle());
-  std::vector<std::string> limits = kKeys;
+  std::vector<std::string> limits = kSortedKeys;
   limits.insert(limits.end(), {"aa", "zz", "\xFF\xFE", "\xFF\xFF\xFF"});
   for (const std::string& lower : limits) {
     for (const std::string& upper : limits) {
