@@ -12,6 +12,8 @@ namespace {
 
 TEST_CASE_FIXTURE(PartFixture, "LogCompactor: admin.snapshot waits for a sync that covers it") {
   lead();
+  // The log is kept for n2 as long as it counts as active.
+  while (ctx.raft().peers().front().recently_active) ctx.step(raft::Tick{});
   CompactionPolicy policy(100, 1 << 20);
   LogCompactor log(ctx, policy, reserve, held);
   log.maybe_sync_state(ports.time_ms);
