@@ -9,6 +9,11 @@ uint64_t HeldCalls::hold(ControlPtr control, Status late) {
   return last_number_;
 }
 
+uint64_t HeldCalls::hold_proposed(ControlPtr control) {
+  calls_.emplace(++last_number_, Call{std::move(control), {}, /*proposed=*/true});
+  return last_number_;
+}
+
 ControlPtr HeldCalls::take(uint64_t number) {
   auto it = calls_.find(number);
   if (it == calls_.end()) return nullptr;
@@ -30,7 +35,8 @@ void HeldCalls::expire(uint64_t now_ms) {
 }
 
 void HeldCalls::fail_all(Code code, const std::string& message) {
-  for (auto& [number, call] : std::exchange(calls_, {})) call.control->finish(code, message);
+  for (auto& [number, call] : std::exchange(calls_, {}))
+    call.control->finish(call.proposed ? Code::kIndeterminate : code, message);
 }
 
 }  // namespace kvstore::node

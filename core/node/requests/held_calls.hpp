@@ -15,6 +15,8 @@ class HeldCalls {
   // Returns the number for take(). `late` is the error at the deadline; leave it OK if the awaited
   // operation has its own timeout.
   uint64_t hold(ControlPtr control, Status late = {});
+  // Holds a request whose command may be in the log. fail_all() reports it as INDETERMINATE.
+  uint64_t hold_proposed(ControlPtr control);
   // Returns null if the request has already failed.
   ControlPtr take(uint64_t number);
   bool contains(uint64_t number) const { return calls_.contains(number); }
@@ -26,6 +28,7 @@ class HeldCalls {
   struct Call {
     ControlPtr control;
     Status late;
+    bool proposed = false;
   };
 
   std::map<uint64_t, Call> calls_;

@@ -83,7 +83,7 @@ void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
 void Proposer::propose_for(ControlPtr control, const kv::Command& command,
                            std::function<void(ControlPtr, const ProposalOutcome&)> done) {
   const uint64_t deadline_ms = control->deadline_ms;
-  const uint64_t number = held_.hold(std::move(control));
+  const uint64_t number = held_.hold_proposed(std::move(control));
   propose(command, deadline_ms, [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
     if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
   });

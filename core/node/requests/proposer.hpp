@@ -28,7 +28,7 @@ class Proposer {
   void propose(const kv::Command& command, uint64_t deadline_ms,
                std::function<void(ProposalOutcome&&)> done = nullptr);
   // Proposes a command on behalf of `control`, which `done` gets back on the executor. If the node
-  // stops first, the request fails and `done` is not called.
+  // stops first, the request fails with INDETERMINATE and `done` is not called.
   void propose_for(ControlPtr control, const kv::Command& command,
                    std::function<void(ControlPtr, const ProposalOutcome&)> done);
   // See LogClock.
