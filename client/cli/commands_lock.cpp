@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "child_process.hpp"
-#include "commands.hpp"
+#include "command.hpp"
 #include "display.hpp"
 #include "event_loop.hpp"
 #include "exit_code.hpp"
@@ -30,7 +30,7 @@ constexpr int kExitSignal = 128;  // plus the signal number
 
 constexpr std::chrono::milliseconds kRetryPause{300};
 
-struct Held {
+struct Contender {
   std::string key;
   uint64_t revision = 0;  // increases with each holder
 };
@@ -47,27 +47,33 @@ std::string describe_self() {
   return std::string(host) + " pid " + std::to_string(::getpid());
 }
 
+// Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
+bool is_contender(const client::Item& item, const std::string& prefix) {
+  return item.lease != 0 && item.key == prefix + std::to_string(item.lease);
+}
+
 // Returns the key before `own` in the queue, or nullopt if `own` is first.  Fails if `own` no
 // longer exists.
 client::Result<std::optional<client::Item>> find_predecessor(client::Client& client,
                                                              const std::string& prefix,
-                                                             const Held& own, uint64_t* revision) {
+                                                             const Contender& own,
+                                                             uint64_t* revision) {
   std::optional<client::Item> before;
-  bool is_there = false;
-  client::ListOptions line;
-  line.prefix = prefix;
-  line.limit = 0;
-  const auto listed = client.stream(line, [&](const client::Item& item) {
+  bool own_key_exists = false;
+  client::ListOptions queue;
+  queue.prefix = prefix;
+  queue.limit = 0;
+  const auto listed = client.stream(queue, [&](const client::Item& item) {
     if (item.key == own.key) {
-      is_there = true;
-    } else if (item.create_revision < own.revision &&
+      own_key_exists = true;
+    } else if (is_contender(item, prefix) && item.create_revision < own.revision &&
                (!before || item.create_revision > before->create_revision)) {
       before = item;
     }
     return true;
   });
   if (!listed) return listed.error();
-  if (!is_there) {
+  if (!own_key_exists) {
     return client::Error{client::ErrorKind::kNotFound, "lease_not_found", "the lease has ended"};
   }
   *revision = listed->info.revision;
@@ -75,10 +81,11 @@ client::Result<std::optional<client::Item>> find_predecessor(client::Client& cli
 }
 
 // Joins the queue and blocks until the key for `lease` is first.
-client::Result<Held> wait_for_lock(client::Client& client, const std::string& name, uint64_t lease,
-                                   const std::function<void(const std::string& holder)>& on_wait) {
+client::Result<Contender> wait_for_lock(
+    client::Client& client, const std::string& name, uint64_t lease,
+    const std::function<void(const std::string& holder)>& on_wait) {
   const std::string prefix = name + "/";
-  Held own{prefix + std::to_string(lease), 0};
+  Contender own{prefix + std::to_string(lease), 0};
   const auto put = client.put(own.key, describe_self(), {}, {lease, {}});
   if (!put) return put.error();
   own.revision = put->revision;
@@ -152,11 +159,11 @@ class Lock {
         [name = options_.key, lease = lease_, on_wait](client::Client& c) {
           return wait_for_lock(c, name, lease, on_wait);
         },
-        [this](client::Result<Held> held) { loop_.post([this, held] { on_turn(held); }); },
+        [this](client::Result<Contender> held) { loop_.post([this, held] { on_acquired(held); }); },
         waiting_);
   }
 
-  void on_turn(const client::Result<Held>& held) {
+  void on_acquired(const client::Result<Contender>& held) {
     if (exit_code_) return;
     if (!held) return fail_with(held.error());
     wait_until_.reset();
@@ -207,7 +214,9 @@ class Lock {
   void on_signal(const siginfo_t& signal) {
     if (signal.si_signo == SIGCHLD) {
       const auto code = child_.reap();
-      if (code) exit_code_ = kill_at_ ? kExitLockFailed : *code;
+      if (code && !kill_at_) exit_code_ = code;
+      // After the lock is lost, the command's own children must end too.
+      if (kill_at_ && !child_.is_running()) exit_code_ = kExitLockFailed;
     } else if (child_.is_running()) {
       child_.forward(signal);
     } else if (signal.si_signo != SIGUSR1 && signal.si_signo != SIGUSR2) {
@@ -274,16 +283,40 @@ class Lock {
   std::optional<int> exit_code_;  // set at the end
 };
 
-}  // namespace
-
-int run_lock(const Options& options, const client::ClientOptions& servers, Io& io) {
+// Must be the last command in the process, because it blocks signals permanently.
+int run_lock(const Options& options, client::Client&, Io& io) {
   EventLoop loop;
   client::AsyncOptions pool;
-  pool.client = servers;
+  pool.client = options.client_options();
   pool.threads = 2;  // one waits for the lock, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
   return Lock(options, io, loop, *client).run();
+}
+
+}  // namespace
+
+void add_lock_command(CLI::App& app, Options& options) {
+  CLI::App& lock = add_command(app, options, "lock", run_lock,
+                               "Run a command while holding a lock, one holder at a time");
+  lock.add_option("KEY", options.key, "The lock's name")->required()->type_name("");
+  lock.add_option("COMMAND", options.command_line, "The command and its arguments, after --")
+      ->required()
+      ->type_name("");
+  add_duration(lock, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
+               "How long the lock outlives a disconnected holder, 100ms to 8760h (default: 15s)");
+  add_duration(lock, "--wait", options.wait, 1ms, kTtlMax,
+               "Maximum time to wait for the lock, 1ms to 8760h (default: no limit)");
+  lock.footer(
+      "KVSTORE_LOCK_KEY and KVSTORE_LOCK_REVISION are set in the command's environment.  The\n"
+      "revision increases with each holder.  If the lock is lost, the command receives SIGTERM,\n"
+      "then SIGKILL after a third of --ttl.\n"
+      "Exit code: the command's own, or 128 + N after signal N; 124 --wait expired, 125 the lock\n"
+      "failed or was lost, 126 the command cannot be run, 127 the command was not found.");
+  lock.callback([&options] {
+    if (options.lifetime.ttl == 0ms) options.lifetime.ttl = 15s;
+    options.format = Format::kTable;  // standard output belongs to the command
+  });
 }
 
 }  // namespace kvstore::cli

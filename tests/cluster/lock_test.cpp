@@ -24,7 +24,7 @@ std::string text_of(const std::filesystem::path& path) {
   return out.str();
 }
 
-// kvstore-client lock in a process of its own.
+// kvstore-client lock in its own process.
 class Locker {
  public:
   // `script` is run by sh.
@@ -33,7 +33,7 @@ class Locker {
     const char* given = std::getenv("KVS_CLIENT");
     const std::string program = given != nullptr ? given : KVS_CLIENT_DEFAULT;
     const std::string command = "exec " + program + " --server " + servers + " lock " + options +
-                                " -- sh -c '" + script + "' >" + log.string() + " 2>&1";
+                                " -- sh -c '" + script + "' >" + log.string() + " 2>&1 </dev/null";
     pid_ = ::fork();
     REQUIRE(pid_ >= 0);
     if (pid_ == 0) {
@@ -85,7 +85,7 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   CHECK(run_client(url, "lock job -- echo a --server -- b").text == "a --server -- b\n");
   CHECK(line() == 0);
 
-  // Each one begins when the one before it has a place in the line.
+  // Start each locker after the previous one has joined the queue.
   std::vector<Locker> lockers;
   for (int i = 0; i < 4; ++i) {
     lockers.emplace_back(url, "job",
@@ -95,7 +95,7 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
     cluster.wait_until("a place", [&] { return line() == lockers.size(); });
   }
   CHECK(run_client(url, "lock --wait 100ms job -- true").code == 124);
-  // One of those who wait leaves, and the line closes.
+  // One waiter leaves, and the others move up.
   lockers[2].send(SIGTERM);
   CHECK(lockers[2].wait() == 128 + SIGTERM);
   for (const int i : {0, 1, 3}) CHECK(lockers[static_cast<size_t>(i)].wait() == 0);
@@ -113,6 +113,12 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   }
   CHECK(line() == 0);
   CHECK(cluster.client().list_leases()->leases.empty());
+
+  // Ordinary keys and nested locks share the prefix, but do not hold the lock.
+  REQUIRE(cluster.client().put("job/7", "data"));
+  const Locker nested(url, "job/part", "exec sleep 60", log);
+  cluster.wait_until("the nested lock", [&] { return line() == 2; });
+  CHECK(run_client(url, "lock --wait 100ms job -- true").code == 0);
 }
 
 TEST_CASE("a-lock-that-is-lost-ends-its-command") {
@@ -140,6 +146,14 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     CHECK(locker.wait() == 125);
     CHECK(text_of(trace) == "off\n");
     CHECK(contains(text_of(log), "the lock was lost"));
+  }
+  SUBCASE("a grandchild ignores SIGTERM and outlives the command") {
+    const std::string group = trace + ".group";
+    Locker locker(url, "--ttl 3s job", "echo $$ >" + group + "; (" + stubborn + ") & wait", log);
+    cluster.wait_until("the command", is_running);
+    REQUIRE(cluster.client().revoke_lease(only_lease(cluster)));
+    CHECK(locker.wait() == 125);
+    CHECK_MESSAGE(::kill(-std::stoi(text_of(group)), SIGKILL) == -1, "a process survived");
   }
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);

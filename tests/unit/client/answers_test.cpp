@@ -1,5 +1,6 @@
-// Goal: answers become results or the right kind of error, and nonsense is refused with a clear
-// message. Method: one scripted answer per case.
+// Goal: responses become results or the right kind of error, and malformed ones are refused with a
+// clear message.
+// Method: one scripted response per case.
 #include <kvstore/client/client.hpp>
 
 #include <doctest/doctest.h>
@@ -15,15 +16,16 @@ using test::Reply;
 using test::ScriptedServer;
 using test::SeenRequest;
 
-// A server with one answer for everything, and a client that gives up soon.
+// A server with one response for everything, and a client that gives up soon.
 struct Fixture {
   explicit Fixture(Reply reply)
-      : server([reply](const SeenRequest&) { return reply; }), client(make(server)) {}
+      : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply.status)) {}
 
-  static Client make(const ScriptedServer& server) {
+  static Client make(const ScriptedServer& server, int status) {
     ClientOptions options;
     options.servers = {server.url()};
-    options.timeout = std::chrono::milliseconds(300);
+    // Server errors are retried until the timeout.  Other calls must not depend on it.
+    options.timeout = std::chrono::seconds(status >= 500 ? 1 : 10);
     auto client = Client::create(options);
     REQUIRE(client);
     return std::move(*client);
@@ -73,7 +75,7 @@ TEST_CASE("a failed condition carries the current revision") {
   CHECK(error.current_revision == 41);
 }
 
-TEST_CASE("an answer of something else than kvstore") {
+TEST_CASE("a response from a server that is not kvstore") {
   const Reply page{502, "<html>bad gateway</html>", {}, Reply::Action::kAnswer};
   CHECK(put_error(page).kind == ErrorKind::kUnknownOutcome);
   CHECK(get_error(page).kind == ErrorKind::kNoLeader);
@@ -81,7 +83,7 @@ TEST_CASE("an answer of something else than kvstore") {
   CHECK(put_error(missing).kind == ErrorKind::kRefused);
   CHECK(put_error(missing).code == "http_404");
   const Error nonsense = get_error({200, "hello", {}, Reply::Action::kAnswer});
-  CHECK(nonsense.kind == ErrorKind::kMalformedAnswer);
+  CHECK(nonsense.kind == ErrorKind::kMalformedResponse);
   CHECK(nonsense.message.find("is it a kvstore server?") != std::string::npos);
 }
 
@@ -90,24 +92,24 @@ TEST_CASE("malformed documents never become values") {
                            R"({"key":5,"value":"AAAA"})", R"({"key_base64":"*","value":""})",
                            R"({"key":"k","value":"AB=="})"}) {
     CAPTURE(body);
-    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedAnswer);
+    CHECK(get_error(json_reply(200, body)).kind == ErrorKind::kMalformedResponse);
   }
   for (const char* body : {R"({})", R"({"items":5})", R"({"items":[5]})"}) {
     CAPTURE(body);
     Fixture f(json_reply(200, body));
     const auto result = f.client.list({}, [](const Item&) { return true; });
     REQUIRE_FALSE(result);
-    CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+    CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   }
 }
 
-TEST_CASE("a list whose cursor stands still ends instead of going on for ever") {
+TEST_CASE("a list whose cursor does not advance terminates") {
   Fixture f(json_reply(200, R"({"items":[{"key":"a"}],"cursor":"x"})"));
   ListOptions options;
   options.limit = 0;
   const auto result = f.client.list(options, [](const Item&) { return true; });
   REQUIRE_FALSE(result);
-  CHECK(result.error().kind == ErrorKind::kMalformedAnswer);
+  CHECK(result.error().kind == ErrorKind::kMalformedResponse);
   CHECK(f.server.requests().size() == 2);
 }
 
@@ -133,7 +135,7 @@ TEST_CASE("cluster status") {
   CHECK_FALSE(status->members[1].healthy);
 }
 
-TEST_CASE("an unhealthy node answers; it is no error and nothing is repeated") {
+TEST_CASE("an unhealthy response is not an error and is not retried") {
   Fixture f(json_reply(503, R"({"status":"unavailable","node_id":"n1","role":"candidate",
     "checks":{"leader":{"ok":false,"message":"none known"},"disk":{"ok":true,"message":""}}})"));
   const auto health = f.client.health();

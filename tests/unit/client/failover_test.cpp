@@ -1,6 +1,7 @@
-// Goal: the client finds the server that can answer, and never sends a write without a request id
-// twice that may have taken effect (those with one: request_id_test.cpp). Method: several scripted
-// servers, some dead, some that drop, hang or refuse; the requests that each has seen are counted.
+// Goal: the client finds the server that can answer, and never resends a write that may have been
+// applied unless it has a request id (see request_id_test.cpp).
+// Method: several scripted servers, some dead, some that drop, hang or refuse; the requests that
+// each has seen are counted.
 #include <atomic>
 #include <thread>
 
@@ -53,7 +54,7 @@ TEST_CASE(
   CHECK(good.connection_count() == 1);
 }
 
-TEST_CASE("when nobody can be reached the message names every server and why") {
+TEST_CASE("when no server can be reached the message names every server and why") {
   const std::string a = dead_url(), b = dead_url();
   Client client = connect({a, b + "/"});
   const auto result = client.put("k", "v");
@@ -80,19 +81,20 @@ TEST_CASE("every address of a name is tried, and the good one first next time") 
 TEST_CASE("a name server that answers too late: nothing was sent, and the outcome is known") {
   test::FakeNames names;
   names.set("slow.test", {"127.0.0.1"});
-  names.delay(std::chrono::milliseconds(400));
+  names.delay(std::chrono::milliseconds(1500));
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
-  Client client = connect({named(server, "slow.test")}, 100);
+  Client client = connect({named(server, "slow.test")});
+  client.limit_calls({std::chrono::steady_clock::now() + std::chrono::milliseconds(500), {}});
   const auto late = client.put("k", "v");
   REQUIRE_FALSE(late);
   CHECK(late.error().kind == ErrorKind::kUnreachable);
   CHECK(late.error().message.find("the name server does not answer") != std::string::npos);
   CHECK(server.requests().empty());
-  // The answer that came too late serves the next call.
+  // The response that came too late serves the next call.
   while (names.waiting() != 0) std::this_thread::yield();
   names.hold();
-  Client patient = std::move(client);
-  CHECK(patient.get("k"));
+  client.limit_calls({});
+  CHECK(client.get("k"));
 }
 
 TEST_CASE("a call that waits for a name server can be cancelled") {
@@ -133,7 +135,7 @@ TEST_CASE("a silent server costs a read only its share of the time, a write all 
   ScriptedServer good([](const SeenRequest&) { return item_reply(); });
   Client reader = connect({silent.url(), good.url()}, 2000);
   REQUIRE(reader.get("k"));
-  Client writer = connect({silent.url(), good.url()}, 300);
+  Client writer = connect({silent.url(), good.url()}, 1000);
   const auto written = writer.put("k", "v");
   REQUIRE_FALSE(written);
   CHECK(written.error().kind == ErrorKind::kUnknownOutcome);
@@ -143,7 +145,7 @@ TEST_CASE("a silent server costs a read only its share of the time, a write all 
 
 TEST_CASE("a read of silent servers ends as unreachable") {
   ScriptedServer silent([](const SeenRequest&) { return hung(); });
-  Client client = connect({silent.url()}, 300);
+  Client client = connect({silent.url()}, 1000);
   const auto result = client.get("k");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnreachable);
@@ -151,7 +153,7 @@ TEST_CASE("a read of silent servers ends as unreachable") {
 }
 
 TEST_CASE(
-    "a write is repeated only when the answer says that it was not done and may be repeated") {
+    "a write is repeated only when the response says that it was not done and may be repeated") {
   struct Case {
     Reply first;
     bool repeated;
@@ -201,7 +203,7 @@ TEST_CASE("a write of unknown outcome is repeated where the options ask for it")
   }
 }
 
-TEST_CASE("a repeated write that fails stays of unknown outcome, with both reasons") {
+TEST_CASE("a failed retry keeps the unknown outcome and reports both reasons") {
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     return ++calls == 1 ? dropped() : error_reply(412, "precondition_failed", false, "no");
@@ -232,18 +234,18 @@ TEST_CASE("the value is sent whole again when a write is repeated") {
 TEST_CASE("without a leader for the whole timeout the error says so") {
   ScriptedServer server(
       [](const SeenRequest&) { return error_reply(503, "no_leader", true, "no"); });
-  Client client = connect({server.url()}, 300);
+  Client client = connect({server.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kNoLeader);
   CHECK(result.error().code == "no_leader");
   CHECK(result.error().message ==
-        "could not complete within 300 ms: " + server.url() + ": no_leader happened");
+        "could not complete within 1000 ms: " + server.url() + ": no_leader happened");
   CHECK(server.requests().size() > 1);
 }
 
 TEST_CASE(
-    "an answer that names the leader is followed, and the leader is asked first from then on") {
+    "a response that names the leader is followed, and the leader is asked first from then on") {
   ScriptedServer leader([](const SeenRequest&) { return item_reply(); });
   ScriptedServer follower([&](const SeenRequest&) {
     return error_reply(421, "not_leader", true, "no", leader.address());
@@ -255,7 +257,7 @@ TEST_CASE(
   CHECK(leader.requests().size() == 2);
 }
 
-TEST_CASE("two servers that name each other do not keep the client for ever") {
+TEST_CASE("two servers that redirect to each other do not cause an endless loop") {
   std::string a_address, b_address;
   ScriptedServer a(
       [&](const SeenRequest&) { return error_reply(421, "not_leader", true, "no", b_address); });
@@ -263,11 +265,11 @@ TEST_CASE("two servers that name each other do not keep the client for ever") {
       [&](const SeenRequest&) { return error_reply(421, "not_leader", true, "no", a_address); });
   a_address = a.address();
   b_address = b.address();
-  Client client = connect({a.url(), b.url()}, 400);
+  Client client = connect({a.url(), b.url()}, 1000);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kNoLeader);
-  CHECK(a.requests().size() < 50);
+  CHECK(a.requests().size() < 150);
 }
 
 TEST_CASE("a leader that is dead does not stop the search") {
@@ -281,7 +283,7 @@ TEST_CASE("a leader that is dead does not stop the search") {
   CHECK(calls == 2);
 }
 
-TEST_CASE("a body cut in the middle is never taken for the whole, and is read again elsewhere") {
+TEST_CASE("a truncated body is detected and read again from another server") {
   const std::string value(600'000, 'v');
   ScriptedServer bad([&](const SeenRequest&) {
     return Reply{200, value, {}, Reply::Action::kCutBody};
@@ -305,7 +307,7 @@ TEST_CASE("a body cut in the middle is never taken for the whole, and is read ag
   CHECK(starts == 2);
 }
 
-TEST_CASE("a refusal that comes before the body was sent whole is still read") {
+TEST_CASE("an error that arrives before the body is fully sent is still read") {
   ScriptedServer server(
       [](const SeenRequest&) { return error_reply(413, "too_large", false, "no"); });
   Client client = connect({server.url()});
@@ -321,8 +323,7 @@ TEST_CASE("a refusal that comes before the body was sent whole is still read") {
   CHECK(result.error().code == "too_large");
 }
 
-TEST_CASE(
-    "a value that cannot be read any more ends the call, and the server gets no whole request") {
+TEST_CASE("an unreadable value aborts the call and leaves the request incomplete") {
   ScriptedServer server([](const SeenRequest&) { return item_reply(); });
   Client client = connect({server.url()});
   ValueSource source;
