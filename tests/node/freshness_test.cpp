@@ -1,7 +1,7 @@
 // Goal: a state is never considered fresher than a leader's heartbeat proves.
 // Method: tokens come back early, late, twice, from before a restart, and before the state has
 // caught up.
-#include "node/freshness.hpp"
+#include "node/reads/freshness.hpp"
 
 #include <doctest/doctest.h>
 

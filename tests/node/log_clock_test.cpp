@@ -1,6 +1,6 @@
 // Goal: log time advances with elapsed time, on whichever node leads.
 // Method: manually driven clocks of nodes that started at different moments.
-#include "node/log_clock.hpp"
+#include "node/requests/log_clock.hpp"
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Goal: a proposal in the log completes exactly once, and reports failure only when that is
 // certain.
 // Method: entries are committed, displaced, truncated, expired and skipped by snapshots.
-#include "node/proposal_table.hpp"
+#include "node/requests/proposal_table.hpp"
 
 #include "table_testing.hpp"
 

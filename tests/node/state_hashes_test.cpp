@@ -1,6 +1,6 @@
 // Goal: a request for the hash at an index returns it or reports that it is unavailable.
 // Method: hashes and callers in every order.
-#include "node/state_hashes.hpp"
+#include "node/maintenance/state_hashes.hpp"
 
 #include "table_testing.hpp"
 
