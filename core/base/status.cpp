@@ -48,6 +48,38 @@ std::string_view code_name(Code code) {
   return "unknown";
 }
 
+std::string_view reason_json(Reason reason) {
+  switch (reason) {
+    case Reason::kInvalidArgument:
+      return R"({"code":"invalid_argument"})";
+    case Reason::kFutureRevision:
+      return R"({"code":"future_revision"})";
+    case Reason::kLeaseNotFound:
+      return R"({"code":"lease_not_found"})";
+    case Reason::kLeaseExists:
+      return R"({"code":"lease_exists"})";
+    case Reason::kTooStale:
+      return R"({"code":"too_stale"})";
+    case Reason::kRevisionNotReached:
+      return R"({"code":"revision_not_reached"})";
+    case Reason::kNotAMember:
+      return R"({"code":"not_a_member"})";
+    case Reason::kAddressTaken:
+      return R"({"code":"address_taken"})";
+    case Reason::kNoContact:
+      return R"({"code":"no_contact"})";
+    case Reason::kQuorumLoss:
+      return R"({"code":"quorum_loss"})";
+    case Reason::kChangeInProgress:
+      return R"({"code":"change_in_progress"})";
+    case Reason::kNone:
+    case Reason::kTooManyLeases:
+    case Reason::kMarkedDamaged:
+      break;
+  }
+  return {};
+}
+
 std::string Status::to_string() const {
   std::string text(code_name(code_));
   if (!message_.empty()) text.append(": ").append(message_);

@@ -43,10 +43,34 @@ enum class Code : int32_t {
 // Returns the stable lower-case name of a code ("not_leader"), or "unknown".
 std::string_view code_name(Code code);
 
+// Distinguishes errors that have the same Code.  Programs test the code and the reason; the message
+// is only for people.  Nodes exchange these numbers, so never change or reuse one.
+enum class Reason : uint8_t {
+  kNone = 0,
+  kInvalidArgument = 1,     // INVALID: an argument of a verb is missing or malformed
+  kFutureRevision = 2,      // INVALID: the revision does not exist yet
+  kLeaseNotFound = 3,       // NOT_FOUND
+  kLeaseExists = 4,         // CONFLICT
+  kTooManyLeases = 5,       // BUSY
+  kTooStale = 6,            // UNREACHABLE: the state may be older than the read allows
+  kRevisionNotReached = 7,  // TIMEOUT: the state is below the min_revision of the read
+  kNotAMember = 8,          // NOT_FOUND
+  kAddressTaken = 9,        // CONFLICT
+  kNoContact = 10,          // CONFLICT: the node does not respond, or rejects this one
+  kQuorumLoss = 11,         // CONFLICT: too few voters would remain
+  kChangeInProgress = 12,   // BUSY: of the membership or the leadership
+  kMarkedDamaged = 13,      // CORRUPT: an earlier run marked the data directory
+};
+
+// Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is
+// empty for kNone, for internal reasons and for those of a newer version.
+std::string_view reason_json(Reason reason);
+
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
+  Status(Code code, std::string message, Reason reason = Reason::kNone)
+      : code_(code), reason_(reason), message_(std::move(message)) {}
   explicit Status(Code code) : code_(code) {}
 
   static Status ok() { return {}; }
@@ -54,6 +78,7 @@ class [[nodiscard]] Status {
   bool is_ok() const { return code_ == Code::kOk; }
   explicit operator bool() const { return is_ok(); }
   Code code() const { return code_; }
+  Reason reason() const { return reason_; }
   const std::string& message() const { return message_; }
 
   // "not_leader: message", for logs.
@@ -61,6 +86,7 @@ class [[nodiscard]] Status {
 
  private:
   Code code_ = Code::kOk;
+  Reason reason_ = Reason::kNone;
   std::string message_;
 };
 

@@ -272,12 +272,19 @@ struct OpResult {
 // The outcome of a command.  Any code other than kOk means that it had no effect.
 struct CommandResult {
   Code code = Code::kOk;
+  Reason reason = Reason::kNone;
   std::string message;
   uint64_t revision = 0;   // the store's revision after this command
   bool succeeded = false;  // txn: the then-branch ran
   bool replayed = false;   // the result and its revision are from an earlier execution
   bool shortened = false;  // replayed without values or items, which were too large to store
   std::vector<OpResult> ops;
+
+  void set_status(const Status& status) {
+    code = status.code();
+    reason = status.reason();
+    message = status.message();
+  }
   bool operator==(const CommandResult&) const = default;
 };
 

@@ -7,11 +7,13 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/status.hpp"
+
 namespace kvstore::node {
 
-// Returns the machine-readable error document for a rejected verb.
-inline std::string code_json(const std::string& code) {
-  return nlohmann::json{{"code", code}}.dump();
+// Returns the error for a missing or malformed argument of a verb.
+inline Status invalid_argument(std::string message) {
+  return {Code::kInvalid, std::move(message), Reason::kInvalidArgument};
 }
 
 // Reads and validates the arguments or the response of a verb. error() describes the first invalid

@@ -17,13 +17,14 @@ void sort_by_name(std::vector<MemberInfo>* members) {
 Status check_labels(const std::string& name, const std::string& address) {
   if (!is_valid_label(name, Membership::kNameBytesMax)) {
     return {Code::kInvalid,
-            "node_id must be 1 to 128 printable characters without spaces, quotes or slashes"};
+            "node_id must be 1 to 128 printable characters without spaces, quotes or slashes",
+            Reason::kInvalidArgument};
   }
   size_t colon = address.rfind(':');
   if (!is_valid_label(address, Membership::kAddressBytesMax) || colon == std::string::npos ||
       colon == 0 || colon + 1 == address.size() ||
       address.find_first_not_of("0123456789", colon + 1) != std::string::npos) {
-    return {Code::kInvalid, "address must be host:port"};
+    return {Code::kInvalid, "address must be host:port", Reason::kInvalidArgument};
   }
   return Status::ok();
 }
@@ -133,7 +134,8 @@ Status Membership::check_address(const std::string& address, const std::string& 
     if (a.address == address && owner == name) owner = a.name;
   }
   if (owner == name) return Status::ok();
-  return {Code::kConflict, "address " + address + " is already used by '" + owner + "'"};
+  return {Code::kConflict, "address " + address + " is already used by '" + owner + "'",
+          Reason::kAddressTaken};
 }
 
 Status Membership::admit(const Admission& admission) {
@@ -171,7 +173,7 @@ Status Membership::move(raft::NodeId id, const std::string& address) {
 
 Status Membership::record_move(raft::NodeId id, const std::string& address) {
   const MemberInfo* member = find(id);
-  if (member == nullptr) return {Code::kNotFound, "not a member"};
+  if (member == nullptr) return {Code::kNotFound, "not a member", Reason::kNotAMember};
   if (Status s = check_labels(member->name, address); !s) return s;
   members_[static_cast<size_t>(member - members_.data())].address = address;
   return Status::ok();

@@ -15,7 +15,7 @@ MembershipManager::~MembershipManager() {
 
 void MembershipManager::enqueue(Edit edit, uint64_t deadline_ms, Done done) {
   if (queue_.size() >= kQueueMax) {
-    done(Status(Code::kBusy, "too many membership changes are waiting"));
+    done(Status(Code::kBusy, "too many membership changes are waiting", Reason::kChangeInProgress));
     return;
   }
   queue_.push_back({std::move(edit), deadline_ms, std::move(done)});
@@ -142,7 +142,7 @@ void MembershipManager::check_role_waits(const raft::RaftNode& raft, const Membe
       wait.control->finish(Code::kNotFound,
                            "'" + wait.name + "' was removed while the request was waiting");
     } else if (over && member != nullptr && obstacle) {
-      wait.control->finish(Code::kConflict, obstacle.reason, R"({"code":"no_contact"})");
+      wait.control->fail({Code::kConflict, obstacle.reason, Reason::kNoContact});
     } else if (over || (settled && !obstacle)) {
       wait.control->finish(Code::kOk, {}, role_json(raft, membership, wait.name, obstacle));
     } else {

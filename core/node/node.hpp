@@ -281,9 +281,8 @@ class Node {
     raft::Index held;
     uint64_t deadline_ms = 0;
   };
-  Status check_voters(const raft::Configuration& wanted, VoterCheck* check,
-                      std::string* code) const;
-  void finish_edit(ControlPtr control, const Status& status, const std::string& code);
+  Status check_voters(const raft::Configuration& wanted, VoterCheck* check) const;
+  void finish_edit(ControlPtr control, const Status& status);
 
   // node_admission.cpp
   // A cluster.add request, with its deadline for the node to reach its role.
@@ -323,7 +322,7 @@ class Node {
   void end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms);
   void on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
                        const ProposalOutcome& outcome);
-  void refuse_lease_call(ControlPtr control, Code code, const std::string& message);
+  void refuse_lease_call(ControlPtr control, const Status& why);
   void propose_internal(const kv::Command& command, uint64_t deadline_ms,
                         std::function<void(ProposalOutcome&&)> done);
   uint64_t hold_call(ControlPtr control, Status late = {});

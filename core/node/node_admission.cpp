@@ -23,7 +23,7 @@ std::string no_answer(const std::string& name, const std::string& address) {
 }
 
 void refuse(Control* control, const std::string& message) {
-  control->finish(Code::kConflict, message, code_json("no_contact"));
+  control->fail({Code::kConflict, message, Reason::kNoContact});
 }
 
 }  // namespace
@@ -37,7 +37,7 @@ void Node::control_add(ControlPtr control) {
   wanted.learner = args.boolean("learner", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
   if (!args.error().empty()) {
-    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+    return control->fail(invalid_argument(args.error()));
   }
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ports_.clock->now_ms();
@@ -72,7 +72,7 @@ void Node::check_moves(uint64_t now_ms) {
     const Dialed* dialed = peers_.dialed(provisional_id(wanted.address));
     const bool answered = dialed != nullptr && (dialed->found || !dialed->refused.is_ok());
     if (!leads()) {
-      finish_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"}, {});
+      finish_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"});
     } else if (member == nullptr || (answered && dialed->found == member->id)) {
       admit(std::move(call));
     } else if (answered || now_ms >= call.role_deadline_ms) {
@@ -104,11 +104,10 @@ void Node::admit(AddCall call) {
   wait.deadline_ms = call.role_deadline_ms;
   const uint64_t deadline_ms = call.control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(call.control));
-  auto code = std::make_shared<std::string>();
   auto check = std::make_shared<VoterCheck>();
   manager_.enqueue(
-      [this, admission = call.admission, code, check](Membership* membership,
-                                                      raft::Configuration* configuration) {
+      [this, admission = call.admission, check](Membership* membership,
+                                                raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(admission.name);
         if (member == nullptr) return membership->admit(admission);
         if (admission.learner || !configuration->is_voter(member->id)) {
@@ -117,12 +116,12 @@ void Node::admit(AddCall call) {
         }
         const bool moves = member->address != admission.address;
         Status moved = moves ? membership->move(member->id, admission.address) : Status::ok();
-        return moved ? check_voters(*configuration, check.get(), code.get()) : moved;
+        return moved ? check_voters(*configuration, check.get()) : moved;
       },
       deadline_ms,
-      [this, shared, code, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
+      [this, shared, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
           const Status& status) {
-        if (!status) return finish_edit(std::move(*shared), status, *code);
+        if (!status) return finish_edit(std::move(*shared), status);
         dialing_stale_ = true;
         wait->control = std::move(*shared);
         wait->grace_until_ms = ports_.clock->now_ms() + kStaleRefusalMs;

@@ -14,32 +14,10 @@ namespace {
 
 using nlohmann::json;
 
-void invalid(ControlPtr control, const std::string& message) {
-  control->finish(Code::kInvalid, message, code_json("invalid_argument"));
-}
-
 bool is_leader_verb(const std::string& verb) {
   return verb == "cluster.add" || verb == "cluster.remove" || verb == "cluster.transfer" ||
          verb == "cluster.members" || verb == "cluster.moved" || verb == "admin.hash" ||
          verb == "admin.compact" || verb == "admin.bump-revision" || verb.starts_with("lease.");
-}
-
-// Returns the default error code for a failed membership edit.
-const char* edit_code(Code code) {
-  switch (code) {
-    case Code::kNotFound:
-      return "not_a_member";
-    case Code::kInvalid:
-      return "invalid_argument";
-    case Code::kConflict:
-      return "address_taken";
-    case Code::kBusy:
-      return "change_in_progress";
-    case Code::kNotLeader:
-      return "no_leader";
-    default:
-      return nullptr;
-  }
 }
 
 std::string removed_json(const std::string& name) {
@@ -106,11 +84,10 @@ void Node::execute(ControlPtr control) {
 // Checks that a majority of the remaining voters can continue to commit. They must acknowledge a
 // heartbeat sent after the request, and have everything that was committed by then. Returns BUSY
 // until enough have responded or an election timeout has passed.
-Status Node::check_voters(const raft::Configuration& wanted, VoterCheck* check,
-                          std::string* code) const {
+Status Node::check_voters(const raft::Configuration& wanted, VoterCheck* check) const {
   if (wanted.voter_count() == raft_->configuration().voter_count()) return Status::ok();
-  *code = "quorum_loss";
-  if (wanted.voter_count() == 0) return {Code::kConflict, "cannot remove or demote the last voter"};
+  if (wanted.voter_count() == 0)
+    return {Code::kConflict, "cannot remove or demote the last voter", Reason::kQuorumLoss};
   const uint64_t now_ms = ports_.clock->now_ms();
   if (check->round == 0) {
     check->round = raft_->read_round() + 1;
@@ -118,16 +95,14 @@ Status Node::check_voters(const raft::Configuration& wanted, VoterCheck* check,
     check->deadline_ms = now_ms + 2 * options_.read_retry_ms;
   }
   const size_t ready = raft_->ready_voters(wanted, check->round, check->held);
-  if (check->force || ready >= wanted.quorum()) {
-    code->clear();
-    return Status::ok();
-  }
+  if (check->force || ready >= wanted.quorum()) return Status::ok();
   if (now_ms < check->deadline_ms)
     return {Code::kBusy, "waiting for the remaining voters to respond"};
   return {Code::kConflict,
           fmt::format("only {} of the {} remaining voters are reachable and up to date, fewer than "
                       "their quorum of {}: {}",
-                      ready, wanted.voter_count(), wanted.quorum(), check->remedy)};
+                      ready, wanted.voter_count(), wanted.quorum(), check->remedy),
+          Reason::kQuorumLoss};
 }
 
 void Node::control_remove(ControlPtr control) {
@@ -136,40 +111,34 @@ void Node::control_remove(ControlPtr control) {
   auto check = std::make_shared<VoterCheck>();
   check->force = args.boolean("force", false);
   check->remedy = "start the others first, or remove it with force=true";
-  if (!args.error().empty()) {
-    invalid(std::move(control), args.error());
-    return;
-  }
-  auto code = std::make_shared<std::string>();
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   uint64_t deadline_ms = control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(control));
   manager_.enqueue(
-      [this, name, code, check](Membership* membership, raft::Configuration* configuration) {
+      [this, name, check](Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(name);
         if (member == nullptr && membership->find_admission(name) == nullptr)
-          return Status(Code::kNotFound, "'" + name + "' is not a member");
+          return Status(Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember);
         if (member != nullptr) {
           const raft::NodeId id = member->id;
           configuration->remove(id);
           membership->remove(id);
         }
         membership->remove_admission(name);
-        return check_voters(*configuration, check.get(), code.get());
+        return check_voters(*configuration, check.get());
       },
       deadline_ms,
-      [this, shared, name, code](const Status& status) {
-        if (!status) return finish_edit(std::move(*shared), status, *code);
+      [this, shared, name](const Status& status) {
+        if (!status) return finish_edit(std::move(*shared), status);
         (*shared)->finish(Code::kOk, {}, removed_json(name));
       });
 }
 
 // Fails a request whose membership edit was not made, or forwards it to the next leader.
-void Node::finish_edit(ControlPtr control, const Status& status, const std::string& code) {
+void Node::finish_edit(ControlPtr control, const Status& status) {
   if (status.code() == Code::kNotLeader && control->may_forward)
     return redirect_to_leader(std::move(control));
-  const char* fallback = edit_code(status.code());
-  const std::string name = !code.empty() ? code : fallback != nullptr ? fallback : "";
-  control->finish(status.code(), status.message(), name.empty() ? "" : code_json(name));
+  control->fail(status);
 }
 
 // A leader that removes itself is disconnected as soon as the others learn of it, often before its
@@ -191,13 +160,10 @@ void Node::settle_removals() {
 void Node::control_transfer(ControlPtr control) {
   JsonFields args(control->json);
   std::string name = args.string("node_id");
-  if (!args.error().empty()) {
-    invalid(std::move(control), args.error());
-    return;
-  }
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   const MemberInfo* target = membership_.find_name(name);
   if (target == nullptr || !raft_->configuration().is_voter(target->id)) {
-    control->finish(Code::kNotFound, "'" + name + "' is not a voter", code_json("not_a_member"));
+    control->fail({Code::kNotFound, "'" + name + "' is not a voter", Reason::kNotAMember});
     return;
   }
   if (target->id == identity_.id) {
@@ -205,8 +171,8 @@ void Node::control_transfer(ControlPtr control) {
     return;
   }
   if (transfer_.control) {
-    control->finish(Code::kBusy, "another leadership transfer is in progress",
-                    code_json("change_in_progress"));
+    control->fail(
+        {Code::kBusy, "another leadership transfer is in progress", Reason::kChangeInProgress});
     return;
   }
   // Writes block during a transfer, so do not start one that cannot succeed.
@@ -215,8 +181,8 @@ void Node::control_transfer(ControlPtr control) {
     return peer.id == target->id && peer.recently_active && !peer.reverted;
   });
   if (!ready) {
-    control->finish(Code::kConflict, "'" + name + "' does not respond and cannot become leader",
-                    code_json("no_contact"));
+    control->fail({Code::kConflict, "'" + name + "' does not respond and cannot become leader",
+                   Reason::kNoContact});
     return;
   }
   transfer_ = {std::move(control), target->id, name};

@@ -18,10 +18,9 @@ uint64_t take_revision(Control* control) {
   JsonFields args(control->json);
   const uint64_t revision = args.number("revision", 0);
   if (args.error().empty() && revision != 0) return revision;
-  control->finish(
-      Code::kInvalid,
-      args.error().empty() ? "'revision' is required and must be a positive integer" : args.error(),
-      code_json("invalid_argument"));
+  control->fail(invalid_argument(args.error().empty()
+                                     ? "'revision' is required and must be a positive integer"
+                                     : args.error()));
   return 0;
 }
 
@@ -52,10 +51,8 @@ void Node::control_compact(ControlPtr control) {
     ControlPtr call = take_call(number);
     if (!call) return;
     Control& asked = *call;
-    if (outcome.code == Code::kInvalid) {
-      asked.finish(outcome.code, outcome.message, code_json("future_revision"));
-    } else if (outcome.code != Code::kOk) {
-      asked.finish(outcome.code, outcome.message);
+    if (outcome.code != Code::kOk) {
+      asked.fail(outcome.status());
     } else {
       // The applied report may not include the latest compaction yet.
       const kv::OpResult& removed = outcome.result.ops.front();

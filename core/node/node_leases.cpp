@@ -27,27 +27,13 @@ constexpr uint64_t kEndsInFlightMax = 2;
 constexpr uint64_t kListMax = 1'000;
 constexpr uint64_t kKeysMax = 1'000;
 
-// Returns the code for the error document, or null if there is none.
-const char* refusal_code(Code code) {
-  switch (code) {
-    case Code::kNotFound:
-      return "lease_not_found";
-    case Code::kConflict:
-      return "lease_exists";
-    case Code::kInvalid:
-      return "invalid_argument";
-    default:
-      return nullptr;
-  }
-}
-
 // Returns the lease id argument.
 Result<uint64_t> required_id(const Control& control) {
   JsonFields args(control.json);
   const uint64_t id = args.number("id", 0);
-  if (!args.error().empty()) return Status(Code::kInvalid, args.error());
+  if (!args.error().empty()) return invalid_argument(args.error());
   if (id == 0 || id > kv::kLeaseIdMax)
-    return Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+    return invalid_argument(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
   return id;
 }
 
@@ -185,14 +171,13 @@ void Node::redirect_to_leader(ControlPtr call) {
 }
 
 // Fails a lease request and counts the reason.
-void Node::refuse_lease_call(ControlPtr control, Code code, const std::string& message) {
+void Node::refuse_lease_call(ControlPtr control, const Status& why) {
   LeaseRefusals& refusals = counters_.lease_refusals;
-  refusals.not_found += code == Code::kNotFound ? 1 : 0;
-  refusals.exists += code == Code::kConflict ? 1 : 0;
-  refusals.invalid += code == Code::kInvalid ? 1 : 0;
-  refusals.too_many += kv::is_too_many_leases(code, message) ? 1 : 0;
-  const char* name = refusal_code(code);
-  control->finish(code, message, name != nullptr ? code_json(name) : "");
+  if (why.reason() == Reason::kLeaseNotFound) ++refusals.not_found;
+  if (why.reason() == Reason::kLeaseExists) ++refusals.exists;
+  if (why.reason() == Reason::kInvalidArgument) ++refusals.invalid;
+  if (why.reason() == Reason::kTooManyLeases) ++refusals.too_many;
+  control->fail(why);
 }
 
 void Node::execute_lease(ControlPtr control) {
@@ -225,11 +210,10 @@ void Node::control_lease_grant(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t wanted = args.number("id", 0);
   const uint64_t ttl_ms = args.number("ttl_ms", 0);
-  Status valid =
-      args.error().empty() ? kv::validate_ttl(ttl_ms) : Status(Code::kInvalid, args.error());
+  Status valid = args.error().empty() ? kv::validate_ttl(ttl_ms) : invalid_argument(args.error());
   if (valid && wanted > kv::kLeaseIdMax)
-    valid = Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
-  if (!valid) return refuse_lease_call(std::move(control), valid.code(), valid.message());
+    valid = invalid_argument(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+  if (!valid) return refuse_lease_call(std::move(control), invalid_argument(valid.message()));
   const uint64_t id = wanted != 0 ? wanted : choose_lease_id();
   const uint64_t deadline_ms = control->deadline_ms;
   const uint64_t number = hold_call(std::move(control));
@@ -241,7 +225,7 @@ void Node::control_lease_grant(ControlPtr control) {
         if (outcome.code == Code::kNotLeader) {
           redirect_to_leader(std::move(call));
         } else if (outcome.code != Code::kOk) {
-          refuse_lease_call(std::move(call), outcome.code, outcome.message);
+          refuse_lease_call(std::move(call), outcome.status());
         } else {
           ++counters_.leases_granted;
           call->finish(Code::kOk, {}, ordered_json{{"id", id}, {"ttl_ms", ttl_ms}}.dump());
@@ -251,7 +235,7 @@ void Node::control_lease_grant(ControlPtr control) {
 
 void Node::control_lease_revoke(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
-  if (!id) return refuse_lease_call(std::move(control), id.status().code(), id.status().message());
+  if (!id) return refuse_lease_call(std::move(control), id.status());
   lease_clock_.hold(*id);
   revoke_lease(hold_call(std::move(control)), *id, 0);
 }
@@ -284,7 +268,7 @@ void Node::revoke_lease(uint64_t number, uint64_t id, uint64_t deleted) {
     } else if (outcome.code == Code::kNotLeader) {
       redirect_to_leader(std::move(call));
     } else {
-      refuse_lease_call(std::move(call), outcome.code, outcome.message);
+      refuse_lease_call(std::move(call), outcome.status());
     }
   };
   propose_internal(kv::LeaseEnd{{{id, 0}}}, deadline_ms, std::move(done));
@@ -294,7 +278,7 @@ void Node::control_lease_keepalive(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   Status status = id.status();
   if (status && !lease_clock_.renew(*id)) status = kv::lease_not_found(*id);
-  if (!status) return refuse_lease_call(std::move(control), status.code(), status.message());
+  if (!status) return refuse_lease_call(std::move(control), status);
   ++counters_.lease_keepalives;
   control->finish(Code::kOk, {},
                   ordered_json{{"id", *id}, {"ttl_ms", lease_clock_.find(*id)->ttl_ms}}.dump());
@@ -306,8 +290,10 @@ void Node::control_lease_list(ControlPtr control) {
   const uint64_t limit = args.number("limit", kListMax);
   if (!args.error().empty() || limit == 0 || limit > kListMax) {
     return refuse_lease_call(
-        std::move(control), Code::kInvalid,
-        !args.error().empty() ? args.error() : fmt::format("'limit' must be in 1..{}", kListMax));
+        std::move(control),
+        invalid_argument(!args.error().empty()
+                             ? args.error()
+                             : fmt::format("'limit' must be in 1..{}", kListMax)));
   }
   std::vector<LeaseClock::Lease> leases = lease_clock_.list(after, limit + 1);
   const bool more = leases.size() > limit;
@@ -323,7 +309,7 @@ void Node::control_lease_get(ControlPtr control) {
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = lease_clock_.find(id);
   if (status && (!lease || lease->ends)) status = kv::lease_not_found(id);
-  if (!status) return refuse_lease_call(std::move(control), status.code(), status.message());
+  if (!status) return refuse_lease_call(std::move(control), status);
   const uint64_t number =
       hold_call(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ports_.state->read_lease_keys(id, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {

@@ -36,7 +36,7 @@ void Node::read_stale(ReadPtr read) {
                                       "allowed",
                                       *age_ms, read->max_staleness_ms)
                         : "the age of this node's state is not known yet",
-                 "too_stale");
+                 Reason::kTooStale);
       return;
     }
   }

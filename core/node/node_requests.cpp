@@ -305,7 +305,7 @@ void Node::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
         answer.message = std::move(outcome.message);
         answer.term = outcome.at.term.value;
         answer.index = outcome.at.index.value;
-        if (outcome.code == Code::kOk)
+        if (outcome.code == Code::kOk || outcome.result.reason != Reason::kNone)
           answer.result = SharedBytes(kv::encode_result(outcome.result));
         ports_.executor->post([this, from, bytes, number, frame = wire::encode(answer)]() mutable {
           --forwarded_requests_;

@@ -17,7 +17,7 @@ using nlohmann::ordered_json;
 void Node::control_snapshot(ControlPtr control) {
   const JsonFields args(control->json);
   if (!args.error().empty()) {
-    control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+    control->fail(invalid_argument(args.error()));
     return;
   }
   const auto term = raft_->log().term_at(applied_.index);

@@ -14,7 +14,7 @@ void finish(ReadPtr read, raft::LogId at) {
 // Fails the reads in a map or vector that are past their deadline.
 template <typename Container, typename Get>
 void expire(Container* reads, uint64_t now_ms, Get get, Code code, const std::string& message,
-            const char* reason = nullptr) {
+            Reason reason = Reason::kNone) {
   for (auto it = reads->begin(); it != reads->end();) {
     ReadPtr& read = get(*it);
     if (read->deadline_ms > now_ms) {
@@ -113,7 +113,7 @@ void ReadTable::tick(uint64_t now_ms, uint64_t retry_ms, const std::string& no_l
   expire(&by_revision_, now_ms, kSecond, Code::kTimeout,
          "this node is at revision " + std::to_string(revision_) +
              " and did not reach the min_revision of the read in time",
-         "revision_not_reached");
+         Reason::kRevisionNotReached);
 }
 
 void ReadTable::fail_all(Code code, const char* message) {

@@ -25,12 +25,14 @@ struct ProposalOutcome {
   Committed committed = Committed::kNo;
   raft::LogId at;
   kv::CommandResult result;
+
+  Status status() const { return {code, message, result.reason}; }
 };
 
 struct ReadOutcome {
   Code code = Code::kOk;  // OK: the applied state may now serve the read
   std::string message;
-  const char* reason = nullptr;  // on failure: too_stale or revision_not_reached
+  Reason reason = Reason::kNone;
   raft::LogId at;
 };
 
@@ -128,8 +130,7 @@ struct Read {
   bool may_forward = true;
   Completion<ReadOutcome> done;
 
-  // `reason` refines the code. It must have static storage duration.
-  void fail(Code code, std::string message, const char* reason = nullptr) {
+  void fail(Code code, std::string message, Reason reason = Reason::kNone) {
     ReadOutcome outcome;
     outcome.code = code;
     outcome.message = std::move(message);
@@ -149,6 +150,9 @@ struct Control {
 
   void finish(Code code, std::string message, std::string json_out = {}) {
     done(ControlOutcome{code, std::move(message), std::move(json_out)});
+  }
+  void fail(const Status& why) {
+    finish(why.code(), why.message(), std::string(reason_json(why.reason())));
   }
 };
 using ControlPtr = std::unique_ptr<Control>;

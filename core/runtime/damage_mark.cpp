@@ -32,7 +32,8 @@ Status check_not_damaged(const std::string& data_dir) {
   std::string why(std::istreambuf_iterator<char>(in), {});
   while (!why.empty() && why.back() == '\n') why.pop_back();
   return {Code::kCorrupt,
-          fmt::format("{} was found damaged ({}); {}", data_dir, why, rebuild_advice(data_dir))};
+          fmt::format("{} was found damaged ({}); {}", data_dir, why, rebuild_advice(data_dir)),
+          Reason::kMarkedDamaged};
 }
 
 std::string rebuild_advice(const std::string& data_dir) {

@@ -11,7 +11,7 @@ namespace kvstore::node::runtime {
 // Writes the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
 
-// CORRUPT with the reason and the remedy when the directory is marked.
+// CORRUPT (kMarkedDamaged) with the cause and the remedy when the directory is marked.
 Status check_not_damaged(const std::string& data_dir);
 
 // Returns instructions for the operator of a damaged directory.

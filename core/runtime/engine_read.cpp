@@ -145,9 +145,7 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
   }
   kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
   r.revision = engine.parts().machine->revision();
-  std::string reason;
-  if (outcome.reason != nullptr) reason = fmt::format(R"({{"code":"{}"}})", outcome.reason);
-  r.json = plugin::to_slice(reason);
+  r.json = plugin::to_slice(reason_json(outcome.reason));
   if (code == Code::kCompacted) {
     r.compacted_revision = engine.parts().machine->compacted_revision();
   }

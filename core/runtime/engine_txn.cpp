@@ -4,7 +4,6 @@
 #include <string_view>
 #include <utility>
 
-#include "kv/apply/leases.hpp"
 #include "kv/apply/requests.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/commands/fingerprint.hpp"
@@ -38,8 +37,6 @@ struct kvs_upload {
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr Bytes kLeaseNotFound = R"({"code":"lease_not_found"})";
-
 void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_done done,
              void* user) {
   std::shared_ptr<const NodeView> view = frontend->engine().view();
@@ -56,12 +53,10 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_don
     r.replayed = outcome.result.shortened ? KVS_REPLAYED_SHORTENED : KVS_REPLAYED;
   r.ops = arrays.ops();
   r.op_count = arrays.count();
-  if (kv::is_lease_not_found(outcome.code, outcome.message)) {
-    r.json = plugin::to_slice(kLeaseNotFound);
-    ++frontend->engine().puts_without_lease();
-  } else if (kv::is_too_many_leases(outcome.code, outcome.message)) {
-    ++frontend->engine().puts_above_leases();
-  }
+  const Reason reason = outcome.result.reason;
+  r.json = plugin::to_slice(reason_json(reason));
+  if (reason == Reason::kLeaseNotFound) ++frontend->engine().puts_without_lease();
+  if (reason == Reason::kTooManyLeases) ++frontend->engine().puts_above_leases();
   done(user, &r);
 }
 

@@ -145,9 +145,8 @@ struct Server::Impl : ObserverPort {
 // Adds the directory and the remedy to every corruption error, whichever component reports it.
 Status Server::Impl::start() {
   Status s = start_parts();
-  const std::string advice = rebuild_advice(options.data_dir);
-  if (s.code() != Code::kCorrupt || s.message().find(advice) != std::string::npos) return s;
-  return {Code::kCorrupt, s.message() + "; " + advice};
+  if (s.code() != Code::kCorrupt || s.reason() == Reason::kMarkedDamaged) return s;
+  return {Code::kCorrupt, s.message() + "; " + rebuild_advice(options.data_dir)};
 }
 
 Status Server::Impl::start_parts() {

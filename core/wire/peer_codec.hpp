@@ -21,7 +21,7 @@ struct ForwardRequest {
 struct ForwardResponse {
   uint64_t request = 0;
   // NOT_LEADER, BUSY: not proposed.  INDETERMINATE: possibly proposed.  OK: `result` has the
-  // outcome.
+  // outcome.  If the state machine rejected the command, `result` may have the reason.
   Code code = Code::kOk;
   std::string message;
   uint64_t term = 0;

@@ -74,6 +74,19 @@ void check_time(uint64_t since_us, uint64_t gone_us, uint64_t ttl_ms) {
   CHECK(gone_us <= since_us + (ttl_ms + 1'000) * kMs);
 }
 
+TEST_CASE("a rejected write has its reason on the leader and on a follower") {
+  Leases leases(1);
+  kv::Txn txn;
+  kv::Op& op = txn.then_ops.emplace_back();
+  op.range.key = "k";
+  op.lease = 7;
+  for (const size_t node : {leases.lead(), leases.follower()}) {
+    WritePtr write = leases.cluster.propose(node, txn);
+    REQUIRE(leases.cluster.wait(write) == Code::kNotFound);
+    CHECK(write->outcome->status().reason() == Reason::kLeaseNotFound);
+  }
+}
+
 TEST_CASE("keys go with their lease, TTLs by themselves, in time on every node") {
   Leases f(71);
   const uint64_t sent_us = f.cluster.world.now_us();

@@ -8,7 +8,7 @@ namespace {
 
 struct Local {
   Code code = Code::kTimeout;
-  std::string reason;
+  Reason reason = Reason::kNone;
   bool ended = false;
 };
 using LocalPtr = std::shared_ptr<Local>;
@@ -23,7 +23,7 @@ LocalPtr ask(SimNode& node, node::Consistency consistency, uint64_t max_stalenes
   read->deadline_ms = node.clock_ms() + timeout_ms;
   read->done = node::Completion<node::ReadOutcome>([local](node::ReadOutcome&& outcome) {
     local->code = outcome.code;
-    local->reason = outcome.reason == nullptr ? "" : outcome.reason;
+    local->reason = outcome.reason;
     local->ended = true;
   });
   node.read(std::move(read));
@@ -97,12 +97,12 @@ TEST_CASE("a follower answers within an age while it hears the leader, and refus
   CHECK(ask(node, node::Consistency::kStale, 400)->code == Code::kOk);
   LocalPtr fresh = ask(node, node::Consistency::kStale, 1);
   CHECK(fresh->code == Code::kUnreachable);
-  CHECK(fresh->reason == "too_stale");
+  CHECK(fresh->reason == Reason::kTooStale);
   SimNode& leader = cluster[*cluster.leader()];
   CHECK(ask(leader, node::Consistency::kStale, 200)->code == Code::kOk);
   cluster.isolate(follower);
   cluster.run_for(600 * kMs);
-  CHECK(ask(node, node::Consistency::kStale, 400)->reason == "too_stale");
+  CHECK(ask(node, node::Consistency::kStale, 400)->reason == Reason::kTooStale);
   CHECK(ask(node, node::Consistency::kStale, 60'000)->code == Code::kOk);
   CHECK(ask(node, node::Consistency::kStale)->code == Code::kOk);  // any age
 }
@@ -113,7 +113,7 @@ TEST_CASE("a node that has just started knows no age") {
   cluster.crash(follower);
   cluster.isolate(follower);
   cluster[follower].start();
-  CHECK(ask(cluster[follower], node::Consistency::kStale, 60'000)->reason == "too_stale");
+  CHECK(ask(cluster[follower], node::Consistency::kStale, 60'000)->reason == Reason::kTooStale);
 }
 
 TEST_CASE("a node that failed vouches for nothing") {
@@ -148,7 +148,7 @@ TEST_CASE("min_revision is waited for, by so many reads at a time, and no longer
   LocalPtr never = ask(cluster[0], node::Consistency::kLinearizable, 0, revision + 50, 500);
   CHECK(cluster.run_until([&] { return never->ended; }));
   CHECK(never->code == Code::kTimeout);
-  CHECK(never->reason == "revision_not_reached");
+  CHECK(never->reason == Reason::kRevisionNotReached);
 }
 
 TEST_CASE("a follower's read is served when the leader's answer takes longer than the retry") {

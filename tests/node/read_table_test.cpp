@@ -123,7 +123,7 @@ TEST_CASE("min_revision is waited for, by local reads and by confirmed ones") {
   table.tick(1'000, 350, "");
   REQUIRE(ends.reads.size() == 3);
   CHECK(ends.reads[2].code == Code::kTimeout);
-  CHECK(std::string(ends.reads[2].reason) == "revision_not_reached");
+  CHECK(ends.reads[2].reason == Reason::kRevisionNotReached);
 }
 
 TEST_CASE("a read that is confirmed already waits for its index alone") {

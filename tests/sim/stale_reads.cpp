@@ -46,9 +46,8 @@ void StaleReads::ask() {
 
 void StaleReads::take(const Call& call, const node::ReadOutcome& outcome) {
   --open_;
-  const std::string_view reason = outcome.reason == nullptr ? "" : outcome.reason;
   if (outcome.code != Code::kOk) {
-    if (reason == "too_stale") coverage_->count(Fault::kTooStale);
+    if (outcome.reason == Reason::kTooStale) coverage_->count(Fault::kTooStale);
     return;
   }
   coverage_->count(call.waits ? Fault::kRevisionAwaited : Fault::kStaleRead);

@@ -17,15 +17,15 @@ constexpr uint64_t kRemovedBytesMax = 16 << 20;
 Status Compactor::run(const Compact& compact, CommandResult* result) {
   const uint64_t current = batch_.machine().revision;
   if (compact.revision > current) {
-    result->code = Code::kInvalid;
-    result->message =
-        fmt::format("revision {} is in the future: the newest is {}", compact.revision, current);
+    result->set_status(
+        {Code::kInvalid,
+         fmt::format("revision {} is in the future: the newest is {}", compact.revision, current),
+         Reason::kFutureRevision});
     return Status();
   }
   if (compact.changes_max == 0 || compact.changes_max > kCompactChangesMax) {
-    result->code = Code::kInvalid;
-    result->message = fmt::format("changes_max is {}, but must be in 1..{}", compact.changes_max,
-                                  kCompactChangesMax);
+    result->set_status(invalid(fmt::format("changes_max is {}, but must be in 1..{}",
+                                           compact.changes_max, kCompactChangesMax)));
     return Status();
   }
   // Write the changes of earlier entries with their own mark, so that the view includes them.

@@ -8,16 +8,13 @@ namespace kvstore::kv {
 
 Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
   if (end.leases.empty() || end.leases.size() > kLeaseEndMax) {
-    result->code = Code::kInvalid;
-    result->message = fmt::format("the number of leases is {}, but must be in 1..{}",
-                                  end.leases.size(), kLeaseEndMax);
+    result->set_status(invalid(fmt::format("the number of leases is {}, but must be in 1..{}",
+                                           end.leases.size(), kLeaseEndMax)));
     return Status();
   }
   const std::vector<uint64_t> ids = living(end);
   if (ids.empty()) {
-    const Status none = lease_not_found(end.leases.front().id);
-    result->code = none.code();
-    result->message = none.message();
+    result->set_status(lease_not_found(end.leases.front().id));
     return Status();
   }
   // Write the changes of earlier entries with their own mark, so that the view includes them.

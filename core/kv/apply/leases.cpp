@@ -13,17 +13,16 @@ namespace {
 // When unconsumed changes outnumber the leases by this much, a full list replaces them.
 constexpr size_t kChangesSlack = 4096;
 constexpr uint64_t kKeysReadBytesMax = 1 << 20;
-constexpr Bytes kNoLease = "there is no lease ";
 
 LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
   return {id, lease.generation, lease.ttl_ms, lease.ending};
 }
 
-constexpr Bytes kTooMany = "too many leases: ";
-
 Status too_many(uint64_t leases_max) {
-  return Status(Code::kBusy,
-                fmt::format("{}the limit is {} leases and keys with a TTL", kTooMany, leases_max));
+  return Status(
+      Code::kBusy,
+      fmt::format("too many leases: the limit is {} leases and keys with a TTL", leases_max),
+      Reason::kTooManyLeases);
 }
 
 WriteOp put(std::string key, std::string value) {
@@ -68,7 +67,8 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
   if (Status s = validate_ttl(grant.ttl_ms); !s) return s;
   if (find(grant.id) != nullptr)
-    return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id));
+    return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
+                  Reason::kLeaseExists);
   if (leases_.size() >= leases_max_) return too_many(leases_max_);
   const LeaseRecord lease{grant.ttl_ms, generation, false};
   leases_[grant.id] = lease;
@@ -143,15 +143,7 @@ LeaseChanges Leases::take_changes() {
 }
 
 Status lease_not_found(uint64_t id) {
-  return Status(Code::kNotFound, fmt::format("{}{}", kNoLease, id));
-}
-
-bool is_lease_not_found(Code code, Bytes message) {
-  return code == Code::kNotFound && message.starts_with(kNoLease);
-}
-
-bool is_too_many_leases(Code code, Bytes message) {
-  return code == Code::kBusy && message.starts_with(kTooMany);
+  return Status(Code::kNotFound, fmt::format("there is no lease {}", id), Reason::kLeaseNotFound);
 }
 
 Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {

@@ -62,11 +62,8 @@ class Leases {
   uint64_t gone_ = 0;
 };
 
-// Creates and recognises the error for a lease that does not exist.
+// Returns the error for a lease that does not exist.
 Status lease_not_found(uint64_t id);
-bool is_lease_not_found(Code code, Bytes message);
-// True if the error means that kLeasesMax was reached.
-bool is_too_many_leases(Code code, Bytes message);
 
 // The keys of a lease, in order.
 struct LeaseKeys {

@@ -188,18 +188,18 @@ Result<bool> Requests::answer(const Txn& txn, CommandResult* result) const {
   KVS_ASSERT(it != named_.end());
   if (it->second.number == 0) {
     if (!may_be_dropped(*txn.request)) return false;
-    result->code = Code::kCompacted;
-    result->message = fmt::format(
-        "request ids up to revision {} have expired; this one may be among them, because its "
-        "sender knew only revision {}",
-        dropped_revision_, txn.request->revision);
+    result->set_status(
+        {Code::kCompacted,
+         fmt::format(
+             "request ids up to revision {} have expired; this one may be among them, because its "
+             "sender knew only revision {}",
+             dropped_revision_, txn.request->revision)});
     return true;
   }
   auto record = decode_request(it->second.stored);
   if (!record) return record.status();
   if (record->fingerprint != txn.request->fingerprint) {
-    result->code = Code::kConflict;
-    result->message = "the request id was used for another request";
+    result->set_status({Code::kConflict, "the request id was used for another request"});
     return true;
   }
   auto kept = decode_result(record->result);

@@ -36,15 +36,13 @@ Result<MachineRecord> load_machine(View& view) {
 
 void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* result) {
   if (revision > kBumpRevisionMax) {
-    result->code = Code::kInvalid;
-    result->message =
-        fmt::format("revision {} is too high: the maximum is {}", revision, kBumpRevisionMax);
+    result->set_status(invalid(
+        fmt::format("revision {} is too high: the maximum is {}", revision, kBumpRevisionMax)));
     return;
   }
   if (revision < machine->revision) {
-    result->code = Code::kInvalid;
-    result->message =
-        fmt::format("revision {} already exists: the newest is {}", revision, machine->revision);
+    result->set_status(invalid(
+        fmt::format("revision {} already exists: the newest is {}", revision, machine->revision)));
     return;
   }
   machine->revision = revision;
@@ -213,9 +211,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   if (txn != nullptr) {
     if (Status s = run_txn(*txn, p.first_slot, result); !s) return s;
   } else if (auto* part = std::get_if<UploadPart>(&command)) {
-    Status s = uploads.add_part(part, now_ms, &batch.ops());
-    result->code = s.code();
-    result->message = s.message();
+    result->set_status(uploads.add_part(part, now_ms, &batch.ops()));
   } else if (auto* abort = std::get_if<UploadAbort>(&command)) {
     uploads.remove(abort->upload_id, &batch.ops());
   } else if (auto* sweep = std::get_if<SweepUploads>(&command)) {
@@ -223,9 +219,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   } else if (auto* compact = std::get_if<Compact>(&command)) {
     if (Status s = compactor.run(*compact, result); !s) return s;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
-    Status s = leases.grant(*grant, index, &batch.ops());
-    result->code = s.code();
-    result->message = s.message();
+    result->set_status(leases.grant(*grant, index, &batch.ops()));
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
     if (Status s = lease_revoker.run(*end, result); !s) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {

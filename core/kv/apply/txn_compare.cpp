@@ -140,19 +140,18 @@ bool TxnExecutor::is_deleted(Bytes key) const {
 bool TxnExecutor::count_visit(uint64_t bytes) {
   if (++visits_ <= limits_.txn_visits_max) return count_read(bytes);
   return reject(
-      Code::kInvalid,
-      fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
-                  "read or count them outside the transaction",
-                  limits_.txn_visits_max));
+      invalid(fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
+                          "read or count them outside the transaction",
+                          limits_.txn_visits_max)));
 }
 
 bool TxnExecutor::count_read(uint64_t bytes) {
   read_bytes_ += bytes;
   if (read_bytes_ <= limits_.txn_read_bytes_max + history_bytes_) return true;
-  return reject(Code::kInvalid,
-                fmt::format("a transaction may read at most {} bytes of keys and values in its "
-                            "ranges: narrow them, or read or count them outside the transaction",
-                            limits_.txn_read_bytes_max));
+  return reject(
+      invalid(fmt::format("a transaction may read at most {} bytes of keys and values in its "
+                          "ranges: narrow them, or read or count them outside the transaction",
+                          limits_.txn_read_bytes_max)));
 }
 
 // From feature level 4, the key that ends the iteration is not counted, because a key beyond the

@@ -49,8 +49,7 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
     commit();
   } else {
     roll_back();
-    result->code = rejected_.code();
-    result->message = rejected_.message();
+    result->set_status(rejected_);
     result->succeeded = false;
     result->ops.clear();
   }
@@ -108,16 +107,15 @@ bool TxnExecutor::fail(Status status) {
   return false;
 }
 
-bool TxnExecutor::reject(Code code, std::string message) {
-  rejected_ = Status(code, std::move(message));
+bool TxnExecutor::reject(Status status) {
+  rejected_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   for (const Op& op : ops) {
     if (op.upload_id == 0) continue;
-    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s)
-      return reject(s.code(), s.message());
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s) return reject(s);
   }
   return true;
 }
@@ -153,8 +151,7 @@ bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
     record.links = batch_.keep(links_after(slot.record));
     leases_.detach(slot.key, slot.record, &batch_.ops());
   }
-  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s)
-    return reject(s.code(), s.message());
+  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s) return reject(s);
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
   slot.present = true;
   slot.record = record;
@@ -236,8 +233,8 @@ bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpRe
   Bytes value = (flags & kOpKeysOnly) != 0 ? Bytes() : record.value;
   result_bytes_ += key.size() + value.size() + kItemBytes;
   if (result_bytes_ > limits_.result_bytes_max)
-    return reject(Code::kInvalid,
-                  fmt::format("the results would exceed {} bytes", limits_.result_bytes_max));
+    return reject(
+        invalid(fmt::format("the results would exceed {} bytes", limits_.result_bytes_max)));
   out->items.push_back({std::string(key), std::string(value), record.create_revision,
                         record.mod_revision, record.version, record.granted_lease(),
                         record.value_bytes, record.ttl_ms});
@@ -288,17 +285,17 @@ bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   s.value_bytes = record.value_bytes;
   history_bytes_ += key.size() + s.record.size();
   if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
-  return reject(Code::kInvalid,
-                fmt::format("the keys and values of the deleted range exceed {} bytes: "
-                            "use a limit to delete it in steps",
-                            limits_.txn_history_bytes_max));
+  return reject(
+      invalid(fmt::format("the keys and values of the deleted range exceed {} bytes: "
+                          "use a limit to delete it in steps",
+                          limits_.txn_history_bytes_max)));
 }
 
 bool TxnExecutor::reject_changes() {
-  return reject(Code::kInvalid,
-                fmt::format("the transaction would change more than {} keys: use a limit to "
-                            "delete a range in steps",
-                            limits_.txn_changes_max));
+  return reject(
+      invalid(fmt::format("the transaction would change more than {} keys: use a limit to "
+                          "delete a range in steps",
+                          limits_.txn_changes_max)));
 }
 
 // Removes the parts of a value that this transaction both put and deleted.  No version needs them.

@@ -59,7 +59,7 @@ class TxnExecutor {
   bool execute(const Txn& txn, const uint32_t* slots, CommandResult* result);
   // These return false after fail() or reject().
   bool fail(Status status);
-  bool reject(Code code, std::string message);
+  bool reject(Status status);
   bool reject_changes();
   bool going() const { return failed_.is_ok() && rejected_.is_ok(); }
 

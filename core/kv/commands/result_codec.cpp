@@ -9,7 +9,10 @@
 namespace kvstore::kv {
 namespace {
 
+// Only a result with a reason uses format 2.  The results that are stored for retries are OK and
+// have none, so every version of kvstore stores the same bytes.
 constexpr uint8_t kResultFormat = 1;
+constexpr uint8_t kResultFormatWithReason = 2;
 constexpr size_t kOpResultBytesMin = 5;
 constexpr size_t kItemBytesMin = 7;
 enum : uint8_t { kSucceeded = 1, kReplayed = 2, kShortened = 4, kFlags = 7 };
@@ -73,7 +76,8 @@ OpResult take_op(Decoder& d) {
 std::string encode_result(const CommandResult& result) {
   std::string out;
   Encoder e(&out);
-  e.u8(kResultFormat);
+  const bool has_reason = result.reason != Reason::kNone;
+  e.u8(has_reason ? kResultFormatWithReason : kResultFormat);
   e.u32(static_cast<uint32_t>(result.code));
   e.bytes(result.message);
   e.varint(result.revision);
@@ -89,6 +93,7 @@ std::string encode_result(const CommandResult& result) {
     e.varint(op.items.size());
     for (const Item& item : op.items) put_item(e, item);
   }
+  if (has_reason) e.u8(static_cast<uint8_t>(result.reason));
   return out;
 }
 
@@ -106,7 +111,7 @@ Result<CommandResult> decode_result(Bytes bytes) {
   Decoder d(bytes);
   uint8_t format = d.u8();
   if (!d.ok()) return Status(Code::kCorrupt, "command result: empty");
-  if (format != kResultFormat)
+  if (format != kResultFormat && format != kResultFormatWithReason)
     return Status(Code::kUnsupported, fmt::format("command result: format {} is unknown", format));
   CommandResult result;
   auto number = static_cast<int32_t>(d.u32());
@@ -123,6 +128,11 @@ Result<CommandResult> decode_result(Bytes bytes) {
   uint64_t ops = d.count(kOpResultBytesMin);
   result.ops.reserve(std::min(ops, kReservedResultsMax));
   for (uint64_t i = 0; i < ops && d.ok(); i++) result.ops.push_back(take_op(d));
+  if (format == kResultFormatWithReason) {
+    // A reason from a newer version is harmless: the code still describes the error.
+    result.reason = static_cast<Reason>(d.u8());
+    if (result.reason == Reason::kNone) d.fail();
+  }
   if (!d.ok()) return Status(Code::kCorrupt, "command result: malformed or truncated");
   if (!d.done()) return Status(Code::kCorrupt, "command result: trailing bytes");
   return result;

@@ -127,6 +127,20 @@ TEST_CASE("results survive their encoding") {
   }
 }
 
+TEST_CASE("only a result with a reason uses format 2") {
+  CommandResult result;
+  CHECK(encode_result(result) == Bytes("\1\0\0\0\0\0\0\0\0", 9));
+  for (const Reason reason : {Reason::kLeaseNotFound, Reason{200}}) {  // 200: of a newer version
+    result.set_status({Code::kNotFound, "any text", reason});
+    std::string encoded = encode_result(result);
+    CHECK(encoded[0] == 2);
+    CHECK(decode_result(encoded).value() == result);
+    encoded.back() = 0;
+    CHECK(decode_result(encoded).status().code() == Code::kCorrupt);
+  }
+  CHECK(reason_json(Reason{200}).empty());
+}
+
 TEST_CASE("damaged commands never crash and are never taken for others") {
   for (const std::string& good : sample_commands()) mutate(good, reencode_command);
 }
@@ -232,7 +246,7 @@ TEST_CASE("malformed commands and results are CORRUPT") {
   std::string result = encode_result({});
   result[1] = 1;
   CHECK(decode_result(result).status().message() == "command result: code 1 is unknown");
-  result[0] = 2;
+  result[0] = 3;
   CHECK(decode_result(result).status().code() == Code::kUnsupported);
 }
 
