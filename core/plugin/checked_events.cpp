@@ -190,7 +190,7 @@ void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
 void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_peer")) return;
-  bool known = e != nullptr && e->kind >= KVS_PEER_CONNECTED && e->kind <= KVS_PEER_REJECTED;
+  bool known = e != nullptr && e->kind >= KVS_PEER_CONNECTED && e->kind <= KVS_PEER_REJECTED_HERE;
   if (!known || e->peer == 0 || !valid_slice(&e->message) || e->lane >= KVS_LANE_COUNT) {
     (void)t.probe.plugin_bug(nullptr, "on_peer", "reported a malformed event");
     return;

@@ -6,8 +6,6 @@
 #include <map>
 #include <mutex>
 #include <string>
-#include <string_view>
-#include <utility>
 
 namespace kvstore::node::runtime {
 
@@ -36,18 +34,6 @@ class PeerSessions {  // [any-thread]
     auto it = reached_.find(peer);
     return it != reached_.end() && it->second.connected ? it->second.address : "";
   }
-  // This node refused the handshake of a dialled peer.
-  void refuse(uint64_t peer, std::string reason) {
-    std::lock_guard lock(mutex_);
-    reached_[peer].refusal = std::move(reason);
-  }
-  // Returns true if `reported` is the reason passed to refuse(). The transport reports each reason
-  // once, and may truncate it.
-  bool is_own_refusal(uint64_t peer, std::string_view reported) const {
-    std::lock_guard lock(mutex_);
-    auto it = reached_.find(peer);
-    return it != reached_.end() && !reported.empty() && it->second.refusal.starts_with(reported);
-  }
   // False for a peer that is not dialled and for a session that a newer one replaced.
   bool is_current(uint64_t peer, uint64_t session) {
     std::lock_guard lock(mutex_);
@@ -61,7 +47,6 @@ class PeerSessions {  // [any-thread]
   struct Reached {
     std::string address;
     bool connected = false;
-    std::string refusal;  // the latest rejection by this node
   };
   mutable std::mutex mutex_;
   std::map<uint64_t, uint64_t> newest_;

@@ -104,7 +104,8 @@ void TransportHost::post_to_node(std::function<void(Node&)> event) {
 
 void TransportHost::on_peer(const kvs_peer_event& event) {
   raft::NodeId peer{event.peer};
-  if (event.kind != KVS_PEER_REJECTED && !sessions_.is_current(event.peer, event.session)) return;
+  const bool rejected = event.kind == KVS_PEER_REJECTED || event.kind == KVS_PEER_REJECTED_HERE;
+  if (!rejected && !sessions_.is_current(event.peer, event.session)) return;
   switch (event.kind) {
     case KVS_PEER_CONNECTED:
       sessions_.set_connected(event.peer, true);
@@ -121,8 +122,9 @@ void TransportHost::on_peer(const kvs_peer_event& event) {
         node.on_peer_writable(peer, lane);
       });
       break;
-    case KVS_PEER_REJECTED: {
-      const bool by_peer = !sessions_.is_own_refusal(event.peer, plugin::to_bytes(event.message));
+    case KVS_PEER_REJECTED:
+    case KVS_PEER_REJECTED_HERE: {
+      const bool by_peer = event.kind == KVS_PEER_REJECTED;
       post_to_node(
           [peer, by_peer,
            why = Status(plugin::to_code(event.why), std::string(plugin::to_bytes(event.message)))](
@@ -178,10 +180,7 @@ Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
     post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
   }
   if (judged && hello.incoming != 0) judged = check_duplicate_node(*remote);
-  if (!judged) {
-    if (hello.incoming == 0) sessions_.refuse(hello.dialed, judged.message());
-    return judged;
-  }
+  if (!judged) return judged;
   if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
   kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;
   post_to_node(

@@ -114,9 +114,10 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
   }
   try {
     context.judge(false, id, answer.hello, remote);
-  } catch (const Refused& why) {
+  } catch (Refused& why) {
     context.counters.hellos_refused++;
     send_refusal(*channel, deadline_ns, why);
+    why.event_kind = KVS_PEER_REJECTED_HERE;
     throw;
   }
   return channel;

@@ -155,13 +155,14 @@ Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
   return channels;
 }
 
-// Emits REJECTED only when the reason changes.
+// Emits an event only when the side or the reason changes.
 void Peer::report_refused(const Refused& why) {
-  std::string key = std::to_string(why.code()) + " " + why.what();
+  std::string key =
+      std::to_string(why.event_kind) + " " + std::to_string(why.code()) + " " + why.what();
   report_connect_failure("refused: " + std::string(why.what()));
   if (key == last_refusal_) return;
   last_refusal_ = std::move(key);
-  emit(KVS_PEER_REJECTED, 0, why.code(), 0, why.what());
+  emit(why.event_kind, 0, why.code(), 0, why.what());
 }
 
 void Peer::report_connect_failure(const std::string& why) {

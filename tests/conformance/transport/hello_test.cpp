@@ -67,8 +67,8 @@ TEST_CASE("the dialling host refuses: it gets the event itself, and nothing is s
   };
   a.start();
   a.set_peer(b);
-  CHECK(a.wait([&] { return !a.events(KVS_PEER_REJECTED).empty(); }));
-  CHECK(a.events(KVS_PEER_REJECTED).front().message == "wire version 9 is too new");
+  CHECK(a.wait([&] { return !a.events(KVS_PEER_REJECTED_HERE).empty(); }));
+  CHECK(a.events(KVS_PEER_REJECTED_HERE).front().message == "wire version 9 is too new");
   CHECK(a.send(2, KVS_LANE_LOG, "x") == KVS_E_UNREACHABLE);
   CHECK(b.received_count(1, KVS_LANE_LOG) == 0);
 }
@@ -77,8 +77,8 @@ TEST_CASE("another node answers at the address: refused by name") {
   Node c({.id = 3});
   Node a({.id = 1});
   a.set_peer(2, c.address());
-  CHECK(a.wait([&] { return !a.events(KVS_PEER_REJECTED).empty(); }));
-  CHECK(a.events(KVS_PEER_REJECTED).front().message == "another node answered: id=3");
+  CHECK(a.wait([&] { return !a.events(KVS_PEER_REJECTED_HERE).empty(); }));
+  CHECK(a.events(KVS_PEER_REJECTED_HERE).front().message == "another node answered: id=3");
 }
 
 TEST_CASE("a different refusal is a new event") {

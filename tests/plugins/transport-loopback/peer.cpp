@@ -94,6 +94,7 @@ bool Peer::greet(const std::shared_ptr<Endpoint>& remote) {
   kvs_error err = sdk::make_error();
   kvs_status s = remote->greet(shared_.self->hello(), &theirs, &seen_as_, &err);
   if (s == KVS_E_UNREACHABLE && err.message[0] == '\0') return false;  // it is just closing
+  const uint32_t kind = s == KVS_OK ? KVS_PEER_REJECTED_HERE : KVS_PEER_REJECTED;
   if (s == KVS_OK) {
     std::string address = remote->address();
     kvs_node_id peer = id_;
@@ -107,8 +108,8 @@ bool Peer::greet(const std::shared_ptr<Endpoint>& remote) {
       s = sdk::fail(&err, KVS_E_INTERNAL, "the host changed the peer");
   }
   if (s == KVS_OK) return true;
-  std::string reason = std::to_string(s) + err.message;
-  if (std::exchange(last_refusal_, reason) != reason) emit(KVS_PEER_REJECTED, 0, s, 0, err.message);
+  std::string reason = std::to_string(kind) + std::to_string(s) + err.message;
+  if (std::exchange(last_refusal_, reason) != reason) emit(kind, 0, s, 0, err.message);
   return false;
 }
 

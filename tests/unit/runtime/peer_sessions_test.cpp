@@ -27,18 +27,6 @@ TEST_CASE("events of peers that are not dialled do not count") {
   CHECK_FALSE(sessions.is_current(7, 1));
 }
 
-TEST_CASE("a refusal by the peer is told from one by this node, however often that was repeated") {
-  PeerSessions sessions;
-  CHECK_FALSE(sessions.is_own_refusal(7, "wiped"));
-  sessions.refuse(7, "wiped disk");
-  CHECK(sessions.is_own_refusal(7, "wiped disk"));
-  sessions.refuse(7, "wiped disk");  // reported once only
-  CHECK_FALSE(sessions.is_own_refusal(7, "removed"));
-  CHECK(sessions.is_own_refusal(7, "wiped"));  // shortened
-  sessions.forget(7);
-  CHECK_FALSE(sessions.is_own_refusal(7, "wiped disk"));
-}
-
 TEST_CASE("a peer has an address while a connection to it stands") {
   PeerSessions sessions;
   sessions.set_address(7, "a:1");

@@ -58,7 +58,8 @@ enum {
   KVS_PEER_CONNECTED = 1,    /* all lanes are usable */
   KVS_PEER_DISCONNECTED = 2, /* in-flight messages may be lost; reconnects automatically */
   KVS_PEER_WRITABLE = 3,     /* once after send() returned BUSY, when the lane has space */
-  KVS_PEER_REJECTED = 4      /* either host rejected the handshake; retried later */
+  KVS_PEER_REJECTED = 4,     /* the other side rejected the handshake; retried later */
+  KVS_PEER_REJECTED_HERE = 5 /* this host's on_hello rejected the handshake; retried later */
 };
 typedef struct kvs_peer_event {
   uint32_t struct_size;
@@ -67,7 +68,7 @@ typedef struct kvs_peer_event {
   uint64_t session; /* increases on reconnect; the host ignores events of older sessions */
   kvs_status why;
   uint32_t lane;     /* for WRITABLE */
-  kvs_slice message; /* for REJECTED: the reason that the other side or on_hello gave; borrowed */
+  kvs_slice message; /* for REJECTED and REJECTED_HERE: the reason; borrowed */
 } kvs_peer_event;
 
 /* Describes an incoming bulk stream. */
@@ -121,7 +122,7 @@ typedef struct kvs_transport_events {
    * For an incoming connection, the host sets *peer to the id to report its messages under.  For an
    * outgoing one, *peer equals `dialed` and is not changed.
    * A status other than OK closes the connection.  The message in `err` is sent to the other side,
-   * and the host that dialled receives it in a REJECTED event.
+   * and the host that dialled receives it in a REJECTED or REJECTED_HERE event.
    * If the host knows only an address, it dials a provisional id (top bit set) to exchange
    * handshakes, then replaces that peer with the real id. */
   kvs_status (*on_hello)(void* ctx, const kvs_hello* h, kvs_node_id* peer,
