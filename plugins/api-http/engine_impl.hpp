@@ -171,7 +171,8 @@ struct Engine::ReadCompletion {
     guarded(engine->host_, *exchange, [&] {
       Reader reader(engine, raw, result->at.term);
       if (result->status != KVS_OK) {
-        fail(std::move(self), name_future(error_from_result(*result), self->past));
+        ApiError error = name_future(error_from_result(*result), self->past);
+        fail(std::move(self), std::move(error));
         return;
       }
       if (raw == nullptr) throw error_from_status(KVS_E_INTERNAL, "the engine returned no reader");

@@ -16,6 +16,8 @@ json parse_document(const Request& request, std::initializer_list<std::string_vi
     document = json::parse(request.body);
   } catch (const json::parse_error& e) {
     throw bad_request("the body is not valid JSON (at byte " + std::to_string(e.byte) + ")");
+  } catch (const json::out_of_range&) {
+    throw bad_request("the body has a number that is out of range");
   }
   if (!document.is_object()) throw bad_request("the body must be a JSON object");
   for (const auto& [name, value] : document.items()) {

@@ -82,7 +82,6 @@ void WatchStream::add(const kvs_event* e, uint32_t n, uint64_t revision) {
   for (uint32_t i = 0; i < n; ++i) append_change(format_, e[i], &text_);
   revision_ = revision;
   if (n == 0) return;
-  told_ = (e[n - 1].flags & KVS_EVENT_MORE) != 0 ? revision : e[n - 1].revision;
   credit_owed_ = true;
   allow_next();
 }
@@ -146,7 +145,6 @@ StreamPiece WatchStream::take(uint64_t now_ns) {
     } else if (!first || format_ == WatchFormat::kEvents) {
       append_heartbeat(format_, revision_, &text_);
     }
-    told_ = revision_;
   }
   if (!text_.empty() || first) due_ns_ = now_ns + heartbeat_ns_;
   piece.text.swap(text_);

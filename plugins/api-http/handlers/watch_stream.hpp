@@ -68,7 +68,6 @@ class WatchStream final : public Stream {
   bool credit_owed_ = false;
   bool ended_ = false;
   uint64_t revision_;       // changes up to here are in text_ or were taken
-  uint64_t told_ = 0;       // last revision reported to the client as complete
   uint64_t due_ns_ = 0;     // time of the next heartbeat, or deadline of a long poll
   bool complete_ = false;   // long poll: the response is ready
   size_t whole_bytes_ = 0;  // length of the complete revisions in text_

@@ -13,10 +13,23 @@ constexpr size_t kTargetBytesMax = 16384;
 constexpr size_t kFieldsMax = 100;
 
 // Fields that this server interprets and that would be ambiguous if repeated.
-constexpr std::string_view kSingleFields[] = {
-    "Content-Length",   "Transfer-Encoding", "Host",          "Content-Type",
-    "Content-Encoding", "If-Match",          "If-None-Match", "Authorization",
-    "Expect",           "Connection",        "Origin"};
+constexpr std::string_view kSingleFields[] = {"Content-Length",
+                                              "Transfer-Encoding",
+                                              "Host",
+                                              "Content-Type",
+                                              "Content-Encoding",
+                                              "If-Match",
+                                              "If-None-Match",
+                                              "Authorization",
+                                              "Expect",
+                                              "Connection",
+                                              "Origin",
+                                              "Idempotency-Key",
+                                              "Idempotency-Revision",
+                                              "X-Kvstore-Cluster",
+                                              "Last-Event-ID",
+                                              "Sec-Fetch-Site",
+                                              "Sec-Fetch-Mode"};
 
 ApiError refused(int status, const std::string& message) {
   ApiError error(status, status == 400 ? "bad_request" : "refused", message);

@@ -125,6 +125,7 @@ TEST_CASE("malformed requests for leases name what is wrong and reach nobody") {
       {"POST", "/api/v1/leases", "{}", 400, "ttl: missing"},
       {"POST", "/api/v1/leases", R"({"ttl": "soon"})", 400, "ttl"},
       {"POST", "/api/v1/leases", R"({"ttl": -5})", 400, "ttl"},
+      {"POST", "/api/v1/leases", R"({"ttl": 1e999})", 400, "out of range"},
       {"POST", "/api/v1/leases", R"({"ttl": true})", 400, "ttl"},
       {"POST", "/api/v1/leases", R"({"ttl": "8761h"})", 400, "365 days"},
       {"POST", "/api/v1/leases", R"({"ttl": "10s", "id": 0})", 400, "id"},

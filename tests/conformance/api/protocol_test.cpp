@@ -22,6 +22,38 @@ std::string code_of(const Answer& answer) {
 
 }  // namespace
 
+TEST_CASE("a header field that has a single value cannot be repeated") {
+  ApiFixture f;
+  for (const std::string name : {"Idempotency-Key", "Idempotency-Revision", "X-Kvstore-Cluster",
+                                 "Last-Event-ID", "Sec-Fetch-Site", "Sec-Fetch-Mode"}) {
+    const auto response = f.fetch("PUT", "/api/v1/kv/k", "v", name + ": 1\r\n" + name + ": 2\r\n");
+    CHECK(response.status == 400);
+    CHECK(response.body.find(name + " is given twice") != std::string::npos);
+  }
+}
+
+TEST_CASE("JSON that is hard to parse is the client's error on every route") {
+  ApiFixture f;
+  const std::string values[] = {
+      "1e999",       "-1e999",   std::string(400, '9'),
+      R"("\ud800")", "\"\xff\"", std::string(30'000, '[') + std::string(30'000, ']')};
+  const std::pair<std::string, std::string> fields[] = {{"leases", "ttl"},
+                                                        {"admin/compact", "revision"},
+                                                        {"admin/bump-revision", "revision"},
+                                                        {"cluster/nodes", "node_id"},
+                                                        {"cluster/leader", "node_id"},
+                                                        {"txn", "then"},
+                                                        {"batch", "operations"}};
+  for (const auto& [path, field] : fields) {
+    for (const std::string& value : values) {
+      const std::string body = "{\"" + field + "\":" + value + "}";
+      CAPTURE(body.substr(0, 40));
+      CHECK(f.fetch("POST", "/api/v1/" + path, body, "Content-Type: application/json\r\n").status ==
+            400);
+    }
+  }
+}
+
 TEST_CASE("unknown routes and wrong methods") {
   ApiFixture f;
   for (const char* path : {"/", "/api/v1", "/api/v1/kvs/x", "/api/v2/kv/x", "/favicon.ico",
