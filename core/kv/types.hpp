@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <variant>
@@ -31,6 +32,8 @@ struct ChangePosition {
 
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
+// The highest feature level that this build supports.
+inline constexpr uint32_t kFeatureLevelMax = 4;
 
 // The largest value stored in one piece and the size of a large value's parts (the last may be
 // smaller).
@@ -124,6 +127,24 @@ struct Op {
   uint64_t ttl_ms = 0;  // kTtlMsMin..kTtlMsMax
   bool operator==(const Op&) const = default;
 };
+
+// The properties of a kind of operation.  CONTRIBUTING.md explains how to add one.
+struct OpTraits {
+  uint32_t flags = 0;                 // the flags that it accepts
+  bool stores_value = false;          // takes one key, a value and a lease or TTL; needs disk space
+  uint32_t level = kFeatureLevelMin;  // the feature level that introduced it
+};
+// In the order of Op::Kind.
+inline constexpr OpTraits kOpTraits[] = {
+    {.flags = kOpPrev | kOpKeysOnly, .stores_value = true},  // kPut
+    {.flags = kOpPrev | kOpKeysOnly},                        // kDelete
+    {.flags = kOpKeysOnly | kOpCountOnly | kOpReverse},      // kGet
+};
+inline constexpr uint8_t kOpKindMax = std::size(kOpTraits);
+
+constexpr const OpTraits& traits_of(Op::Kind kind) {
+  return kOpTraits[static_cast<size_t>(kind) - 1];
+}
 
 // Maximum bytes of items that a transaction returns.  Beyond that it fails without effect.
 inline constexpr uint64_t kResultBytesMax = 4 << 20;

@@ -28,7 +28,7 @@ struct Effect {
 
 void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
   for (const kv::Op& op : ops) {
-    if (op.kind == kv::Op::Kind::kPut) effect->grows = true;
+    if (kv::traits_of(op.kind).stores_value) effect->grows = true;
     if (op.kind != kv::Op::Kind::kDelete) continue;
     const uint64_t limit = op.range.kind == kv::Range::Kind::kKey ? 1 : op.limit;
     const uint64_t keys = limit == 0 ? kHistoryPartsMax : std::min(limit, kHistoryPartsMax);

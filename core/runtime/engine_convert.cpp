@@ -39,7 +39,7 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
 }
 
 Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
-  if (op.kind < KVS_OP_PUT || op.kind > KVS_OP_GET) {
+  if (op.kind == 0 || op.kind > kv::kOpKindMax) {
     return Status(Code::kUnsupported, fmt::format("unknown operation kind {}", op.kind));
   }
   Result<kv::Range> range = range_from_abi(op.range, limits);
@@ -51,7 +51,7 @@ Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
   out.limit = op.limit;
   out.lease = op.lease;
   out.ttl_ms = op.ttl_ms;
-  if (out.kind == kv::Op::Kind::kPut) {
+  if (kv::traits_of(out.kind).stores_value) {
     if (out.range.kind != kv::Range::Kind::kKey) {
       return Status(Code::kInvalid, "a put needs a single key");
     }

@@ -13,7 +13,7 @@ namespace kvstore::wire {
 // on: messages, commands, stored records, and what a command does when it is applied.  The state
 // holds the level of the cluster (kv::StateMachine::feature_level).
 inline constexpr uint32_t kVersionMin = kv::kFeatureLevelMin;
-inline constexpr uint32_t kVersionMax = kVersionMin + 1;
+inline constexpr uint32_t kVersionMax = kv::kFeatureLevelMax;
 
 enum class FrameKind : uint8_t {
   kRaft = 1,            // raft_codec.hpp; its header begins with this byte

@@ -120,21 +120,54 @@ bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   return true;
 }
 
+template <>
+bool TxnExecutor::apply<Op::Kind::kPut>(const Op& op, uint32_t slot, OpResult* out) {
+  return put(op, op.value, slot, out);
+}
+
+template <>
+bool TxnExecutor::apply<Op::Kind::kDelete>(const Op& op, uint32_t slot, OpResult* out) {
+  return slot == kNoSlot ? delete_range(op, out) : delete_key(op, slot, out);
+}
+
+template <>
+bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult* out) {
+  bool count_only = (op.flags & kOpCountOnly) != 0;
+  if (number != kNoSlot) {
+    const Slot& slot = batch_.slot(number);
+    if (!slot.present) return true;
+    out->count = 1;
+    if (count_only) return true;
+    if (Status s = batch_.load(number); !s) return fail(s);
+    return add_item(slot.key, slot.record, op.flags, out);
+  }
+  bool reverse = (op.flags & kOpReverse) != 0;
+  return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
+    if (!count_only && op.limit != 0 && out->count == op.limit) {
+      out->more = true;
+      return false;
+    }
+    out->count++;
+    return count_only || add_item(key, record, op.flags, out);
+  });
+}
+
 bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
   out->kind = op.kind;
   out->flags = op.flags;
   switch (op.kind) {
     case Op::Kind::kPut:
-      return put(op, slot, out);
+      return apply<Op::Kind::kPut>(op, slot, out);
     case Op::Kind::kDelete:
-      return slot == kNoSlot ? delete_range(op, out) : delete_key(op, slot, out);
+      return apply<Op::Kind::kDelete>(op, slot, out);
     case Op::Kind::kGet:
-      return get(op, slot, out);
+      return apply<Op::Kind::kGet>(op, slot, out);
   }
   return false;
 }
 
-bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
+// `value` must stay valid until the batch ends; see Batch::keep().
+bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out) {
   Slot& slot = batch_.slot(number);
   if (!change(number)) return false;
   if (slot.present && (op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out))
@@ -144,8 +177,8 @@ bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
   record.mod_revision = revision_;
   record.version = slot.present ? slot.record.version + 1 : 1;
   record.upload_id = op.upload_id;
-  record.value = op.value;
-  record.value_bytes = op.upload_id != 0 ? op.upload_bytes : op.value.size();
+  record.value = value;
+  record.value_bytes = op.upload_id != 0 ? op.upload_bytes : value.size();
   record.change = slot.change;
   if (slot.present) {
     record.links = batch_.keep(links_after(slot.record));
@@ -206,27 +239,6 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   deleted_.push_back(std::move(interval));
   changed_ = true;
   return true;
-}
-
-bool TxnExecutor::get(const Op& op, uint32_t number, OpResult* out) {
-  bool count_only = (op.flags & kOpCountOnly) != 0;
-  if (number != kNoSlot) {
-    const Slot& slot = batch_.slot(number);
-    if (!slot.present) return true;
-    out->count = 1;
-    if (count_only) return true;
-    if (Status s = batch_.load(number); !s) return fail(s);
-    return add_item(slot.key, slot.record, op.flags, out);
-  }
-  bool reverse = (op.flags & kOpReverse) != 0;
-  return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
-    if (!count_only && op.limit != 0 && out->count == op.limit) {
-      out->more = true;
-      return false;
-    }
-    out->count++;
-    return count_only || add_item(key, record, op.flags, out);
-  });
 }
 
 bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpResult* out) {

@@ -70,10 +70,12 @@ class TxnExecutor {
   bool check_uploads(const std::vector<Op>& ops);
 
   bool run_op(const Op& op, uint32_t slot, OpResult* out);
-  bool put(const Op& op, uint32_t slot, OpResult* out);
+  // Specialised for each kind of operation.  `slot` is kNoSlot for a range.
+  template <Op::Kind>
+  bool apply(const Op& op, uint32_t slot, OpResult* out);
+  bool put(const Op& op, Bytes value, uint32_t slot, OpResult* out);
   bool delete_key(const Op& op, uint32_t slot, OpResult* out);
   bool delete_range(const Op& op, OpResult* out);
-  bool get(const Op& op, uint32_t slot, OpResult* out);
 
   // Visits every pair in the interval, including this transaction's changes.
   bool walk(const KeyInterval& interval, bool reverse, bool keys_only, Visit visit);

@@ -188,7 +188,7 @@ class CommandReader {
     c->number = in_.varint();
   }
   void op(Op* op) {
-    op->kind = static_cast<Op::Kind>(choice("operation kind", 1, 3));
+    op->kind = static_cast<Op::Kind>(choice("operation kind", 1, kOpKindMax));
     uint64_t flags = in_.varint();
     if (in_.ok() && (flags & ~(kKnownFlags | kWithLease)) != 0) reject("operation flags", flags);
     op->flags = static_cast<uint32_t>(flags & kKnownFlags);

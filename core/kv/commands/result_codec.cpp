@@ -57,8 +57,7 @@ bool take_bool(Decoder& d) {
 OpResult take_op(Decoder& d) {
   OpResult op;
   uint8_t kind = d.u8();
-  if (kind < static_cast<uint8_t>(Op::Kind::kPut) || kind > static_cast<uint8_t>(Op::Kind::kGet))
-    d.fail();
+  if (kind == 0 || kind > kOpKindMax) d.fail();
   op.kind = static_cast<Op::Kind>(kind);
   uint64_t flags = d.varint();
   if (flags > UINT32_MAX) d.fail();

@@ -10,17 +10,6 @@
 namespace kvstore::kv {
 namespace {
 
-uint32_t known_flags(Op::Kind kind) {
-  switch (kind) {
-    case Op::Kind::kPut:
-    case Op::Kind::kDelete:
-      return kOpPrev | kOpKeysOnly;
-    case Op::Kind::kGet:
-      return kOpKeysOnly | kOpCountOnly | kOpReverse;
-  }
-  return 0;
-}
-
 Status check_put(const Op& op) {
   if (op.range.kind != Range::Kind::kKey) return invalid("a put takes a single key");
   if (op.value.size() > kPartBytes)
@@ -43,9 +32,9 @@ Status check_not_put(const Op& op) {
 
 Status check_op(const Op& op) {
   if (Status s = validate_range(op.range); !s) return s;
-  if ((op.flags & ~known_flags(op.kind)) != 0)
+  if ((op.flags & ~traits_of(op.kind).flags) != 0)
     return invalid(fmt::format("flags {:#x} are not valid for this operation", op.flags));
-  return op.kind == Op::Kind::kPut ? check_put(op) : check_not_put(op);
+  return traits_of(op.kind).stores_value ? check_put(op) : check_not_put(op);
 }
 
 Status check_branch(const std::vector<Op>& ops, const char* name) {
@@ -106,8 +95,13 @@ uint32_t required_level(const Command& command) {
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
   if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
   const auto* txn = std::get_if<Txn>(&command);
-  const bool has_revision = txn != nullptr && txn->request && txn->request->revision != 0;
-  return has_revision ? kRequestRevisionLevel : kFeatureLevelMin;
+  if (txn == nullptr) return kFeatureLevelMin;
+  const bool has_revision = txn->request && txn->request->revision != 0;
+  uint32_t level = has_revision ? kRequestRevisionLevel : kFeatureLevelMin;
+  for (const std::vector<Op>* ops : {&txn->then_ops, &txn->else_ops}) {
+    for (const Op& op : *ops) level = std::max(level, traits_of(op.kind).level);
+  }
+  return level;
 }
 
 Status validate_txn(const Txn& txn) {

@@ -329,7 +329,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     out.append("{\"status\":");
     append_number(static_cast<uint64_t>(error.http_status), &out);
     if (replayed) out.append(",\"replayed\":true");
-    out.append(",\"op\":\"").append(op_name(ops_[i].op.name)).append("\",\"error\":");
+    out.append(",\"op\":\"").append(ops_[i].op.type->name).append("\",\"error\":");
     append_error(error, &out);
     if (look != nullptr) {
       out.append(",\"current_revision\":");

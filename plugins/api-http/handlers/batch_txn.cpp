@@ -47,7 +47,7 @@ RequestDigest digest_of_batch(const std::vector<BatchOp>& ops) {
   digest.add("batch").add(ops.size());
   for (const BatchOp& batch_op : ops) {
     const OpSpec& op = batch_op.op;
-    digest.add(op_name(op.name)).add(op.range.key).add(op.value);
+    digest.add(op.type->name).add(op.range.key).add(op.value);
     digest.add(op.flags).add(op.lease).add(op.ttl_ms);
     digest.add(batch_op.if_absent ? 1 : 0).add(batch_op.if_mod_revision.value_or(0));
   }

@@ -12,11 +12,12 @@
 namespace kvstore::http {
 namespace {
 
-// The ways in which an object may specify its keys.
-enum class Keys : uint8_t {
-  kOne,         // a key
-  kOneOrRange,  // a key or a range, and "all" for every key
-  kRange,       // a range; without bounds it is every key
+// CONTRIBUTING.md explains how to add an operation.
+constexpr OpType kOpTypes[] = {
+    {"put", KVS_OP_PUT, Keys::kOne, /*has_value=*/true, OpType::Output::kModRevision},
+    {"delete", KVS_OP_DELETE, Keys::kOneOrRange, /*has_value=*/false, OpType::Output::kDeleted},
+    {"get", KVS_OP_GET, Keys::kOne, /*has_value=*/false, OpType::Output::kItem},
+    {"range", KVS_OP_GET, Keys::kRange, /*has_value=*/false, OpType::Output::kItems},
 };
 
 std::optional<std::string> take_base64(FlatObject& object, std::string_view name) {
@@ -153,29 +154,27 @@ void take_put(FlatObject& object, OpSpec* op) {
   if (op->lease != 0 && op->ttl_ms != 0) throw object.error("ttl", "cannot be combined with lease");
 }
 
-OpName take_op_name(FlatObject& object, bool ranges) {
+const OpType* take_op_type(FlatObject& object, bool ranges) {
   const auto name = object.take_string("op");
   if (!name) throw object.error("op", "missing");
-  for (const OpName known : {OpName::kPut, OpName::kDelete, OpName::kGet, OpName::kRange}) {
-    if (*name == op_name(known) && (ranges || known != OpName::kRange)) return known;
+  const auto is_allowed = [&](const OpType& type) { return ranges || type.keys != Keys::kRange; };
+  if (const OpType* type = find_op_type(*name); type != nullptr && is_allowed(*type)) return type;
+  std::string names;
+  for (const OpType& type : kOpTypes) {
+    if (is_allowed(type)) names.append(names.empty() ? "" : ", ").append(type.name);
   }
-  throw object.error("op",
-                     ranges ? "must be put, delete, get or range" : "must be put, delete or get");
+  throw object.error("op", "must be " + names.replace(names.rfind(','), 1, " or"));
 }
 
 // `ranges` is true for transactions. Batches allow only single keys.
 OpSpec take_op(FlatObject& object, bool ranges, const Config& config) {
   OpSpec op;
-  op.name = take_op_name(object, ranges);
-  const bool may_range = ranges && (op.name == OpName::kDelete || op.name == OpName::kRange);
-  const Keys keys = !may_range                  ? Keys::kOne
-                    : op.name == OpName::kRange ? Keys::kRange
-                                                : Keys::kOneOrRange;
-  op.range = take_keys(object, keys, config);
-  if (op.name == OpName::kPut) take_put(object, &op);
+  op.type = take_op_type(object, ranges);
+  op.range = take_keys(object, ranges ? op.type->keys : Keys::kOne, config);
+  if (op.type->has_value) take_put(object, &op);
   take_flag(object, "keys_only", KVS_OP_KEYS_ONLY, &op.flags);
   if (op.writes()) take_flag(object, "prev", KVS_OP_PREV, &op.flags);
-  if (op.name == OpName::kRange) {
+  if (op.type->output == OpType::Output::kItems) {
     take_flag(object, "count_only", KVS_OP_COUNT_ONLY, &op.flags);
     take_flag(object, "reverse", KVS_OP_REVERSE, &op.flags);
   }
@@ -185,7 +184,7 @@ OpSpec take_op(FlatObject& object, bool ranges, const Config& config) {
 
 OpSpec txn_op(FlatObject& object, const Config& config) {
   OpSpec op = take_op(object, true, config);
-  object.reject_rest(std::string("op ").append(op_name(op.name)));
+  object.reject_rest(std::string("op ").append(op.type->name));
   return op;
 }
 
@@ -258,7 +257,7 @@ CompareSpec take_compare(FlatObject& object, const Config& config) {
 void check_puts(const std::vector<OpSpec>& ops, const char* list) {
   std::vector<std::pair<std::string_view, size_t>> puts;
   for (size_t i = 0; i < ops.size(); ++i) {
-    if (ops[i].name == OpName::kPut) puts.emplace_back(ops[i].range.key, i);
+    if (ops[i].type->kind == KVS_OP_PUT) puts.emplace_back(ops[i].range.key, i);
   }
   std::sort(puts.begin(), puts.end());
   for (size_t i = 1; i < puts.size(); ++i) {
@@ -275,30 +274,21 @@ BatchOp take_batch_op(FlatObject& object, const Config& config) {
   if (out.if_mod_revision == uint64_t{0}) {
     throw object.error("if_mod_revision", "must be a positive integer (see if_absent)");
   }
-  if (out.op.name == OpName::kPut) {
+  if (out.op.type->has_value) {
     out.if_absent = object.take_boolean("if_absent").value_or(false);
   }
   if (out.if_absent && out.if_mod_revision) {
     throw object.error("if_absent", "cannot be combined with if_mod_revision");
   }
-  object.reject_rest(std::string("op ").append(op_name(out.op.name)));
+  object.reject_rest(std::string("op ").append(out.op.type->name));
   return out;
 }
 
 }  // namespace
 
-std::string_view op_name(OpName name) {
-  switch (name) {
-    case OpName::kPut:
-      return "put";
-    case OpName::kDelete:
-      return "delete";
-    case OpName::kGet:
-      return "get";
-    case OpName::kRange:
-      break;
-  }
-  return "range";
+const OpType* find_op_type(std::string_view name) {
+  const auto found = std::ranges::find(kOpTypes, name, &OpType::name);
+  return found != std::end(kOpTypes) ? found : nullptr;
 }
 
 kvs_range RangeSpec::to_abi() const {
@@ -321,15 +311,13 @@ kvs_compare CompareSpec::to_abi() const {
 
 kvs_op OpSpec::to_abi() const {
   kvs_op out{};
-  out.kind = name == OpName::kPut      ? uint32_t{KVS_OP_PUT}
-             : name == OpName::kDelete ? uint32_t{KVS_OP_DELETE}
-                                       : uint32_t{KVS_OP_GET};
+  out.kind = type->kind;
   out.flags = flags;
   out.range = range.to_abi();
   out.value = sdk::slice(value);
   out.lease = lease;
   out.ttl_ms = ttl_ms;
-  out.limit = limit + (name == OpName::kRange && limit != 0 ? 1 : 0);
+  out.limit = limit + (type->output == OpType::Output::kItems && limit != 0 ? 1 : 0);
   return out;
 }
 

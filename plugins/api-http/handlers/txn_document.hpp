@@ -34,11 +34,27 @@ struct CompareSpec {
   kvs_compare to_abi() const;
 };
 
-enum class OpName : uint8_t { kPut, kDelete, kGet, kRange };
-std::string_view op_name(OpName name);
+// The ways in which an object may specify its keys.
+enum class Keys : uint8_t {
+  kOne,         // a key
+  kOneOrRange,  // a key or a range, and "all" for every key
+  kRange,       // a range; without bounds it is every key
+};
+
+// An operation as clients name it: the fields that it accepts and the form of its result.
+struct OpType {
+  enum class Output : uint8_t { kModRevision, kDeleted, kItem, kItems };
+  std::string_view name;
+  uint32_t kind;  // KVS_OP_PUT, ...
+  Keys keys;
+  bool has_value;  // requires a value, and accepts a lease or a TTL
+  Output output;
+};
+// Returns null for an unknown name.
+const OpType* find_op_type(std::string_view name);
 
 struct OpSpec {
-  OpName name = OpName::kPut;
+  const OpType* type = nullptr;
   RangeSpec range;
   std::string value;
   uint32_t flags = 0;   // KVS_OP_*
@@ -46,7 +62,7 @@ struct OpSpec {
   uint64_t lease = 0;   // 0: none
   uint64_t ttl_ms = 0;  // 0: none
   bool has(uint32_t flag) const { return (flags & flag) != 0; }
-  bool writes() const { return name == OpName::kPut || name == OpName::kDelete; }
+  bool writes() const { return type->kind != KVS_OP_GET; }
   // A range read requests one item more than its limit, to detect whether more items exist.
   kvs_op to_abi() const;
 };

@@ -86,18 +86,18 @@ void append_op_result(const OpSpec& op, const kvs_result& whole, size_t index, V
   const bool with_value = !op.has(KVS_OP_KEYS_ONLY);
   const bool with_items = op.has(KVS_OP_PREV) || (!op.writes() && !op.has(KVS_OP_COUNT_ONLY));
   const bool omitted = with_items && result.count != 0 && lacks_items(whole);
-  out->append("\"op\":\"").append(op_name(op.name)).push_back('"');
-  switch (op.name) {
-    case OpName::kPut:
+  out->append("\"op\":\"").append(op.type->name).push_back('"');
+  switch (op.type->output) {
+    case OpType::Output::kModRevision:
       append_number_field("mod_revision", whole.revision, out);
       break;
-    case OpName::kDelete:
+    case OpType::Output::kDeleted:
       append_number_field("deleted", result.count, out);
       break;
-    case OpName::kGet:
+    case OpType::Output::kItem:
       if (!omitted) append_single("item", result, with_value, budget, out);
       break;
-    case OpName::kRange:
+    case OpType::Output::kItems:
       append_range(op, result, omitted, budget, out);
       break;
   }

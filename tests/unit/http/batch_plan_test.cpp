@@ -11,19 +11,21 @@
 namespace kvstore::http::batch_plan_test {
 namespace {
 
-BatchOp op_of(OpName name, const std::string& key, size_t value_bytes = 0) {
+constexpr std::string_view kOpNames[] = {"put", "delete", "get"};
+
+BatchOp op_of(std::string_view name, const std::string& key, size_t value_bytes = 0) {
   BatchOp out;
-  out.op.name = name;
+  out.op.type = find_op_type(name);
   out.op.range.key = key;
   out.op.value.assign(value_bytes, 'v');
   return out;
 }
 
 BatchOp put(const std::string& key, size_t value_bytes = 0) {
-  return op_of(OpName::kPut, key, value_bytes);
+  return op_of("put", key, value_bytes);
 }
 BatchOp get(const std::string& key) {
-  return op_of(OpName::kGet, key);
+  return op_of("get", key);
 }
 
 using Units = std::vector<BatchUnit>;
@@ -31,7 +33,7 @@ using Units = std::vector<BatchUnit>;
 }  // namespace
 
 TEST_CASE("writes without conditions share a transaction") {
-  const auto waves = plan_batch({put("a"), op_of(OpName::kDelete, "b"), get("c"), put("d")}, {});
+  const auto waves = plan_batch({put("a"), op_of("delete", "b"), get("c"), put("d")}, {});
   REQUIRE(waves.size() == 1);
   CHECK(waves[0].writes == Units{{0, 1, 3}});
   CHECK(waves[0].gets == std::vector<uint32_t>{2});
@@ -80,8 +82,7 @@ TEST_CASE(
   for (int round = 0; round < 200; ++round) {
     std::vector<BatchOp> ops;
     for (uint32_t i = 0; i < 1 + random() % 60; ++i) {
-      ops.push_back(
-          op_of(static_cast<OpName>(random() % 3), std::to_string(random() % 12), random() % 40));
+      ops.push_back(op_of(kOpNames[random() % 3], std::to_string(random() % 12), random() % 40));
       if (random() % 5 == 0 && ops.back().op.writes()) ops.back().if_mod_revision = 1;
     }
     BatchBounds bounds;

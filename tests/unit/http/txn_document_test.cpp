@@ -61,7 +61,7 @@ TEST_CASE("operations of a transaction") {
       {"op": "range", "start": "a", "end_base64": "/w==", "limit": 50, "reverse": true}]})");
   REQUIRE(t.then_ops.size() == 3);
   REQUIRE(t.else_ops.size() == 3);
-  CHECK(t.then_ops[0].name == OpName::kPut);
+  CHECK(t.then_ops[0].type->name == "put");
   CHECK(t.then_ops[0].value == std::string("\0\xff", 2));
   CHECK(t.then_ops[0].flags == KVS_OP_PREV);
   CHECK(t.then_ops[1].range.key == "\xff");
