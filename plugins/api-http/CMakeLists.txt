@@ -30,7 +30,7 @@ add_library(api_http STATIC
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
   handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_upload.cpp handlers/kv_write.cpp
   handlers/metrics.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
-  handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/once.cpp handlers/txn.cpp handlers/txn_document.cpp
+  handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
   server/body_decoder.cpp server/call.cpp server/call_exchange.cpp server/clients.cpp server/connection.cpp server/request_head.cpp

@@ -26,7 +26,7 @@ Reader& Reader::operator=(Reader&& other) noexcept {
 
 void Reader::close() noexcept {
   // The host cleans up any reader that arrives after shut().
-  if (reader_ != nullptr && !engine_->is_shut()) engine_->table()->read_close(reader_);
+  if (reader_ != nullptr && !engine_->is_shut_down()) engine_->table()->read_close(reader_);
   reader_ = nullptr;
 }
 
@@ -54,7 +54,7 @@ Upload& Upload::operator=(Upload&& other) noexcept {
 }
 
 Upload::~Upload() {
-  if (upload_ != nullptr && !engine_->is_shut()) engine_->table()->upload_close(upload_);
+  if (upload_ != nullptr && !engine_->is_shut_down()) engine_->table()->upload_close(upload_);
 }
 
 Snapshot& Snapshot::operator=(Snapshot&& other) noexcept {
@@ -64,11 +64,11 @@ Snapshot& Snapshot::operator=(Snapshot&& other) noexcept {
 }
 
 Snapshot::~Snapshot() {
-  if (blob_ != nullptr && !engine_->is_shut()) engine_->table()->blob_close(blob_);
+  if (blob_ != nullptr && !engine_->is_shut_down()) engine_->table()->blob_close(blob_);
 }
 
 bool Snapshot::read(uint64_t bytes_max, std::string* out) const {
-  if (engine_->is_shut()) throw error_from_status(KVS_E_CLOSED, "the server is shutting down");
+  if (engine_->is_shut_down()) throw error_from_status(KVS_E_CLOSED, "the server is shutting down");
   kvs_error err = sdk::make_error();
   const kvs_status status =
       engine_->table()->blob_read(blob_, bytes_max, sdk::append_to_string, out, &err);
@@ -81,7 +81,7 @@ namespace {
 // The result of read_open, for a thread that blocks on it.
 struct ReadWait {
   std::mutex mutex;
-  std::condition_variable answered;
+  std::condition_variable completed;
   bool done = false;
   kvs_reader* reader = nullptr;
   uint64_t term = 0;
@@ -94,7 +94,7 @@ struct ReadWait {
     wait->reader = reader;
     wait->term = result->at.term;
     wait->done = true;
-    wait->answered.notify_all();  // under the lock, because the waiter destroys *wait
+    wait->completed.notify_all();  // under the lock, because the waiter destroys *wait
   }
 };
 
@@ -114,7 +114,7 @@ Reader Engine::read_open_and_wait(const kvs_call& call, const kvs_read_options& 
   }
   {
     std::unique_lock lock(wait.mutex);
-    wait.answered.wait(lock, [&] { return wait.done; });
+    wait.completed.wait(lock, [&] { return wait.done; });
   }
   finish();
   if (wait.error) throw ApiError(*wait.error);

@@ -152,7 +152,7 @@ class Engine : public std::enable_shared_from_this<Engine> {
   // Ends all use of the host's engine. The host should have drained all completions by now. Waits
   // briefly for any that are still pending, and returns false if they do not arrive.
   bool shut();
-  bool is_shut() const { return shut_.load(std::memory_order_acquire); }
+  bool is_shut_down() const { return shut_.load(std::memory_order_acquire); }
 
   const kvs_engine* table() const { return table_; }
   const sdk::Host& host() const { return host_; }

@@ -49,8 +49,8 @@ struct Engine::Completion {
 
   // Calls submit(done, user, error). Responds with the error if the engine rejects the call.
   template <typename Submit>
-  static void start_or_answer(std::shared_ptr<Engine> engine, const ExchangePtr& exchange, Fn fn,
-                              Submit&& submit, bool is_part = false) {
+  static void start_or_fail(std::shared_ptr<Engine> engine, const ExchangePtr& exchange, Fn fn,
+                            Submit&& submit, bool is_part = false) {
     auto self = std::make_unique<Completion>(Completion{engine, exchange, std::move(fn), is_part});
     kvs_error err = sdk::make_error();
     engine->begin();
@@ -71,11 +71,11 @@ void Engine::txn(const ExchangePtr& exchange, const kvs_call& call, const kvs_tx
     if (result.status != KVS_OK) throw error_from_txn(result, has_id);
     fn(result);
   };
-  const kvs_call asked = mark(call);
-  Completion<decltype(checked), true>::start_or_answer(
+  const kvs_call marked = mark(call);
+  Completion<decltype(checked), true>::start_or_fail(
       shared_from_this(), exchange, std::move(checked),
       [&](kvs_done done, void* user, kvs_error* err) {
-        return table_->txn(table_->ctx, &asked, &txn, done, user, err);
+        return table_->txn(table_->ctx, &marked, &txn, done, user, err);
       });
 }
 
@@ -83,11 +83,11 @@ template <typename Fn>
 void Engine::txn_any(const ExchangePtr& exchange, const kvs_call& call, const kvs_txn& txn, Fn fn) {
   using Pending = Completion<Fn, true>;
   auto self = std::make_unique<Pending>(Pending{shared_from_this(), exchange, std::move(fn)});
-  const kvs_call asked = mark(call);
+  const kvs_call marked = mark(call);
   kvs_error err = sdk::make_error();
   begin();
   const kvs_status status =
-      table_->txn(table_->ctx, &asked, &txn, &Pending::done, self.get(), &err);
+      table_->txn(table_->ctx, &marked, &txn, &Pending::done, self.get(), &err);
   if (status == KVS_OK) {
     static_cast<void>(self.release());
     return;
@@ -104,10 +104,10 @@ template <typename Fn>
 void Engine::control(const ExchangePtr& exchange, const kvs_call& call, const char* verb,
                      std::string_view json, Fn fn) {
   const kvs_slice document = sdk::slice(json);
-  const kvs_call asked = mark(call);
-  Completion<Fn, false>::start_or_answer(
+  const kvs_call marked = mark(call);
+  Completion<Fn, false>::start_or_fail(
       shared_from_this(), exchange, std::move(fn), [&](kvs_done done, void* user, kvs_error* err) {
-        return table_->control(table_->ctx, &asked, verb, &document, done, user, err);
+        return table_->control(table_->ctx, &marked, verb, &document, done, user, err);
       });
 }
 
@@ -115,10 +115,10 @@ template <typename Fn>
 void Engine::control_any(const ExchangePtr& exchange, const kvs_call& call, const char* verb,
                          std::string_view json, Fn fn) {
   const kvs_slice document = sdk::slice(json);
-  const kvs_call asked = mark(call);
-  Completion<Fn, true>::start_or_answer(
+  const kvs_call marked = mark(call);
+  Completion<Fn, true>::start_or_fail(
       shared_from_this(), exchange, std::move(fn), [&](kvs_done done, void* user, kvs_error* err) {
-        return table_->control(table_->ctx, &asked, verb, &document, done, user, err);
+        return table_->control(table_->ctx, &marked, verb, &document, done, user, err);
       });
 }
 
@@ -126,7 +126,7 @@ template <typename Fn>
 void Engine::upload_write(const ExchangePtr& exchange, const Upload& upload, std::string_view chunk,
                           Fn fn) {
   const kvs_slice bytes = sdk::slice(chunk);
-  Completion<Fn, false>::start_or_answer(
+  Completion<Fn, false>::start_or_fail(
       shared_from_this(), exchange, std::move(fn),
       [&](kvs_done done, void* user, kvs_error* err) {
         return table_->upload_write(upload.raw(), &bytes, done, user, err);
@@ -143,13 +143,13 @@ struct Engine::ReadCompletion {
   bool past = false;                               // the read specifies a revision
 
   // A well-formed read can be invalid only because its revision does not exist yet.
-  static ApiError name_future(ApiError error, bool past) {
+  static ApiError refine_error(ApiError error, bool past) {
     if (past && error.code == status_name(KVS_E_INVALID)) error.code = "future_revision";
     return error;
   }
 
   // Hands the reader over to the exchange's thread.
-  static void go_on(std::unique_ptr<ReadCompletion> self, Reader reader) {
+  static void resume(std::unique_ptr<ReadCompletion> self, Reader reader) {
     ExchangePtr exchange = self->exchange;
     exchange->post([self = std::move(self), reader = std::move(reader)]() mutable {
       guarded(self->engine->host_, *self->exchange, [&] { self->fn(std::move(reader)); });
@@ -171,12 +171,12 @@ struct Engine::ReadCompletion {
     guarded(engine->host_, *exchange, [&] {
       Reader reader(engine, raw, result->at.term);
       if (result->status != KVS_OK) {
-        ApiError error = name_future(error_from_result(*result), self->past);
+        ApiError error = refine_error(error_from_result(*result), self->past);
         fail(std::move(self), std::move(error));
         return;
       }
       if (raw == nullptr) throw error_from_status(KVS_E_INTERNAL, "the engine returned no reader");
-      go_on(std::move(self), std::move(reader));
+      resume(std::move(self), std::move(reader));
     });
     self.reset();
     exchange.reset();
@@ -194,17 +194,17 @@ void Engine::read_open(const ExchangePtr& exchange, const kvs_call& call,
       Pending{shared_from_this(), exchange, std::move(fn), std::move(on_error), past});
   kvs_error err = sdk::make_error();
   kvs_reader* now = nullptr;
-  const kvs_call asked = mark(call);
+  const kvs_call marked = mark(call);
   begin();
   const kvs_status status =
-      table_->read_open(table_->ctx, &asked, &options, &Pending::done, self.get(), &now, &err);
+      table_->read_open(table_->ctx, &marked, &options, &Pending::done, self.get(), &now, &err);
   if (status == KVS_OK && now == nullptr) {
     static_cast<void>(self.release());
     return;
   }
   finish();
-  if (status != KVS_OK) throw Pending::name_future(error_from_status(status, err.message), past);
-  Pending::go_on(std::move(self), Reader(shared_from_this(), now, 0));
+  if (status != KVS_OK) throw Pending::refine_error(error_from_status(status, err.message), past);
+  Pending::resume(std::move(self), Reader(shared_from_this(), now, 0));
 }
 
 template <typename Sink>

@@ -106,10 +106,10 @@ struct Response {
 };
 
 struct StreamPiece {
-  std::string text;                // may be empty
-  bool end = false;                // this is the last piece
-  std::optional<Response> answer;  // ends a deferred stream; has no source or stream
-  uint64_t due_ns = UINT64_MAX;    // when to call take() again without a wake
+  std::string text;                  // may be empty
+  bool end = false;                  // this is the last piece
+  std::optional<Response> response;  // ends a deferred stream; has no source or stream
+  uint64_t due_ns = UINT64_MAX;      // when to call take() again without a wake
 };
 
 // A piece of a streamed request body. A piece with an error is the last one: the client

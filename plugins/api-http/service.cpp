@@ -10,7 +10,7 @@
 namespace kvstore::http {
 namespace {
 
-constexpr uint64_t kAskAgainNs = 10'000'000;
+constexpr uint64_t kFetchIntervalNs = 10'000'000;
 // Requests with bodies up to this size are bounded by their number alone.
 constexpr uint64_t kSmallBodyBytes = 64 << 10;
 // Memory charged for a BodySource: one piece, and the buffer from which it was encoded.
@@ -57,7 +57,7 @@ void check_encoding(const Request& request) {
 }
 
 struct Limit {
-  Places* places = nullptr;  // null: unlimited
+  ConcurrencyLimit* slots = nullptr;  // null: unlimited
   const char* option = "";
 };
 
@@ -69,7 +69,7 @@ Load requests_of(const sdk::Host& host, std::string_view instance_name, const ch
 
 }  // namespace
 
-// A dummy exchange for ask_names(), which has no client.
+// A dummy exchange for fetch_names(), which has no client.
 class Service::NamesQuery final : public Exchange {
  public:
   void respond(Response) override {}
@@ -103,7 +103,7 @@ Service::Admission Service::admit(Request* request) {
   try {
     if (const auto refusal = web_access_.check(*request)) throw *refusal;
     if (request->method == Method::kOptions) {
-      admission.answer = options_response(request->path, match);
+      admission.response = options_response(request->path, match);
       return admission;
     }
     if (match.route == nullptr) throw unknown(request->path, match);
@@ -111,7 +111,7 @@ Service::Admission Service::admit(Request* request) {
     request->tail = match.tail;
     check_and_enter(*request, &admission);
   } catch (const ApiError& e) {
-    admission.answer = error_response(e);
+    admission.response = error_response(e);
   }
   return admission;
 }
@@ -142,45 +142,45 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
   Limit limit;
   if (route.route_class == RouteClass::kData) {
     limit = {&data_requests_, "max_data_requests"};
-    enter_body(route, request, admission);
+    reserve_body(route, request, admission);
   } else if (route.route_class == RouteClass::kWaiting) {
     limit = {&waiting_requests_, "max_waiting_requests"};
   } else if (route.route_class == RouteClass::kWatch) {
     limit = {&watches_, "max_watches"};
   }
-  if (limit.places != nullptr) {
-    if (limit.places->enter()) {
-      admission->place = Place(limit.places);
+  if (limit.slots != nullptr) {
+    if (limit.slots->try_acquire()) {
+      admission->permit = Permit(limit.slots);
     } else if (route.may_wait == nullptr || route.may_wait(request)) {
-      throw saturated(limit.option, limit.places->limit());
+      throw saturated(limit.option, limit.slots->limit());
     }
   }
   if (route.check_head != nullptr) route.check_head(context_, request);
 }
 
 // Many bodies can arrive at once, because they hold no thread. Limit their total size as well.
-void Service::enter_body(const Route& route, const Request& request, Admission* admission) {
+void Service::reserve_body(const Route& route, const Request& request, Admission* admission) {
   const uint64_t length = request.content_length.value_or(route.body_bytes_max);
   if (length <= kSmallBodyBytes || route.body_bytes_max == 0) return;
   // An upload holds two parts in memory.
-  enter_bytes(length > route.body_bytes_max ? 2 * route.body_bytes_max : length, admission);
+  reserve_bytes(length > route.body_bytes_max ? 2 * route.body_bytes_max : length, admission);
 }
 
-void Service::enter_bytes(uint64_t bytes, Admission* admission) {
-  if (!body_bytes_.enter(bytes)) {
+void Service::reserve_bytes(uint64_t bytes, Admission* admission) {
+  if (!body_bytes_.try_acquire(bytes)) {
     throw saturated("max_body_bytes", body_bytes_.limit(),
                     " bytes of request and response bodies in progress (");
   }
-  admission->body = Place(&body_bytes_, bytes);
+  admission->body = Permit(&body_bytes_, bytes);
 }
 
 void Service::bound_response(const Request& request, Admission* admission, Response* response) {
   if (admission->route == nullptr || admission->route->route_class != RouteClass::kData) return;
-  admission->body.give_back();  // the request body
+  admission->body.release();  // the request body
   const uint64_t bytes = response->source != nullptr ? kSourceBytes : response->body.size();
   if (bytes <= kSmallBodyBytes) return;
   try {
-    enter_bytes(bytes, admission);
+    reserve_bytes(bytes, admission);
   } catch (const ApiError& e) {
     if (request.method == Method::kGet) *response = error_response(e);
   }
@@ -196,15 +196,15 @@ void Service::count(const Admission& admission, int http_status, const std::stri
 }
 
 void Service::learn_names() {
-  ask_names();
+  fetch_names();
   std::unique_lock lock(names_mutex_);
   names_learnt_.wait_for(lock, kNameWait, [this] { return node_name_.is_known(); });
 }
 
-void Service::ask_names() {
+void Service::fetch_names() {
   const uint64_t now = host().now_ns();
-  uint64_t after = ask_after_ns_.load(std::memory_order_relaxed);
-  if (now < after || !ask_after_ns_.compare_exchange_strong(after, now + kAskAgainNs)) return;
+  uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
+  if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
   kvs_call call{};
   call.struct_size = sizeof call;
   context_.engine->control(std::make_shared<NamesQuery>(), call, "cluster.status", "{}",

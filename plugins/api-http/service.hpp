@@ -11,9 +11,9 @@
 #include <string>
 #include <utility>
 
+#include "concurrency_limit.hpp"
 #include "context.hpp"
 #include "load.hpp"
-#include "places.hpp"
 #include "request_metrics.hpp"
 #include "router.hpp"
 #include "web_access.hpp"
@@ -35,9 +35,9 @@ class Service {
 
   struct Admission {
     const Route* route = nullptr;  // NULL: unknown path or method
-    Place place, body;
-    std::optional<Response> answer;  // if set, send it instead of calling the handler
-    std::string fields;              // headers for any response, each "Name: value\r\n"
+    Permit permit, body;
+    std::optional<Response> response;  // if set, send it instead of calling the handler
+    std::string fields;                // headers for any response, each "Name: value\r\n"
     uint64_t started_ns = 0;
   };
   // Selects the route, and checks the header and the limits. Sets request->tail.
@@ -57,9 +57,9 @@ class Service {
   void learn_names();
   // Returns the value of X-Kvstore-Node. While it is unknown, returns an empty string and queries
   // the engine again in the background.
-  std::string_view node_name() { return known_or_ask(node_name_); }
+  std::string_view node_name() { return get_or_fetch(node_name_); }
   // The same for X-Kvstore-Cluster. It is also empty while the node belongs to no cluster.
-  std::string_view cluster_id() { return known_or_ask(cluster_id_); }
+  std::string_view cluster_id() { return get_or_fetch(cluster_id_); }
   // These return the values of X-Kvstore-Term and X-Kvstore-Revision: the argument or, if that is
   // 0, the newest value seen.
   uint64_t newest_term(uint64_t term) { return newest(&newest_term_, term); }
@@ -74,7 +74,7 @@ class Service {
  private:
   class NamesQuery;
   // A string that is set once and can then be read by any thread.
-  class OnceText {
+  class WriteOnceString {
    public:
     bool is_known() const { return known_.load(std::memory_order_acquire); }
     std::string_view get() const { return is_known() ? std::string_view(text_) : ""; }
@@ -91,28 +91,28 @@ class Service {
   };
 
   static uint64_t newest(std::atomic<uint64_t>* seen, uint64_t own);
-  std::string_view known_or_ask(const OnceText& name) {
-    if (!name.is_known()) ask_names();
+  std::string_view get_or_fetch(const WriteOnceString& name) {
+    if (!name.is_known()) fetch_names();
     return name.get();
   }
-  void ask_names();
+  void fetch_names();
   void check_cluster(const Route& route, const Request& request);
   void check_and_enter(const Request& request, Admission* admission);
-  void enter_body(const Route& route, const Request& request, Admission* admission);
-  void enter_bytes(uint64_t bytes, Admission* admission);
+  void reserve_body(const Route& route, const Request& request, Admission* admission);
+  void reserve_bytes(uint64_t bytes, Admission* admission);
 
   Context context_;
   const Router router_;
   const WebAccess web_access_;
   RequestMetrics metrics_;
   Load connections_, data_load_, waiting_load_, watch_load_;
-  Places data_requests_, waiting_requests_, watches_, body_bytes_;
+  ConcurrencyLimit data_requests_, waiting_requests_, watches_, body_bytes_;
   std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
 
-  std::atomic<uint64_t> ask_after_ns_{0};
+  std::atomic<uint64_t> next_fetch_ns_{0};
   std::mutex names_mutex_;  // serializes updates of the names
   std::condition_variable names_learnt_;
-  OnceText node_name_, cluster_id_;
+  WriteOnceString node_name_, cluster_id_;
 };
 
 }  // namespace kvstore::http

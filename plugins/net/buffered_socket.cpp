@@ -34,7 +34,7 @@ Socket::Io BufferedSocket::receive(std::span<char> scratch, uint64_t now_ns) {
   // After a short read, new data raises a new event. An EOF that was already reported does not.
   if (io == Io::kLater || (bytes < scratch.size() && !half_closed_)) may_receive_ = false;
   if (io != Io::kOk) return io;
-  receive_timeout.moved(now_ns, bytes);
+  receive_timeout.on_transferred(now_ns, bytes);
   input_.erase(0, std::exchange(used_, 0));
   input_.append(scratch.data(), bytes);
   return io;
@@ -53,7 +53,7 @@ Socket::Io BufferedSocket::send(uint64_t now_ns) {
   const Io io = socket_.send(std::string_view(output_).substr(sent_), &bytes);
   if (io == Io::kLater) may_send_ = false;
   if (io != Io::kOk) return io;
-  send_timeout.moved(now_ns, bytes);
+  send_timeout.on_transferred(now_ns, bytes);
   sent_ += bytes;
   if (unsent() == 0) {
     clear(&output_);

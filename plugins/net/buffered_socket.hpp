@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-#include "net/patience.hpp"
 #include "net/socket.hpp"
+#include "net/transfer_timeout.hpp"
 
 namespace kvstore::net {
 
@@ -41,7 +41,7 @@ class BufferedSocket {
   // Returns kOk if any bytes were sent, or kLater if the buffer is empty or the socket would block.
   Io send(uint64_t now_ns);
 
-  Patience receive_timeout, send_timeout;
+  TransferTimeout receive_timeout, send_timeout;
 
  private:
   Socket socket_;

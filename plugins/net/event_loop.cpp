@@ -103,9 +103,9 @@ void EventLoop::start(std::function<void()> round_end) {
   ::pthread_setname_np(thread_.native_handle(), name_.c_str());
 }
 
-void EventLoop::begin_stop(std::chrono::milliseconds patience) {
+void EventLoop::begin_stop(std::chrono::milliseconds grace_period) {
   uint64_t running = 0;
-  const auto ns = static_cast<uint64_t>(patience.count()) * kNsPerMs + 1;
+  const auto ns = static_cast<uint64_t>(grace_period.count()) * kNsPerMs + 1;
   if (grace_period_ns_.compare_exchange_strong(running, ns)) inbox_->interrupt();
 }
 

@@ -119,8 +119,8 @@ class EventLoop {
   // Calls `round_end` after each round, for example to flush the work that the channels have
   // queued.
   void start(std::function<void()> round_end = {});
-  // Asks every channel to stop, and aborts those that remain after `patience`.
-  void begin_stop(std::chrono::milliseconds patience);
+  // Asks every channel to stop, and aborts those that remain after `transfer_timeout`.
+  void begin_stop(std::chrono::milliseconds grace_period);
   void join();
 
   // ---- [loop]

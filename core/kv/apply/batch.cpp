@@ -22,7 +22,7 @@ void Batch::raise_feature_level(uint32_t level) {
 void Batch::begin() {
   view_.reset();
   slots_.clear();
-  texts_.clear();
+  arena_.clear();
   slot_of_.clear();
   loaded_.clear();
   kept_bytes_ = 0;

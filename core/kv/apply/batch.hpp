@@ -59,7 +59,7 @@ class Batch {
 
   // Stores `text` and returns a view that is valid until the next begin().
   Bytes keep(std::string text) {
-    return text.empty() ? Bytes() : Bytes(texts_.emplace_back(std::move(text)));
+    return text.empty() ? Bytes() : Bytes(arena_.emplace_back(std::move(text)));
   }
 
   Slot& slot(uint32_t number) { return slots_[number]; }
@@ -104,7 +104,7 @@ class Batch {
   Store* store_;
   const BatchLimits limits_;
   std::deque<Slot> slots_;
-  std::deque<std::string> texts_;
+  std::deque<std::string> arena_;
   std::vector<Bytes> keys_;
   std::unordered_map<Bytes, uint32_t> slot_of_;
   std::vector<uint32_t> loaded_;

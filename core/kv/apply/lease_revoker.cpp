@@ -12,27 +12,27 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
                                            end.leases.size(), kLeaseEndMax)));
     return Status();
   }
-  const std::vector<uint64_t> ids = living(end);
+  const std::vector<uint64_t> ids = existing_ids(end);
   if (ids.empty()) {
     result->set_status(lease_not_found(end.leases.front().id));
     return Status();
   }
   // Write the changes of earlier entries with their own mark, so that the view includes them.
   if (Status s = batch_.flush(); !s) return s;
-  Piece piece;
+  Chunk chunk;
   size_t ended = 0;
   bool all = true;
   for (; all && ended < ids.size(); ended += all ? 1 : 0) {
-    if (Status s = take_keys(ids[ended], &piece, &all); !s) return s;
+    if (Status s = take_keys(ids[ended], &chunk, &all); !s) return s;
   }
   OpResult out;
   out.kind = Op::Kind::kDelete;
-  out.count = piece.deletes.size();
+  out.count = chunk.deletes.size();
   out.more = !all;
-  if (!piece.deletes.empty()) {
+  if (!chunk.deletes.empty()) {
     Txn txn;
-    txn.then_ops = std::move(piece.deletes);
-    if (Status s = txns_.run(txn, piece.slots.data(), result); !s) return s;
+    txn.then_ops = std::move(chunk.deletes);
+    if (Status s = txns_.run(txn, chunk.slots.data(), result); !s) return s;
     KVS_ASSERT(result->code == Code::kOk);
   }
   for (size_t i = 0; i < ended; i++) leases_.remove(ids[i], &batch_.ops());
@@ -43,20 +43,20 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
 }
 
 // Returns the ids of the listed leases that exist, without duplicates.
-std::vector<uint64_t> LeaseRevoker::living(const LeaseEnd& end) const {
+std::vector<uint64_t> LeaseRevoker::existing_ids(const LeaseEnd& end) const {
   std::vector<uint64_t> ids;
   for (const LeaseRef& ref : end.leases) {
     const LeaseRecord* lease = leases_.find(ref.id);
     if (lease == nullptr) continue;
-    const bool meant = ref.generation == 0 || ref.generation == lease->generation;
-    if (!meant) continue;
+    const bool matches = ref.generation == 0 || ref.generation == lease->generation;
+    if (!matches) continue;
     if (std::find(ids.begin(), ids.end(), ref.id) == ids.end()) ids.push_back(ref.id);
   }
   return ids;
 }
 
 // Adds a lease's keys until the piece is full.  Clears *all if keys remain.
-Status LeaseRevoker::take_keys(uint64_t id, Piece* piece, bool* all) {
+Status LeaseRevoker::take_keys(uint64_t id, Chunk* chunk, bool* all) {
   auto view = batch_.view();
   if (!view) return view.status();
   ScanOptions options;
@@ -65,7 +65,7 @@ Status LeaseRevoker::take_keys(uint64_t id, Piece* piece, bool* all) {
   options.upper = lease_keys_end(id);
   options.keys_only = true;
   const uint64_t keys_max = limits_.lease_end_keys_max;
-  const uint64_t wanted = keys_max - std::min<uint64_t>(piece->deletes.size(), keys_max) + 1;
+  const uint64_t wanted = keys_max - std::min<uint64_t>(chunk->deletes.size(), keys_max) + 1;
   std::vector<std::string> found;
   Status scanned = (*view)->scan(options, [&](Bytes key, Bytes) {
     found.emplace_back(key_of_lease_index(key));
@@ -73,30 +73,30 @@ Status LeaseRevoker::take_keys(uint64_t id, Piece* piece, bool* all) {
   });
   if (!scanned) return scanned;
   for (std::string& key : found) {
-    *all = !is_full(*piece);
+    *all = !is_full(*chunk);
     if (!*all) return Status();
-    if (Status s = take_key(id, keys_.emplace_back(std::move(key)), piece); !s) return s;
+    if (Status s = take_key(id, keys_.emplace_back(std::move(key)), chunk); !s) return s;
   }
   return Status();
 }
 
-Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Piece* piece) {
+Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Chunk* chunk) {
   auto view = batch_.view();
   if (!view) return view.status();
   Result<uint32_t> slot = Status(Code::kCorrupt, "a key attached to a lease does not exist");
   Status read = (*view)->get(kSpaceUser, key, [&](Bytes stored) {
     slot = batch_.adopt(key, stored);
-    piece->bytes += key.size() + stored.size();
+    chunk->bytes += key.size() + stored.size();
   });
   if (!read && read.code() != Code::kNotFound) return read;
   if (!slot) return slot.status();
   if (batch_.slot(*slot).record.lease != id)
     return Status(Code::kCorrupt,
                   fmt::format("a key of lease {} belongs to a different lease", id));
-  Op& op = piece->deletes.emplace_back();
+  Op& op = chunk->deletes.emplace_back();
   op.kind = Op::Kind::kDelete;
   op.range.key = key;
-  piece->slots.push_back(*slot);
+  chunk->slots.push_back(*slot);
   return Status();
 }
 

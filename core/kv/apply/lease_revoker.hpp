@@ -24,19 +24,19 @@ class LeaseRevoker {
 
  private:
   // The deletions of one command.
-  struct Piece {
+  struct Chunk {
     std::vector<Op> deletes;
     std::vector<uint32_t> slots;
     uint64_t bytes = 0;
   };
 
-  bool is_full(const Piece& piece) const {
-    return piece.deletes.size() >= limits_.lease_end_keys_max ||
-           piece.bytes >= limits_.lease_end_bytes_max;
+  bool is_full(const Chunk& chunk) const {
+    return chunk.deletes.size() >= limits_.lease_end_keys_max ||
+           chunk.bytes >= limits_.lease_end_bytes_max;
   }
-  std::vector<uint64_t> living(const LeaseEnd& end) const;
-  Status take_keys(uint64_t id, Piece* piece, bool* all);
-  Status take_key(uint64_t id, const std::string& key, Piece* piece);
+  std::vector<uint64_t> existing_ids(const LeaseEnd& end) const;
+  Status take_keys(uint64_t id, Chunk* chunk, bool* all);
+  Status take_key(uint64_t id, const std::string& key, Chunk* chunk);
 
   Batch& batch_;
   Leases& leases_;

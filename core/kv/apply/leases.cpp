@@ -96,8 +96,8 @@ void Leases::mark_ending(uint64_t id, std::vector<WriteOp>* ops) {
 
 Status Leases::attach(const Op& op, uint64_t revision, Record* record, std::vector<WriteOp>* ops) {
   if (op.ttl_ms != 0) {
-    if (leases_.size() + made_ - gone_ >= leases_max_) return too_many(leases_max_);
-    record->lease = private_lease_id(revision, made_++);
+    if (leases_.size() + created_ - removed_ >= leases_max_) return too_many(leases_max_);
+    record->lease = private_lease_id(revision, created_++);
     record->ttl_ms = op.ttl_ms;
     const LeaseRecord lease{op.ttl_ms, revision, false};
     ops->push_back(put(lease_key(record->lease), encode_lease(lease)));
@@ -119,7 +119,7 @@ void Leases::detach(Bytes key, const Record& record, std::vector<WriteOp>* ops) 
   if (!is_private_lease(record.lease)) return;
   ops->push_back(erase(lease_key(record.lease)));
   pending_.push_back({record.lease, 0, 0, false});
-  gone_++;
+  removed_++;
 }
 
 void Leases::commit() {
@@ -135,7 +135,7 @@ void Leases::commit() {
 
 void Leases::roll_back() {
   pending_.clear();
-  made_ = gone_ = 0;
+  created_ = removed_ = 0;
 }
 
 LeaseChanges Leases::take_changes() {

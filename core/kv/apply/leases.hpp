@@ -58,8 +58,8 @@ class Leases {
   LeaseChanges changes_;
   // Private leases created and removed by the current transaction.
   std::vector<LeaseChange> pending_;
-  uint64_t made_ = 0;
-  uint64_t gone_ = 0;
+  uint64_t created_ = 0;
+  uint64_t removed_ = 0;
 };
 
 // Returns the error for a lease that does not exist.

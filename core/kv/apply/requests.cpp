@@ -52,7 +52,8 @@ uint64_t item_bytes(const std::vector<Op>& ops, const CommandResult& result, Det
 }
 
 // Returns the result in the form in which it is stored.
-CommandResult kept_result(const std::vector<Op>& ops, const CommandResult& result, Detail detail) {
+CommandResult stored_result(const std::vector<Op>& ops, const CommandResult& result,
+                            Detail detail) {
   CommandResult kept;
   kept.revision = result.revision;
   kept.succeeded = result.succeeded;
@@ -76,14 +77,14 @@ CommandResult kept_result(const std::vector<Op>& ops, const CommandResult& resul
   return kept;
 }
 
-std::string encode_kept(const std::vector<Op>& ops, const CommandResult& result) {
+std::string encode_stored(const std::vector<Op>& ops, const CommandResult& result) {
   for (Detail detail : {Detail::kAll, Detail::kNoValues}) {
     // Avoid copying a result that is clearly too large.
     if (item_bytes(ops, result, detail) > kRequestResultBytesMax) continue;
-    std::string encoded = encode_result(kept_result(ops, result, detail));
+    std::string encoded = encode_result(stored_result(ops, result, detail));
     if (encoded.size() <= kRequestResultBytesMax) return encoded;
   }
-  return encode_result(kept_result(ops, result, Detail::kNoItems));
+  return encode_result(stored_result(ops, result, Detail::kNoItems));
 }
 
 }  // namespace
@@ -183,7 +184,7 @@ bool Requests::may_be_dropped(const RequestId& request) const {
   return request.revision != 0 && request.revision <= dropped_revision_;
 }
 
-Result<bool> Requests::answer(const Txn& txn, CommandResult* result) const {
+Result<bool> Requests::deduplicate(const Txn& txn, CommandResult* result) const {
   const auto it = named_.find(name_of(txn.request->principal, txn.request->id));
   KVS_ASSERT(it != named_.end());
   if (it->second.number == 0) {
@@ -244,7 +245,7 @@ void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms
                     std::vector<WriteOp>* ops) {
   const RequestId& request = *txn.request;
   const uint64_t number = first_ + kept_.size();
-  const std::string encoded = encode_kept(branch_of(txn, result), result);
+  const std::string encoded = encode_stored(branch_of(txn, result), result);
   const RequestRecord record{now_ms, request.fingerprint, request.principal, request.id, encoded};
   const Status added = add(number, record);
   KVS_ASSERT(added.is_ok());

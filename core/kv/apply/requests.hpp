@@ -21,7 +21,7 @@ inline constexpr uint64_t kRequestsRemovedMax = 4;
 inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 
 // Lifecycle: one per state machine.  For each batch, call begin_batch(), name() for every id, and
-// fetch().  For each command, call answer(), or execute it and call remove_old() and keep().
+// fetch().  For each command, call deduplicate(), or execute it and call remove_old() and keep().
 //
 // After a result is dropped, only RequestId::revision distinguishes a retry from a new request: a
 // retry's revision is not above that of its result.  The highest revision of any dropped result is
@@ -46,7 +46,7 @@ class Requests {
   // Returns true and sets *result if the transaction must not be executed.  The result is the
   // stored one, CONFLICT if the id was used for a different request, or COMPACTED if the record may
   // have been dropped.  Requires an earlier name() for the id.
-  Result<bool> answer(const Txn& txn, CommandResult* result) const;
+  Result<bool> deduplicate(const Txn& txn, CommandResult* result) const;
 
   // Removes up to kRequestsRemovedMax results that have expired or must make way for `room` new
   // ones.

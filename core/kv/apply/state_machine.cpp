@@ -180,9 +180,9 @@ Status StateMachine::Impl::look_up_parts() {
 
 Status StateMachine::Impl::run_txn(const Txn& txn, size_t first_slot, CommandResult* result) {
   if (txn.request) {
-    auto answered = requests.answer(txn, result);
-    if (!answered) return answered.status();
-    if (*answered) {
+    auto is_duplicate = requests.deduplicate(txn, result);
+    if (!is_duplicate) return is_duplicate.status();
+    if (*is_duplicate) {
       // Ensure that new requests can obtain a revision above that of every dropped result.
       uint64_t& revision = batch.machine().revision;
       if (result->code == Code::kCompacted)

@@ -10,7 +10,7 @@ namespace kvstore::kv {
 namespace {
 
 // The feature level from which the bytes that a transaction reads are limited.
-constexpr uint32_t kWorkLevel = kFeatureLevelMin + 1;
+constexpr uint32_t kReadLimitLevel = kFeatureLevelMin + 1;
 
 bool holds_for(Compare::Op op, int order) {
   switch (op) {
@@ -96,7 +96,7 @@ bool TxnExecutor::compare_parts(Bytes value, const Record& record, int* order) {
   *order = 0;
   for (uint64_t part = 0; part < parts && *order == 0; part++) {
     const uint64_t bytes = part_size(record.value_bytes, part);
-    if (batch_.feature_level() >= kWorkLevel && !count_read(bytes)) return false;
+    if (batch_.feature_level() >= kReadLimitLevel && !count_read(bytes)) return false;
     std::string key = part_key(record.upload_id, static_cast<uint32_t>(part));
     Bytes keys[] = {key};
     bool intact = false;
@@ -157,7 +157,7 @@ bool TxnExecutor::count_read(uint64_t bytes) {
 // From feature level 4, the key that ends the iteration is not counted, because a key beyond the
 // limit is not returned.
 bool TxnExecutor::take(Bytes key, const Record& record, uint64_t bytes, Visit visit) {
-  if (batch_.feature_level() < kWorkLevel) return count_visit(0) && visit(key, record);
+  if (batch_.feature_level() < kReadLimitLevel) return count_visit(0) && visit(key, record);
   return visit(key, record) && count_visit(bytes);
 }
 
@@ -170,8 +170,8 @@ bool TxnExecutor::walk(const KeyInterval& interval, bool reverse, bool keys_only
     const Slot& slot = **next++;
     wanted = !slot.present || take(slot.key, slot.record, bytes, visit);
   };
-  // From kWorkLevel, bytes are counted, which requires reading the values.
-  const bool counts_bytes = batch_.feature_level() >= kWorkLevel;
+  // From kReadLimitLevel, bytes are counted, which requires reading the values.
+  const bool counts_bytes = batch_.feature_level() >= kReadLimitLevel;
   const bool scanned =
       scan(interval, reverse, keys_only && !counts_bytes, [&](Bytes key, Bytes value) {
         auto comes_first = [&] { return reverse ? (*next)->key > key : (*next)->key < key; };
@@ -193,8 +193,8 @@ bool TxnExecutor::walk(const KeyInterval& interval, bool reverse, bool keys_only
         return wanted = take(key, *record, bytes, visit);
       });
   if (!scanned) return false;
-  while (going() && wanted && next != changed.end()) take_changed(0);
-  return going();
+  while (can_continue() && wanted && next != changed.end()) take_changed(0);
+  return can_continue();
 }
 
 // Scans the state after the last flush, skipping an initial range that is known to be empty.

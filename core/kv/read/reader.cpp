@@ -44,8 +44,8 @@ class Page {
     ItemView item = to_item(key, record, keys_only_);
     uint64_t item_bytes = item.key.size() + item.value.size();
     bool full = limit_ != 0 && result_.count == limit_;
-    bool heavy = result_.count != 0 && item_bytes > bytes_max_ - std::min(bytes_, bytes_max_);
-    if (full || heavy) return end(reverse_ ? last_key_ : std::string(key));
+    bool too_large = result_.count != 0 && item_bytes > bytes_max_ - std::min(bytes_, bytes_max_);
+    if (full || too_large) return end(reverse_ ? last_key_ : std::string(key));
     bytes_ += item_bytes;
     result_.count++;
     if (reverse_) last_key_.assign(key);

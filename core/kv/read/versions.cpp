@@ -59,13 +59,13 @@ class DeletedKeys {
 
 }  // namespace
 
-Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* way) {
-  if (way != nullptr) {
-    while (!way->empty() && way->back().revision <= at) way->pop_back();
-    if (!way->empty()) {
-      Status found = follow(key, way->back(), at, visit, way);
+Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path) {
+  if (path != nullptr) {
+    while (!path->empty() && path->back().revision <= at) path->pop_back();
+    if (!path->empty()) {
+      Status found = follow(key, path->back(), at, visit, path);
       if (found.code() != Code::kNotFound) return found;
-      way->clear();  // the key may have been deleted above `at`, and created again
+      path->clear();  // the key may have been deleted above `at`, and created again
     }
   }
   bool settled = false;
@@ -85,14 +85,14 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* way)
   });
   if (!newest && newest.code() != Code::kNotFound) return newest;
   if (settled || !bad.is_ok()) return bad;
-  return older ? follow(key, *older, at, visit, way) : find_deleted(key, at, visit, way);
+  return older ? follow(key, *older, at, visit, path) : find_deleted(key, at, visit, path);
 }
 
 Status VersionFinder::find_older(Bytes key, const Record& newest, uint64_t at, Visit visit) {
   return follow(key, change_towards(newest, at), at, visit);
 }
 
-Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* way) {
+Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path) {
   if (deletions_ == nullptr) {
     ScanOptions options;
     options.space = kSpaceDeletions;
@@ -110,14 +110,14 @@ Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPa
   if (!deletion) return deletion.status();
   auto change = decode_deletion(deletions_->value());
   if (!change) return change.status();
-  return follow(key, {deletion->revision, *change}, at, visit, way);
+  return follow(key, {deletion->revision, *change}, at, visit, path);
 }
 
 // Searches backwards, starting at the version that the change `from` replaced.
 Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit visit,
-                             SearchPath* way) {
+                             SearchPath* path) {
   for (;;) {
-    if (way != nullptr && (way->empty() || way->back() != from)) way->push_back(from);
+    if (path != nullptr && (path->empty() || path->back() != from)) path->push_back(from);
     std::optional<ChangePosition> older;
     Status found;
     Status read = view_.get(kSpaceChanges, change_key(from), [&](Bytes bytes) {

@@ -26,12 +26,12 @@ class VersionFinder {
 
   // Calls the visitor once, or returns NOT_FOUND when the key did not exist.
   //
-  // If `way` is given, the search resumes from the previous search's path for the same key and
+  // If `path` is given, the search resumes from the previous search's path for the same key and
   // updates it.  Finding all versions from oldest to newest then reads approximately two changes
   // each.
-  Status find(Bytes key, uint64_t at, Visit visit, SearchPath* way = nullptr);
+  Status find(Bytes key, uint64_t at, Visit visit, SearchPath* path = nullptr);
   // Like find(), for a key that was deleted and, if it exists now, was created after `at`.
-  Status find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* way = nullptr);
+  Status find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path = nullptr);
   // Like find(), for a key created at or before `at` whose version `newest` is after it.
   Status find_older(Bytes key, const Record& newest, uint64_t at, Visit visit);
 
@@ -40,7 +40,7 @@ class VersionFinder {
 
  private:
   Status follow(Bytes key, ChangePosition from, uint64_t at, Visit visit,
-                SearchPath* way = nullptr);
+                SearchPath* path = nullptr);
 
   View& view_;
   std::unique_ptr<Cursor> deletions_;

@@ -18,7 +18,7 @@ constexpr size_t kRevisionBytes = sizeof(uint64_t);
 constexpr uint8_t kChangeFormat = 2;
 constexpr uint8_t kHasAfter = 1;
 constexpr uint8_t kDeleted = 2;
-constexpr uint64_t kCostOfPairs = 64;
+constexpr uint64_t kPairsOverheadBytes = 64;
 
 }  // namespace
 
@@ -128,7 +128,7 @@ Result<Change> decode_change(Bytes bytes) {
 }
 
 uint64_t change_cost(Bytes key, uint64_t value_bytes_before) {
-  return kCostOfPairs + key.size() + value_bytes_before;
+  return kPairsOverheadBytes + key.size() + value_bytes_before;
 }
 
 }  // namespace kvstore::kv

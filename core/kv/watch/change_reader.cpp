@@ -84,7 +84,7 @@ class ChangeWalk {
     bool taken = true;
     Status s = loader_.load(change.position, stored, options_.with_prev, [&](ChangeView view) {
       view.more_of_revision = more_of_revision;
-      taken = give(change.position, view);
+      taken = emit(change.position, view);
     });
     if (!s || taken || result_.more) return s;
     result_.more = true;
@@ -92,13 +92,13 @@ class ChangeWalk {
     return Status();
   }
 
-  bool give(ChangePosition position, const ChangeView& view) {
+  bool emit(ChangePosition position, const ChangeView& view) {
     uint64_t bytes = view.now.key.size() + view.now.value.size();
     if (view.prev != nullptr) bytes += view.prev->value.size();
     const bool full = options_.changes_max != 0 && result_.count == options_.changes_max;
-    const bool heavy =
+    const bool too_large =
         result_.count != 0 && bytes > options_.bytes_max - std::min(bytes_, options_.bytes_max);
-    if (full || heavy) {
+    if (full || too_large) {
       result_.more = true;
       result_.next = position;
       return false;
@@ -149,8 +149,8 @@ Status ChangeLoader::load(ChangePosition at, const Change& change, bool with_pre
   };
   const auto known = search_paths_.find(change.key);
   VersionFinder::SearchPath found;
-  VersionFinder::SearchPath* const way = known != search_paths_.end() ? &known->second : &found;
-  const Status s = versions_.find(change.key, at.revision, deliver, way);
+  VersionFinder::SearchPath* const path = known != search_paths_.end() ? &known->second : &found;
+  const Status s = versions_.find(change.key, at.revision, deliver, path);
   if (!found.empty()) search_paths_.emplace(change.key, std::move(found));
   if (s.code() == Code::kNotFound || !right)
     return Status(Code::kCorrupt,

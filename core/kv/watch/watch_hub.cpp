@@ -19,7 +19,7 @@ struct Watcher {
   uint64_t credit = 0;
   uint64_t lag_bytes = 0;  // undelivered changes that arrived without credit
   uint64_t reported = 0;   // the listener knows that everything up to here was delivered
-  size_t place = 0;        // index in watchers_
+  size_t index = 0;        // index in watchers_
   bool follows = false;    // has been live
   bool queued = false;     // is in behind_
 
@@ -48,7 +48,7 @@ Status compacted_status(uint64_t revision, uint64_t compacted) {
 
 }  // namespace
 
-ChangeView WatchHub::Texts::keep(const ChangeView& change) {
+ChangeView WatchHub::Arena::keep(const ChangeView& change) {
   ChangeView kept = change;
   kept.now.key = keep(change.now.key);
   kept.now.value = keep(change.now.value);
@@ -61,7 +61,7 @@ ChangeView WatchHub::Texts::keep(const ChangeView& change) {
   return kept;
 }
 
-void WatchHub::Texts::clear() {
+void WatchHub::Arena::clear() {
   strings.clear();
   items.clear();
 }
@@ -77,7 +77,7 @@ Watcher* WatchHub::open(const WatchOptions& options, WatchListener* listener) {
   watcher->listener = listener;
   watcher->next = {options.from_revision, 0};
   watcher->credit = options.credit;
-  watcher->place = watchers_.size();
+  watcher->index = watchers_.size();
   watchers_.push_back(std::move(owned));
   index_.add(options.range, watcher);
   // Queue it even without credit: the first read determines whether it is behind.
@@ -104,9 +104,9 @@ void WatchHub::close(Watcher* watcher) {
     if (watcher->follows) --followers_;
   }
   if (watcher->queued) std::erase(behind_, watcher);
-  const size_t place = watcher->place;
-  std::swap(watchers_[place], watchers_.back());
-  watchers_[place]->place = place;
+  const size_t index = watcher->index;
+  std::swap(watchers_[index], watchers_.back());
+  watchers_[index]->index = index;
   watchers_.pop_back();
 }
 
@@ -225,8 +225,8 @@ Status WatchHub::collect(ChangePosition at, const Change& change, ChangeLoader* 
     if (++revision_changes_ > limits_.batch_changes || (large && revision_changes_ > 1)) {
       split_revision(at.revision);
     }
-    const ChangeView kept = split_ == at.revision ? view : texts_.keep(view);
-    for (Watcher* watcher : matched_) give(watcher, kept, bytes);
+    const ChangeView kept = split_ == at.revision ? view : arena_.keep(view);
+    for (Watcher* watcher : matched_) emit(watcher, kept, bytes);
   });
 }
 
@@ -240,7 +240,7 @@ void WatchHub::split_revision(uint64_t revision) {
   }
 }
 
-void WatchHub::give(Watcher* watcher, const ChangeView& change, uint64_t bytes) {
+void WatchHub::emit(Watcher* watcher, const ChangeView& change, uint64_t bytes) {
   if (watcher->state == Watcher::State::kLive &&
       (watcher->credit == 0 || split_ == change.revision)) {
     fall_behind(watcher, change.revision);
@@ -294,7 +294,7 @@ void WatchHub::deliver_collected() {
   }
   touched_.clear();
   lagging_.clear();
-  texts_.clear();
+  arena_.clear();
   collected_ = collected_bytes_ = split_ = 0;
 }
 
@@ -329,12 +329,12 @@ Status WatchHub::run_behind(Watcher* watcher) {
   options.scanned_max = kScannedMax;
   options.scanned_bytes_max = kScannedBytesMax;
   changes_.clear();
-  texts_.clear();
+  arena_.clear();
   uint64_t bytes = 0;
   auto read = read_changes(**view, watcher->next, options, [&](const ChangeView& change) {
     if (watcher->credit == 0) return false;
     bytes += bytes_of(change);
-    changes_.push_back(texts_.keep(change));
+    changes_.push_back(arena_.keep(change));
     return true;
   });
   if (read) {
@@ -359,7 +359,7 @@ void WatchHub::take_behind(Watcher* watcher, const ChangesResult& read, uint64_t
     watcher->listener->on_changes(changes_, watcher->reported);
     changes_.clear();
   }
-  texts_.clear();
+  arena_.clear();
   if (refused) return;
   if (read.more || watcher->next.revision < live_) return enqueue(watcher);
   watcher->state = Watcher::State::kLive;

@@ -84,7 +84,7 @@ class WatchHub {
 
  private:
   // Owns the data that a batch's views point to.
-  struct Texts {
+  struct Arena {
     std::deque<std::string> strings;
     std::deque<ItemView> items;
     Bytes keep(Bytes bytes) { return bytes.empty() ? Bytes() : Bytes(strings.emplace_back(bytes)); }
@@ -94,7 +94,7 @@ class WatchHub {
 
   Status run_live();
   Status collect(ChangePosition at, const Change& change, ChangeLoader* loader);
-  void give(Watcher* watcher, const ChangeView& change, uint64_t bytes);
+  void emit(Watcher* watcher, const ChangeView& change, uint64_t bytes);
   void fall_behind(Watcher* watcher, uint64_t revision);
   void split_revision(uint64_t revision);
   void deliver_collected();
@@ -114,7 +114,7 @@ class WatchHub {
   uint64_t live_ = 0;            // the next revision for live watchers
 
   // State of the current step.
-  Texts texts_;
+  Arena arena_;
   std::vector<ChangeView> changes_;
   std::vector<Watcher*> matched_, touched_, lagging_;
   uint64_t collected_ = 0, collected_bytes_ = 0;

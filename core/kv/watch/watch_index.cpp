@@ -17,18 +17,18 @@ void WatchIndex::add(const Range& range, Watcher* watcher) {
 }
 
 void WatchIndex::remove(const Range& range, Watcher* watcher) {
-  const auto take_out = [watcher](Watchers* watchers) {
+  const auto remove_from = [watcher](Watchers* watchers) {
     std::erase(*watchers, watcher);
     return watchers->empty();
   };
   if (range.kind == Range::Kind::kKey) {
     const auto at = keys_.find(range.key);
-    if (at != keys_.end() && take_out(&at->second)) keys_.erase(at);
+    if (at != keys_.end() && remove_from(&at->second)) keys_.erase(at);
     return;
   }
   KeyInterval interval(range);
   const auto at = ranges_.find({std::move(interval.lower), std::move(interval.upper)});
-  if (at == ranges_.end() || !take_out(&at->second)) return;
+  if (at == ranges_.end() || !remove_from(&at->second)) return;
   ranges_.erase(at);
   stale_ = true;
 }

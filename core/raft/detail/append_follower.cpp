@@ -10,10 +10,11 @@ void RaftNode::Impl::handle_append(Message& message) {
   // While a snapshot replaces the state and the log, nothing is appended to either.
   if (installing_) return echo_round(message.read_round);
   if (!matches_previous(message)) {
-    return message.log.index <= commit_ ? contradict(message.from, message.log)
+    return message.log.index <= commit_ ? report_divergence(message.from, message.log)
                                         : reject_append(message);
   }
-  if (std::optional<LogId> other = find_different(message)) return contradict(message.from, *other);
+  if (std::optional<LogId> other = find_different(message))
+    return report_divergence(message.from, *other);
   const Index end = message.log.index + message.entries.size();
   const Index leader_commit = message.commit;
   if (!take_entries(message)) return;
@@ -57,7 +58,7 @@ bool RaftNode::Impl::take_entries(Message& message) {
     break;
   }
   if (conflict && *conflict <= commit_) {
-    contradict(message.from, entries[fresh].id);
+    report_divergence(message.from, entries[fresh].id);
     return false;
   }
   // Never replace an entry that this term's leader sent earlier.  It is uncommitted, so the local

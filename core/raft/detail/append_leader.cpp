@@ -59,19 +59,19 @@ bool RaftNode::Impl::send_append(Progress& peer) {
   }
   std::vector<Entry> entries;
   // An unresponsive peer is probed without entries.
-  const bool bare = peer.state == State::kProbe && !is_active(peer);
-  if (const Index last = last_for(peer, log_); !bare && peer.next <= last) {
+  const bool empty_probe = peer.state == State::kProbe && !is_active(peer);
+  if (const Index last = last_for(peer, log_); !empty_probe && peer.next <= last) {
     entries = log_.cached(peer.next, last, append_bytes_max_);
     if (entries.empty()) {
       request_load(peer);
       return false;
     }
   }
-  ship(peer, std::move(entries));
+  send_entries(peer, std::move(entries));
   return true;
 }
 
-void RaftNode::Impl::ship(Progress& peer, std::vector<Entry> entries) {
+void RaftNode::Impl::send_entries(Progress& peer, std::vector<Entry> entries) {
   const Index previous = peer.next - 1;
   const Index end = previous + entries.size();
   KVS_ASSERT(entries.empty() || entries.front().id.index == peer.next);
@@ -85,8 +85,8 @@ void RaftNode::Impl::ship(Progress& peer, std::vector<Entry> entries) {
   peer.round_sent = read_round_;
   peer.commit_sent = std::max(peer.commit_sent, std::min(commit_, end));
   if (peer.state == State::kProbe) {
-    const uint32_t patience = std::max(peer.retransmit_ticks, options_.heartbeat_ticks);
-    peer.pause(append.entries.empty() ? 0 : patience);
+    const uint32_t timeout_ticks = std::max(peer.retransmit_ticks, options_.heartbeat_ticks);
+    peer.pause(append.entries.empty() ? 0 : timeout_ticks);
   } else if (!append.entries.empty()) {
     uint64_t bytes = 0;
     for (const Entry& entry : append.entries) bytes += entry_bytes(entry);
@@ -129,11 +129,12 @@ void RaftNode::Impl::take_loaded(Progress& peer, EntriesLoaded& event) {
     peer.pause(0);
     return;
   }
-  if (peer.next == event.first && may_send_append(peer)) ship(peer, std::move(event.entries));
+  if (peer.next == event.first && may_send_append(peer))
+    send_entries(peer, std::move(event.entries));
   replicate(peer);
 }
 
-void RaftNode::Impl::on_heard(Progress& peer, const Message& reply) {
+void RaftNode::Impl::record_contact(Progress& peer, const Message& reply) {
   peer.silent_ticks = 0;
   peer.space_low = reply.space_low;
   if (peer.reverted) return;
@@ -148,8 +149,8 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
   if (peer == nullptr) return;
   // Check this first: a reverted peer's reply must not confirm reads.
   const bool reverted = message.reject && notice_reverted(*peer, message);
-  on_heard(*peer, message);
-  peer->on_answer();
+  record_contact(*peer, message);
+  peer->on_reply();
   if (reverted) return;
   if (message.reject) return handle_append_rejected(*peer, message);
   if (message.match > log_.last().index) {
@@ -159,13 +160,13 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
   }
   if (peer->reverted) return;
   peer->inflight.free_to(message.match);
-  const bool news = message.match >= peer->match;
+  const bool is_current = message.match >= peer->match;
   if (message.match > peer->match) peer->match_round = read_round_;
   peer->match = std::max(peer->match, message.match);
   peer->next = std::max(peer->next, peer->match + 1);
-  if (news && peer->state == State::kProbe) peer->become_replicate();
+  if (is_current && peer->state == State::kProbe) peer->become_replicate();
   // This reply is the first sign that a snapshot has been installed.
-  if (news && peer->state == State::kSnapshot && peer->match >= log_.base().index)
+  if (is_current && peer->state == State::kSnapshot && peer->match >= log_.base().index)
     peer->become_replicate();
   update_catch_up(*peer);
   maybe_commit();
@@ -210,8 +211,8 @@ void RaftNode::Impl::send_heartbeat(Progress& peer) {
   heartbeat.commit = std::min(commit_, peer.match);
   heartbeat.read_round = read_round_;
   heartbeat.reverted = peer.reverted;
-  heartbeat.token = peer.token_told;
-  heartbeat.match = peer.commit_told;
+  heartbeat.token = peer.token_confirmed;
+  heartbeat.match = peer.commit_confirmed;
   heartbeat.holding = holding_for(peer);
   peer.commit_sent = std::max(peer.commit_sent, heartbeat.commit);
   peer.round_sent = read_round_;
@@ -235,7 +236,7 @@ void RaftNode::Impl::handle_heartbeat_reply(const Message& message) {
     peer->silent_ticks = 0;
     if (peer->state == State::kReplicate) peer->become_probe();
   } else {
-    on_heard(*peer, message);
+    record_contact(*peer, message);
   }
   replicate(*peer);
 }
@@ -260,12 +261,12 @@ void RaftNode::Impl::handle(PeerConnected& event) {
 // means that no reply is expected.
 void RaftNode::Impl::send_commit_notices() {
   for (Progress& peer : peers_) {
-    const Index news = std::min(commit_, peer.match);
-    if (peer.state != State::kReplicate || news <= peer.commit_sent || !peer.inflight.empty())
+    const Index commit = std::min(commit_, peer.match);
+    if (peer.state != State::kReplicate || commit <= peer.commit_sent || !peer.inflight.empty())
       continue;
     Message notice = make(MessageType::kHeartbeat, peer.id);
-    notice.commit = news;
-    peer.commit_sent = news;
+    notice.commit = commit;
+    peer.commit_sent = commit;
     send(std::move(notice));
   }
 }

@@ -16,17 +16,17 @@ void RaftNode::Impl::campaign() {
   if (is_sole_voter()) return start_election(false);
   become_pre_candidate();
   count_vote(options_.id, true);
-  ask_for_votes(MessageType::kPreVote, term_ + 1, false);
+  request_votes(MessageType::kPreVote, term_ + 1, false);
 }
 
 void RaftNode::Impl::start_election(bool forced) {
   become_candidate();
   // This node's vote is counted once it is durable (see LogPersisted).  The requests are held until
   // then, because they also claim a log length.
-  ask_for_votes(MessageType::kVote, term_, forced);
+  request_votes(MessageType::kVote, term_, forced);
 }
 
-void RaftNode::Impl::ask_for_votes(MessageType type, Term term, bool forced) {
+void RaftNode::Impl::request_votes(MessageType type, Term term, bool forced) {
   for (const Member& member : configuration().members) {
     if (!member.voter || member.id == options_.id) continue;
     Message request = make(type, member.id);

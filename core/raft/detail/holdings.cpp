@@ -6,14 +6,15 @@
 
 namespace kvstore::raft {
 
-RaftNode::Impl::Past& RaftNode::Impl::past_of(NodeId id) {
-  const auto is_it = [id](const Past& past) { return past.id == id; };
-  if (auto found = std::find_if(past_.begin(), past_.end(), is_it); found != past_.end())
+RaftNode::Impl::MemberHistory& RaftNode::Impl::history_of(NodeId id) {
+  const auto has_id = [id](const MemberHistory& history) { return history.id == id; };
+  if (auto found = std::find_if(histories_.begin(), histories_.end(), has_id);
+      found != histories_.end())
     return *found;
-  std::erase_if(past_, [this](const Past& past) {
-    return configuration().find(past.id) == nullptr;  // it was removed
+  std::erase_if(histories_, [this](const MemberHistory& history) {
+    return configuration().find(history.id) == nullptr;  // it was removed
   });
-  return past_.emplace_back(Past{id, {}, false});
+  return histories_.emplace_back(MemberHistory{id, {}, false});
 }
 
 void RaftNode::Impl::learn_holding(const Message& heartbeat) {
@@ -22,9 +23,9 @@ void RaftNode::Impl::learn_holding(const Message& heartbeat) {
   // Only a voter can lead, and only members are counted.
   if (!members.is_voter(heartbeat.from) || members.find(holding.id) == nullptr) return;
   if (holding.id == options_.id) return;
-  Past& past = past_of(holding.id);
-  past.held = std::max(past.held, holding.index);
-  past_term_ = term_;
+  MemberHistory& history = history_of(holding.id);
+  history.held = std::max(history.held, holding.index);
+  history_term_ = term_;
 }
 
 // Heartbeats report on the members in round-robin order.
@@ -49,31 +50,32 @@ std::vector<Holding> RaftNode::Impl::holdings() const {
   if (role_ == Role::kLeader) {
     for (const Progress& peer : peers_) add(peer.id, held_by(peer));
   } else {
-    for (const Past& past : past_) add(past.id, past.held);
+    for (const MemberHistory& history : histories_) add(history.id, history.held);
   }
   return all;
 }
 
 Index RaftNode::Impl::known_holding(NodeId id) const {
-  for (const Past& past : past_) {
-    if (past.id == id) return past.held;
+  for (const MemberHistory& history : histories_) {
+    if (history.id == id) return history.held;
   }
   return {};
 }
 
 bool RaftNode::Impl::is_reverted(NodeId id) const {
-  return std::any_of(past_.begin(), past_.end(),
-                     [id](const Past& past) { return past.id == id && past.reverted; });
+  return std::any_of(histories_.begin(), histories_.end(), [id](const MemberHistory& history) {
+    return history.id == id && history.reverted;
+  });
 }
 
 // `last`: the last entry of a voter or candidate of this term.
 void RaftNode::Impl::check_holding(NodeId id, Index last) {
   // In a term that has a leader, the message may be older than what the member acknowledged.
-  if (term_ <= past_term_ || configuration().find(id) == nullptr) return;
-  Past& past = past_of(id);
-  if (past.reverted || last >= past.held) return;
-  past.reverted = true;
-  report_reverted(id, past.held);
+  if (term_ <= history_term_ || configuration().find(id) == nullptr) return;
+  MemberHistory& history = history_of(id);
+  if (history.reverted || last >= history.held) return;
+  history.reverted = true;
+  report_reverted(id, history.held);
 }
 
 void RaftNode::Impl::report_reverted(NodeId id, Index held) const {

@@ -58,7 +58,7 @@ struct RaftNode::Impl {
   bool follow(NodeId from);
   // Reports that the leader's entry differs from a local entry that is committed or has the same
   // term.
-  void contradict(NodeId leader, LogId theirs);
+  void report_divergence(NodeId leader, LogId theirs);
   // Returns the reason why a message is invalid, or nullptr if it is valid.
   const char* message_error(const Message& message) const;
   // Sends now, or once the term that it carries is durable.
@@ -85,7 +85,7 @@ struct RaftNode::Impl {
   void handle(Campaign&);
   void campaign();
   void start_election(bool forced);
-  void ask_for_votes(MessageType type, Term term, bool forced);
+  void request_votes(MessageType type, Term term, bool forced);
   void count_vote(NodeId from, bool granted);
   bool sticks_to_leader(const Message& message) const;
   bool is_promised(const Message& message) const;
@@ -103,21 +103,21 @@ struct RaftNode::Impl {
 
   // --- propose.cpp
   void handle(Propose& event);
-  Code proposal_verdict(uint64_t bytes) const;
+  Code check_proposal(uint64_t bytes) const;
 
   // --- append_leader.cpp
   void broadcast_appends();
   void replicate(Progress& peer);
   bool send_append(Progress& peer);
   bool may_send_append(const Progress& peer) const;
-  void ship(Progress& peer, std::vector<Entry> entries);
+  void send_entries(Progress& peer, std::vector<Entry> entries);
   void request_load(Progress& peer);
   void handle(EntriesLoaded& event);
   void take_loaded(Progress& peer, EntriesLoaded& event);
   void handle_append_reply(const Message& message);
   void handle_append_rejected(Progress& peer, const Message& message);
   bool notice_reverted(Progress& peer, const Message& rejection);
-  void on_heard(Progress& peer, const Message& reply);
+  void record_contact(Progress& peer, const Message& reply);
   void send_heartbeat(Progress& peer);
   void broadcast_heartbeats();
   void handle_heartbeat_reply(const Message& message);
@@ -158,7 +158,7 @@ struct RaftNode::Impl {
   void start_read_round();
   void run_reads();
   void confirm_reads();
-  void answer_read(const PendingRead& read, Code code, Index index);
+  void complete_read(const PendingRead& read, Code code, Index index);
   void fail_reads();
   void handle_read_index(const Message& message);
   void handle_read_index_reply(const Message& message);
@@ -167,8 +167,8 @@ struct RaftNode::Impl {
   void note_freshness();
 
   // --- holdings.cpp
-  struct Past;
-  Past& past_of(NodeId id);
+  struct MemberHistory;
+  MemberHistory& history_of(NodeId id);
   void learn_holding(const Message& heartbeat);
   Holding holding_for(const Progress& receiver);
   Index held_by(const Progress& peer) const;
@@ -184,7 +184,7 @@ struct RaftNode::Impl {
 
   // --- membership.cpp
   void handle(ProposeConfiguration& event);
-  Code configuration_verdict(const Configuration& wanted) const;
+  Code check_configuration(const Configuration& wanted) const;
   void append_configuration(const Configuration& wanted);
   void adopt_configuration(Index at, Configuration configuration);
   void rebuild_peers();
@@ -298,13 +298,13 @@ struct RaftNode::Impl {
   // Kept across role changes, because SnapshotSent still arrives.
   std::vector<NodeId> snapshots_outstanding_;
   // Information about another member, from earlier terms and from leaders.
-  struct Past {
+  struct MemberHistory {
     NodeId id;
     Index held;  // see Holding
     bool reverted;
   };
-  std::vector<Past> past_;
-  Term past_term_;  // the latest term that updated past_
+  std::vector<MemberHistory> histories_;
+  Term history_term_;  // the latest term that updated histories_
 
   // Apply.
   std::optional<Index> apply_load_;

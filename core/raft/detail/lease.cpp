@@ -8,8 +8,8 @@ namespace kvstore::raft {
 
 LeaderLease RaftNode::Impl::lease() {
   if (!is_ready() || change_pending() || !configuration().is_voter(options_.id)) return {};
-  const bool handing_over = transfer_target_ || timeout_now_sent_;
-  if (handing_over) return {};
+  const bool in_transfer = transfer_target_ || timeout_now_sent_;
+  if (in_transfer) return {};
   if (is_sole_voter()) return {read_round_, UINT64_MAX};
   // A peer that makes no promise does not count towards the lease.
   LeaderLease lease{quorum_value(read_round_,

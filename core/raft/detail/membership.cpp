@@ -5,7 +5,7 @@
 
 namespace kvstore::raft {
 
-Code RaftNode::Impl::configuration_verdict(const Configuration& wanted) const {
+Code RaftNode::Impl::check_configuration(const Configuration& wanted) const {
   if (role_ != Role::kLeader) return Code::kNotLeader;
   // Until it commits an entry in its own term, a leader may not know which configuration is
   // committed.
@@ -16,7 +16,7 @@ Code RaftNode::Impl::configuration_verdict(const Configuration& wanted) const {
 }
 
 void RaftNode::Impl::handle(ProposeConfiguration& event) {
-  ProposeResult result{event.token, configuration_verdict(event.configuration), {}};
+  ProposeResult result{event.token, check_configuration(event.configuration), {}};
   if (result.code == Code::kOk) {
     append_configuration(event.configuration);
     result.id = log_.last();
@@ -53,10 +53,10 @@ void RaftNode::Impl::rebuild_peers() {
     Progress& peer = peers_.emplace_back(member.id, log_.last().index + 1);
     peer.voter = member.voter;
     peer.catch_up_target = std::max(log_.last().index, term_start_);
-    for (const Past& past : past_) {
-      if (past.id != peer.id) continue;
-      peer.held = past.held;
-      peer.reverted = past.reverted;
+    for (const MemberHistory& history : histories_) {
+      if (history.id != peer.id) continue;
+      peer.held = history.held;
+      peer.reverted = history.reverted;
     }
   }
 }
@@ -73,8 +73,8 @@ size_t RaftNode::Impl::ready_voters(const Configuration& wanted, uint64_t round,
   size_t ready = wanted.is_voter(options_.id) ? 1 : 0;
   for (const Progress& peer : peers_) {
     if (!wanted.is_voter(peer.id) || peer.reverted) continue;
-    const bool answered = peer.round_acked >= round && peer.match >= held;
-    if (answered) ++ready;
+    const bool acknowledged = peer.round_acked >= round && peer.match >= held;
+    if (acknowledged) ++ready;
   }
   return ready;
 }

@@ -53,7 +53,7 @@ void Progress::pause(uint32_t ticks) {
 }
 
 // The timeout grows immediately but shrinks slowly, because small and large appends alternate.
-void Progress::on_answer() {
+void Progress::on_reply() {
   if (!paused && inflight.empty()) return;  // reply to an append already considered lost
   retransmit_ticks = std::max(2 * wait_ticks, retransmit_ticks - retransmit_ticks / 8);
   wait_ticks = 0;

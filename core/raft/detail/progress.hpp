@@ -66,11 +66,11 @@ struct Progress {
   // From the peer's latest reply.
   uint64_t promise_ms = 0;
   uint64_t token = 0;
-  // token_noted is the token at the start of fresh_round_.  Once a quorum confirms that round,
-  // heartbeats carry it as token_told, together with commit_told.
-  uint64_t token_noted = 0;
-  uint64_t token_told = 0;
-  Index commit_told;
+  // token_pending is the token at the start of fresh_round_.  Once a quorum confirms that round,
+  // heartbeats carry it as token_confirmed, together with commit_confirmed.
+  uint64_t token_pending = 0;
+  uint64_t token_confirmed = 0;
+  Index commit_confirmed;
   uint64_t heartbeat_round = 0;  // the round and match index at the last heartbeat
   Index heartbeat_match;
 
@@ -96,7 +96,7 @@ struct Progress {
   // Pauses probing until a reply arrives or `ticks` have elapsed.
   void pause(uint32_t ticks);
   // Records a reply to an append.
-  void on_answer();
+  void on_reply();
   // Records that no reply arrived within `ticks`.
   void on_reply_timeout(uint32_t ticks);
 };

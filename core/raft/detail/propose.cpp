@@ -3,7 +3,7 @@
 
 namespace kvstore::raft {
 
-Code RaftNode::Impl::proposal_verdict(uint64_t bytes) const {
+Code RaftNode::Impl::check_proposal(uint64_t bytes) const {
   if (role_ != Role::kLeader) return Code::kNotLeader;
   if (transfer_target_) return Code::kBusy;
   // Always admit one entry, so that an oversized one can make progress.
@@ -17,7 +17,7 @@ void RaftNode::Impl::handle(Propose& event) {
   pending_.entries.reserve(event.proposals.size());
   for (Proposal& proposal : event.proposals) {
     const uint64_t bytes = proposal.data.size() + entry_bytes(Entry{});
-    ProposeResult result{proposal.token, proposal_verdict(bytes), {}};
+    ProposeResult result{proposal.token, check_proposal(bytes), {}};
     if (result.code == Code::kOk) {
       append_own(EntryKind::kCommand, std::move(proposal.data));
       result.id = log_.last();

@@ -17,13 +17,13 @@ void RaftNode::Impl::handle(ReadIndexRequest& event) {
   }
   forwarded_reads_.push_back(
       {event.token, ticks_ + uint64_t{kForwardedReadTimeouts} * options_.election_ticks});
-  Message question = make(MessageType::kReadIndex, leader_);
-  question.token = event.token;
-  send(std::move(question));
+  Message request = make(MessageType::kReadIndex, leader_);
+  request.token = event.token;
+  send(std::move(request));
 }
 
 void RaftNode::Impl::enqueue_read(const PendingRead& read) {
-  if (reads_.count >= kPendingReadsMax) return answer_read(read, Code::kBusy, {});
+  if (reads_.count >= kPendingReadsMax) return complete_read(read, Code::kBusy, {});
   ++reads_.count;
   reads_.waiting.push_back(read);
 }
@@ -57,7 +57,7 @@ void RaftNode::Impl::confirm_reads() {
     const ReadQueue::Batch batch = std::move(reads_.batches.front());
     reads_.batches.pop_front();
     reads_.count -= batch.reads.size();
-    for (const PendingRead& read : batch.reads) answer_read(read, Code::kOk, read.index);
+    for (const PendingRead& read : batch.reads) complete_read(read, Code::kOk, read.index);
   }
 }
 
@@ -72,16 +72,16 @@ void RaftNode::Impl::note_freshness() {
   if (fresh_round_ != 0) {
     if (confirmed_round() < fresh_round_) return;
     for (Progress& peer : peers_) {
-      peer.token_told = peer.token_noted;
-      peer.commit_told = fresh_commit_;
+      peer.token_confirmed = peer.token_pending;
+      peer.commit_confirmed = fresh_commit_;
     }
   }
   fresh_round_ = read_round_;
   fresh_commit_ = commit_;
-  for (Progress& peer : peers_) peer.token_noted = peer.token;
+  for (Progress& peer : peers_) peer.token_pending = peer.token;
 }
 
-void RaftNode::Impl::answer_read(const PendingRead& read, Code code, Index index) {
+void RaftNode::Impl::complete_read(const PendingRead& read, Code code, Index index) {
   if (!read.from) {
     out_->reads.push_back({read.token, code, index});
     return;
@@ -106,15 +106,15 @@ void RaftNode::Impl::fail_reads() {
 
 void RaftNode::Impl::handle_read_index(const Message& message) {
   const PendingRead read{message.from, message.token, commit_};
-  if (role_ != Role::kLeader) return answer_read(read, Code::kNotLeader, {});
+  if (role_ != Role::kLeader) return complete_read(read, Code::kNotLeader, {});
   enqueue_read(read);
 }
 
 void RaftNode::Impl::handle_read_index_reply(const Message& message) {
-  auto asked = std::find_if(forwarded_reads_.begin(), forwarded_reads_.end(),
-                            [&](const ForwardedRead& q) { return q.token == message.token; });
-  if (asked == forwarded_reads_.end()) return;  // already completed
-  forwarded_reads_.erase(asked);
+  auto forwarded = std::find_if(forwarded_reads_.begin(), forwarded_reads_.end(),
+                                [&](const ForwardedRead& q) { return q.token == message.token; });
+  if (forwarded == forwarded_reads_.end()) return;  // already completed
+  forwarded_reads_.erase(forwarded);
   const Code code = message.reject ? Code::kNotLeader : Code::kOk;
   out_->reads.push_back({message.token, code, message.reject ? Index{} : message.commit});
 }

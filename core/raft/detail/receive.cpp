@@ -23,11 +23,11 @@ Message RaftNode::Impl::make(MessageType type, NodeId to) const {
 
 void RaftNode::Impl::handle(MessageReceived& event) {
   Message& message = event.message;
-  if (const char* flaw = message_error(message)) {
+  if (const char* error = message_error(message)) {
     KVS_LOG(kError, "raft",
             "node {:016x}: ignored a message of type {} in term {} from {:016x}: {}",
             options_.id.value, static_cast<int>(message.type), message.term.value,
-            message.from.value, flaw);
+            message.from.value, error);
     return;
   }
   if (message.term < term_) return handle_lower_term(message);
@@ -122,7 +122,7 @@ bool RaftNode::Impl::follow(NodeId from) {
 
 // Leader Completeness (§3.6.3) or Election Safety is violated.  Either node may be the one that
 // lost data, but this node has diverged from its cluster.
-void RaftNode::Impl::contradict(NodeId leader, LogId theirs) {
+void RaftNode::Impl::report_divergence(NodeId leader, LogId theirs) {
   const Term own = *log_.term_at(theirs.index);
   std::string what =
       own == theirs.term

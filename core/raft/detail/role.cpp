@@ -34,8 +34,8 @@ void RaftNode::Impl::set_leader(NodeId leader) {
     KVS_ASSERT(!term_leader_ || term_leader_ == leader);
     term_leader_ = leader;
   }
-  for (const ForwardedRead& question : forwarded_reads_)
-    out_->reads.push_back({question.token, Code::kNotLeader, {}});
+  for (const ForwardedRead& request : forwarded_reads_)
+    out_->reads.push_back({request.token, Code::kNotLeader, {}});
   forwarded_reads_.clear();
 }
 
@@ -94,11 +94,11 @@ void RaftNode::Impl::leave_leadership() {
   fail_reads();
   for (const Progress& peer : peers_) {
     if (peer.removed_at) continue;
-    Past& past = past_of(peer.id);
-    past.held = held_by(peer);
-    past.reverted = peer.reverted;
+    MemberHistory& history = history_of(peer.id);
+    history.held = held_by(peer);
+    history.reverted = peer.reverted;
   }
-  past_term_ = term_;
+  history_term_ = term_;
   peers_.clear();
   transfer_target_ = kNoNode;
   unapplied_.clear();

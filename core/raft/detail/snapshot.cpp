@@ -53,7 +53,7 @@ SnapshotDecision RaftNode::Impl::decide_snapshot(const SnapshotStaged& event) {
   if (last.index <= commit_) {
     if (log_.term_at(last.index).value_or(last.term) == last.term)
       return SnapshotDecision::kAlreadyHave;
-    contradict(event.from, last);
+    report_divergence(event.from, last);
     return SnapshotDecision::kStale;
   }
   if (log_.contains(last)) {

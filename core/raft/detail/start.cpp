@@ -50,8 +50,8 @@ RaftNode::Impl::Impl(const Options& options, Restored restored)
   }
   restore_configurations(std::move(restored.configuration));
   for (const Holding& holding : restored.holdings)
-    past_.push_back({holding.id, holding.index, false});
-  past_term_ = term_;
+    histories_.push_back({holding.id, holding.index, false});
+  history_term_ = term_;
   reset_election_timer();
   promised_until_tick_ = options_.election_ticks;
 }

@@ -21,8 +21,8 @@ void RaftNode::Impl::handle(Tick&) {
 void RaftNode::Impl::tick_follower() {
   ++election_elapsed_;
   // A sole voter skips the election timeout.  It waits only for its own vote to become durable.
-  const bool at_once = is_sole_voter() && role_ == Role::kFollower;
-  if (may_campaign() && (at_once || election_elapsed_ >= election_timeout_)) {
+  const bool immediately = is_sole_voter() && role_ == Role::kFollower;
+  if (may_campaign() && (immediately || election_elapsed_ >= election_timeout_)) {
     campaign();
   } else if (election_elapsed_ >= election_timeout_) {
     set_leader(kNoNode);  // a learner cannot campaign, but it still forgets the leader
@@ -66,11 +66,11 @@ void RaftNode::Impl::tick_peer(Progress& peer) {
     peer.paused = false;
   }
   // Watchdog: restart a stalled pipeline, whatever the cause.
-  const uint32_t patience =
+  const uint32_t timeout_ticks =
       std::max(peer.retransmit_ticks, kWatchdogHeartbeats * options_.heartbeat_ticks);
   if (peer.state == Progress::State::kReplicate && !peer.inflight.empty() &&
-      peer.wait_ticks >= patience) {
-    peer.on_reply_timeout(patience);
+      peer.wait_ticks >= timeout_ticks) {
+    peer.on_reply_timeout(timeout_ticks);
     peer.become_probe();
   }
   replicate(peer);

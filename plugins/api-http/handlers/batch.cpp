@@ -8,9 +8,9 @@
 #include "context.hpp"
 #include "handlers/batch_plan.hpp"
 #include "handlers/batch_txn.hpp"
+#include "handlers/idempotent_request.hpp"
 #include "handlers/json_body.hpp"
 #include "handlers/kv_common.hpp"
-#include "handlers/once.hpp"
 #include "handlers/routes.hpp"
 #include "handlers/txn_result.hpp"
 #include "text/json_text.hpp"
@@ -42,7 +42,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         credential_(sdk::view(call.credential)),
         remote_address_(sdk::view(call.remote_address)),
         ops_(std::move(ops)),
-        answers_(ops_.size()) {
+        outcomes_(ops_.size()) {
     call_.credential = sdk::slice(credential_);
     call_.remote_address = sdk::slice(remote_address_);
     if (call_.deadline_ns == 0) {
@@ -53,7 +53,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       bounds.unit_ops_max = context_.config.max_txn_operations;
     } else {
       // Use constant bounds, because every node must split the batch in the same way.
-      once_.emplace(std::move(key), digest_of_batch(ops_));
+      idempotent_.emplace(std::move(key), digest_of_batch(ops_));
       bounds.conditional_ops_max = kConditionalOpsMax;
     }
     waves_ = plan_batch(ops_, bounds);
@@ -61,10 +61,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
 
   void start() {
-    if (once_ && units_ > 1) {
+    if (idempotent_ && units_ > 1) {
       claim();
     } else {
-      go_on();
+      resume();
     }
   }
 
@@ -80,22 +80,22 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
   // The next step after a piece completes.
   enum class Next {
-    kNothing,   // all its operations have results
-    kRest,      // some conditions failed; resubmit the other operations
-    kUndone,    // its operations failed, but a retry of the batch may execute them
-    kDivide,    // no operation was executed; submit them individually
-    kGiveUp,    // cancel the piece in the log, then continue as for kDivide
-    kFindOut,   // its id was used, either by its cancellation or by a different request
-    kAgain,     // another attempt executed it; resubmit it to get the stored result
-    kMismatch,  // the Idempotency-Key was used for a different request
+    kNothing,          // all its operations have results
+    kRest,             // some conditions failed; resubmit the other operations
+    kUndone,           // its operations failed, but a retry of the batch may execute them
+    kDivide,           // no operation was executed; submit them individually
+    kCancel,           // cancel the piece in the log, then continue as for kDivide
+    kResolveConflict,  // its id was used, either by its cancellation or by a different request
+    kAgain,            // another attempt executed it; resubmit it to get the stored result
+    kMismatch,         // the Idempotency-Key was used for a different request
   };
 
-  struct Answer {
+  struct OpOutcome {
     std::string text;
     bool failed = false;
   };
 
-  void go_on() {
+  void resume() {
     while (true) {
       while (!queue_.empty() && in_flight_ < kInFlightMax) {
         PiecePtr piece = std::move(queue_.front());
@@ -118,25 +118,27 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   PiecePtr unit_piece(BatchUnit unit) {
     const uint64_t number = next_unit_++;
     std::string id;
-    if (once_) id = units_ == 1 ? once_->key() : once_->piece('u', number);
+    if (idempotent_) id = units_ == 1 ? idempotent_->key() : idempotent_->piece('u', number);
     return std::make_shared<const Piece>(Piece{std::move(unit), std::move(id), number});
   }
 
   PiecePtr rest_of(const Piece& piece) const {
-    Piece rest{{}, once_->piece('u', piece.number, piece.round + 1), piece.number, piece.round + 1};
+    Piece rest{
+        {}, idempotent_->piece('u', piece.number, piece.round + 1), piece.number, piece.round + 1};
     for (const uint32_t i : piece.ops) {
-      if (answers_[i].text.empty()) rest.ops.push_back(i);
+      if (outcomes_[i].text.empty()) rest.ops.push_back(i);
     }
     return std::make_shared<const Piece>(std::move(rest));
   }
 
   PiecePtr single_piece(uint32_t i) const {
-    return std::make_shared<const Piece>(Piece{{i}, once_ ? once_->piece('o', i) : std::string()});
+    return std::make_shared<const Piece>(
+        Piece{{i}, idempotent_ ? idempotent_->piece('o', i) : std::string()});
   }
 
-  bool is_only(const Piece& piece) const { return once_ && piece.id == once_->key(); }
+  bool is_only(const Piece& piece) const { return idempotent_ && piece.id == idempotent_->key(); }
 
-  kvs_call call_under(const std::string& id) const {
+  kvs_call call_with_id(const std::string& id) const {
     kvs_call call = call_;
     call.request_id = sdk::slice(id);
     return call;
@@ -155,7 +157,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                        [this](uint32_t i) { return undone_.count(ops_[i].op.range.key) != 0; });
   }
   void note_undone(const Piece& piece) {
-    if (!once_) return;
+    if (!idempotent_) return;
     for (const uint32_t i : piece.ops) undone_.insert(ops_[i].op.range.key);
   }
   static ApiError withheld() {
@@ -168,17 +170,18 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Claims the Idempotency-Key before a batch of several transactions, so that a different batch
   // with the same key is rejected as a whole.
   void claim() {
-    const IdempotentRequest::Mark mark(*once_);
-    context_.engine->txn_any(
-        exchange_, call_under(once_->key()), mark.get(),
-        [self = shared_from_this()](const kvs_result& result) {
-          if (result.status != KVS_OK) {
-            self->exchange_->respond(error_from_txn(result, true));
-            return;
-          }
-          self->exchange_->post(
-              [self] { guarded(self->context_.host(), *self->exchange_, [&] { self->go_on(); }); });
-        });
+    const IdempotentRequest::EmptyTxn empty_txn(*idempotent_);
+    context_.engine->txn_any(exchange_, call_with_id(idempotent_->key()), empty_txn.get(),
+                             [self = shared_from_this()](const kvs_result& result) {
+                               if (result.status != KVS_OK) {
+                                 self->exchange_->respond(error_from_txn(result, true));
+                                 return;
+                               }
+                               self->exchange_->post([self] {
+                                 guarded(self->context_.host(), *self->exchange_,
+                                         [&] { self->resume(); });
+                               });
+                             });
   }
 
   void submit(PiecePtr piece) {
@@ -188,19 +191,19 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       return;
     }
     ++in_flight_;
-    const UnitTxn txn(ops_, piece->ops, once_ ? &*once_ : nullptr);
-    context_.engine->txn_any(exchange_, call_under(piece->id), txn.get(),
+    const UnitTxn txn(ops_, piece->ops, idempotent_ ? &*idempotent_ : nullptr);
+    context_.engine->txn_any(exchange_, call_with_id(piece->id), txn.get(),
                              [self = shared_from_this(), piece](const kvs_result& result) {
                                self->settle(piece, self->record(*piece, result), result);
                              });
   }
 
   // Cancels the piece, so that no current or future attempt executes it in this form.
-  void give_up(PiecePtr piece, bool id_is_taken) {
+  void cancel(PiecePtr piece, bool id_is_taken) {
     ++in_flight_;
-    const IdempotentRequest::Mark mark(*once_);
+    const IdempotentRequest::EmptyTxn empty_txn(*idempotent_);
     context_.engine->txn_any(
-        exchange_, call_under(piece->id), mark.get(),
+        exchange_, call_with_id(piece->id), empty_txn.get(),
         [self = shared_from_this(), piece, id_is_taken](const kvs_result& result) {
           Next next = Next::kDivide;
           if (result.status == KVS_E_CONFLICT) {
@@ -217,14 +220,14 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   Next record(const Piece& piece, const kvs_result& result) {
     const BatchUnit& unit = piece.ops;
     if (result.status != KVS_OK) {
-      const ApiError error = error_from_txn(result, once_.has_value());
+      const ApiError error = error_from_txn(result, idempotent_.has_value());
       const bool divisible = unit.size() > 1;
-      if (once_ && result.status == KVS_E_CONFLICT) {
-        if (divisible) return Next::kFindOut;
+      if (idempotent_ && result.status == KVS_E_CONFLICT) {
+        if (divisible) return Next::kResolveConflict;
         if (is_only(piece)) return Next::kMismatch;
       } else if (divisible && !error.committed_unknown && !error.retryable) {
         // One rejected operation must not make the others fail.
-        return once_ ? Next::kGiveUp : Next::kDivide;
+        return idempotent_ ? Next::kCancel : Next::kDivide;
       }
       set_errors(piece, error);
       return error.retryable ? Next::kUndone : Next::kNothing;
@@ -232,7 +235,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     check_op_count(result, unit.size());
     if (result.succeeded == 0) return record_conditions(unit, result);
     for (size_t n = 0; n < unit.size(); ++n) {
-      std::string& out = answers_[unit[n]].text;
+      std::string& out = outcomes_[unit[n]].text;
       out.append("{\"status\":200,");
       if (result.replayed != 0) out.append("\"replayed\":true,");
       append_op_result(ops_[unit[n]].op, result, n, &budget_, &out);
@@ -244,9 +247,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   Next record_conditions(const BatchUnit& unit, const kvs_result& result) {
     size_t failed = 0;
     for (size_t n = 0; n < unit.size(); ++n) {
-      const kvs_op_result& look = result.ops[n];
-      if (unit.size() > 1 && condition_held(ops_[unit[n]], look)) continue;
-      set_error(unit[n], failed_condition(look), &look, result.replayed != 0);
+      const kvs_op_result& lookup = result.ops[n];
+      if (unit.size() > 1 && condition_held(ops_[unit[n]], lookup)) continue;
+      set_error(unit[n], failed_condition(lookup), &lookup, result.replayed != 0);
       ++failed;
     }
     if (failed == 0) {
@@ -258,24 +261,24 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
   // Any thread.
   void settle(PiecePtr piece, Next next, const kvs_result& result) {
-    const bool answered = next == Next::kNothing || next == Next::kRest;
-    const uint32_t replayed = answered && result.status == KVS_OK ? result.replayed : 0;
+    const bool finished = next == Next::kNothing || next == Next::kRest;
+    const uint32_t replayed = finished && result.status == KVS_OK ? result.replayed : 0;
     exchange_->post([self = shared_from_this(), piece = std::move(piece), next, replayed,
                      revision = result.revision, term = result.at.term] {
       guarded(self->context_.host(), *self->exchange_, [&] {
         --self->in_flight_;
         self->note(revision, term);
-        if (replayed != 0) self->replayed_ += self->count_answered(*piece);
+        if (replayed != 0) self->replayed_ += self->count_finished(*piece);
         self->shortened_ = self->shortened_ || replayed == KVS_REPLAYED_SHORTENED;
         self->continue_after_piece(piece, next);
       });
     });
   }
 
-  uint64_t count_answered(const Piece& piece) const {
+  uint64_t count_finished(const Piece& piece) const {
     return static_cast<uint64_t>(
         std::count_if(piece.ops.begin(), piece.ops.end(),
-                      [this](uint32_t i) { return !answers_[i].text.empty(); }));
+                      [this](uint32_t i) { return !outcomes_[i].text.empty(); }));
   }
 
   void continue_after_piece(const PiecePtr& piece, Next next) {
@@ -291,9 +294,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       case Next::kDivide:
         for (const uint32_t i : piece->ops) queue_.push_back(single_piece(i));
         break;
-      case Next::kGiveUp:
-      case Next::kFindOut:
-        give_up(piece, next == Next::kFindOut);
+      case Next::kCancel:
+      case Next::kResolveConflict:
+        cancel(piece, next == Next::kResolveConflict);
         return;
       case Next::kAgain:
         queue_.push_back(piece);
@@ -306,34 +309,34 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         set_errors(*piece, idempotency_mismatch());
         break;
     }
-    go_on();
+    resume();
   }
 
   void set_errors(const Piece& piece, const ApiError& error) {
     for (const uint32_t i : piece.ops) set_error(i, error, nullptr);
   }
 
-  static ApiError failed_condition(const kvs_op_result& look) {
+  static ApiError failed_condition(const kvs_op_result& lookup) {
     return ApiError(412, "precondition_failed",
-                    look.item_count == 0 ? "the key does not exist"
-                                         : "the key is at mod_revision " +
-                                               std::to_string(look.items[0].mod_revision));
+                    lookup.item_count == 0 ? "the key does not exist"
+                                           : "the key is at mod_revision " +
+                                                 std::to_string(lookup.items[0].mod_revision));
   }
 
-  // For a failed condition, `look` holds the current version of the key. Otherwise it is null.
-  void set_error(uint32_t i, const ApiError& error, const kvs_op_result* look,
+  // For a failed condition, `lookup` holds the current version of the key. Otherwise it is null.
+  void set_error(uint32_t i, const ApiError& error, const kvs_op_result* lookup,
                  bool replayed = false) {
-    Answer& answer = answers_[i];
-    answer.failed = true;
-    std::string& out = answer.text;
+    OpOutcome& outcome = outcomes_[i];
+    outcome.failed = true;
+    std::string& out = outcome.text;
     out.append("{\"status\":");
     append_number(static_cast<uint64_t>(error.http_status), &out);
     if (replayed) out.append(",\"replayed\":true");
     out.append(",\"op\":\"").append(ops_[i].op.type->name).append("\",\"error\":");
     append_error(error, &out);
-    if (look != nullptr) {
+    if (lookup != nullptr) {
       out.append(",\"current_revision\":");
-      append_number(look->item_count == 0 ? 0 : look->items[0].mod_revision, &out);
+      append_number(lookup->item_count == 0 ? 0 : lookup->items[0].mod_revision, &out);
     }
     out.push_back('}');
   }
@@ -360,11 +363,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
             } catch (const ApiError&) {
               // The reads have reported the error, and the writes still have their results.
             }
-            self->go_on();
+            self->resume();
           },
           [self = shared_from_this(), fail](const ApiError& error) {
             fail(error);
-            self->go_on();
+            self->resume();
           });
       return true;
     } catch (const ApiError& error) {
@@ -375,7 +378,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
   void read(uint32_t i, const Reader& reader) {
     const OpSpec& op = ops_[i].op;
-    std::string& out = answers_[i].text;
+    std::string& out = outcomes_[i].text;
     try {
       const bool found = reader.get(op.range.key, [&](const kvs_item& item) {
         out.append("{\"status\":200,\"op\":\"get\",");
@@ -406,13 +409,13 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     uint64_t failed = 0;
     std::string& out = response.body;
     out.append("{\"results\":[");
-    for (size_t i = 0; i < answers_.size(); ++i) {
+    for (size_t i = 0; i < outcomes_.size(); ++i) {
       if (i != 0) out.push_back(',');
-      out.append(answers_[i].text);
-      failed += answers_[i].failed ? 1 : 0;
+      out.append(outcomes_[i].text);
+      failed += outcomes_[i].failed ? 1 : 0;
     }
     out.append("],\"succeeded\":");
-    append_number(answers_.size() - failed, &out);
+    append_number(outcomes_.size() - failed, &out);
     out.append(",\"failed\":");
     append_number(failed, &out);
     out.append(",\"revision\":");
@@ -427,8 +430,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   kvs_call call_;
   const std::string credential_, remote_address_;
   const std::vector<BatchOp> ops_;
-  std::optional<IdempotentRequest> once_;
-  std::vector<Answer> answers_;  // one per operation, each written by a single thread
+  std::optional<IdempotentRequest> idempotent_;
+  std::vector<OpOutcome> outcomes_;  // one per operation, each written by a single thread
   ValueBudget budget_{kBatchValueBytesMax};
   std::vector<BatchWave> waves_;
   size_t next_wave_ = 0;

@@ -5,7 +5,7 @@
 namespace kvstore::http {
 
 UnitTxn::UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit,
-                 const IdempotentRequest* once) {
+                 const IdempotentRequest* idempotent) {
   for (const uint32_t i : unit) {
     then_.push_back(ops[i].op.to_abi());
     if (ops[i].is_conditional()) add_condition(ops[i]);
@@ -13,10 +13,10 @@ UnitTxn::UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit,
   txn_.struct_size = sizeof txn_;
   txn_.then_ops = then_.data();
   txn_.then_count = static_cast<uint32_t>(then_.size());
-  txn_.else_ops = looks_.data();
-  txn_.else_count = static_cast<uint32_t>(looks_.size());
-  if (once != nullptr) {
-    for (const kvs_compare& compare : once->compares(ops[unit.front()].op.range.key)) {
+  txn_.else_ops = lookups_.data();
+  txn_.else_count = static_cast<uint32_t>(lookups_.size());
+  if (idempotent != nullptr) {
+    for (const kvs_compare& compare : idempotent->compares(ops[unit.front()].op.range.key)) {
       compares_.push_back(compare);
     }
   }
@@ -31,14 +31,14 @@ void UnitTxn::add_condition(const BatchOp& op) {
   compare.target = op.if_absent ? uint32_t{KVS_CMP_VERSION} : uint32_t{KVS_CMP_MOD_REVISION};
   compare.number = op.if_mod_revision.value_or(0);
   compares_.push_back(compare);
-  kvs_op& look = looks_.emplace_back();
-  look.kind = KVS_OP_GET;
-  look.flags = KVS_OP_KEYS_ONLY;
-  look.range = compare.range;
+  kvs_op& lookup = lookups_.emplace_back();
+  lookup.kind = KVS_OP_GET;
+  lookup.flags = KVS_OP_KEYS_ONLY;
+  lookup.range = compare.range;
 }
 
-bool condition_held(const BatchOp& op, const kvs_op_result& look) {
-  const uint64_t revision = look.item_count == 0 ? 0 : look.items[0].mod_revision;
+bool condition_held(const BatchOp& op, const kvs_op_result& lookup) {
+  const uint64_t revision = lookup.item_count == 0 ? 0 : lookup.items[0].mod_revision;
   return revision == op.if_mod_revision.value_or(0);
 }
 

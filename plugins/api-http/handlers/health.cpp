@@ -91,7 +91,7 @@ void check_names(const HealthPlan& plan, const ordered_json& checks) {
 }
 
 // Builds the response from the requested checks.
-Response judge(const HealthPlan& plan, ordered_json document, bool node_serves) {
+Response health_response(const HealthPlan& plan, ordered_json document, bool node_serves) {
   Response response;
   const ordered_json checks = document.value("checks", ordered_json::object());
   check_names(plan, checks);
@@ -100,8 +100,8 @@ Response judge(const HealthPlan& plan, ordered_json document, bool node_serves) 
   bool serves = node_serves || !plan.only.empty() || !plan.excluded.empty();
   ordered_json shown = ordered_json::object();
   for (const auto& [name, check] : checks.items()) {
-    const bool asked = plan.only.empty() ? !contains(plan.excluded, name) : name == plan.only;
-    if (!asked) continue;
+    const bool selected = plan.only.empty() ? !contains(plan.excluded, name) : name == plan.only;
+    if (!selected) continue;
     const bool ok = is_ok(check);
     whole = whole && ok;
     if (!ok && (is_required(check) || !plan.only.empty())) serves = false;
@@ -118,22 +118,22 @@ Response judge(const HealthPlan& plan, ordered_json document, bool node_serves) 
   return response;
 }
 
-void answer_health(const ExchangePtr& exchange, const HealthPlan& plan, const kvs_result& result) {
+void respond_health(const ExchangePtr& exchange, const HealthPlan& plan, const kvs_result& result) {
   if (result.status != KVS_OK && result.json.len == 0) throw error_from_result(result);
   ordered_json document = ordered_json::parse(sdk::view(result.json), nullptr, false);
   if (!document.is_object())
     throw error_from_status(KVS_E_INTERNAL, "the health document is malformed");
-  Response response = judge(plan, std::move(document), result.status == KVS_OK);
+  Response response = health_response(plan, std::move(document), result.status == KVS_OK);
   response.revision = result.revision;
   response.term = result.at.term;
   exchange->respond(std::move(response));
 }
 
-void ask_health(Context& context, const ExchangePtr& exchange, const kvs_call& call,
-                HealthPlan plan) {
+void query_health(Context& context, const ExchangePtr& exchange, const kvs_call& call,
+                  HealthPlan plan) {
   context.engine->control_any(exchange, call, "health", "{}",
                               [exchange, plan = std::move(plan)](const kvs_result& result) {
-                                answer_health(exchange, plan, result);
+                                respond_health(exchange, plan, result);
                               });
 }
 
@@ -147,9 +147,9 @@ void sync_first(Context& context, const Request& request, const Params& params,
   context.engine->read_open(exchange, call, options,
                             [&context, exchange, plan = std::move(plan),
                              slot = SyncSlot(&context.sync_waiters)](Reader) mutable {
-                              kvs_call ask{};
-                              ask.struct_size = sizeof ask;
-                              ask_health(context, exchange, ask, std::move(plan));
+                              kvs_call health_call{};
+                              health_call.struct_size = sizeof health_call;
+                              query_health(context, exchange, health_call, std::move(plan));
                             });
 }
 
@@ -159,7 +159,7 @@ void serve(Context& context, const Request& request, const ExchangePtr& exchange
   if (params.boolean("sync", false)) {
     sync_first(context, request, params, exchange, std::move(plan));
   } else {
-    ask_health(context, exchange, make_call(context, request, params), std::move(plan));
+    query_health(context, exchange, make_call(context, request, params), std::move(plan));
   }
 }
 
@@ -192,7 +192,7 @@ void handle_ready_check(Context& context, const Request& request, const Exchange
 }
 
 // Liveness means only that the process responds, so "process" is the only check.
-void answer_live(const ExchangePtr& exchange, bool verbose) {
+void respond_live(const ExchangePtr& exchange, bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"
                             "\"message\":\"responding\"}}}\n"
@@ -202,7 +202,7 @@ void answer_live(const ExchangePtr& exchange, bool verbose) {
 
 void handle_live(Context&, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"verbose"});
-  answer_live(exchange, params.boolean("verbose", false));
+  respond_live(exchange, params.boolean("verbose", false));
 }
 
 void handle_live_check(Context&, const Request& request, const ExchangePtr& exchange) {
@@ -212,7 +212,7 @@ void handle_live_check(Context&, const Request& request, const ExchangePtr& exch
     throw ApiError(404, "unknown_check",
                    "unknown check \"" + to_utf8(name) + "\"; available checks: process");
   }
-  answer_live(exchange, true);
+  respond_live(exchange, true);
 }
 
 }  // namespace

@@ -8,8 +8,8 @@
 #include <optional>
 
 #include "context.hpp"
+#include "handlers/idempotent_request.hpp"
 #include "handlers/kv_common.hpp"
-#include "handlers/once.hpp"
 #include "handlers/range_params.hpp"
 #include "handlers/routes.hpp"
 #include "text/json_text.hpp"
@@ -35,7 +35,7 @@ struct Piece {
   std::optional<ApiError> error;
   kvs_status status = KVS_OK;
   bool replayed = false;
-  bool is_mark = false;  // the transaction has no operation
+  bool is_empty = false;  // the transaction has no operation
   uint64_t deleted = 0, revision = 0, term = 0;
 };
 
@@ -57,7 +57,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     if (call_.deadline_ns == 0) {
       call_.deadline_ns = context_.host().now_ns() + kRangeDeadlineMs * kNsPerMs;
     }
-    if (!key.empty()) once_.emplace(std::move(key), digest_of(plan_));
+    if (!key.empty()) idempotent_.emplace(std::move(key), digest_of(plan_));
   }
 
   void start_piece() {
@@ -74,8 +74,8 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     txn.then_ops = &op;
     txn.then_count = 1;
     std::array<kvs_compare, 2> compares{};
-    if (once_) {
-      compares = once_->compares(IdempotentRequest::kAnyKey);
+    if (idempotent_) {
+      compares = idempotent_->compares(IdempotentRequest::kAnyKey);
       txn.compares = compares.data();
       txn.compare_count = static_cast<uint32_t>(compares.size());
     }
@@ -95,8 +95,9 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   // Returns the request id of the current piece. The first piece, at its initial size, uses the
   // Idempotency-Key itself.
   std::string id() const {
-    if (!once_) return {};
-    return number_ == 0 && shrunk_ == 0 ? once_->key() : once_->piece('d', number_, shrunk_);
+    if (!idempotent_) return {};
+    return number_ == 0 && shrunk_ == 0 ? idempotent_->key()
+                                        : idempotent_->piece('d', number_, shrunk_);
   }
 
   // `then` runs on the exchange's thread.
@@ -120,27 +121,27 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
     piece.revision = result.revision;
     piece.term = result.at.term;
     if (result.status != KVS_OK) {
-      piece.error = error_from_txn(result, once_.has_value());
+      piece.error = error_from_txn(result, idempotent_.has_value());
     } else if (result.op_count == 1) {
       piece.deleted = result.ops[0].count;
     } else {
-      piece.is_mark = true;
+      piece.is_empty = true;
     }
     return piece;
   }
 
   void take(const Piece& piece) {
     const bool can_shrink = !plan_.atomic && piece_keys_ > 1;
-    const bool id_is_taken = once_ && piece.status == KVS_E_CONFLICT;
+    const bool id_is_taken = idempotent_ && piece.status == KVS_E_CONFLICT;
     if (can_shrink && (piece.status == KVS_E_INVALID || id_is_taken)) {
-      if (once_) {
-        give_up(id_is_taken);
+      if (idempotent_) {
+        cancel(id_is_taken);
       } else {
         shrink();
       }
     } else if (piece.error) {
       fail(*piece.error);
-    } else if (piece.is_mark) {
+    } else if (piece.is_empty) {
       fail(error_from_status(KVS_E_INTERNAL, "the delete completed without a result"));
     } else {
       all_replayed_ = all_replayed_ && piece.replayed;
@@ -165,23 +166,23 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   }
 
   // Cancels the piece, so that no current or future attempt executes it at this size.
-  void give_up(bool id_is_taken) {
-    const IdempotentRequest::Mark mark(*once_);
-    submit(mark.get(),
+  void cancel(bool id_is_taken) {
+    const IdempotentRequest::EmptyTxn empty_txn(*idempotent_);
+    submit(empty_txn.get(),
            id_is_taken ? &RangeDelete::shrink_or_fail : &RangeDelete::handle_cancel_result);
   }
 
-  void handle_cancel_result(const Piece& mark) {
-    if (mark.status == KVS_E_CONFLICT) {
+  void handle_cancel_result(const Piece& empty_txn) {
+    if (empty_txn.status == KVS_E_CONFLICT) {
       start_piece();  // another attempt executed it; get the stored result
     } else {
-      shrink_or_fail(mark);
+      shrink_or_fail(empty_txn);
     }
   }
 
-  void shrink_or_fail(const Piece& mark) {
-    if (mark.error) {
-      fail(*mark.error);
+  void shrink_or_fail(const Piece& empty_txn) {
+    if (empty_txn.error) {
+      fail(*empty_txn.error);
     } else {
       shrink();
     }
@@ -226,7 +227,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   kvs_call call_;
   const std::string credential_, remote_address_;
   const RangePlan plan_;
-  std::optional<IdempotentRequest> once_;
+  std::optional<IdempotentRequest> idempotent_;
   uint64_t piece_keys_;
   uint64_t number_ = 0, shrunk_ = 0;  // these identify the current piece
   bool all_replayed_ = true;

@@ -50,7 +50,7 @@ std::optional<EntityTags> tags_of(const Request& request, const char* name) {
 }
 
 // Returns the 304 or 412 response to a conditional GET, or nullopt if the item must be sent.
-std::optional<Response> conditional_answer(const GetPlan& plan, const kvs_item& item) {
+std::optional<Response> conditional_response(const GetPlan& plan, const kvs_item& item) {
   if (plan.if_match && !plan.if_match->contains(item.mod_revision)) {
     ApiError error(412, "precondition_failed",
                    "the key is at mod_revision " + std::to_string(item.mod_revision));
@@ -64,7 +64,7 @@ std::optional<Response> conditional_answer(const GetPlan& plan, const kvs_item& 
 
 // Builds the response, except for a value that must be streamed. `tail` follows the value.
 Response item_response(const GetPlan& plan, const kvs_item& item, std::string* tail) {
-  if (auto answer = conditional_answer(plan, item)) return std::move(*answer);
+  if (auto early_response = conditional_response(plan, item)) return std::move(*early_response);
   Response response;
   std::string& out = response.body;
   if (plan.raw) {
@@ -83,15 +83,15 @@ Response item_response(const GetPlan& plan, const kvs_item& item, std::string* t
   return response;
 }
 
-void answer_get(const ExchangePtr& exchange, const GetPlan& plan, Reader reader) {
+void respond_get(const ExchangePtr& exchange, const GetPlan& plan, Reader reader) {
   Response response;
   std::string tail;
-  bool apart = false;
+  bool external = false;
   uint64_t value_bytes = 0;
   const bool found = reader.get(plan.key, [&](const kvs_item& item) {
     response = item_response(plan, item, &tail);
     response.set_header("ETag", etag_of(item.mod_revision));
-    apart = is_value_external(item) && response.status == 200;
+    external = is_value_external(item) && response.status == 200;
     value_bytes = item.value_bytes;
   });
   if (!found) {
@@ -100,7 +100,7 @@ void answer_get(const ExchangePtr& exchange, const GetPlan& plan, Reader reader)
   }
   response.revision = reader.revision();
   response.term = reader.term();
-  if (apart) {
+  if (external) {
     ValuePieces pieces(plan.key, value_bytes, !plan.raw);
     response.source_bytes = pieces.total_bytes() + tail.size();
     response.source =
@@ -121,7 +121,7 @@ void handle_kv_get(Context& context, const Request& request, const ExchangePtr& 
   const kvs_read_options options = parse_read_options(params);
   context.engine->read_open(exchange, make_call(context, request, params), options,
                             [exchange, plan = std::move(plan)](Reader reader) {
-                              answer_get(exchange, plan, std::move(reader));
+                              respond_get(exchange, plan, std::move(reader));
                             });
 }
 

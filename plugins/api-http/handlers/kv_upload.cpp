@@ -34,7 +34,7 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
     decode(piece.bytes);
     if (piece.end) decode_end();
     flush();
-    go_on();
+    resume();
   }
 
  private:
@@ -82,14 +82,14 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
         guarded(self->context_.host(), *self->exchange_, [&] {
           self->writing_ = false;
           self->flush();
-          self->go_on();
+          self->resume();
         });
       });
     });
   }
 
   // Asks for more of the body unless a part is waiting, and commits at the end.
-  void go_on() {
+  void resume() {
     if (!ended_) {
       if (reading_ || part_.size() > kPartBytes) return;
       reading_ = true;

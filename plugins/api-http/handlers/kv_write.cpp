@@ -157,21 +157,21 @@ WritePlan WritePlan::parse(const Context& context, const Request& request, const
   return plan;
 }
 
-WriteTxn::WriteTxn(const WritePlan& plan, kvs_op op, bool look_after) {
-  kvs_op look{};
-  look.kind = KVS_OP_GET;
-  look.flags = KVS_OP_KEYS_ONLY;
-  look.range = one_key(plan.key);
-  op.range = look.range;
+WriteTxn::WriteTxn(const WritePlan& plan, kvs_op op, bool read_back) {
+  kvs_op lookup{};
+  lookup.kind = KVS_OP_GET;
+  lookup.flags = KVS_OP_KEYS_ONLY;
+  lookup.range = one_key(plan.key);
+  op.range = lookup.range;
   then_[0] = op;
-  then_[1] = look;
-  else_[0] = look;
+  then_[1] = lookup;
+  else_[0] = lookup;
   compares_.reserve(plan.conditions.size());
   for (const Condition& condition : plan.conditions) {
     kvs_compare compare{};
     compare.target = condition.target;
     compare.op = condition.op;
-    compare.range = look.range;
+    compare.range = lookup.range;
     compare.number = condition.number;
     compares_.push_back(compare);
   }
@@ -179,7 +179,7 @@ WriteTxn::WriteTxn(const WritePlan& plan, kvs_op op, bool look_after) {
   txn_.compares = compares_.data();
   txn_.compare_count = static_cast<uint32_t>(compares_.size());
   txn_.then_ops = then_;
-  txn_.then_count = look_after ? 2 : 1;
+  txn_.then_count = read_back ? 2 : 1;
   txn_.else_ops = else_;
   txn_.else_count = compares_.empty() ? 0 : 1;
 }

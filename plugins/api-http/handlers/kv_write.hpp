@@ -39,11 +39,11 @@ template <typename Keep>
 void submit_put(Context& context, const ExchangePtr& exchange, const kvs_call& call,
                 const WritePlan& plan, std::string_view value, kvs_upload* upload, Keep keep);
 
-// The transaction for a plan. It executes `op` and then, if `look_after` is true, reads the key's
+// The transaction for a plan. It executes `op` and then, if `read_back` is true, reads the key's
 // versions. If a condition fails, it only reads them. Its arrays point into this object.
 class WriteTxn {
  public:
-  WriteTxn(const WritePlan& plan, kvs_op op, bool look_after);
+  WriteTxn(const WritePlan& plan, kvs_op op, bool read_back);
   WriteTxn(const WriteTxn&) = delete;
   WriteTxn& operator=(const WriteTxn&) = delete;
   const kvs_txn& get() const { return txn_; }

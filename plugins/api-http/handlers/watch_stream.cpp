@@ -53,7 +53,7 @@ std::unique_ptr<WatchStream> WatchStream::open(std::shared_ptr<Engine> engine, c
 }
 
 WatchStream::~WatchStream() {
-  if (handle_ != nullptr && !engine_->is_shut()) engine_->table()->watch_close(handle_);
+  if (handle_ != nullptr && !engine_->is_shut_down()) engine_->table()->watch_close(handle_);
 }
 
 void WatchStream::on_batch(void* user, kvs_status status, const kvs_event* e, uint32_t n,
@@ -87,7 +87,7 @@ void WatchStream::add(const kvs_event* e, uint32_t n, uint64_t revision) {
 }
 
 void WatchStream::allow_next() {
-  if (!credit_owed_ || text_.size() + under_way_ >= kBufferMax) return;
+  if (!credit_owed_ || text_.size() + in_flight_bytes_ >= kBufferMax) return;
   credit_owed_ = false;
   engine_->table()->watch_credit(handle_, 1);
 }
@@ -150,7 +150,7 @@ StreamPiece WatchStream::take(uint64_t now_ns) {
   piece.text.swap(text_);
   piece.end = ended_;
   piece.due_ns = due_ns_;
-  under_way_ = piece.text.size();
+  in_flight_bytes_ = piece.text.size();
   if (!ended_) allow_next();
   return piece;
 }
@@ -160,14 +160,14 @@ StreamPiece WatchStream::take_document(uint64_t now_ns) {
   StreamPiece piece;
   piece.due_ns = due_ns_;
   // If a revision is incomplete, wait for the rest of it even after the deadline.
-  const bool nothing_came = now_ns >= due_ns_ && text_.empty();
-  if (!complete_ && !ended_ && !nothing_came) {
+  const bool timed_out = now_ns >= due_ns_ && text_.empty();
+  if (!complete_ && !ended_ && !timed_out) {
     if (now_ns >= due_ns_) piece.due_ns = UINT64_MAX;
     return piece;
   }
   ended_ = true;
   piece.end = true;
-  piece.answer = error_ ? error_response(*error_) : document();
+  piece.response = error_ ? error_response(*error_) : document();
   return piece;
 }
 

@@ -64,7 +64,7 @@ class WatchStream final : public Stream {
   std::mutex mutex_;  // guards what follows
   std::function<void()> wake_;
   std::string text_;
-  size_t under_way_ = 0;  // bytes returned by take() that may still be unsent
+  size_t in_flight_bytes_ = 0;  // bytes returned by take() that may still be unsent
   bool credit_owed_ = false;
   bool ended_ = false;
   uint64_t revision_;       // changes up to here are in text_ or were taken

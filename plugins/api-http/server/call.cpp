@@ -62,14 +62,14 @@ bool Call::collect_body(net::BufferedSocket* socket) {
   return body.at_end() || text.size() == max;
 }
 
-void Call::describe_response(const Config& config, bool may_stay) {
+void Call::describe_response(const Config& config, bool may_keep_alive) {
   context.http_1_1 = head.http_1_1();
   context.head_only = head.method() == Method::kHead;
   context.fields = admission.fields;
   context.idle_timeout_s = config.keep_alive_timeout_ms / 1000;
   // A client that is still waiting for "100 Continue" may or may not send the body.
   const bool rest_is_short = body.at_end() || (!continue_owed && body.rest_is_short());
-  context.keep_alive = head.keep_alive() && may_stay && rest_is_short;
+  context.keep_alive = head.keep_alive() && may_keep_alive && rest_is_short;
 }
 
 }  // namespace kvstore::http

@@ -23,8 +23,8 @@ struct Call {
   // Appends at most `max` bytes of the body. Throws ApiError.
   void read_body(net::BufferedSocket* socket, size_t max, std::string* out);
 
-  // Sets `context`. `may_stay` is true if the connection may be reused.
-  void describe_response(const Config& config, bool may_stay);
+  // Sets `context`. `may_keep_alive` is true if the connection may be reused.
+  void describe_response(const Config& config, bool may_keep_alive);
 
   const RequestHead& head;
   Request request;

@@ -16,10 +16,10 @@ void CallExchange::change(Fn&& fn) {
   std::shared_ptr<net::Channel> connection;
   {
     std::lock_guard lock(mutex_);
-    if (answered_) return;
+    if (responded_) return;
     fn();
     if (busy_) return;
-    busy_ = !answered_ && !tasks_.empty();
+    busy_ = !responded_ && !tasks_.empty();
     if (!busy_) connection = connection_;
   }
   if (connection != nullptr) {
@@ -29,8 +29,8 @@ void CallExchange::change(Fn&& fn) {
   }
 }
 
-void CallExchange::answer(Response response) {
-  answered_ = true;
+void CallExchange::set_response(Response response) {
+  responded_ = true;
   response_ = std::move(response);
 }
 
@@ -38,7 +38,7 @@ void CallExchange::abandon() noexcept {
   change([&] {
     Response empty;
     empty.status = 500;
-    answer(std::move(empty));
+    set_response(std::move(empty));
     try {
       response_ =
           failure(error_from_status(KVS_E_INTERNAL, "the request was dropped without a response"));
@@ -49,7 +49,7 @@ void CallExchange::abandon() noexcept {
 }
 
 void CallExchange::respond(Response response) {
-  change([&] { answer(std::move(response)); });
+  change([&] { set_response(std::move(response)); });
 }
 
 void CallExchange::post(UniqueFunction<void()> task) {
@@ -60,10 +60,10 @@ void CallExchange::read_body(UniqueFunction<void(const BodyPiece&)> done) {
   change([&] { body_wanted_ = std::move(done); });
 }
 
-void CallExchange::go_on() {
+void CallExchange::resume() {
   {
     std::lock_guard lock(mutex_);
-    busy_ = !answered_ && !tasks_.empty();
+    busy_ = !responded_ && !tasks_.empty();
     if (!busy_) return;
   }
   pool_->submit(shared_from_this());
@@ -73,10 +73,10 @@ void CallExchange::run() noexcept {
   std::shared_ptr<net::Channel> connection;
   std::vector<UniqueFunction<void()>> tasks;
   std::unique_lock lock(mutex_);
-  while (!answered_ && !tasks_.empty()) {
+  while (!responded_ && !tasks_.empty()) {
     tasks.swap(tasks_);
     for (UniqueFunction<void()>& task : tasks) {
-      const bool wanted = !answered_;
+      const bool wanted = !responded_;
       lock.unlock();
       if (wanted) task();
       task = {};
@@ -85,7 +85,7 @@ void CallExchange::run() noexcept {
     tasks.clear();
   }
   busy_ = false;
-  if (answered_ || body_wanted_) connection = connection_;
+  if (responded_ || body_wanted_) connection = connection_;
   lock.unlock();
   if (connection != nullptr) connection->wake();
 }
@@ -93,17 +93,17 @@ void CallExchange::run() noexcept {
 CallExchange::Next CallExchange::next() const {
   std::lock_guard lock(mutex_);
   if (busy_) return Next::kNothing;
-  if (answered_) return Next::kAnswer;
+  if (responded_) return Next::kResponse;
   return body_wanted_ ? Next::kBody : Next::kNothing;
 }
 
-Response CallExchange::take_answer() {
+Response CallExchange::take_response() {
   Response response = std::move(*response_);
-  give_up();
+  cancel();
   return response;
 }
 
-void CallExchange::give_body(std::string bytes, bool end, std::optional<ApiError> error) {
+void CallExchange::deliver_body(std::string bytes, bool end, std::optional<ApiError> error) {
   change([&] {
     tasks_.push_back([done = std::exchange(body_wanted_, {}), bytes = std::move(bytes), end,
                       error = std::move(error)]() mutable {
@@ -117,9 +117,9 @@ void CallExchange::give_body(std::string bytes, bool end, std::optional<ApiError
 }
 
 // The members cleared here may own this exchange's handle, so destroy them outside the lock.
-void CallExchange::give_up() {
+void CallExchange::cancel() {
   std::unique_lock lock(mutex_);
-  answered_ = true;
+  responded_ = true;
   const auto connection = std::exchange(connection_, nullptr);
   const auto tasks = std::exchange(tasks_, {});
   const auto body_wanted = std::exchange(body_wanted_, {});

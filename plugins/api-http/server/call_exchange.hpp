@@ -20,7 +20,7 @@ class CallExchange final : public Exchange,
                            public net::Work,
                            public std::enable_shared_from_this<CallExchange> {
  public:
-  // Wakes `connection` whenever next() changes. Tasks do not run until go_on() is called.
+  // Wakes `connection` whenever next() changes. Tasks do not run until resume() is called.
   CallExchange(std::shared_ptr<net::Channel> connection, net::WorkPool* pool)
       : connection_(std::move(connection)), pool_(pool) {}
 
@@ -36,26 +36,26 @@ class CallExchange final : public Exchange,
   // ---- Called by the connection, on its event loop
 
   // Allows tasks to run. Call it after the handler returns.
-  void go_on();
+  void resume();
 
   enum class Next : uint8_t {
     kNothing,
-    kAnswer,  // take_answer()
-    kBody,    // give_body()
+    kResponse,  // take_response()
+    kBody,      // deliver_body()
   };
   Next next() const;
-  Response take_answer();
+  Response take_response();
   // Delivers a piece of the body. `error` is set on the last piece of an incomplete body.
-  void give_body(std::string bytes, bool end, std::optional<ApiError> error);
+  void deliver_body(std::string bytes, bool end, std::optional<ApiError> error);
   // Detaches the connection. Pending and future tasks are destroyed without being run.
-  void give_up();
+  void cancel();
 
  private:
   void run() noexcept override;
   void abandon() noexcept;
   template <typename Fn>
   void change(Fn&& fn);
-  void answer(Response response);
+  void set_response(Response response);
 
   mutable std::mutex mutex_;  // guards what follows
   std::shared_ptr<net::Channel> connection_;
@@ -63,7 +63,7 @@ class CallExchange final : public Exchange,
   std::vector<UniqueFunction<void()>> tasks_;
   UniqueFunction<void(const BodyPiece&)> body_wanted_;
   std::optional<Response> response_;
-  bool answered_ = false;
+  bool responded_ = false;
   bool busy_ = true;  // the handler or a task is running, or is queued in the pool
 };
 

@@ -13,7 +13,7 @@ namespace kvstore::http {
 // [any-thread]
 class Clients {
  public:
-  explicit Clients(Load* shown) : shown_(shown) {}
+  explicit Clients(Load* gauge) : gauge_(gauge) {}
 
   // Connection counts, including the new connection.
   struct Counts {
@@ -21,15 +21,15 @@ class Clients {
     uint64_t of_address = 0;
   };
   Counts enter(const std::string& address);
-  void leave(const std::string& address, bool apart);
+  void leave(const std::string& address, bool streaming);
   // Excludes a connection from the total while it carries a watch. max_watches limits those.
-  void set_streaming(bool apart);
+  void set_streaming(bool streaming);
 
  private:
   mutable std::mutex mutex_;
   uint64_t open_ = 0;
   std::map<std::string, uint64_t> by_address_;
-  Load* const shown_;  // exports open_
+  Load* const gauge_;  // exports open_
 };
 
 }  // namespace kvstore::http

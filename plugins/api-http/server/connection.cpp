@@ -51,9 +51,10 @@ ApiError too_many(const char* option, uint64_t limit) {
 
 }  // namespace
 
-Connection::Connection(ServerLoop* home, net::Socket socket, const Poco::Net::SocketAddress& client)
-    : Channel(&home->loop),
-      home_(home),
+Connection::Connection(ServerLoop* owner, net::Socket socket,
+                       const Poco::Net::SocketAddress& client)
+    : Channel(&owner->loop),
+      owner_(owner),
       socket_(std::move(socket)),
       address_(client.host().toString()),
       address_and_port_(client.toString()) {}
@@ -62,13 +63,13 @@ Connection::Connection(ServerLoop* home, net::Socket socket, const Poco::Net::So
 
 bool Connection::enter() {
   entered_ = true;
-  place_ = home_->busy.insert(home_->busy.end(), this);
-  const Clients::Counts counts = home_->clients->enter(address_);
+  position_ = owner_->busy.insert(owner_->busy.end(), this);
+  const Clients::Counts counts = owner_->clients->enter(address_);
   const uint64_t limit = config().max_connections_per_address;
   if (limit != 0 && counts.of_address > limit) {
-    refuse_at_once(too_many("max_connections_per_address", limit));
-  } else if (counts.all > config().max_connections && !make_room(home_)) {
-    refuse_at_once(too_many("max_connections", config().max_connections));
+    reject_immediately(too_many("max_connections_per_address", limit));
+  } else if (counts.all > config().max_connections && !evict_idle(owner_)) {
+    reject_immediately(too_many("max_connections", config().max_connections));
   } else {
     set_idle(true);
     head_due_ns_ = loop().now_ns() + config().header_timeout_ms * kNsPerMs;
@@ -76,19 +77,19 @@ bool Connection::enter() {
   return !has_left();
 }
 
-bool Connection::make_room(ServerLoop* home) {
-  for (int tries = 0; tries < kEvictionTries && !home->idle.empty(); ++tries) {
-    Connection* const oldest = home->idle.front();
+bool Connection::evict_idle(ServerLoop* owner) {
+  for (int tries = 0; tries < kEvictionTries && !owner->idle.empty(); ++tries) {
+    Connection* const oldest = owner->idle.front();
     // If its next request has arrived meanwhile, it is served instead.
     oldest->on_turn(EPOLLIN);
-    if (!home->idle.empty() && home->idle.front() == oldest) oldest->end();
+    if (!owner->idle.empty() && owner->idle.front() == oldest) oldest->end();
     if (oldest->has_left()) return true;
   }
   return false;
 }
 
 // Sends the error if that is possible without waiting, and closes the connection.
-void Connection::refuse_at_once(const ApiError& error) {
+void Connection::reject_immediately(const ApiError& error) {
   socket_.output()->append(refusal_text(error));
   static_cast<void>(socket_.send(loop().now_ns()));
   socket_.end_sending();
@@ -98,8 +99,8 @@ void Connection::refuse_at_once(const ApiError& error) {
 }
 
 void Connection::set_idle(bool idle) {
-  std::list<Connection*>& to = idle ? home_->idle : home_->busy;
-  to.splice(to.end(), idle_ ? home_->idle : home_->busy, place_);
+  std::list<Connection*>& to = idle ? owner_->idle : owner_->busy;
+  to.splice(to.end(), idle_ ? owner_->idle : owner_->busy, position_);
   idle_ = idle;
 }
 
@@ -108,10 +109,10 @@ void Connection::end() {
   if (call_) count_call();
   stream_.reset();
   if (source_ != nullptr) std::exchange(source_, nullptr)->close();
-  if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->give_up();
+  if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->cancel();
   if (entered_) {
-    home_->clients->leave(address_, apart_);
-    (idle_ ? home_->idle : home_->busy).erase(place_);
+    owner_->clients->leave(address_, streaming_);
+    (idle_ ? owner_->idle : owner_->busy).erase(position_);
   }
   leave();
   socket_.close();
@@ -130,7 +131,7 @@ void Connection::on_turn(uint32_t events) {
       }
     } while (!has_left() && !wait());
   } catch (const std::exception& e) {
-    home_->service->host().log(
+    owner_->service->host().log(
         KVS_LEVEL_WARN, std::string("closing a connection after an error: ").append(e.what()));
     end();
   }
@@ -220,7 +221,7 @@ bool Connection::input_ended() {
     respond(error_response(client_gone()));
   } else if (state_ == State::kCall) {
     call_->body_wanted = false;
-    exchange_->give_body({}, false, client_gone());
+    exchange_->deliver_body({}, false, client_gone());
   } else {
     state_ = State::kLast;
   }
@@ -274,7 +275,7 @@ void Connection::handle_client_timeout(uint64_t now_ns) {
       return respond(error_response(too_late("the body")));
     case State::kCall:
       call_->body_wanted = false;
-      return exchange_->give_body({}, false, too_late("the body"));
+      return exchange_->deliver_body({}, false, too_late("the body"));
     case State::kSkip:
       return linger();
     default:
@@ -328,11 +329,12 @@ bool Connection::read_head() {
 void Connection::start_call() {
   set_idle(false);
   Call& call = call_.emplace(head_, address_and_port_);
-  socket_.receive_timeout = net::Patience(config().body_timeout_ms, config().min_bytes_per_second);
+  socket_.receive_timeout =
+      net::TransferTimeout(config().body_timeout_ms, config().min_bytes_per_second);
   set_send_timeout(true);
   state_ = State::kBody;
-  call.admission = home_->service->admit(&call.request);
-  if (call.admission.answer) respond(std::move(*call.admission.answer));
+  call.admission = owner_->service->admit(&call.request);
+  if (call.admission.response) respond(std::move(*call.admission.response));
 }
 
 bool Connection::read_body() {
@@ -353,7 +355,7 @@ void Connection::start_handler() {
   call_->may_write =
       request.body_complete && request.method != Method::kGet && request.method != Method::kHead;
   state_ = State::kCall;
-  exchange_ = std::make_shared<CallExchange>(shared_from_this(), home_->pool);
+  exchange_ = std::make_shared<CallExchange>(shared_from_this(), owner_->pool);
   if (request.body_complete && request.body.size() <= kLoopBodyBytes) {
     run_handler(exchange_->handle());
   } else {
@@ -362,11 +364,11 @@ void Connection::start_handler() {
       run_handler(std::exchange(handle, nullptr));
     });
   }
-  exchange_->go_on();
+  exchange_->resume();
 }
 
 void Connection::run_handler(const ExchangePtr& exchange) {
-  home_->service->handle(call_->admission, call_->request, exchange);
+  owner_->service->handle(call_->admission, call_->request, exchange);
   std::string().swap(call_->text);
 }
 
@@ -375,15 +377,15 @@ bool Connection::follow_call() {
     case CallExchange::Next::kNothing:
       return false;
     case CallExchange::Next::kBody:
-      return give_body();
-    case CallExchange::Next::kAnswer:
+      return deliver_body();
+    case CallExchange::Next::kResponse:
       break;
   }
-  respond(std::exchange(exchange_, nullptr)->take_answer());
+  respond(std::exchange(exchange_, nullptr)->take_response());
   return true;
 }
 
-bool Connection::give_body() {
+bool Connection::deliver_body() {
   std::string piece;
   std::optional<ApiError> error;
   try {
@@ -395,14 +397,14 @@ bool Connection::give_body() {
   call_->body_wanted = piece.empty() && !end && !error;
   if (call_->body_wanted) return false;
   call_->may_write = end;
-  exchange_->give_body(std::move(piece), end, std::move(error));
+  exchange_->deliver_body(std::move(piece), end, std::move(error));
   return true;
 }
 
 bool Connection::skip_body() {
-  std::string scrap;
+  std::string discarded;
   try {
-    call_->read_body(&socket_, kBodyPieceBytes, &scrap);
+    call_->read_body(&socket_, kBodyPieceBytes, &discarded);
   } catch (const ApiError&) {
     linger();
     return true;
@@ -415,28 +417,28 @@ bool Connection::skip_body() {
 // ---- responses
 
 void Connection::describe(Response* response, ResponseContext* context) const {
-  context->node = home_->service->node_name();
-  context->cluster = home_->service->cluster_id();
-  context->term = home_->service->newest_term(response->term);
-  response->revision = home_->service->newest_revision(response->revision);
+  context->node = owner_->service->node_name();
+  context->cluster = owner_->service->cluster_id();
+  context->term = owner_->service->newest_term(response->term);
+  response->revision = owner_->service->newest_revision(response->revision);
 }
 
 void Connection::set_send_timeout(bool limited) {
   const uint64_t timeout_ms = config().send_timeout_ms;
-  socket_.send_timeout = net::Patience(
+  socket_.send_timeout = net::TransferTimeout(
       limited ? timeout_ms : std::min(timeout_ms, kUnlimitedSendMs), config().min_bytes_per_second);
 }
 
 // Responds to input that could not be parsed as a request.
 void Connection::refuse(const ApiError& error) {
   Service::Admission none;
-  none.started_ns = home_->service->host().now_ns();
+  none.started_ns = owner_->service->host().now_ns();
   Response response = error_response(error);
   ResponseContext context;
   context.keep_alive = false;
   describe(&response, &context);
   append_response(response, context, socket_.output());
-  home_->service->count(none, error.http_status, error.code);
+  owner_->service->count(none, error.http_status, error.code);
   set_send_timeout(false);
   linger();
 }
@@ -444,9 +446,9 @@ void Connection::refuse(const ApiError& error) {
 void Connection::respond(Response response) {
   Call& call = *call_;
   const Service::Admission& admission = call.admission;
-  home_->service->bound_response(call.request, &call.admission, &response);
-  set_send_timeout(!admission.answer && admission.route->route_class != RouteClass::kProbe);
-  call.describe_response(config(), /*may_stay=*/!stopping_ && !response.close);
+  owner_->service->bound_response(call.request, &call.admission, &response);
+  set_send_timeout(!admission.response && admission.route->route_class != RouteClass::kProbe);
+  call.describe_response(config(), /*may_keep_alive=*/!stopping_ && !response.close);
   ResponseContext& context = call.context;
   describe(&response, &context);
   call.status = response.status;
@@ -460,11 +462,11 @@ void Connection::respond(Response response) {
     call.status = 0;
     stream_ = std::move(response.stream);
     stream_->start([self = shared_from_this()] { self->wake(); });
-    home_->clients->set_streaming(apart_ = true);
+    owner_->clients->set_streaming(streaming_ = true);
     state_ = State::kStream;
   } else if (response.source != nullptr && !context.head_only) {
     if (is_open_ended(response) && !context.http_1_1) context.keep_alive = false;
-    source_ = std::make_shared<SourceReader>(std::move(response), context, home_->pool);
+    source_ = std::make_shared<SourceReader>(std::move(response), context, owner_->pool);
     source_->fetch(shared_from_this());
     state_ = State::kSource;
   } else {
@@ -500,29 +502,29 @@ bool Connection::follow_stream() {
   stream_due_ns_ = piece.due_ns;
   // Restart the send timeout for each piece. A client that stops reading is disconnected.
   set_send_timeout(true);
-  if (piece.answer) {
-    Response& answer = *piece.answer;
-    if (answer.close) call.context.keep_alive = false;
-    call.context.term = home_->service->newest_term(answer.term);
-    call.status = answer.status;
-    call.error_code = answer.error_code;
-    append_response(answer, call.context, socket_.output());
+  if (piece.response) {
+    Response& response = *piece.response;
+    if (response.close) call.context.keep_alive = false;
+    call.context.term = owner_->service->newest_term(response.term);
+    call.status = response.status;
+    call.error_code = response.error_code;
+    append_response(response, call.context, socket_.output());
   } else {
     append_piece(piece.text, call.context, socket_.output());
     if (piece.end) append_end(call.context, socket_.output());
   }
   const bool nothing = socket_.unsent() == 0;
   if (!piece.end && !(stopping_ && nothing)) return !nothing;
-  if (!piece.answer) call.context.keep_alive = false;
+  if (!piece.response) call.context.keep_alive = false;
   stream_.reset();
-  home_->clients->set_streaming(apart_ = false);
+  owner_->clients->set_streaming(streaming_ = false);
   state_ = State::kResponse;
   return true;
 }
 
 void Connection::count_call() {
   const int status = std::exchange(call_->status, 0);
-  if (status != 0) home_->service->count(call_->admission, status, call_->error_code);
+  if (status != 0) owner_->service->count(call_->admission, status, call_->error_code);
 }
 
 void Connection::finish_call() {
@@ -546,7 +548,7 @@ void Connection::linger() {
   call_.reset();
   state_ = State::kLinger;
   set_idle(true);
-  socket_.receive_timeout = net::Patience(kLingerMs, UINT64_MAX);
+  socket_.receive_timeout = net::TransferTimeout(kLingerMs, UINT64_MAX);
   if (socket_.unsent() == 0) socket_.end_sending();
 }
 

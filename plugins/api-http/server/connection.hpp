@@ -38,10 +38,10 @@ struct ServerLoop {
 
 class Connection final : public net::Channel {
  public:
-  Connection(ServerLoop* home, net::Socket socket, const Poco::Net::SocketAddress& client);
+  Connection(ServerLoop* owner, net::Socket socket, const Poco::Net::SocketAddress& client);
 
   // Closes the connection that has been idle the longest. Returns false if none is idle.
-  static bool make_room(ServerLoop* home);
+  static bool evict_idle(ServerLoop* owner);
 
   void on_turn(uint32_t events) override;
   void on_stop() override;
@@ -61,10 +61,10 @@ class Connection final : public net::Channel {
   };
 
   int fd() const override { return socket_.fd(); }
-  const Config& config() const { return home_->service->config(); }
+  const Config& config() const { return owner_->service->config(); }
 
   bool enter();
-  void refuse_at_once(const ApiError& error);
+  void reject_immediately(const ApiError& error);
   bool step();
   bool transfer();
   bool receive();
@@ -80,7 +80,7 @@ class Connection final : public net::Channel {
   void start_handler();
   void run_handler(const ExchangePtr& exchange);
   bool follow_call();
-  bool give_body();
+  bool deliver_body();
   bool follow_source();
   bool follow_stream();
   bool skip_body();
@@ -95,10 +95,10 @@ class Connection final : public net::Channel {
   void linger();
   void end();
 
-  ServerLoop* const home_;
+  ServerLoop* const owner_;
   net::BufferedSocket socket_;
   const std::string address_, address_and_port_;  // of the client
-  std::list<Connection*>::iterator place_;        // position in home_->idle or home_->busy
+  std::list<Connection*>::iterator position_;     // position in owner_->idle or owner_->busy
   State state_ = State::kHead;
 
   size_t received_ = 0;       // bytes received in this turn
@@ -106,7 +106,7 @@ class Connection final : public net::Channel {
   uint64_t head_due_ns_ = 0;  // deadline in state kHead
 
   bool entered_ = false, idle_ = false;
-  bool apart_ = false;  // see Clients::set_streaming()
+  bool streaming_ = false;  // see Clients::set_streaming()
   bool stopping_ = false;
   bool head_begun_ = false;
   size_t head_checked_ = 0;

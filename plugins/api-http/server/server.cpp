@@ -37,30 +37,30 @@ Server::Server(Service* service, const ListenAddress& address)
             accept(std::move(socket), client);
           },
           // When descriptors run out, close an idle connection to admit a new one.
-          [this] { Connection::make_room(loops_[0].get()); })),
+          [this] { Connection::evict_idle(loops_[0].get()); })),
       pool_("http-work", service->config().work_threads) {
-  for (const auto& home : loops_) {
-    home->service = service;
-    home->clients = &clients_;
-    home->pool = &pool_;
+  for (const auto& owner : loops_) {
+    owner->service = service;
+    owner->clients = &clients_;
+    owner->pool = &pool_;
   }
 }
 
 void Server::start() {
-  for (const auto& home : loops_) {
-    home->loop.start([service = home->service] { service->end_round(); });
+  for (const auto& owner : loops_) {
+    owner->loop.start([service = owner->service] { service->end_round(); });
   }
   listener_->wake();
 }
 
 void Server::accept(net::Socket socket, const Poco::Net::SocketAddress& client) {
-  ServerLoop* const home = loops_[next_loop_++ % loops_.size()].get();
-  std::make_shared<Connection>(home, std::move(socket), client)->wake();
+  ServerLoop* const owner = loops_[next_loop_++ % loops_.size()].get();
+  std::make_shared<Connection>(owner, std::move(socket), client)->wake();
 }
 
 void Server::stop() {
-  for (const auto& home : loops_) home->loop.begin_stop(kStopGracePeriod);
-  for (const auto& home : loops_) home->loop.join();
+  for (const auto& owner : loops_) owner->loop.begin_stop(kStopGracePeriod);
+  for (const auto& owner : loops_) owner->loop.join();
   pool_.stop();
 }
 

@@ -50,9 +50,9 @@ class ListReader final : public nlohmann::json_sax<json> {
   }
 
   bool start_object(size_t) override {
-    if (place_ == Place::kOutside) {
-      place_ = Place::kDocument;
-    } else if (place_ == Place::kList) {
+    if (position_ == Position::kOutside) {
+      position_ = Position::kDocument;
+    } else if (position_ == Position::kList) {
       begin_object();
     } else {
       throw misplaced();
@@ -60,27 +60,27 @@ class ListReader final : public nlohmann::json_sax<json> {
     return true;
   }
   bool end_object() override {
-    if (place_ == Place::kObject) {
-      place_ = Place::kList;
+    if (position_ == Position::kObject) {
+      position_ = Position::kList;
       lists_[list_].on_object(std::move(*object_));
       object_.reset();
     } else {
-      place_ = Place::kOutside;
+      position_ = Position::kOutside;
     }
     return true;
   }
   bool start_array(size_t) override {
-    if (place_ != Place::kDocument) throw misplaced();
-    place_ = Place::kList;
+    if (position_ != Position::kDocument) throw misplaced();
+    position_ = Position::kList;
     count_ = 0;
     return true;
   }
   bool end_array() override {
-    place_ = Place::kDocument;
+    position_ = Position::kDocument;
     return true;
   }
   bool key(string_t& name) override {
-    if (place_ == Place::kObject) {
+    if (position_ == Position::kObject) {
       field_ = std::move(name);
     } else {
       begin_list(name);
@@ -92,7 +92,7 @@ class ListReader final : public nlohmann::json_sax<json> {
   }
 
  private:
-  enum class Place : uint8_t { kOutside, kDocument, kList, kObject };
+  enum class Position : uint8_t { kOutside, kDocument, kList, kObject };
 
   void begin_list(const std::string& name) {
     const auto found = std::find_if(lists_.begin(), lists_.end(),
@@ -111,11 +111,11 @@ class ListReader final : public nlohmann::json_sax<json> {
     }
     object_.emplace(path_of_next());
     ++count_;
-    place_ = Place::kObject;
+    position_ = Position::kObject;
   }
 
   bool scalar(FlatValue value) {
-    if (place_ != Place::kObject) throw misplaced();
+    if (position_ != Position::kObject) throw misplaced();
     object_->add(std::move(field_), std::move(value));
     return true;
   }
@@ -126,14 +126,14 @@ class ListReader final : public nlohmann::json_sax<json> {
 
   // Returns the error for a value that is not allowed at the current position.
   ApiError misplaced() const {
-    switch (place_) {
-      case Place::kDocument:
+    switch (position_) {
+      case Position::kDocument:
         return bad_request(std::string(lists_[list_].name) + ": must be a list");
-      case Place::kList:
+      case Position::kList:
         return bad_request(path_of_next() + ": must be an object");
-      case Place::kObject:
+      case Position::kObject:
         return object_->error(field_, "must not be an object or a list");
-      case Place::kOutside:
+      case Position::kOutside:
         break;
     }
     return bad_request("the body must be a JSON object");
@@ -141,7 +141,7 @@ class ListReader final : public nlohmann::json_sax<json> {
 
   std::vector<FlatList> lists_;
   std::vector<bool> seen_;
-  Place place_ = Place::kOutside;
+  Position position_ = Position::kOutside;
   size_t list_ = 0;     // index of the current list
   uint64_t count_ = 0;  // objects read from that list
   std::optional<FlatObject> object_;

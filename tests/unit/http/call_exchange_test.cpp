@@ -39,8 +39,8 @@ struct Fixture {
     return exchange->next();
   }
   Response answer() const {
-    REQUIRE(wait() == Next::kAnswer);
-    return exchange->take_answer();
+    REQUIRE(wait() == Next::kResponse);
+    return exchange->take_response();
   }
 };
 
@@ -58,14 +58,14 @@ TEST_CASE("the first answer counts, and is seen when the handler has returned") 
   handle->respond(with_body("first"));
   handle->respond(with_body("second"));
   CHECK(f.exchange->next() == Next::kNothing);
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().body == "first");
 }
 
 TEST_CASE("dropped without an answer: 500") {
   Fixture f;
   f.exchange->handle();
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().status == 500);
 }
 
@@ -86,7 +86,7 @@ TEST_CASE("tasks run in order, one at a time, those after the answer never") {
   });
   handle.reset();
   CHECK(order.empty());  // the handler still runs
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().body == "done");
   CHECK(order == std::vector<int>{1, 2});
   // What was not run is gone, with everything it owned.
@@ -96,7 +96,7 @@ TEST_CASE("tasks run in order, one at a time, those after the answer never") {
 TEST_CASE("tasks of many threads never overlap") {
   Fixture f;
   const ExchangePtr handle = f.exchange->handle();
-  f.exchange->go_on();
+  f.exchange->resume();
   int running = 0, done = 0;  // no atomics: a thread sanitizer would see an overlap, too
   bool overlap = false;
   {
@@ -138,18 +138,18 @@ TEST_CASE("the body comes piece by piece, as it is asked for") {
     std::string text;
   };
   std::make_shared<Handler>(f.exchange->handle())->ask();
-  f.exchange->go_on();
+  f.exchange->resume();
   for (int piece = 1; piece <= 3; ++piece) {
     REQUIRE(f.wait() == Next::kBody);
-    f.exchange->give_body("piece", piece == 3, std::nullopt);
+    f.exchange->deliver_body("piece", piece == 3, std::nullopt);
   }
   CHECK(f.answer().body == "piecepiecepiece");
 
   Fixture broken;
   std::make_shared<Handler>(broken.exchange->handle())->ask();
-  broken.exchange->go_on();
+  broken.exchange->resume();
   REQUIRE(broken.wait() == Next::kBody);
-  broken.exchange->give_body({}, false, ApiError(408, "request_timeout", "late"));
+  broken.exchange->deliver_body({}, false, ApiError(408, "request_timeout", "late"));
   CHECK(broken.answer().status == 408);
 }
 
@@ -161,8 +161,8 @@ TEST_CASE("an exchange whose connection is gone keeps nothing") {
   {
     const ExchangePtr handle = f.exchange->handle();
     handle->post([owned, handle] {});  // which owns its own exchange
-    f.exchange->give_up();
-    f.exchange->go_on();
+    f.exchange->cancel();
+    f.exchange->resume();
     handle->post([owned, handle] {});
     handle->respond(with_body("late"));
   }

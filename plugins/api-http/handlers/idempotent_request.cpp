@@ -1,4 +1,4 @@
-#include "handlers/once.hpp"
+#include "handlers/idempotent_request.hpp"
 
 #include "handlers/kv_common.hpp"
 
@@ -24,7 +24,8 @@ std::array<kvs_compare, 2> IdempotentRequest::compares(std::string_view of_key) 
   return out;
 }
 
-IdempotentRequest::Mark::Mark(const IdempotentRequest& once) : compares_(once.compares(kAnyKey)) {
+IdempotentRequest::EmptyTxn::EmptyTxn(const IdempotentRequest& idempotent)
+    : compares_(idempotent.compares(kAnyKey)) {
   txn_.struct_size = sizeof txn_;
   txn_.compares = compares_.data();
   txn_.compare_count = static_cast<uint32_t>(compares_.size());

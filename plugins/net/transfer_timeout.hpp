@@ -8,10 +8,10 @@ namespace kvstore::net {
 
 // Allows a fixed time, plus the time that the bytes take at the minimum rate. Only time spent
 // waiting for the client counts, so a busy engine does not cause a client to time out.
-class Patience {
+class TransferTimeout {
  public:
-  Patience() = default;
-  Patience(uint64_t timeout_ms, uint64_t min_bytes_per_second)
+  TransferTimeout() = default;
+  TransferTimeout(uint64_t timeout_ms, uint64_t min_bytes_per_second)
       : left_ns_(timeout_ms * 1'000'000), rate_(min_bytes_per_second) {}
 
   // Starts or continues waiting for the client. Returns the deadline.
@@ -19,7 +19,7 @@ class Patience {
     if (since_ns_ == 0) since_ns_ = now_ns;
     return since_ns_ + left_ns_;
   }
-  void moved(uint64_t now_ns, uint64_t bytes) {
+  void on_transferred(uint64_t now_ns, uint64_t bytes) {
     if (since_ns_ != 0) left_ns_ -= std::min(left_ns_, now_ns - since_ns_);
     since_ns_ = 0;
     left_ns_ += bytes * kNsPerSecond / rate_;

@@ -40,11 +40,11 @@ class IdempotentRequest {
   std::array<kvs_compare, 2> compares(std::string_view of_key) const;
 
   // An empty transaction that claims the key or cancels a piece. get() points into this object.
-  class Mark {
+  class EmptyTxn {
    public:
-    explicit Mark(const IdempotentRequest& once);
-    Mark(const Mark&) = delete;
-    Mark& operator=(const Mark&) = delete;
+    explicit EmptyTxn(const IdempotentRequest& idempotent);
+    EmptyTxn(const EmptyTxn&) = delete;
+    EmptyTxn& operator=(const EmptyTxn&) = delete;
     const kvs_txn& get() const { return txn_; }
 
    private:

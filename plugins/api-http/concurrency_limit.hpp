@@ -1,0 +1,64 @@
+// Limits on the number or total size of concurrent requests.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <utility>
+
+#include "load.hpp"
+
+namespace kvstore::http {
+
+// A lock-free counter of used slots, with a limit. [any-thread]
+class ConcurrencyLimit {
+ public:
+  // `gauge` reports the usage. It may be null.
+  explicit ConcurrencyLimit(uint64_t limit, Load* gauge = nullptr) : limit_(limit), gauge_(gauge) {}
+
+  uint64_t limit() const { return limit_; }
+  uint64_t used() const { return used_.load(std::memory_order_relaxed); }
+
+  // Acquires slots. Returns false if too few are free.
+  bool try_acquire(uint64_t slots = 1) {
+    uint64_t used = used_.load(std::memory_order_relaxed);
+    do {
+      if (slots > limit_ - used) return false;
+    } while (!used_.compare_exchange_weak(used, used + slots, std::memory_order_relaxed));
+    if (gauge_ != nullptr) gauge_->enter();
+    return true;
+  }
+  void release(uint64_t slots = 1) {
+    used_.fetch_sub(slots, std::memory_order_relaxed);
+    if (gauge_ != nullptr) gauge_->leave();
+  }
+
+ private:
+  const uint64_t limit_;
+  Load* const gauge_;
+  std::atomic<uint64_t> used_{0};
+};
+
+// Owns slots that were acquired with try_acquire(). The destructor releases them.
+class Permit {
+ public:
+  Permit() = default;
+  explicit Permit(ConcurrencyLimit* limit, uint64_t slots = 1) : limit_(limit), slots_(slots) {}
+  Permit(Permit&& other) noexcept
+      : limit_(std::exchange(other.limit_, nullptr)), slots_(other.slots_) {}
+  Permit& operator=(Permit&& other) noexcept {
+    std::swap(limit_, other.limit_);
+    std::swap(slots_, other.slots_);
+    return *this;
+  }
+  ~Permit() { release(); }
+
+  void release() {
+    if (limit_ != nullptr) std::exchange(limit_, nullptr)->release(slots_);
+  }
+
+ private:
+  ConcurrencyLimit* limit_ = nullptr;
+  uint64_t slots_ = 0;
+};
+
+}  // namespace kvstore::http
