@@ -20,8 +20,9 @@ namespace kvstore::storage_leveldb {
 // it, and removes its files unless it is the current generation.
 class Generation {
  public:
-  Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create)
-      : dir_(std::move(dir)), db_(host, dir_.path(), options, create) {}
+  Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create,
+             bool waits_for_space = true)
+      : dir_(std::move(dir)), db_(host, dir_.path(), options, create, waits_for_space) {}
 
   sdk::GenerationDir& dir() { return dir_; }
   Database& db() { return db_; }
@@ -52,6 +53,7 @@ class State {
   // generation is current, so the failure is latched.
   void commit(std::shared_ptr<Generation> next, const kvs_applied& applied);
 
+  const Options& options() const { return options_; }
   // Views share the latch, so it can outlive the State.
   const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 

@@ -323,7 +323,7 @@ void seed_system_record(Seeds* out) {
   out->push_back("\11" + kv::request_key(7));
 }
 
-constexpr Target kTargets[] = {
+constexpr Target kKvTargets[] = {
     {"command", run_command, seed_command},
     {"command_result", run_result, seed_result},
     {"apply", run_apply, seed_apply},
@@ -334,7 +334,7 @@ constexpr Target kTargets[] = {
 }  // namespace
 
 std::span<const Target> kv_targets() {
-  return kTargets;
+  return kKvTargets;
 }
 
 }  // namespace kvstore::fuzz

@@ -77,7 +77,7 @@ void seed_identity(Seeds* out) {
   }
 }
 
-constexpr Target kTargets[] = {
+constexpr Target kNodeTargets[] = {
     {"membership", run_membership, seed_membership},
     {"identity", run_identity, seed_identity},
 };
@@ -85,7 +85,7 @@ constexpr Target kTargets[] = {
 }  // namespace
 
 std::span<const Target> node_targets() {
-  return kTargets;
+  return kNodeTargets;
 }
 
 }  // namespace kvstore::fuzz

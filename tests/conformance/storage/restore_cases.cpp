@@ -1,8 +1,10 @@
 // Cases about replacing the whole state.  Method: stage another content, commit or abort, and
 // compare with the old or the new model.
 #include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <memory>
+#include <thread>
 
 #include <kvstore/sdk/slice.hpp>
 
@@ -26,7 +28,7 @@ StateModel other_content() {
   return m;
 }
 
-void fill(MirroredState& state) {
+void fill_old_state(MirroredState& state) {
   for (int i = 0; i < 20; ++i) {
     state.write({put("old" + std::to_string(i), "value"), put("restored1", "old value")}, false,
                 "old meta");
@@ -35,7 +37,7 @@ void fill(MirroredState& state) {
 
 void commit_replaces_all(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
   restore.put(next);
@@ -49,7 +51,7 @@ void commit_replaces_all(Context& c) {
 
 void commit_is_durable_mark(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   StateModel next = other_content();
   RestoreDriver restore(state.driver);
   restore.put(next);
@@ -63,7 +65,7 @@ void commit_is_durable_mark(Context& c) {
 
 void abort_changes_nothing(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const auto files = [&] {
     size_t n = 0;
     for (const auto& e : std::filesystem::recursive_directory_iterator(state.driver.dir())) {
@@ -85,7 +87,7 @@ void abort_changes_nothing(Context& c) {
 
 void writes_while_staging(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
   for (uint32_t space = 0; space < 16; ++space) {
@@ -100,7 +102,7 @@ void writes_while_staging(Context& c) {
 
 void empty_restore(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   RestoreDriver restore(state.driver);
   KIT_STATUS(KVS_OK, restore.commit({3, 100}, "m"));
   state.model = StateModel();
@@ -133,7 +135,7 @@ void unordered_and_large(Context& c) {
 
 void views_survive_commit(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const StateModel old = state.model;
   auto view = std::make_unique<ViewDriver>(state.driver.api(), state.driver.handle());
   auto iter = std::make_unique<IterDriver>(state.driver.api(), view->handle(), Scan{});
@@ -181,7 +183,7 @@ void old_files_go(Context& c) {
 // A host abandons a restore that cannot be filled, but has to stop when one cannot be committed.
 void put_meets_full_disk(Context& c) {
   MirroredState state(c);
-  fill(state);
+  fill_old_state(state);
   const kvs_state_api& api = state.driver.api();
   kvs_restore* restore = nullptr;
   KIT_STATUS(KVS_OK, api.restore_begin(state.driver.handle(), &restore, nullptr));
@@ -195,6 +197,49 @@ void put_meets_full_disk(Context& c) {
   }
   KIT_STATUS(KVS_E_NO_SPACE, status);
   state.check();
+}
+
+// Stages `count` pairs, one in each call.  Null if the disk was full.
+kvs_restore* stage(StateDriver& state, int count) {
+  kvs_restore* restore = nullptr;
+  kvs_status status = state.api().restore_begin(state.handle(), &restore, nullptr);
+  const std::string value(40'000, 'v');
+  for (int i = 0; i < count && status == KVS_OK; ++i) {
+    const std::string key = std::to_string(i);
+    const kvs_pair pair{sdk::slice(key), sdk::slice(value)};
+    status = state.api().restore_put(restore, 0, &pair, 1, nullptr);
+    if (status != KVS_OK) state.api().restore_abort(restore);
+  }
+  if (status == KVS_OK) return restore;
+  KIT_STATUS(KVS_E_NO_SPACE, status);
+  return nullptr;
+}
+
+// A restore that waited would hold the space that it waits for.
+void staging_never_waits(Context& c) {
+  StateDriver state(c);
+  const interpose::FullDisk full;
+  for (uint64_t n = 1, hits = 1; hits > 0; ++n) {
+    const interpose::Fault fault(state.dir(), interpose::Kind::kWrite, n, ENOSPC, true);
+    if (kvs_restore* restore = stage(state, 3)) state.api().restore_abort(restore);
+    hits = fault.hits();
+  }
+}
+
+void background_meets_full_disk(Context& c) {
+  for (int count = 1; count <= 4; ++count) {
+    StateDriver state(c, "state" + std::to_string(count));
+    const interpose::FullDisk full;
+    const interpose::Fault fault(state.dir(), interpose::Kind::kBackgroundWrite, 1, ENOSPC, false);
+    kvs_restore* restore = stage(state, count);
+    if (restore == nullptr) continue;
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    kvs_applied applied{};
+    applied.struct_size = sizeof applied;
+    applied.at = {2, 50};
+    KIT_STATUS(KVS_OK, state.api().restore_commit(restore, &applied, nullptr));
+    KIT_STATUS(KVS_OK, state.write({{put("a", "1")}, {2, 51}, "", true}));
+  }
 }
 
 }  // namespace
@@ -217,6 +262,11 @@ std::vector<Case> restore_cases() {
       {"restore-put-meets-a-full-disk",
        "restore_put says that the disk is full, and does not leave it to the commit.",
        Needs::kState, true, put_meets_full_disk},
+      {"restore-never-waits-for-space", "Staging ends with NO_SPACE, whichever write fails.",
+       Needs::kState, true, staging_never_waits},
+      {"restore-background-meets-a-full-disk",
+       "A background write that finds the disk full does not fail the commit.", Needs::kState, true,
+       background_meets_full_disk},
       {"restore-keeps-open-views", "Open views and iterators keep showing the replaced state.",
        Needs::kState, false, views_survive_commit},
       {"restore-removes-old-files", "What a restore replaced is removed from disk.", Needs::kState,
