@@ -1,14 +1,15 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_package(CLI11 REQUIRED)
+find_package(fmt REQUIRED)
 
 add_library(kvstore_client STATIC
-  lib/answer.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
-  lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/text.cpp
+  lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
+  lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
   lib/txn_codec.cpp lib/watcher.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
-          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp only
+          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp and text/ only
 # Users of the installed library need Poco to link, but no JSON headers.
 target_link_libraries(kvstore_client
   PRIVATE Poco::Net Poco::Foundation $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>
@@ -19,7 +20,7 @@ kvs_unchecked_enums(kvstore_client)
 kvs_precompile(kvstore_client json)
 
 add_library(kvstore_client_bench STATIC
-  bench/answer_reader.cpp bench/connection.cpp bench/histogram.cpp bench/keys.cpp bench/pacer.cpp
+  bench/response_reader.cpp bench/connection.cpp bench/histogram.cpp bench/keys.cpp bench/pacer.cpp
   bench/results.cpp bench/runner.cpp bench/workload.cpp)
 target_include_directories(kvstore_client_bench PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvstore_client_bench PUBLIC kvstore_client kvstore::sdk)
@@ -31,13 +32,12 @@ add_library(kvstore_client_cli STATIC
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp
-  cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp cli/options_bench.cpp
-  cli/options_lease.cpp cli/options_snapshot.cpp
+  cli/command.cpp cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp
   cli/progress.cpp cli/run.cpp cli/value_io.cpp)
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
-  PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed to verify snapshot files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire)
 kvs_warnings(kvstore_client_cli)

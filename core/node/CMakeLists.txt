@@ -17,3 +17,4 @@ kvs_library(kvstore_node
           status/health.cpp status/status_report.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)
 target_link_libraries(kvstore_node PRIVATE nlohmann_json::nlohmann_json)
+target_link_libraries(kvstore_node PUBLIC kvstore_sdk)  # kvstore/sdk/text only

@@ -1,30 +1,32 @@
-// What the client takes from servers and from its command line.
+// Fuzz targets for the client: server responses and the command line.
 #include <chrono>
 #include <sstream>
 #include <thread>
 
-#include "answer.hpp"
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "change_lines.hpp"
 #include "cli/options.hpp"
 #include "codec.hpp"
 #include "endpoint.hpp"
 #include "http.hpp"
 #include "item_lines.hpp"
+#include "percent.hpp"
+#include "response.hpp"
 #include "sockets.hpp"
 #include "target.hpp"
-#include "text.hpp"
 #include "txn_codec.hpp"
 
 namespace kvstore::fuzz {
 namespace {
 
-// ---- answers
+// ---- responses
 
 void judge(const client::HttpResponse& response) {
   for (const bool is_write : {false, true}) {
-    const client::Refusal refusal = client::read_refusal(response, is_write);
+    const client::ErrorResponse refusal = client::read_error_response(response, is_write);
     KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
-    // What may have happened must never be repeated without being asked.
+    // A request that may have been applied must not be retried automatically.
     const bool unknown = refusal.error.kind == client::ErrorKind::kUnknownOutcome;
     KVS_ASSERT(!(is_write && unknown && (refusal.retryable || refusal.follow)));
     if (refusal.leader)
@@ -110,9 +112,9 @@ void seed_client_answer(Seeds* out) {
       R"("retryable":false,"committed":"no"},"current_revision":4}],"succeeded":0,"failed":1})");
 }
 
-// ---- lines that go on for long
+// ---- line streams
 
-// What a watch has told: one text for each change.
+// The events that a watch delivered, one string per change.
 struct Told {
   std::vector<std::string> changes;
   bool ended = false;
@@ -125,13 +127,13 @@ class Watching {
   // Ends after `most` changes.
   explicit Watching(size_t most) : most_(most), lines_(0, &sink_, {}) {}
 
-  // In pieces of so many bytes; false when it has ended.
-  bool take(Bytes text, size_t piece_bytes) {
+  // Feeds `text` in chunks of `piece_bytes`. Returns false once the watch has ended.
+  bool feed(Bytes text, size_t piece_bytes) {
     while (!text.empty() && !told_.ended) {
       const Bytes piece = text.substr(0, piece_bytes);
       text.remove_prefix(piece.size());
       const uint64_t before = lines_.next();
-      told_.ended = !lines_.take(piece);
+      told_.ended = !lines_.feed(piece);
       KVS_ASSERT(lines_.next() >= before);
       KVS_ASSERT(!lines_.error() || !lines_.error()->message.empty() ||
                  !lines_.error()->code.empty());
@@ -158,7 +160,7 @@ class Watching {
   client::ChangeLines lines_;
 };
 
-// The lines of a watch of a server that keeps its promises: changes in order, each revision whole.
+// The lines of a watch from a correct server: changes in order, each revision whole.
 std::vector<std::pair<uint64_t, std::string>> proper_lines(Bytes text) {
   std::vector<std::pair<uint64_t, std::string>> out;
   uint64_t revision = 0;
@@ -180,22 +182,22 @@ std::vector<std::pair<uint64_t, std::string>> proper_lines(Bytes text) {
   return out;
 }
 
-// A connection that is lost anywhere, and another one that goes on from next().
+// A connection that is lost anywhere, and another one that continues from next().
 void run_lost_watch(Bytes text, size_t lost_after) {
   const auto lines = proper_lines(text);
   if (lines.empty()) return;
   Watching whole(SIZE_MAX), resumed(SIZE_MAX);
-  for (const auto& [revision, line] : lines) KVS_ASSERT(whole.take(line, line.size()));
+  for (const auto& [revision, line] : lines) KVS_ASSERT(whole.feed(line, line.size()));
   size_t bytes = 0;
   for (const auto& [revision, line] : lines) {
     const size_t left = lost_after > bytes ? lost_after - bytes : 0;
     bytes += line.size();
-    if (!resumed.take(Bytes(line).substr(0, left), 7)) break;
+    if (!resumed.feed(Bytes(line).substr(0, left), 7)) break;
   }
   resumed.lines().reconnect();
   const uint64_t from = resumed.lines().next();
   for (const auto& [revision, line] : lines) {
-    if (revision >= from) KVS_ASSERT(resumed.take(line, 1000));
+    if (revision >= from) KVS_ASSERT(resumed.feed(line, 1000));
   }
   KVS_ASSERT(whole.told() == resumed.told());
 }
@@ -205,8 +207,8 @@ void run_client_watch(Bytes input) {
   const size_t cut = take_choice(&input, 256);
   for (const size_t most : {SIZE_MAX, size_t{2}}) {
     Watching at_once(most), in_pieces(most);
-    static_cast<void>(at_once.take(input, std::max<size_t>(1, input.size())));
-    static_cast<void>(in_pieces.take(input, 1 + cut % 16));
+    static_cast<void>(at_once.feed(input, std::max<size_t>(1, input.size())));
+    static_cast<void>(in_pieces.feed(input, 1 + cut % 16));
     KVS_ASSERT(at_once.told() == in_pieces.told());
     KVS_ASSERT(at_once.lines().error().has_value() == in_pieces.lines().error().has_value());
   }
@@ -252,7 +254,7 @@ void run_client_list(Bytes input) {
     for (Bytes rest = input; !rest.empty() && goes_on;) {
       const Bytes part = rest.substr(0, i == 0 ? rest.size() : piece);
       rest.remove_prefix(part.size());
-      goes_on = lines.take(part);
+      goes_on = lines.feed(part);
     }
     KVS_ASSERT(goes_on || lines.error());
     KVS_ASSERT(lines.count() == keys[i].size());
@@ -295,9 +297,9 @@ void run_client_http(Bytes input) {
     const auto deadline = client::Clock::now() + std::chrono::seconds(20);
     KVS_ASSERT(!connection.connect(deadline, nullptr));
     const client::Exchange exchange = connection.exchange(request, deadline);
-    KVS_ASSERT(exchange.end == client::ExchangeEnd::kAnswered || !exchange.message.empty());
+    KVS_ASSERT(exchange.end == client::ExchangeEnd::kResponded || !exchange.message.empty());
     KVS_ASSERT(exchange.end != client::ExchangeEnd::kTimedOut);
-    if (exchange.end == client::ExchangeEnd::kAnswered) {
+    if (exchange.end == client::ExchangeEnd::kResponded) {
       KVS_ASSERT(exchange.response.body.size() <= input.size());
       if (exchange.response.status != 200) judge(exchange.response);
     }
@@ -317,10 +319,10 @@ void seed_client_http(Seeds* out) {
 // ---- texts
 
 void run_client_text(Bytes input) {
-  if (const auto decoded = client::base64_decode(input)) {
-    KVS_ASSERT(client::base64_encode(*decoded) == input);
+  if (const auto decoded = sdk::base64_decode(input)) {
+    KVS_ASSERT(sdk::base64_encode(*decoded) == input);
   }
-  KVS_ASSERT(client::base64_decode(client::base64_encode(input)) == input);
+  KVS_ASSERT(sdk::base64_decode(sdk::base64_encode(input)) == input);
   KVS_ASSERT(client::percent_encode(input).size() <= 3 * input.size());
   if (const auto endpoint = client::parse_endpoint(input)) {
     KVS_ASSERT(*client::parse_endpoint(endpoint->url()) == *endpoint);

@@ -125,7 +125,7 @@ TEST_CASE_FIXTURE(Fixture, "the HTTP API has an address and a port") {
   CHECK(fault({"--node-id", "n", "--http-address", "10.0.0.1"}).find("--http-address: ") == 0);
 }
 
-TEST_CASE_FIXTURE(Fixture, "mistakes") {
+TEST_CASE_FIXTURE(Fixture, "usage errors") {
   CHECK(fault({}).find("/node_id: this node has no name; add --node-id NAME") == 0);
   CHECK(fault({"--node-id", "n", "--grpc-port", "9"}) ==
         "--grpc-port: gRPC is not supported: the plugin api-grpc does not exist yet; use "
@@ -159,6 +159,27 @@ TEST_CASE_FIXTURE(Fixture, "mistakes") {
   environment.clear();
   environment["KVSTORE_HTTP_PORT"] = "http";
   CHECK(fault({"--node-id", "n"}).find("KVSTORE_HTTP_PORT: must be a port") == 0);
+}
+
+TEST_CASE_FIXTURE(Fixture, "any flag overrides any environment variable") {
+  environment = {{"KVSTORE_NODE_ID", "environment"},
+                 {"KVSTORE_HTTP_PORT", "1"},
+                 {"KVSTORE_BOOTSTRAP", "true"}};
+  CHECK(parse({"--set", "node_id=flag"}).value().config.node_id == "flag");
+  CHECK_FALSE(parse({"--set", "bootstrap=false"}).value().config.bootstrap);
+  CHECK(parse({"--http-address", "127.0.0.1:2"}).value().config.apis[0].listen == "127.0.0.1:2");
+}
+
+TEST_CASE_FIXTURE(Fixture, "bootstrap in the file can be switched off") {
+  environment["KVSTORE_CONFIG"] = file(R"({"node_id": "n", "bootstrap": true})");
+  CHECK(parse({}).value().config.bootstrap);
+  CHECK_FALSE(parse({"--bootstrap=false"}).value().config.bootstrap);
+  environment["KVSTORE_BOOTSTRAP"] = "false";
+  CHECK_FALSE(parse({}).value().config.bootstrap);
+}
+
+TEST_CASE_FIXTURE(Fixture, "unexpected arguments are listed in order") {
+  CHECK(fault({"one", "two"}).find("one two") != std::string::npos);
 }
 
 }  // namespace kvstore::command_line_test

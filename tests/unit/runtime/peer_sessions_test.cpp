@@ -27,7 +27,7 @@ TEST_CASE("events of peers that are not dialled do not count") {
   CHECK_FALSE(sessions.is_current(7, 1));
 }
 
-TEST_CASE("a peer has an address while a connection to it stands") {
+TEST_CASE("a peer has an address while a connection to it is open") {
   PeerSessions sessions;
   sessions.set_address(7, "a:1");
   CHECK(sessions.address_of(7).empty());

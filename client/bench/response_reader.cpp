@@ -1,9 +1,9 @@
-#include "answer_reader.hpp"
+#include "response_reader.hpp"
 
 #include <algorithm>
 #include <charconv>
 
-#include "lib/text.hpp"
+#include <kvstore/sdk/text/ascii.hpp>
 
 namespace kvstore::bench {
 namespace {
@@ -19,14 +19,14 @@ bool parse_number(std::string_view text, Number* out) {
 
 }  // namespace
 
-void AnswerReader::reset() {
+void ResponseReader::reset() {
   head_.clear();
   in_body_ = has_length_ = closes_ = false;
   status_ = 0;
   body_bytes_ = left_ = 0;
 }
 
-AnswerReader::State AnswerReader::feed(std::string_view bytes) {
+ResponseReader::State ResponseReader::feed(std::string_view bytes) {
   if (!in_body_) {
     const size_t searched = head_.size() - std::min(head_.size(), kEndOfHead.size() - 1);
     const size_t before = head_.size();
@@ -45,7 +45,7 @@ AnswerReader::State AnswerReader::feed(std::string_view bytes) {
   return left_ == 0 ? State::kDone : State::kMore;
 }
 
-bool AnswerReader::parse_head(std::string_view head) {
+bool ResponseReader::parse_head(std::string_view head) {
   constexpr std::string_view kVersion = "HTTP/1.1 ";
   const size_t line_end = std::min(head.find("\r\n"), head.size());
   const std::string_view line = head.substr(0, line_end);
@@ -60,18 +60,18 @@ bool AnswerReader::parse_head(std::string_view head) {
   return has_length_ || status_ == 204 || status_ == 304;
 }
 
-bool AnswerReader::parse_field(std::string_view line) {
+bool ResponseReader::parse_field(std::string_view line) {
   const size_t colon = line.find(':');
   if (colon == std::string_view::npos) return false;
   const std::string_view name = line.substr(0, colon);
   std::string_view value = line.substr(colon + 1);
   value.remove_prefix(std::min(value.find_first_not_of(" \t"), value.size()));
-  if (client::equal_ignoring_case(name, "Content-Length")) {
+  if (sdk::equal_ignoring_case(name, "Content-Length")) {
     has_length_ = parse_number(value, &body_bytes_);
     return has_length_;
   }
-  if (client::equal_ignoring_case(name, "Connection")) {
-    closes_ = client::equal_ignoring_case(value, "close");
+  if (sdk::equal_ignoring_case(name, "Connection")) {
+    closes_ = sdk::equal_ignoring_case(value, "close");
   }
   return true;
 }
