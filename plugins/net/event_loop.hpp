@@ -119,7 +119,7 @@ class EventLoop {
   // Calls `round_end` after each round, for example to flush the work that the channels have
   // queued.
   void start(std::function<void()> round_end = {});
-  // Asks every channel to stop, and aborts those that remain after `transfer_timeout`.
+  // Asks every channel to stop, and aborts those that remain after `grace_period`.
   void begin_stop(std::chrono::milliseconds grace_period);
   void join();
 
