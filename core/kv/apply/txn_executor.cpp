@@ -49,8 +49,7 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
     commit();
   } else {
     roll_back();
-    result->code = rejected_.code();
-    result->message = rejected_.message();
+    result->set_status(rejected_);
     result->succeeded = false;
     result->ops.clear();
   }
@@ -108,18 +107,49 @@ bool TxnExecutor::fail(Status status) {
   return false;
 }
 
-bool TxnExecutor::reject(Code code, std::string message) {
-  rejected_ = Status(code, std::move(message));
+bool TxnExecutor::reject(Status status) {
+  rejected_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   for (const Op& op : ops) {
     if (op.upload_id == 0) continue;
-    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s)
-      return reject(s.code(), s.message());
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s) return reject(s);
   }
   return true;
+}
+
+template <>
+bool TxnExecutor::apply<Op::Kind::kPut>(const Op& op, uint32_t slot, OpResult* out) {
+  return put(op, op.value, slot, out);
+}
+
+template <>
+bool TxnExecutor::apply<Op::Kind::kDelete>(const Op& op, uint32_t slot, OpResult* out) {
+  return slot == kNoSlot ? delete_range(op, out) : delete_key(op, slot, out);
+}
+
+template <>
+bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult* out) {
+  bool count_only = (op.flags & kOpCountOnly) != 0;
+  if (number != kNoSlot) {
+    const Slot& slot = batch_.slot(number);
+    if (!slot.present) return true;
+    out->count = 1;
+    if (count_only) return true;
+    if (Status s = batch_.load(number); !s) return fail(s);
+    return add_item(slot.key, slot.record, op.flags, out);
+  }
+  bool reverse = (op.flags & kOpReverse) != 0;
+  return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
+    if (!count_only && op.limit != 0 && out->count == op.limit) {
+      out->more = true;
+      return false;
+    }
+    out->count++;
+    return count_only || add_item(key, record, op.flags, out);
+  });
 }
 
 bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
@@ -127,16 +157,17 @@ bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
   out->flags = op.flags;
   switch (op.kind) {
     case Op::Kind::kPut:
-      return put(op, slot, out);
+      return apply<Op::Kind::kPut>(op, slot, out);
     case Op::Kind::kDelete:
-      return slot == kNoSlot ? delete_range(op, out) : delete_key(op, slot, out);
+      return apply<Op::Kind::kDelete>(op, slot, out);
     case Op::Kind::kGet:
-      return get(op, slot, out);
+      return apply<Op::Kind::kGet>(op, slot, out);
   }
   return false;
 }
 
-bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
+// `value` must stay valid until the batch ends; see Batch::keep().
+bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out) {
   Slot& slot = batch_.slot(number);
   if (!change(number)) return false;
   if (slot.present && (op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out))
@@ -146,15 +177,14 @@ bool TxnExecutor::put(const Op& op, uint32_t number, OpResult* out) {
   record.mod_revision = revision_;
   record.version = slot.present ? slot.record.version + 1 : 1;
   record.upload_id = op.upload_id;
-  record.value = op.value;
-  record.value_bytes = op.upload_id != 0 ? op.upload_bytes : op.value.size();
+  record.value = value;
+  record.value_bytes = op.upload_id != 0 ? op.upload_bytes : value.size();
   record.change = slot.change;
   if (slot.present) {
     record.links = batch_.keep(links_after(slot.record));
     leases_.detach(slot.key, slot.record, &batch_.ops());
   }
-  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s)
-    return reject(s.code(), s.message());
+  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s) return reject(s);
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
   slot.present = true;
   slot.record = record;
@@ -211,33 +241,12 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   return true;
 }
 
-bool TxnExecutor::get(const Op& op, uint32_t number, OpResult* out) {
-  bool count_only = (op.flags & kOpCountOnly) != 0;
-  if (number != kNoSlot) {
-    const Slot& slot = batch_.slot(number);
-    if (!slot.present) return true;
-    out->count = 1;
-    if (count_only) return true;
-    if (Status s = batch_.load(number); !s) return fail(s);
-    return add_item(slot.key, slot.record, op.flags, out);
-  }
-  bool reverse = (op.flags & kOpReverse) != 0;
-  return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
-    if (!count_only && op.limit != 0 && out->count == op.limit) {
-      out->more = true;
-      return false;
-    }
-    out->count++;
-    return count_only || add_item(key, record, op.flags, out);
-  });
-}
-
 bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpResult* out) {
   Bytes value = (flags & kOpKeysOnly) != 0 ? Bytes() : record.value;
   result_bytes_ += key.size() + value.size() + kItemBytes;
   if (result_bytes_ > limits_.result_bytes_max)
-    return reject(Code::kInvalid,
-                  fmt::format("the results would exceed {} bytes", limits_.result_bytes_max));
+    return reject(
+        invalid(fmt::format("the results would exceed {} bytes", limits_.result_bytes_max)));
   out->items.push_back({std::string(key), std::string(value), record.create_revision,
                         record.mod_revision, record.version, record.granted_lease(),
                         record.value_bytes, record.ttl_ms});
@@ -288,17 +297,17 @@ bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   s.value_bytes = record.value_bytes;
   history_bytes_ += key.size() + s.record.size();
   if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
-  return reject(Code::kInvalid,
-                fmt::format("the keys and values of the deleted range exceed {} bytes: "
-                            "use a limit to delete it in steps",
-                            limits_.txn_history_bytes_max));
+  return reject(
+      invalid(fmt::format("the keys and values of the deleted range exceed {} bytes: "
+                          "use a limit to delete it in steps",
+                          limits_.txn_history_bytes_max)));
 }
 
 bool TxnExecutor::reject_changes() {
-  return reject(Code::kInvalid,
-                fmt::format("the transaction would change more than {} keys: use a limit to "
-                            "delete a range in steps",
-                            limits_.txn_changes_max));
+  return reject(
+      invalid(fmt::format("the transaction would change more than {} keys: use a limit to "
+                          "delete a range in steps",
+                          limits_.txn_changes_max)));
 }
 
 // Removes the parts of a value that this transaction both put and deleted.  No version needs them.

@@ -22,27 +22,13 @@ constexpr uint64_t kEndsInFlightMax = 2;
 constexpr uint64_t kListMax = 1'000;
 constexpr uint64_t kKeysMax = 1'000;
 
-// Returns the code for the error document, or null if there is none.
-const char* refusal_code(Code code) {
-  switch (code) {
-    case Code::kNotFound:
-      return "lease_not_found";
-    case Code::kConflict:
-      return "lease_exists";
-    case Code::kInvalid:
-      return "invalid_argument";
-    default:
-      return nullptr;
-  }
-}
-
 // Returns the lease id argument.
 Result<uint64_t> required_id(const Control& control) {
   JsonFields args(control.json);
   const uint64_t id = args.number("id", 0);
-  if (!args.error().empty()) return Status(Code::kInvalid, args.error());
+  if (!args.error().empty()) return invalid_argument(args.error());
   if (id == 0 || id > kv::kLeaseIdMax)
-    return Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+    return invalid_argument(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
   return id;
 }
 
@@ -110,17 +96,16 @@ void Leases::grant(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t wanted = args.number("id", 0);
   const uint64_t ttl_ms = args.number("ttl_ms", 0);
-  Status valid =
-      args.error().empty() ? kv::validate_ttl(ttl_ms) : Status(Code::kInvalid, args.error());
+  Status valid = args.error().empty() ? kv::validate_ttl(ttl_ms) : invalid(args.error());
   if (valid && wanted > kv::kLeaseIdMax)
-    valid = Status(Code::kInvalid, fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
-  if (!valid) return reject(std::move(control), valid.code(), valid.message());
+    valid = invalid(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
+  if (!valid) return reject(std::move(control), invalid_argument(valid.message()));
   const uint64_t id = wanted != 0 ? wanted : choose_id();
   auto done = [this, id, ttl_ms](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code == Code::kNotLeader) {
       forwarder_.redirect(std::move(call));
     } else if (outcome.code != Code::kOk) {
-      reject(std::move(call), outcome.code, outcome.message);
+      reject(std::move(call), outcome.status());
     } else {
       ++ctx_.counters().leases_granted;
       call->finish(Code::kOk, {}, ordered_json{{"id", id}, {"ttl_ms", ttl_ms}}.dump());
@@ -141,7 +126,7 @@ uint64_t Leases::choose_id() {
 
 void Leases::revoke(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
-  if (!id) return reject(std::move(control), id.status().code(), id.status().message());
+  if (!id) return reject(std::move(control), id.status());
   clock_.hold(*id);
   revoke_batch(std::move(control), *id, 0);
 }
@@ -170,7 +155,7 @@ void Leases::revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted) {
     } else if (outcome.code == Code::kNotLeader) {
       forwarder_.redirect(std::move(call));
     } else {
-      reject(std::move(call), outcome.code, outcome.message);
+      reject(std::move(call), outcome.status());
     }
   };
   proposer_.propose_for(std::move(control), kv::LeaseEnd{{{id, 0}}}, std::move(done));
@@ -216,7 +201,7 @@ void Leases::serve_keepalive(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   Status status = id.status();
   if (status && !clock_.renew(*id)) status = kv::lease_not_found(*id);
-  if (!status) return reject(std::move(control), status.code(), status.message());
+  if (!status) return reject(std::move(control), status);
   ++ctx_.counters().lease_keepalives;
   control->finish(Code::kOk, {},
                   ordered_json{{"id", *id}, {"ttl_ms", clock_.find(*id)->ttl_ms}}.dump());
@@ -226,10 +211,10 @@ void Leases::serve_list(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t after = args.number("after", 0);
   const uint64_t limit = args.number("limit", kListMax);
-  if (!args.error().empty() || limit == 0 || limit > kListMax) {
-    return reject(
-        std::move(control), Code::kInvalid,
-        !args.error().empty() ? args.error() : fmt::format("'limit' must be in 1..{}", kListMax));
+  if (!args.error().empty()) return reject(std::move(control), invalid_argument(args.error()));
+  if (limit == 0 || limit > kListMax) {
+    return reject(std::move(control),
+                  invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));
   }
   std::vector<LeaseClock::Lease> leases = clock_.list(after, limit + 1);
   const bool more = leases.size() > limit;
@@ -245,7 +230,7 @@ void Leases::serve_get(ControlPtr control) {
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
   if (status && (!lease || lease->ends)) status = kv::lease_not_found(id);
-  if (!status) return reject(std::move(control), status.code(), status.message());
+  if (!status) return reject(std::move(control), status);
   const uint64_t number =
       held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ctx_.ports().state->read_lease_keys(
@@ -267,14 +252,13 @@ void Leases::serve_get(ControlPtr control) {
 }
 
 // Fails a lease request and counts the reason.
-void Leases::reject(ControlPtr control, Code code, const std::string& message) {
+void Leases::reject(ControlPtr control, const Status& why) {
   LeaseRefusals& refusals = ctx_.counters().lease_refusals;
-  refusals.not_found += code == Code::kNotFound ? 1 : 0;
-  refusals.exists += code == Code::kConflict ? 1 : 0;
-  refusals.invalid += code == Code::kInvalid ? 1 : 0;
-  refusals.too_many += kv::is_too_many_leases(code, message) ? 1 : 0;
-  const char* name = refusal_code(code);
-  control->finish(code, message, name != nullptr ? code_json(name) : "");
+  if (why.reason() == Reason::kLeaseNotFound) ++refusals.not_found;
+  if (why.reason() == Reason::kLeaseExists) ++refusals.exists;
+  if (why.reason() == Reason::kInvalidArgument) ++refusals.invalid;
+  if (why.reason() == Reason::kTooManyLeases) ++refusals.too_many;
+  control->fail(why);
 }
 
 }  // namespace kvstore::node

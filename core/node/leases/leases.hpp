@@ -47,7 +47,7 @@ class Leases {
   void serve_keepalive(ControlPtr control);
   void serve_list(ControlPtr control);
   void serve_get(ControlPtr control);
-  void reject(ControlPtr control, Code code, const std::string& message);
+  void reject(ControlPtr control, const Status& why);
 
   Context& ctx_;
   Proposer& proposer_;

@@ -19,10 +19,9 @@ uint64_t take_revision(Control* control) {
   JsonFields args(control->json);
   const uint64_t revision = args.number("revision", 0);
   if (args.error().empty() && revision != 0) return revision;
-  control->finish(
-      Code::kInvalid,
-      args.error().empty() ? "'revision' is required and must be a positive integer" : args.error(),
-      code_json("invalid_argument"));
+  control->fail(invalid_argument(args.error().empty()
+                                     ? "'revision' is required and must be a positive integer"
+                                     : args.error()));
   return 0;
 }
 
@@ -58,10 +57,8 @@ void HistoryCompactor::compact(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
   auto done = [this, revision](ControlPtr call, const ProposalOutcome& outcome) {
-    if (outcome.code == Code::kInvalid) {
-      call->finish(outcome.code, outcome.message, code_json("future_revision"));
-    } else if (outcome.code != Code::kOk) {
-      call->finish(outcome.code, outcome.message);
+    if (outcome.code != Code::kOk) {
+      call->fail(outcome.status());
     } else {
       // The applied report may not include the latest compaction yet.
       const kv::OpResult& removed = outcome.result.ops.front();

@@ -98,7 +98,7 @@ raft::Index LogCompactor::follow_peers() {
 void LogCompactor::snapshot(ControlPtr control) {
   const JsonFields args(control->json);
   if (!args.error().empty()) {
-    control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+    control->fail(invalid_argument(args.error()));
     return;
   }
   const auto term = ctx_.raft().log().term_at(ctx_.applied().index);

@@ -15,11 +15,10 @@ using nlohmann::json;
 void LeadershipTransfer::transfer(ControlPtr control) {
   JsonFields args(control->json);
   std::string name = args.string("node_id");
-  if (!args.error().empty())
-    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   const MemberInfo* target = ctx_.membership().find_name(name);
   if (target == nullptr || !ctx_.raft().configuration().is_voter(target->id)) {
-    control->finish(Code::kNotFound, "'" + name + "' is not a voter", code_json("not_a_member"));
+    control->fail({Code::kNotFound, "'" + name + "' is not a voter", Reason::kNotAMember});
     return;
   }
   if (target->id == ctx_.identity().id) {
@@ -27,8 +26,8 @@ void LeadershipTransfer::transfer(ControlPtr control) {
     return;
   }
   if (request_.control) {
-    control->finish(Code::kBusy, "another leadership transfer is in progress",
-                    code_json("change_in_progress"));
+    control->fail(
+        {Code::kBusy, "another leadership transfer is in progress", Reason::kChangeInProgress});
     return;
   }
   // Writes block during a transfer, so do not start one that cannot succeed.
@@ -37,8 +36,8 @@ void LeadershipTransfer::transfer(ControlPtr control) {
     return peer.id == target->id && peer.recently_active && !peer.reverted;
   });
   if (!ready) {
-    control->finish(Code::kConflict, "'" + name + "' does not respond and cannot become leader",
-                    code_json("no_contact"));
+    control->fail({Code::kConflict, "'" + name + "' does not respond and cannot become leader",
+                   Reason::kNoContact});
     return;
   }
   request_ = {std::move(control), target->id, name};

@@ -25,25 +25,7 @@ std::string no_answer(const std::string& name, const std::string& address) {
 }
 
 void refuse(Control* control, const std::string& message) {
-  control->finish(Code::kConflict, message, code_json("no_contact"));
-}
-
-// Returns the default error code for a failed membership edit.
-const char* edit_code(Code code) {
-  switch (code) {
-    case Code::kNotFound:
-      return "not_a_member";
-    case Code::kInvalid:
-      return "invalid_argument";
-    case Code::kConflict:
-      return "address_taken";
-    case Code::kBusy:
-      return "change_in_progress";
-    case Code::kNotLeader:
-      return "no_leader";
-    default:
-      return nullptr;
-  }
+  control->fail({Code::kConflict, message, Reason::kNoContact});
 }
 
 std::string removed_json(const std::string& name) {
@@ -61,7 +43,7 @@ void MemberChanges::add(ControlPtr control) {
   wanted.learner = args.boolean("learner", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
   if (!args.error().empty()) {
-    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+    return control->fail(invalid_argument(args.error()));
   }
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ctx_.now_ms();
@@ -103,8 +85,7 @@ void MemberChanges::check_moves(uint64_t now_ms) {
     const Dialed* dialed = peers_.dialed(provisional_id(wanted.address));
     const bool answered = dialed != nullptr && (dialed->found || !dialed->refused.is_ok());
     if (!ctx_.leads()) {
-      fail_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"},
-                /*quorum_loss=*/false);
+      fail_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"});
     } else if (member == nullptr || (answered && dialed->found == member->id)) {
       admit(std::move(call));
     } else if (answered || now_ms >= call.role_deadline_ms) {
@@ -157,9 +138,9 @@ void MemberChanges::admit(AddCall call) {
         return moved ? voters->check(*configuration) : moved;
       },
       deadline_ms,
-      [this, shared, voters, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
+      [this, shared, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
           const Status& status) {
-        if (!status) return fail_edit(std::move(*shared), status, voters->blocks());
+        if (!status) return fail_edit(std::move(*shared), status);
         dialer_.invalidate();
         wait->control = std::move(*shared);
         wait->grace_until_ms = ctx_.now_ms() + kStaleRefusalMs;
@@ -171,8 +152,7 @@ void MemberChanges::remove(ControlPtr control) {
   JsonFields args(control->json);
   std::string name = args.string("node_id");
   const Force force = args.boolean("force", false) ? Force::kYes : Force::kNo;
-  if (!args.error().empty())
-    return control->finish(Code::kInvalid, args.error(), code_json("invalid_argument"));
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   auto voters = std::make_shared<VoterCheck>(ctx_, force);
   uint64_t deadline_ms = control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(control));
@@ -180,7 +160,7 @@ void MemberChanges::remove(ControlPtr control) {
       [name, voters](Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(name);
         if (member == nullptr && membership->find_admission(name) == nullptr)
-          return Status(Code::kNotFound, "'" + name + "' is not a member");
+          return Status(Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember);
         if (member != nullptr) {
           const raft::NodeId id = member->id;
           configuration->remove(id);
@@ -190,8 +170,8 @@ void MemberChanges::remove(ControlPtr control) {
         return voters->check(*configuration);
       },
       deadline_ms,
-      [this, shared, name, voters](const Status& status) {
-        if (!status) return fail_edit(std::move(*shared), status, voters->blocks());
+      [this, shared, name](const Status& status) {
+        if (!status) return fail_edit(std::move(*shared), status);
         (*shared)->finish(Code::kOk, {}, removed_json(name));
       });
 }
@@ -230,11 +210,10 @@ void MemberChanges::moved(ControlPtr control) {
 }
 
 // Fails a request whose membership edit was not made, or forwards it to the next leader.
-void MemberChanges::fail_edit(ControlPtr control, const Status& status, bool quorum_loss) {
+void MemberChanges::fail_edit(ControlPtr control, const Status& status) {
   if (status.code() == Code::kNotLeader && control->may_forward)
     return forwarder_.redirect(std::move(control));
-  const char* code = quorum_loss ? "quorum_loss" : edit_code(status.code());
-  control->finish(status.code(), status.message(), code != nullptr ? code_json(code) : "");
+  control->fail(status);
 }
 
 void MemberChanges::fail_all(Code code, const std::string& message) {

@@ -44,7 +44,7 @@ class MemberChanges {
   void admit(AddCall call);
   void check_moves(uint64_t now_ms);
   void probe_moves();
-  void fail_edit(ControlPtr control, const Status& status, bool quorum_loss);
+  void fail_edit(ControlPtr control, const Status& status);
 
   const Context& ctx_;
   const PeerDirectory& peers_;

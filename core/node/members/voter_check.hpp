@@ -18,14 +18,11 @@ class VoterCheck {
 
   // Returns BUSY until enough voters have responded, or CONFLICT after an election timeout.
   Status check(const raft::Configuration& wanted);
-  // Returns true if check() has delayed or rejected the change.
-  bool blocks() const { return blocks_; }
 
  private:
   const Context& ctx_;
 
   const Force force_;
-  bool blocks_ = false;
   uint64_t round_ = 0;  // the round that the voters must acknowledge; 0: not started
   raft::Index held_;    // the index that their logs must reach
   uint64_t deadline_ms_ = 0;

@@ -159,7 +159,7 @@ void Router::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
         answer.message = std::move(outcome.message);
         answer.term = outcome.at.term.value;
         answer.index = outcome.at.index.value;
-        if (outcome.code == Code::kOk)
+        if (outcome.code == Code::kOk || outcome.result.reason != Reason::kNone)
           answer.result = SharedBytes(kv::encode_result(outcome.result));
         post_response(from, answer, 1, bytes);
       });
