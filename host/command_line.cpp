@@ -179,7 +179,7 @@ Status apply_sets(const Settings& settings, Origin origin, ConfigBuilder* builde
     }
     const std::string key = one.value.substr(0, equals);
     Status status = builder->set(one.source + ' ' + key, key, one.value.substr(equals + 1));
-    if (!status) return status;
+    if (!status.ok()) return status;
   }
   return Status();
 }
@@ -189,7 +189,7 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     if (f.key == nullptr) continue;
     if (auto setting = settings.find(f, origin)) {
       Status status = builder->set(setting->source, f.key, json_string(setting->value));
-      if (!status) return status;
+      if (!status.ok()) return status;
     }
   }
   for (const auto& [name, key] :
@@ -198,17 +198,17 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     if (!setting) continue;
     const std::string list =
         sdk::is_utf8(setting->value) ? Json(split(setting->value, ',')).dump() : setting->value;
-    if (Status status = builder->set(setting->source, key, list); !status) return status;
+    if (Status status = builder->set(setting->source, key, list); !status.ok()) return status;
   }
   if (auto setting = settings.find(flag("--http-address"), origin)) {
     Status status = builder->set_http_address(setting->source, setting->value);
-    if (!status) return status;
+    if (!status.ok()) return status;
   }
   if (auto setting = settings.find(flag("--http-port"), origin)) {
     Result<uint16_t> port = parse_port(*setting);
     if (!port) return port.status();
     Status status = builder->set_http_port(setting->source, *port);
-    if (!status) return status;
+    if (!status.ok()) return status;
   }
   if (auto setting = settings.find(kBootstrap, origin)) {
     Result<bool> on = parse_boolean(*setting);
@@ -248,17 +248,17 @@ Result<CommandLine> build(const Settings& settings, const std::string& program_d
   ConfigBuilder builder;
   if (auto file = settings.find(flag("--config"))) {
     Status status = builder.add_file(file->value);
-    if (!status) return Status(status.code(), file->source + ": " + status.message());
+    if (!status.ok()) return Status(status.code(), file->source + ": " + status.message());
     out.config_prefix = file->source + ": " + file->value + ": ";
   }
   for (const Origin origin : {Origin::kEnvironment, Origin::kFlag}) {
-    if (Status status = apply_sets(settings, origin, &builder); !status) return status;
-    if (Status status = apply_flags(settings, origin, &builder); !status) return status;
+    if (Status status = apply_sets(settings, origin, &builder); !status.ok()) return status;
+    if (Status status = apply_flags(settings, origin, &builder); !status.ok()) return status;
   }
   if (out.action == Action::kListPlugins) {
     // Listing plugins needs no node, but a valid configuration needs a name.
     Status status = builder.set("--list-plugins", "node_id", "\"unnamed\"");
-    if (!status) return status;
+    if (!status.ok()) return status;
   }
   Result<Config> config = builder.finish(program_dir);
   if (!config) return config.status();

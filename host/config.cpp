@@ -114,7 +114,7 @@ bool is_loopback(const std::string& host) {
 }
 
 Status check_advertised(const std::string& pointer, const std::string& text) {
-  if (Status status = check_address(pointer, text); !status) return status;
+  if (Status status = check_address(pointer, text); !status.ok()) return status;
   sdk::HostPort address = parse_address(text).value();
   if (is_wildcard(address.host) || address.port == 0) {
     return bad(pointer,
@@ -147,26 +147,26 @@ Status check_initial_members(const std::vector<std::string>& list) {
       return bad(pointer,
                  '"' + list[i].substr(0, equals) + "\" is listed twice; remove one of them");
     }
-    if (Status s = check_advertised(pointer, list[i].substr(equals + 1)); !s) return s;
+    if (Status s = check_advertised(pointer, list[i].substr(equals + 1)); !s.ok()) return s;
   }
   return Status();
 }
 
 // Checks constraints on individual keys.
 Status check_each(const Config& c) {
-  if (Status s = check_address("/bind_address", c.bind_address); !s) return s;
+  if (Status s = check_address("/bind_address", c.bind_address); !s.ok()) return s;
   if (!c.advertise_address.empty()) {
-    if (Status s = check_advertised("/advertise_address", c.advertise_address); !s) return s;
+    if (Status s = check_advertised("/advertise_address", c.advertise_address); !s.ok()) return s;
   }
   for (size_t i = 0; i < c.peers.size(); ++i) {
-    if (Status s = check_advertised("/peers/" + std::to_string(i), c.peers[i]); !s) return s;
+    if (Status s = check_advertised("/peers/" + std::to_string(i), c.peers[i]); !s.ok()) return s;
   }
-  if (Status s = check_initial_members(c.initial_members); !s) return s;
+  if (Status s = check_initial_members(c.initial_members); !s.ok()) return s;
   for (size_t i = 0; i < c.apis.size(); ++i) {
     const std::string pointer = "/apis/" + std::to_string(i);
-    if (Status s = check_address(pointer + "/listen", c.apis[i].listen); !s) return s;
+    if (Status s = check_address(pointer + "/listen", c.apis[i].listen); !s.ok()) return s;
     if (c.apis[i].advertise.empty()) continue;
-    if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s) return s;
+    if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s.ok()) return s;
   }
   Result<LogLevels> levels = parse_log_levels(c.log_level);
   return levels ? Status() : bad("/log_level", levels.status().message());
@@ -207,13 +207,13 @@ Status check_raft(const Config& c) {
 
 // Checks constraints that involve several keys.  Runs after all sources are merged.
 Status check_consistency(const Config& c) {
-  if (Status s = check_reachable(c); !s) return s;
+  if (Status s = check_reachable(c); !s.ok()) return s;
   if (c.bootstrap && !c.initial_members.empty()) {
     return bad("/initial_members",
                "cannot be combined with bootstrap, which creates a single-node cluster; remove one "
                "of them");
   }
-  if (Status s = check_apis(c); !s) return s;
+  if (Status s = check_apis(c); !s.ok()) return s;
   return check_raft(c);
 }
 
@@ -260,16 +260,16 @@ Status expand(Json* document, const std::string& source) {
 // Validates against the schema.  Prefixes the error ("/raft: ...") with `source`.
 Status check_document(const Json& document, const std::string& source) {
   Status status = schema().check(document, "");
-  if (!status) return bad(source, status.message());
+  if (!status.ok()) return bad(source, status.message());
   return Status();
 }
 
 // Validates a partial document.  Other sources may supply the missing keys.
 Status check_part(Json document, const std::string& source) {
   if (document.is_object() && !document.contains("node_id")) document["node_id"] = "unnamed";
-  if (Status status = check_document(document, source); !status) return status;
+  if (Status status = check_document(document, source); !status.ok()) return status;
   Status each = check_each(read_config(document));
-  return each ? Status() : bad(source, each.message());
+  return each.ok() ? Status() : bad(source, each.message());
 }
 
 // Returns the value at a dotted path, creating it if necessary.  Numbers index into arrays.
@@ -328,12 +328,12 @@ Result<Json> with_value(Json document, const std::string& path, const Json& valu
     return Status(Code::kInvalid, "is not available yet; remove it");
   if (top != "storage") {
     Status status = assign(&document, path, value);
-    if (!status) return status;
+    if (!status.ok()) return status;
     return document;
   }
   for (const char* role : {"log", "state"}) {
     Status status = assign(&document, role + path.substr(top.size()), value);
-    if (!status) return status;
+    if (!status.ok()) return status;
   }
   return document;
 }
@@ -376,8 +376,8 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
   Result<Json> parsed = parse_json(json);
   if (!parsed) return bad(source, parsed.status().message());
   if (!parsed->is_object()) return bad(source, "/: must be a JSON object { ... }");
-  if (Status status = expand(&*parsed, source); !status) return status;
-  if (Status status = check_part(*parsed, source); !status) return status;
+  if (Status status = expand(&*parsed, source); !status.ok()) return status;
+  if (Status status = check_part(*parsed, source); !status.ok()) return status;
   document_->json.merge_patch(*parsed);
   document_->note(*parsed, source);
   return Status();
@@ -392,15 +392,15 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
   Result<Json> changed = with_value(document_->json, path, parsed);
   if (!changed) return bad(source, path + ": " + changed.status().message());
   Status status = check_part(*changed, source);
-  if (!status && !parsed.is_string()) {
+  if (!status.ok() && !parsed.is_string()) {
     // A name such as 123 parses as a number, so try it as a string too.
     Result<Json> as_text = with_value(document_->json, path, text);
-    if (as_text && check_part(*as_text, source)) {
+    if (as_text && check_part(*as_text, source).ok()) {
       changed = std::move(as_text);
       status = Status();
     }
   }
-  if (!status) return status;
+  if (!status.ok()) return status;
   document_->json = std::move(*changed);
   document_->sources[path.substr(0, path.find('.'))] = source;
   return Status();
@@ -431,7 +431,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   }
   Config config = read_config(document_->json);
   fill_names(&config);
-  if (Status status = check_consistency(config); !status) {
+  if (Status status = check_consistency(config); !status.ok()) {
     return bad(document_->source_of(status.message()), status.message());
   }
   if (config.data_dir.empty()) config.data_dir = "data/" + config.node_id;

@@ -79,7 +79,7 @@ Result<const kvs_plugin_manifest*> open_object(const std::string& path) {
       &library.get<const kvs_plugin_manifest*()>(KVS_PLUGIN_ENTRY_NAME));
   keep_mapped(std::move(library));
   const kvs_plugin_manifest* manifest = entry();
-  if (Status status = check_manifest(path, manifest); !status) return status;
+  if (Status status = check_manifest(path, manifest); !status.ok()) return status;
   return manifest;
 }
 
@@ -152,7 +152,7 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
     remedy = (all.empty() ? "that directory has no plugins" : "that directory has " + all) +
              "; correct the name, or set plugin_dir";
   }
-  if (Status status = check_file(path, remedy); !status) return status;
+  if (Status status = check_file(path, remedy); !status.ok()) return status;
   if (fs::path real = fs::canonical(path, error); !error) path = real;
   for (const auto& plugin : plugins_) {
     if (plugin->info.path == path) return plugin.get();
@@ -180,7 +180,7 @@ Result<const void*> Loader::interface(const std::string& name, const char* id,
   Result<Plugin*> loaded = load(name);
   if (!loaded) return loaded.status();
   const Plugin& plugin = **loaded;
-  if (Status status = check_interface(plugin.info.path, *plugin.manifest, id); !status)
+  if (Status status = check_interface(plugin.info.path, *plugin.manifest, id); !status.ok())
     return status;
   if (plugin.manifest->config_schema != nullptr) {
     Status valid = validate_options(plugin.manifest->config_schema, options_json, where);
@@ -189,12 +189,12 @@ Result<const void*> Loader::interface(const std::string& name, const char* id,
           Code::kInvalid, plugin.info.path,
           "its config_schema is unusable (" + valid.message() + "); correct it and rebuild");
     }
-    if (!valid) {
+    if (!valid.ok()) {
       return Status(valid.code(), valid.message() + " (option of plugin " + plugin.info.path + ")");
     }
   }
   const void* table = plugin.manifest->get_interface(id);
-  if (Status status = check_table(plugin.info.path, id, table); !status) return status;
+  if (Status status = check_table(plugin.info.path, id, table); !status.ok()) return status;
   return table;
 }
 

@@ -147,7 +147,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
                             (m->little_endian == 1 ? "" : " and big-endian byte order") +
                             ", this host is 64-bit little-endian; rebuild it for this machine");
   }
-  if (Status status = check_strings(path, *m); !status) return status;
+  if (Status status = check_strings(path, *m); !status.ok()) return status;
   return check_functions(path, *m);
 }
 

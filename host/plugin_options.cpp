@@ -99,14 +99,14 @@ Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader
     return Status();
   };
   Status status = add("log", config->log.plugin, &config->log.options_json, false);
-  if (status) status = add("state", config->state.plugin, &config->state.options_json, false);
-  if (status) {
+  if (status.ok()) status = add("state", config->state.plugin, &config->state.options_json, false);
+  if (status.ok()) {
     status = add("transport", config->transport.plugin, &config->transport.options_json, false);
   }
   for (ApiChoice& api : config->apis) {
-    if (status) status = add(api.name, api.plugin, &api.options_json, true);
+    if (status.ok()) status = add(api.name, api.plugin, &api.options_json, true);
   }
-  if (!status) return status;
+  if (!status.ok()) return status;
   return all;
 }
 

@@ -86,12 +86,12 @@ Failure read_file(const std::string& path, Progress* progress, SnapshotFileReade
   while (in) {
     in.read(piece.data(), static_cast<std::streamsize>(piece.size()));
     const std::string_view got(piece.data(), static_cast<size_t>(in.gcount()));
-    if (Status s = reader->feed(got); !s) return path + ": " + s.message();
+    if (Status s = reader->feed(got); !s.ok()) return path + ": " + s.message();
     if (Failure failed = sink ? sink(got) : std::nullopt) return failed;
     progress->update(reader->bytes());
   }
   if (in.bad()) return path + ": " + std::strerror(errno != 0 ? errno : EIO);
-  if (Status s = reader->finish(); !s) return path + ": " + s.message();
+  if (Status s = reader->finish(); !s.ok()) return path + ": " + s.message();
   return std::nullopt;
 }
 
@@ -121,7 +121,7 @@ class Download {
 
   void end_progress() { progress_.finish(); }
   Failure finish(bool replace) {
-    if (Status s = reader_->finish(); !s) return s.message();
+    if (Status s = reader_->finish(); !s.ok()) return s.message();
     if (out_ != nullptr) return std::nullopt;  // run() checks standard output
     return file_->commit(replace);
   }
@@ -135,7 +135,7 @@ class Download {
       if (Failure failed = file_->restart()) return failed;
       reader_ = std::make_unique<SnapshotFileReader>();
     }
-    if (Status s = reader_->feed(bytes); !s) return s.message();
+    if (Status s = reader_->feed(bytes); !s.ok()) return s.message();
     if (file_) return file_->write(bytes);
     out_->write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     if (!*out_) return "cannot write to standard output";
@@ -288,7 +288,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Failure failed = read_file(options.file, &progress, &first)) {
     return fail_locally(options, io, *failed);
   }
-  if (Status s = first.check_feature_level(); !s) {
+  if (Status s = first.check_feature_level(); !s.ok()) {
     return fail_locally(options, io, options.file + ": " + s.message());
   }
   const auto revision = new_revision(options, first.header()->revision);

@@ -73,10 +73,7 @@ class [[nodiscard]] Status {
       : code_(code), reason_(reason), message_(std::move(message)) {}
   explicit Status(Code code) : code_(code) {}
 
-  static Status ok() { return {}; }
-
-  bool is_ok() const { return code_ == Code::kOk; }
-  explicit operator bool() const { return is_ok(); }
+  bool ok() const { return code_ == Code::kOk; }
   Code code() const { return code_; }
   Reason reason() const { return reason_; }
   const std::string& message() const { return message_; }
@@ -103,23 +100,23 @@ class [[nodiscard]] Result {
  public:
   Result(T value) : value_(std::move(value)) {}  // NOLINT: implicit by design
   Result(Status status) : value_(std::move(status)) {
-    KVS_ASSERT(!std::get<Status>(value_).is_ok());
+    KVS_ASSERT(!std::get<Status>(value_).ok());
   }
 
-  bool is_ok() const { return std::holds_alternative<T>(value_); }
-  explicit operator bool() const { return is_ok(); }
+  bool ok() const { return std::holds_alternative<T>(value_); }
+  explicit operator bool() const { return ok(); }
 
-  // Requires is_ok().
+  // Requires ok().
   T& value() & {
-    KVS_ASSERT(is_ok());
+    KVS_ASSERT(ok());
     return std::get<T>(value_);
   }
   const T& value() const& {
-    KVS_ASSERT(is_ok());
+    KVS_ASSERT(ok());
     return std::get<T>(value_);
   }
   T&& value() && {
-    KVS_ASSERT(is_ok());
+    KVS_ASSERT(ok());
     return std::get<T>(std::move(value_));
   }
   T& operator*() & { return value(); }
@@ -128,7 +125,7 @@ class [[nodiscard]] Result {
   const T* operator->() const { return &value(); }
 
   // OK when there is a value.
-  Status status() const { return is_ok() ? Status() : std::get<Status>(value_); }
+  Status status() const { return ok() ? Status() : std::get<Status>(value_); }
 
  private:
   std::variant<T, Status> value_;

@@ -75,7 +75,7 @@ class Context {
   bool is_empty() const;
   bool installing() const { return installing_; }  // a snapshot is replacing the state and the log
   bool draining() const { return draining_; }      // the node is shutting down
-  bool failed() const { return !failure_.is_ok(); }
+  bool failed() const { return !failure_.ok(); }
   const Status& failure() const { return failure_; }
 
   // Steps Raft, unless the node has failed. The effects collect in output() until the next flush.

@@ -29,7 +29,7 @@ namespace {
 // Checks that the older node supports the feature level of the other's cluster.
 Status check_versions(const std::string& old_name, uint32_t old_max, const std::string& other_name,
                       uint32_t other_min) {
-  if (old_max >= other_min) return Status::ok();
+  if (old_max >= other_min) return Status();
   return {Code::kIncompatible,
           fmt::format("the cluster of '{}' has feature level {}, but '{}' supports at most {}: "
                       "install a newer version on '{}'",
@@ -68,11 +68,11 @@ Status validate_hello(const Identity& self, const Membership& membership, const 
                                              self.name, cluster_id_text(self.cluster), remote.name,
                                              cluster_id_text(remote.cluster))};
   }
-  if (Status s = check_versions(remote.name, remote.version_max, self.name, self.version_min); !s)
+  if (Status s = check_versions(remote.name, remote.version_max, self.name, self.version_min); !s.ok())
     return s;
-  if (Status s = check_versions(self.name, self.version_max, remote.name, remote.version_min); !s)
+  if (Status s = check_versions(self.name, self.version_max, remote.name, remote.version_min); !s.ok())
     return s;
-  if (!self.joined()) return Status::ok();
+  if (!self.joined()) return Status();
   if (membership.is_removed(id)) {
     return {Code::kClosed, fmt::format("'{}' was removed from the cluster: to rejoin, empty its "
                                        "data directory and add it again",
@@ -80,10 +80,10 @@ Status validate_hello(const Identity& self, const Membership& membership, const 
   }
   // A lagging node may not know every member yet, so accept any node of the same cluster. Raft
   // still checks the term of every message.
-  if (membership.find(id) != nullptr || remote_joined) return Status::ok();
+  if (membership.find(id) != nullptr || remote_joined) return Status();
   if (membership.find_name(remote.name) != nullptr) {
     // The leader decides when the empty node replaces the member.
-    if (remote.empty && policy.replace_ms > 0) return Status::ok();
+    if (remote.empty && policy.replace_ms > 0) return Status();
     return {Code::kConflict,
             fmt::format("the name '{}' is bound to another node: this one has a wiped or a "
                         "duplicate data directory; remove '{}' and add it again",
@@ -94,7 +94,7 @@ Status validate_hello(const Identity& self, const Membership& membership, const 
             fmt::format("'{}' is not admitted yet: add it with POST /api/v1/cluster/nodes",
                         remote.name)};
   }
-  return Status::ok();
+  return Status();
 }
 
 wire::Hello make_hello(const Identity& self, const Membership& membership) {

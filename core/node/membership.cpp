@@ -26,7 +26,7 @@ Status check_labels(const std::string& name, const std::string& address) {
       address.find_first_not_of("0123456789", colon + 1) != std::string::npos) {
     return {Code::kInvalid, "address must be host:port", Reason::kInvalidArgument};
   }
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace
@@ -133,24 +133,24 @@ Status Membership::check_address(const std::string& address, const std::string& 
   for (const Admission& a : admissions_) {
     if (a.address == address && owner == name) owner = a.name;
   }
-  if (owner == name) return Status::ok();
+  if (owner == name) return Status();
   return {Code::kConflict, "address " + address + " is already used by '" + owner + "'",
           Reason::kAddressTaken};
 }
 
 Status Membership::admit(const Admission& admission) {
-  if (Status s = check_labels(admission.name, admission.address); !s) return s;
+  if (Status s = check_labels(admission.name, admission.address); !s.ok()) return s;
   if (find_name(admission.name) != nullptr) {
     return {Code::kConflict, "node_id '" + admission.name + "' is already a member"};
   }
-  if (Status s = check_address(admission.address, admission.name); !s) return s;
+  if (Status s = check_address(admission.address, admission.name); !s.ok()) return s;
   remove_admission(admission.name);
   if (members_.size() + admissions_.size() >= kMembersMax) {
     return {Code::kConflict,
             "the cluster has reached the limit of 64 members, including pending ones"};
   }
   admissions_.push_back(admission);
-  return Status::ok();
+  return Status();
 }
 
 Status Membership::bind(const MemberInfo& member) {
@@ -160,13 +160,13 @@ Status Membership::bind(const MemberInfo& member) {
   remove_admission(member.name);
   members_.push_back(member);
   sort_by_name(&members_);
-  return Status::ok();
+  return Status();
 }
 
 Status Membership::move(raft::NodeId id, const std::string& address) {
   const MemberInfo* member = find(id);
   if (member != nullptr) {
-    if (Status s = check_address(address, member->name); !s) return s;
+    if (Status s = check_address(address, member->name); !s.ok()) return s;
   }
   return record_move(id, address);
 }
@@ -174,9 +174,9 @@ Status Membership::move(raft::NodeId id, const std::string& address) {
 Status Membership::record_move(raft::NodeId id, const std::string& address) {
   const MemberInfo* member = find(id);
   if (member == nullptr) return {Code::kNotFound, "not a member", Reason::kNotAMember};
-  if (Status s = check_labels(member->name, address); !s) return s;
+  if (Status s = check_labels(member->name, address); !s.ok()) return s;
   members_[static_cast<size_t>(member - members_.data())].address = address;
-  return Status::ok();
+  return Status();
 }
 
 void Membership::remove_admission(const std::string& name) {

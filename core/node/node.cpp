@@ -211,7 +211,7 @@ void Node::on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedRe
   log_.on_snapshot_installed(meta.last);
   on_configuration_changed();
   reads_.on_applied();
-  snapshots_.finish_install(Status::ok());
+  snapshots_.finish_install(Status());
 }
 
 // ---- effects

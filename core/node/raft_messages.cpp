@@ -17,7 +17,7 @@ Status check_memberships(const raft::Message& message) {
     Result<Membership> membership = Membership::decode(*configuration);
     if (!membership) return membership.status();
   }
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace
@@ -30,7 +30,7 @@ void RaftMessages::receive(raft::NodeId from, const SharedBytes& payload) {
             message ? "wrong sender or receiver" : message.status().message());
     return;
   }
-  if (Status valid = check_memberships(*message); !valid) {
+  if (Status valid = check_memberships(*message); !valid.ok()) {
     ++ctx_.counters().messages_dropped;
     KVS_LOG(kError, "node", "dropped log entries from={:016x}: {}", from.value, valid.message());
     return;
@@ -50,7 +50,7 @@ void RaftMessages::send(std::vector<raft::Message> messages) {
   }
   for (auto& [key, batch] : batches) {
     Status sent = ctx_.send(key.first, key.second, std::move(batch));
-    if (!sent && key.second == Lane::kLog) unreachable_.push_back(key.first);
+    if (!sent.ok() && key.second == Lane::kLog) unreachable_.push_back(key.first);
   }
 }
 

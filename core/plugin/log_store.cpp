@@ -17,7 +17,7 @@ struct EntryCall {
 
 kvs_status deliver_entry(void* ctx, const kvs_entry* entry) noexcept {
   EntryCall& call = *static_cast<EntryCall*>(ctx);
-  if (call.status.is_ok()) call.status = call.sink(*entry);
+  if (call.status.ok()) call.status = call.sink(*entry);
   return to_abi(call.status.code());
 }
 
@@ -123,7 +123,7 @@ Status LogStore::read(uint64_t first, uint64_t max_count, uint64_t max_bytes,
   kvs_status status =
       handle_->read_latency.measure(handle_->table->read, handle_->log, first, max_count, max_bytes,
                                     deliver_entry, &call, error.raw());
-  return call.status.is_ok() ? error.status(status, "log.read") : call.status;
+  return call.status.ok() ? error.status(status, "log.read") : call.status;
 }
 
 Result<uint64_t> LogStore::term(uint64_t index) const {

@@ -26,7 +26,7 @@ Status CallError::status(kvs_status status, std::string_view doing) const {
 }
 
 kvs_status fill_error(kvs_error* err, const Status& status) noexcept {
-  if (err != nullptr && err->struct_size >= sizeof(kvs_error) && !status.is_ok()) {
+  if (err != nullptr && err->struct_size >= sizeof(kvs_error) && !status.ok()) {
     err->code = to_abi(status.code());
     err->sys_errno = 0;
     const std::string& text = status.message();

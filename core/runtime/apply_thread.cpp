@@ -83,7 +83,7 @@ void ApplyThread::run(std::vector<Task>* tasks) {
   size_t group_bytes = 0;
   Status status;
   auto flush = [&] {
-    if (!status.is_ok() || failed_) {
+    if (!status.ok() || failed_) {
       for (ApplyBatch* batch : group) abandon(batch);
     } else if (!group.empty()) {
       status = apply_group(group);
@@ -100,12 +100,12 @@ void ApplyThread::run(std::vector<Task>* tasks) {
       continue;
     }
     flush();
-    if (!status || failed_) continue;
+    if (!status.ok() || failed_) continue;
     auto* install = std::get_if<Install>(&task);
     status = install != nullptr ? run_install(install) : run_read(std::get<LeaseKeysRead>(task));
   }
   flush();
-  if (!status && !failed_) {
+  if (!status.ok() && !failed_) {
     failed_ = true;
     callbacks_.fatal(status);
   }
@@ -116,7 +116,7 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   for (const ApplyBatch* batch : group) {
     for (const raft::Entry& e : batch->entries) entries_.push_back(to_kv(e));
   }
-  if (Status s = apply_entries(); !s) {
+  if (Status s = apply_entries(); !s.ok()) {
     for (ApplyBatch* batch : group) abandon(batch);
     return s;
   }
@@ -131,7 +131,7 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
     }
     start += batch->entries.size();
   }
-  return Status::ok();
+  return Status();
 }
 
 // Applies the entries in one state write, except that it splits at each checkpoint to open a view.
@@ -144,7 +144,7 @@ Status ApplyThread::apply_entries() {
     });
     const bool found = checkpoint != rest.end();
     const auto count = static_cast<size_t>(checkpoint - rest.begin()) + (found ? 1 : 0);
-    if (Status s = machine_->apply(rest.first(count), &part_results_); !s) return s;
+    if (Status s = machine_->apply(rest.first(count), &part_results_); !s.ok()) return s;
     std::move(part_results_.begin(), part_results_.end(), std::back_inserter(results_));
     rest = rest.subspan(count);
     if (!found) continue;
@@ -157,18 +157,18 @@ Status ApplyThread::apply_entries() {
       KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", view.status().to_string());
     }
   }
-  return Status::ok();
+  return Status();
 }
 
 Status ApplyThread::run_install(Install* install) {
   const raft::SnapshotMeta& meta = install->meta;
   const kv::AppliedMark mark{meta.last.term.value, meta.last.index.value,
                              meta.configuration.encode()};
-  if (Status s = install->restore->commit(mark); !s) return s;
-  if (Status s = machine_->reload(); !s) return s;
+  if (Status s = install->restore->commit(mark); !s.ok()) return s;
+  if (Status s = machine_->reload(); !s.ok()) return s;
   install->done(report());
   callbacks_.advanced(machine_->revision());
-  return Status::ok();
+  return Status();
 }
 
 Status ApplyThread::run_read(const LeaseKeysRead& read) {
@@ -177,7 +177,7 @@ Status ApplyThread::run_read(const LeaseKeysRead& read) {
                                     : Result<kv::LeaseKeys>(view.status());
   const Status status = keys.status();
   read.done(std::move(keys));
-  return is_fatal_state_error(status.code()) ? status : Status::ok();
+  return is_fatal_state_error(status.code()) ? status : Status();
 }
 
 AppliedReport ApplyThread::report() {

@@ -17,7 +17,7 @@ constexpr const char* kDamageMarkName = "DAMAGED";
 
 void mark_damaged(const std::string& data_dir, const Status& why) {
   Status written = write_durable_file(data_dir, kDamageMarkName, why.message() + "\n");
-  if (!written)
+  if (!written.ok())
     KVS_LOG(kError, "server", "cannot mark the data directory as damaged: {}", written.message());
 }
 
@@ -25,7 +25,7 @@ Status check_not_damaged(const std::string& data_dir) {
   errno = 0;
   std::ifstream in(data_dir + "/" + kDamageMarkName);
   if (!in.is_open()) {
-    if (errno == ENOENT) return Status::ok();
+    if (errno == ENOENT) return Status();
     return {Code::kIo,
             fmt::format("cannot read {}/{}: {}", data_dir, kDamageMarkName, std::strerror(errno))};
   }

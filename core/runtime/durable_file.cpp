@@ -28,7 +28,7 @@ namespace {
 Status sync_directory(const std::string& dir) {
   File d(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (d.fd < 0 || ::fsync(d.fd) != 0) return io_error("cannot sync directory", dir);
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace
@@ -46,7 +46,7 @@ Status make_durable_directory(const std::string& path) {
     if (d.fd >= 0 && ::fsync(d.fd) != 0 && errno == EIO) {
       return io_error("cannot sync directory", dir.string());
     }
-    if (!dir.has_relative_path()) return Status::ok();
+    if (!dir.has_relative_path()) return Status();
   }
 }
 

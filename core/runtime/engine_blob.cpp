@@ -49,12 +49,12 @@ Status begin(kvs_blob* b) {
   b->piece = wire::encode_snapshot_file_header(*header);
   b->view = std::move(*view);
   b->frames.emplace(b->view.get(), wire::snapshot_file_chain(b->piece));
-  return Status::ok();
+  return Status();
 }
 
 // Whether the blob may still be read.
 Status check(const kvs_blob& b, uint64_t now_ms) {
-  if (!b.ended) return b.ended;
+  if (!b.ended.ok()) return b.ended;
   if (b.engine->blobs_stopped()) return {Code::kCancelled, "the node is shutting down"};
   const uint64_t idle_ms = now_ms - b.used_ms;
   if (b.engine->disk_low() && idle_ms > b.engine->limits().blob_idle_ms_on_low_disk) {
@@ -64,7 +64,7 @@ Status check(const kvs_blob& b, uint64_t now_ms) {
   if (idle_ms > b.engine->limits().blob_idle_ms_max) {
     return {Code::kCancelled, "the download was idle for too long (snapshot.download_idle_ms)"};
   }
-  return Status::ok();
+  return Status();
 }
 
 // Encodes approximately `bytes` more of the file. Returns END after the last byte.
@@ -72,14 +72,14 @@ Status fill(kvs_blob* b, uint64_t bytes) {
   b->piece.clear();
   b->delivered = 0;
   if (!b->view) {
-    if (Status s = begin(b); !s) return s;
+    if (Status s = begin(b); !s.ok()) return s;
   }
   while (b->piece.size() < bytes) {
     Result<bool> more = b->frames->next(&b->piece);
     if (!more) return more.status();
     if (!*more) break;
   }
-  return b->piece.empty() ? Status(Code::kEnd, "the snapshot is complete") : Status::ok();
+  return b->piece.empty() ? Status(Code::kEnd, "the snapshot is complete") : Status();
 }
 
 }  // namespace
@@ -113,11 +113,11 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
   }
   Clock& clock = *b->engine->parts().clock;
   Status status = check(*b, clock.now_ms());
-  if (status && b->delivered == b->piece.size()) {
+  if (status.ok() && b->delivered == b->piece.size()) {
     status = fill(b, std::min<uint64_t>(bytes_max, wire::kSnapshotChunkBytes));
   }
-  if (!status) {
-    if (is_fatal_state_error(status.code()) && b->ended) b->engine->parts().fatal(status);
+  if (!status.ok()) {
+    if (is_fatal_state_error(status.code()) && b->ended.ok()) b->engine->parts().fatal(status);
     end(b, status);
     return plugin::fill_error(err, status);
   }

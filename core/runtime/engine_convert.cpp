@@ -17,7 +17,7 @@ Status check_key(const std::string& key, const EngineLimits& limits, const char*
     return {Code::kInvalid, fmt::format("{} has {} bytes, the limit is {}", what, key.size(),
                                         limits.key_bytes_max)};
   }
-  return Status::ok();
+  return Status();
 }
 
 Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& limits) {
@@ -75,7 +75,7 @@ Status ops_from_abi(const kvs_op* ops, uint32_t count, const EngineLimits& limit
     if (!op) return op.status();
     out->push_back(std::move(*op));
   }
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace
@@ -89,7 +89,7 @@ Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& lim
   out.key = copy(range.key);
   out.end = copy(range.end);
   if (out.kind == kv::Range::Kind::kKey) {
-    if (Status s = check_key(out.key, limits, "the key"); !s) return s;
+    if (Status s = check_key(out.key, limits, "the key"); !s.ok()) return s;
   } else if (out.key.size() > limits.key_bytes_max + 1 ||
              out.end.size() > limits.key_bytes_max + 1) {
     return Status(Code::kInvalid,
@@ -120,8 +120,8 @@ Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits) {
     if (!compare) return compare.status();
     out.compares.push_back(std::move(*compare));
   }
-  if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s) return s;
-  if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s) return s;
+  if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s.ok()) return s;
+  if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s.ok()) return s;
   // The slack lets a single value of kPartBytes pass together with its key and other overhead.
   constexpr uint64_t kSlack = 64 << 10;
   if (txn_bytes(out) > limits.txn_bytes_max + kSlack) {

@@ -76,7 +76,7 @@ Status open_view(kvs_reader* r) {
     close_view(r);
     return {Code::kCancelled, "the read took too long (limits.reader_age_ms_max)"};
   }
-  if (r->view) return Status::ok();
+  if (r->view) return Status();
   Result<std::unique_ptr<kv::View>> view = r->engine->parts().state->open_view();
   if (!view) return view.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
@@ -96,7 +96,7 @@ Status open_view(kvs_reader* r) {
   std::lock_guard lock(holders.mutex);
   r->view = std::move(*view);
   r->holder = holders.readers.insert(holders.readers.end(), r);
-  return Status::ok();
+  return Status();
 }
 
 // Reports a failed read. An unreadable or damaged state stops the node, because the next read might
@@ -164,7 +164,7 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
     return plugin::fill_error(err, Status(Code::kUnsupported, "unknown consistency level"));
   }
   if (engine.can_read_locally(*o)) {
-    if (Status s = check_revision(engine, o->revision); !s) return plugin::fill_error(err, s);
+    if (Status s = check_revision(engine, o->revision); !s.ok()) return plugin::fill_error(err, s);
     if (!engine.readers().try_acquire(0)) {
       return plugin::fill_error(err, Status(Code::kBusy, "too many reads are open"));
     }
@@ -192,7 +192,7 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
 kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
   std::lock_guard lock(r->mutex);
   if (r->end_ms == 0) {
-    if (Status s = open_view(r); !s) return fail_read(r, s, err);
+    if (Status s = open_view(r); !s.ok()) return fail_read(r, s, err);
   }
   *revision = r->revision;
   return KVS_OK;
@@ -203,14 +203,14 @@ kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, v
   std::lock_guard lock(r->mutex);
   Status status = open_view(r);
   SinkState state;
-  if (status) {
+  if (status.ok()) {
     status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
       kvs_item out = item_to_abi(item);
       state.status = sink(sctx, &out);
       return state.status == KVS_OK;
     });
   }
-  if (!status) return fail_read(r, status, err);
+  if (!status.ok()) return fail_read(r, status, err);
   return state.status;
 }
 
@@ -224,7 +224,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
   Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
   if (!bounds) return plugin::fill_error(err, bounds.status());
   std::lock_guard lock(r->mutex);
-  if (Status s = open_view(r); !s) return fail_read(r, s, err);
+  if (Status s = open_view(r); !s.ok()) return fail_read(r, s, err);
   SinkState state;
   Result<kv::ScanResult> result = kv::scan_items(*r->view, r->at, *bounds, flags, limit, bytes_max,
                                                  [&](const kv::ItemView& item) {
@@ -246,7 +246,7 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
   std::lock_guard lock(r->mutex);
   Status status = open_view(r);
   SinkState state;
-  if (status) {
+  if (status.ok()) {
     status =
         kv::read_value(*r->view, r->at, plugin::to_bytes(*key), offset, bytes, [&](Bytes piece) {
           if (state.status != KVS_OK) return;
@@ -254,7 +254,7 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
           state.status = sink(sctx, &out);
         });
   }
-  if (!status) return fail_read(r, status, err);
+  if (!status.ok()) return fail_read(r, status, err);
   return state.status;
 }
 

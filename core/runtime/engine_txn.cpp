@@ -79,7 +79,7 @@ ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command
 
 // Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
 Status reserve(Engine& engine, Proposal* proposal) {
-  if (engine.proposals().try_acquire(proposal->command.size())) return Status::ok();
+  if (engine.proposals().try_acquire(proposal->command.size())) return Status();
   proposal->done.drop();
   return {Code::kBusy, "too many writes are waiting"};
 }
@@ -98,7 +98,7 @@ Status attach_uploads(const kvs_op* ops, uint32_t count, std::vector<kv::Op>* ou
     (*out)[i].upload_bytes = upload->received_bytes;
     contents->push_back(upload->content.sum());
   }
-  return Status::ok();
+  return Status();
 }
 
 // Builds and validates the transaction to propose.
@@ -107,8 +107,8 @@ Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits
   if (!txn) return txn;
   std::vector<kv::Fingerprint> contents;
   Status valid = attach_uploads(t.then_ops, t.then_count, &txn->then_ops, &contents);
-  if (valid) valid = attach_uploads(t.else_ops, t.else_count, &txn->else_ops, &contents);
-  if (!valid) return valid;
+  if (valid.ok()) valid = attach_uploads(t.else_ops, t.else_count, &txn->else_ops, &contents);
+  if (!valid.ok()) return valid;
   if (c.request_id.len != 0) {
     kv::RequestId request;
     request.principal = plugin::to_bytes(c.principal);
@@ -117,7 +117,7 @@ Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits
     request.revision = c.request_revision;
     txn->request = std::move(request);
   }
-  if (Status s = kv::validate_txn(*txn); !s) return s;
+  if (Status s = kv::validate_txn(*txn); !s.ok()) return s;
   return txn;
 }
 
@@ -134,7 +134,7 @@ Status check_chunk(const kvs_upload& upload, size_t bytes, const EngineLimits& l
   if (bytes > bytes_max - upload.received_bytes) {
     return {Code::kInvalid, "the value is larger than " + std::to_string(bytes_max) + " bytes"};
   }
-  return Status::ok();
+  return Status();
 }
 
 // Records that a chunk has arrived. Returns false if the upload was evicted.
@@ -203,7 +203,7 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
                     [frontend, done, user](const ProposalOutcome& outcome) {
                       deliver(frontend, outcome, done, user);
                     });
-  if (Status s = reserve(engine, proposal.get()); !s) return plugin::fill_error(err, s);
+  if (Status s = reserve(engine, proposal.get()); !s.ok()) return plugin::fill_error(err, s);
   // Do this first: the completion may run before submit() returns.
   mark_used(t->then_ops, t->then_count);
   mark_used(t->else_ops, t->else_count);
@@ -245,7 +245,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
                                kvs_error* err) noexcept {
   Engine::Frontend* frontend = u->frontend;
   Engine& engine = frontend->engine();
-  if (Status s = check_chunk(*u, chunk->len, engine.limits()); !s)
+  if (Status s = check_chunk(*u, chunk->len, engine.limits()); !s.ok())
     return plugin::fill_error(err, s);
   if (!touch(u)) {
     return plugin::fill_error(
@@ -284,7 +284,7 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
     ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), deadline_ms,
                                          u->call_flags, part_done);
     Status room = reserve(engine, proposal.get());
-    if (room) {
+    if (room.ok()) {
       engine.parts().raft_thread->submit(std::move(proposal));
       continue;
     }
@@ -308,7 +308,7 @@ void engine_upload_close(kvs_upload* u) noexcept {
   ProposalPtr abort =
       make_proposal(upload->frontend, kv::Command(kv::UploadAbort{upload->id}),
                     engine.deadline_ms(&call), upload->call_flags, [](const ProposalOutcome&) {});
-  if (reserve(engine, abort.get())) engine.parts().raft_thread->submit(std::move(abort));
+  if (reserve(engine, abort.get()).ok()) engine.parts().raft_thread->submit(std::move(abort));
 }
 
 }  // namespace kvstore::node::runtime

@@ -14,7 +14,7 @@ Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const Engi
   }
   Result<kv::Range> range = range_from_abi(o.range, limits);
   if (!range) return range.status();
-  if (Status s = kv::validate_range(*range); !s) return s;
+  if (Status s = kv::validate_range(*range); !s.ok()) return s;
   kv::WatchOptions out;
   out.range = std::move(*range);
   out.from_revision = o.from_revision;
@@ -37,7 +37,7 @@ kvs_status engine_watch_open(void* ctx, const kvs_call*, const kvs_watch_options
   Result<kv::WatchOptions> options = options_from_abi(*o, limits);
   if (!options) return plugin::fill_error(err, options.status());
   Status opened = service_of(ctx).open(std::move(*options), fn, user, out);
-  return opened ? KVS_OK : plugin::fill_error(err, opened);
+  return opened.ok() ? KVS_OK : plugin::fill_error(err, opened);
 }
 
 }  // namespace kvstore::node::runtime

@@ -103,7 +103,7 @@ wire::ClusterId make_cluster_id() {
 }
 
 Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
-  if (Status made = make_durable_directory(data_dir); !made) return made;
+  if (Status made = make_durable_directory(data_dir); !made.ok()) return made;
   std::string path = data_dir + "/LOCK";
   int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (fd < 0) return io_error("cannot write to the data directory:", path);

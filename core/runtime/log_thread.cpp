@@ -86,19 +86,19 @@ void LogThread::run(std::vector<Task>* tasks) {
     }
     status = flush_group(&group);
     group_bytes = 0;
-    if (!status) break;
+    if (!status.ok()) break;
     if (write != nullptr) continue;
     if (auto* compact = std::get_if<Compact>(&task)) {
       status = store_->compact(to_abi(compact->upto));
     } else {
       auto& reset = std::get<Reset>(task);
       status = store_->reset(to_abi(reset.base));
-      if (status) reset.done();
+      if (status.ok()) reset.done();
     }
-    if (!status) break;
+    if (!status.ok()) break;
   }
-  if (status) status = flush_group(&group);
-  if (!status) {
+  if (status.ok()) status = flush_group(&group);
+  if (!status.ok()) {
     failed_ = true;
     callbacks_.fatal(status);
   }
@@ -106,19 +106,19 @@ void LogThread::run(std::vector<Task>* tasks) {
 
 // Writes the group and reports it as persisted. A truncation in the middle starts a new call.
 Status LogThread::flush_group(std::vector<raft::LogWrite*>* group) {
-  if (group->empty()) return Status::ok();
+  if (group->empty()) return Status();
   std::vector<raft::LogWrite*> part;
   for (raft::LogWrite* write : *group) {
     if (write->truncate_from && !part.empty()) {
-      if (Status s = write_group(part); !s) return s;
+      if (Status s = write_group(part); !s.ok()) return s;
       part.clear();
     }
     part.push_back(write);
   }
-  if (Status s = write_group(part); !s) return s;
+  if (Status s = write_group(part); !s.ok()) return s;
   callbacks_.persisted(group->back()->sequence);
   group->clear();
-  return Status::ok();
+  return Status();
 }
 
 Status LogThread::write_group(const std::vector<raft::LogWrite*>& group) {
@@ -151,12 +151,12 @@ void LogThread::read_entries(const raft::LoadRequest& request) {
                                  Result<raft::Entry> entry = entry_from_abi(e);
                                  if (!entry) return entry.status();
                                  loaded.entries.push_back(std::move(*entry));
-                                 return Status::ok();
+                                 return Status();
                                });
   loaded.code = status.code();
   // Raft retries a read that failed temporarily.
   const bool transient = status.code() == Code::kNoMemory || status.code() == Code::kBusy;
-  const bool expected = status.is_ok() || transient || status.code() == Code::kCompacted ||
+  const bool expected = status.ok() || transient || status.code() == Code::kCompacted ||
                         status.code() == Code::kEnd;
   if (!expected) {
     callbacks_.fatal(status);

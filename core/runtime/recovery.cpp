@@ -20,9 +20,9 @@ Status reset_to_applied(plugin::LogStore* log, kvs_log_state* state, raft::LogId
           "the log ends at index={} before the state at index={}: resetting the log to the state",
           state->last.index, applied.index.value);
   kvs_log_id base{applied.term.value, applied.index.value};
-  if (Status s = log->reset(base); !s) return s;
+  if (Status s = log->reset(base); !s.ok()) return s;
   state->base = state->last = base;
-  if (state->hard.term >= applied.term.value) return Status::ok();
+  if (state->hard.term >= applied.term.value) return Status();
   state->hard = {applied.term.value, 0, applied.index.value};
   return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, state->hard, 0, {});
 }
@@ -51,11 +51,11 @@ Status read_log(const plugin::LogStore& log, const kvs_log_state& state, raft::R
       }
       out->restore(*entry);
       ++next;
-      return Status::ok();
+      return Status();
     });
-    if (!s) return s;
+    if (!s.ok()) return s;
   }
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace
@@ -97,14 +97,14 @@ Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
   if (!fits) return fits.status();
   if (!*fits) {
     // The state must be durable before the log drops the entries behind it.
-    if (Status s = state->sync().status(); !s) return s;
-    if (Status s = reset_to_applied(log, &log_state, out.applied); !s) return s;
+    if (Status s = state->sync().status(); !s.ok()) return s;
+    if (Status s = reset_to_applied(log, &log_state, out.applied); !s.ok()) return s;
   }
   out.hard_state = {{log_state.hard.term}, {log_state.hard.voted_for}, {log_state.hard.commit}};
   // The commit hint can be ahead of an unsynced log. Raft recovers the rest.
   out.hard_state.commit = std::min(out.hard_state.commit, raft::Index{log_state.last.index});
   out.log = raft::RaftLog({{log_state.base.term}, {log_state.base.index}}, cache_bytes);
-  if (Status s = read_log(*log, log_state, &out.log); !s) return s;
+  if (Status s = read_log(*log, log_state, &out.log); !s.ok()) return s;
   return out;
 }
 

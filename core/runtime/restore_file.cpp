@@ -37,9 +37,9 @@ Status read_file(const std::string& path, int fd, bool whole, wire::SnapshotFile
     if (n < 0) return io_error("cannot read", path);
     if (n == 0) return with_path(path, reader->finish());
     Status taken = reader->feed(Bytes(piece).substr(0, static_cast<size_t>(n)));
-    if (!taken) return with_path(path, taken);
+    if (!taken.ok()) return with_path(path, taken);
   }
-  return Status::ok();
+  return Status();
 }
 
 // The revision that restore.json names for this file.
@@ -103,14 +103,14 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   const bool first_start = known == nullptr;
   const Status read = read_file(found.path, file.fd, first_start && bootstrap, &reader);
   if (!first_start) {
-    const bool used = read && known->restored_file == reader.fingerprint();
+    const bool used = read.ok() && known->restored_file == reader.fingerprint();
     if (!used) {
       return Status(Code::kInvalid,
                     fmt::format("{} is waiting to be restored, but {} already belongs to a "
                                 "cluster: remove the file, or restore into an empty data directory",
                                 found.path, data_dir));
     }
-    if (Status s = remove_restore_file(data_dir); !s) return s;
+    if (Status s = remove_restore_file(data_dir); !s.ok()) return s;
     return std::optional<RestoreFile>();
   }
   if (!bootstrap) {
@@ -119,8 +119,8 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               "new cluster from it, or remove the file",
                               found.path));
   }
-  if (!read) return read;
-  if (Status s = reader.check_feature_level(); !s) return with_path(found.path, s);
+  if (!read.ok()) return read;
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
   found.header = *reader.header();
   found.fingerprint = reader.fingerprint();
   const Result<uint64_t> revision = planned_revision(data_dir, found);
@@ -143,7 +143,7 @@ Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
   const raft::LogId base{{found->base.term}, {found->base.index}};
   const bool empty = found->last.index == found->base.index;
   if (!empty || (found->base.index != 0 && base != last)) return holds_data("log");
-  return Status::ok();
+  return Status();
 }
 
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,
@@ -155,13 +155,13 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     return put_bumped(&*restore, file.revision, pairs);
   });
-  if (Status s = read_file(file.path, in.fd, /*whole=*/true, &reader); !s) return s;
+  if (Status s = read_file(file.path, in.fd, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
   Status committed = restore->commit({at.term, at.index, configuration.encode()});
-  if (committed) {
+  if (committed.ok()) {
     KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} raised to {}, keys={}",
             file.path, at.index, file.header.revision, file.revision, reader.keys());
   }
@@ -170,13 +170,13 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
 
 Status restore_log(const RestoreFile& file, plugin::LogStore* log) {
   const kvs_log_id base{file.header.last.term.value, file.header.last.index.value};
-  if (Status s = log->reset(base); !s) return s;
+  if (Status s = log->reset(base); !s.ok()) return s;
   const kvs_hard_state hard{base.term, 0, base.index};
   return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, hard, 0, {});
 }
 
 Status remove_restore_file(const std::string& data_dir) {
-  if (Status s = remove_durable_file(data_dir, wire::kRestoreFileName); !s) return s;
+  if (Status s = remove_durable_file(data_dir, wire::kRestoreFileName); !s.ok()) return s;
   return remove_durable_file(data_dir, wire::kRestorePlanName);
 }
 

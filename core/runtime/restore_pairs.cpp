@@ -12,10 +12,10 @@ Status put_pairs(plugin::Restore* restore, std::span<const wire::SnapshotPair> p
     run.push_back({plugin::to_slice(pairs[i].key), plugin::to_slice(pairs[i].value)});
     bool last = i + 1 == pairs.size() || pairs[i + 1].space != pairs[i].space;
     if (!last) continue;
-    if (Status s = restore->put(pairs[i].space, run); !s) return s;
+    if (Status s = restore->put(pairs[i].space, run); !s.ok()) return s;
     run.clear();
   }
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace kvstore::node::runtime

@@ -102,7 +102,7 @@ struct Server::Impl : ObserverPort {
     IdentityFile changed = file;
     changed.cluster = joined.cluster;
     Status s = write_identity(options.data_dir, changed);
-    if (s) file = changed;
+    if (s.ok()) file = changed;
     return s;
   }
   void save_holdings(std::vector<raft::Holding> holdings) override {
@@ -164,12 +164,12 @@ Status Server::Impl::start_parts() {
   if (!locked) return locked.status();
   lock = std::move(*locked);
   ballast.release();
-  if (Status s = check_not_damaged(options.data_dir); !s) return s;
-  if (Status s = load_identity(); !s) return s;
-  if (Status s = open_transport(); !s) return s;
-  if (Status s = open_stores(); !s) return s;
-  if (Status s = finish_first_start(); !s) return s;
-  if (Status s = build_node(); !s) return s;
+  if (Status s = check_not_damaged(options.data_dir); !s.ok()) return s;
+  if (Status s = load_identity(); !s.ok()) return s;
+  if (Status s = open_transport(); !s.ok()) return s;
+  if (Status s = open_stores(); !s.ok()) return s;
+  if (Status s = finish_first_start(); !s.ok()) return s;
+  if (Status s = build_node(); !s.ok()) return s;
   start_threads();
   return start_apis();
 }
@@ -193,7 +193,7 @@ Status Server::Impl::load_identity() {
       return {Code::kInvalid, fmt::format("the data directory {} belongs to node '{}', not '{}'",
                                           options.data_dir, file.name, options.name)};
     }
-    if (Status s = check_engines(file); !s) return s;
+    if (Status s = check_engines(file); !s.ok()) return s;
   }
   identity.cluster = file.cluster;
   identity.id = file.id;
@@ -203,7 +203,7 @@ Status Server::Impl::load_identity() {
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
-  return Status::ok();
+  return Status();
 }
 
 Status Server::Impl::check_engines(const IdentityFile& known) const {
@@ -217,7 +217,7 @@ Status Server::Impl::check_engines(const IdentityFile& known) const {
                         "node from the cluster, empty the directory and add it again",
                         role, options.data_dir, *was, *is)};
   }
-  return Status::ok();
+  return Status();
 }
 
 Status Server::Impl::open_transport() {
@@ -237,7 +237,7 @@ Status Server::Impl::open_transport() {
   if (!opened) return with_role("transport", options.transport, opened.status());
   transport = std::move(*opened);
   host.attach(&transport);
-  if (Status s = transport.start(); !s) return with_role("transport", options.transport, s);
+  if (Status s = transport.start(); !s.ok()) return with_role("transport", options.transport, s);
   Result<std::string> bound = transport.bound_address();
   if (!bound) return with_role("transport", options.transport, bound.status());
   if (options.advertise_address.empty()) {
@@ -245,7 +245,7 @@ Status Server::Impl::open_transport() {
     identity.raft_address = host_of(options.bind_address) + ":" + port_of(*bound);
   }
   host.set_identity(identity, {});
-  return Status::ok();
+  return Status();
 }
 
 Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
@@ -276,7 +276,7 @@ Status Server::Impl::open_stores() {
       storage("state", options.state), {options.checked, options.state.id});
   if (!state) return store_failed("state", options.state, state.status());
   state_store = std::move(*state);
-  return Status::ok();
+  return Status();
 }
 
 Status Server::Impl::check_stores_are_new() {
@@ -286,7 +286,7 @@ Status Server::Impl::check_stores_are_new() {
   if (!mark) return mark.status();
   Result<kvs_log_state> log = log_store.state();
   if (!log) return log.status();
-  if (mark->index == 0 && log->last.index == 0) return Status::ok();
+  if (mark->index == 0 && log->last.index == 0) return Status();
   return {
       Code::kInvalid,
       fmt::format("{} contains data but no node.json: restore that file, or empty the directory",
@@ -295,22 +295,22 @@ Status Server::Impl::check_stores_are_new() {
 
 // The node creates or joins a cluster later, see Bootstrap.
 Status Server::Impl::finish_first_start() {
-  if (!fresh) return Status::ok();
+  if (!fresh) return Status();
   if (restore) return restore_cluster();
-  if (Status s = check_stores_are_new(); !s) return s;
+  if (Status s = check_stores_are_new(); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
 // See restore_file.hpp for the order of the steps.
 Status Server::Impl::restore_cluster() {
-  if (Status s = check_restorable(*restore, log_store, &state_store); !s) return s;
+  if (Status s = check_restorable(*restore, log_store, &state_store); !s.ok()) return s;
   identity.cluster = file.cluster = make_cluster_id();
   const raft::Configuration alone =
       Membership::bootstrap({identity.id, identity.name, identity.raft_address});
-  if (Status s = restore_state(*restore, &state_store, alone); !s) return s;
-  if (Status s = restore_log(*restore, &log_store); !s) return s;
+  if (Status s = restore_state(*restore, &state_store, alone); !s.ok()) return s;
+  if (Status s = restore_log(*restore, &log_store); !s.ok()) return s;
   file.restored_file = restore->fingerprint;
-  if (Status s = write_identity(options.data_dir, file); !s) return s;
+  if (Status s = write_identity(options.data_dir, file); !s.ok()) return s;
   KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}",
           cluster_id_text(identity.cluster), cluster_id_text(restore->header.cluster));
   return remove_restore_file(options.data_dir);
@@ -328,7 +328,7 @@ Status Server::Impl::build_node() {
   if (!restored) return restored.status();
   options.node.raft.id = identity.id;
   if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
-  if (Status s = raft::check_restored(options.node.raft, *restored); !s) return s;
+  if (Status s = raft::check_restored(options.node.raft, *restored); !s.ok()) return s;
 
   auto on_fatal = [this](const Status& why) { fatal(why); };
   kv::WatchLimits watch_limits;
@@ -394,7 +394,7 @@ Status Server::Impl::build_node() {
   node = std::make_unique<Node>(std::move(start), ports);
   metrics = std::make_unique<NodeMetrics>(options.metrics, &peer_metrics);
   return node->failed() ? Status(Code::kCorrupt, "the recorded membership is damaged")
-                        : Status::ok();
+                        : Status();
 }
 
 void Server::Impl::start_threads() {
@@ -402,7 +402,7 @@ void Server::Impl::start_threads() {
   holdings_writer.start("holdings", [this](std::vector<std::vector<raft::Holding>>* waiting) {
     const Status written = write_holdings(options.data_dir, waiting->back());
     if (written.code() == Code::kIo) return fatal(written);  // the disk can no longer be trusted
-    if (!written) KVS_LOG(kWarn, "server", "{}", written.to_string());
+    if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
   });
   watches->start();
   hasher.start(
@@ -443,7 +443,7 @@ Status Server::Impl::start_apis() {
                           frontends.back()->table(), {options.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
     apis.push_back(std::move(*api));
-    if (Status s = apis.back().start(); !s) return with_role("api", use.plugin, s);
+    if (Status s = apis.back().start(); !s.ok()) return with_role("api", use.plugin, s);
     Result<std::string> bound = apis.back().bound_address();
     if (!bound) return with_role("api", use.plugin, bound.status());
     if (advertise.empty() || port_of(advertise) == "0") {
@@ -453,7 +453,7 @@ Status Server::Impl::start_apis() {
     api_addresses.emplace_back(use.name, advertise);
   }
   raft_thread.post([this, addresses = api_addresses] { node->set_api_addresses(addresses); });
-  return Status::ok();
+  return Status();
 }
 
 std::string Server::Impl::node_info_json() const {

@@ -40,8 +40,8 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
   }
 
   Status finish() override {
-    if (Status s = reader_.finish(); !s) return s;
-    if (Status s = wire::take_configuration(reader_, &header_); !s) return s;
+    if (Status s = reader_.finish(); !s.ok()) return s;
+    if (Status s = wire::take_configuration(reader_, &header_); !s.ok()) return s;
     auto decided = std::make_shared<std::promise<Status>>();
     std::future<Status> decision = decided->get_future();
     auto staged = std::make_shared<std::unique_ptr<StagedSnapshot>>(
@@ -124,7 +124,7 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   Result<plugin::TxStream> stream =
       parts_.transport->stream_open(task.peer.value, *encoded, 0, parts_.chunk_timeout_ms);
   if (!stream) return stream.status();
-  Status sent = Status::ok();
+  Status sent = Status();
   const auto write = [&](Bytes chunk) {
     sent = stopping_ ? Status(Code::kCancelled, "the node is shutting down")
                      : stream->write(chunk, parts_.chunk_timeout_ms);
@@ -132,8 +132,8 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   };
   Status written = wire::write_snapshot(**view, write, header->stream_configuration());
   // Dropping the stream aborts it: the receiver keeps nothing of a state that cannot be read.
-  if (!written) {
-    return sent ? handle_read_error(written) : written;
+  if (!written.ok()) {
+    return sent.ok() ? handle_read_error(written) : written;
   }
   return stream->finish(parts_.finish_timeout_ms);
 }

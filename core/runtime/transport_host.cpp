@@ -17,7 +17,7 @@ void TransportHost::set_identity(const Identity& identity, const Membership& mem
   if (transport_ == nullptr) return;
   Result<std::string> encoded = wire::encode_hello(make_hello(identity, membership));
   Status set = encoded ? transport_->set_hello(*encoded) : encoded.status();
-  if (!set) KVS_LOG(kError, "transport", "cannot update the handshake: {}", set.to_string());
+  if (!set.ok()) KVS_LOG(kError, "transport", "cannot update the handshake: {}", set.to_string());
 }
 
 void TransportHost::open_for_peers(Node* node, StreamFn on_stream) {
@@ -47,7 +47,7 @@ Status TransportHost::set_peer(raft::NodeId id, const std::string& address) {
 void TransportHost::remove_peer(raft::NodeId id) {
   metrics_->set_connected(id, false);
   sessions_.forget(id.value);
-  if (Status s = transport_->peer_remove(id.value); !s) {
+  if (Status s = transport_->peer_remove(id.value); !s.ok()) {
     KVS_LOG(kError, "transport", "removing peer {:016x}: {}", id.value, s.to_string());
   }
 }
@@ -110,7 +110,7 @@ void TransportHost::on_peer(const kvs_peer_event& event) {
 // Detects two processes with the same node id, which means that a data directory was copied.
 Status TransportHost::check_duplicate_node(const wire::Hello& remote) const {
   const std::string reached = sessions_.address_of(remote.node);
-  if (reached.empty() || reached == remote.raft_address) return Status::ok();
+  if (reached.empty() || reached == remote.raft_address) return Status();
   return {Code::kConflict,
           fmt::format("{} is already running at {}, and {} has a copy of its data directory: stop "
                       "one of them; to add a member, use an empty directory and a new name",
@@ -125,7 +125,7 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
     return {Code::kConflict, fmt::format("the node at {} is called '{}', not '{}'",
                                          admission.address, remote.name, admission.name)};
   }
-  return Status::ok();
+  return Status();
 }
 
 Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
@@ -143,15 +143,15 @@ Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
   if (node == nullptr && hello.incoming != 0) return Status(Code::kBusy, "this node is starting");
   raft::NodeId dialed{hello.dialed};
   Status status = check_admitted_name(membership, dialed, *remote);
-  if (status) {
+  if (status.ok()) {
     status = validate_hello(identity, membership, *remote,
                             is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
     post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
   }
-  if (status && hello.incoming != 0) status = check_duplicate_node(*remote);
-  if (!status) return status;
+  if (status.ok() && hello.incoming != 0) status = check_duplicate_node(*remote);
+  if (!status.ok()) return status;
   if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
   kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;
   post_to_node(

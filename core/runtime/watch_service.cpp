@@ -141,7 +141,7 @@ Status WatchService::open(kv::WatchOptions options, kvs_watch_fn fn, void* user,
     return {Code::kClosed, "the node is shutting down"};
   }
   wake_.notify_one();
-  return Status::ok();
+  return Status();
 }
 
 void WatchService::push(Command command) {

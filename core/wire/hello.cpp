@@ -138,7 +138,7 @@ Result<Hello> decode_hello(Bytes bytes) {
   hello.version_min = d.u32();
   hello.version_max = d.u32();
   if (!d.ok()) return corrupt_hello("truncated");
-  if (Status s = check_versions(hello.version_min, hello.version_max); !s) return s;
+  if (Status s = check_versions(hello.version_min, hello.version_max); !s.ok()) return s;
   Bytes cluster = d.raw(hello.cluster.size());
   std::copy(cluster.begin(), cluster.end(), hello.cluster.begin());
   hello.node = d.u64();

@@ -56,7 +56,7 @@ class FrameReader {
   }
 
   void reject(const std::string& reason) {
-    if (failed_.is_ok()) failed_ = Status(Code::kCorrupt, fmt::format("{}: {}", what_, reason));
+    if (failed_.ok()) failed_ = Status(Code::kCorrupt, fmt::format("{}: {}", what_, reason));
     in_.fail();
   }
 
@@ -76,7 +76,7 @@ class FrameReader {
 
 template <typename T>
 Result<T> result_of(FrameReader& reader, T& message) {
-  if (Status s = reader.done(); !s) return s;
+  if (Status s = reader.done(); !s.ok()) return s;
   return std::move(message);
 }
 

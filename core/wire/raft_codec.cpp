@@ -143,7 +143,7 @@ Status take_data(const SharedBytes& payload, size_t offset, const std::vector<ui
       return corrupt_message(fmt::format("entry {}: data truncated", entry.id.index.value));
     entry.data = payload.slice(offset, sizes[i]);
     offset += sizes[i];
-    if (Status s = check_entry(entry); !s) return s;
+    if (Status s = check_entry(entry); !s.ok()) return s;
   }
   if (offset != payload.size()) return corrupt_message("trailing bytes");
   return Status();
@@ -181,7 +181,7 @@ EncodedMessage encode_message(const Message& message) {
 Result<Message> decode_message(const SharedBytes& payload) {
   Decoder d(payload.view());
   Message m;
-  if (Status s = take_fields(d, &m); !s) return s;
+  if (Status s = take_fields(d, &m); !s.ok()) return s;
   uint64_t count = d.count(kEntryBytesMin);
   if (!d.ok()) return corrupt_message("more entries than bytes");
   if (count != 0 && m.type != MessageType::kAppend)
@@ -192,7 +192,7 @@ Result<Message> decode_message(const SharedBytes& payload) {
   LogId before = m.log;
   for (uint64_t i = 0; i < count; i++) {
     Status s = take_entry(d, m, before, &m.entries.emplace_back(), &sizes.emplace_back());
-    if (!s) return s;
+    if (!s.ok()) return s;
     before = m.entries.back().id;
   }
   size_t header_bytes = payload.size() - d.remaining();
@@ -201,7 +201,7 @@ Result<Message> decode_message(const SharedBytes& payload) {
   if (sum != crc32c(0, payload.view().substr(0, header_bytes)))
     return corrupt_message("wrong checksum in the header");
   Status s = take_data(payload, payload.size() - d.remaining(), sizes, &m);
-  if (!s) return s;
+  if (!s.ok()) return s;
   return m;
 }
 

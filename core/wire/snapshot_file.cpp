@@ -91,9 +91,9 @@ uint32_t snapshot_file_chain(Bytes encoded_header) {
 }
 
 Status SnapshotFileReader::feed(Bytes piece) {
-  bytes_ += failed_.is_ok() ? piece.size() : 0;
-  if (failed_.is_ok() && !stream_) failed_ = take_header(&piece);
-  if (failed_.is_ok() && stream_ && !piece.empty()) failed_ = stream_->feed(piece);
+  bytes_ += failed_.ok() ? piece.size() : 0;
+  if (failed_.ok() && !stream_) failed_ = take_header(&piece);
+  if (failed_.ok() && stream_ && !piece.empty()) failed_ = stream_->feed(piece);
   return failed_;
 }
 
@@ -156,8 +156,8 @@ Status SnapshotFileReader::check_feature_level() const {
 }
 
 Status SnapshotFileReader::finish() {
-  if (failed_.is_ok() && !stream_) failed_ = corrupt_file("truncated header");
-  if (failed_.is_ok()) failed_ = stream_->finish();
+  if (failed_.ok() && !stream_) failed_ = corrupt_file("truncated header");
+  if (failed_.ok()) failed_ = stream_->finish();
   return failed_;
 }
 

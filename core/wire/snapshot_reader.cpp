@@ -44,7 +44,7 @@ Status check_head(const FrameHead& head) {
 }  // namespace
 
 Status SnapshotReader::feed(Bytes piece) {
-  while (failed_.is_ok() && !piece.empty()) failed_ = take(&piece);
+  while (failed_.ok() && !piece.empty()) failed_ = take(&piece);
   return failed_;
 }
 
@@ -55,7 +55,7 @@ Status SnapshotReader::take(Bytes* piece) {
   size_t wanted = kStreamStartBytes;
   if (started_) {
     wanted = kFrameHeadBytes;
-    if (Status s = next_frame_bytes(*piece, &wanted); !s) return s;
+    if (Status s = next_frame_bytes(*piece, &wanted); !s.ok()) return s;
   }
   if (buffer_.empty() && piece->size() >= wanted) {
     Bytes unit = piece->substr(0, wanted);
@@ -68,7 +68,7 @@ Status SnapshotReader::take(Bytes* piece) {
   if (buffer_.size() < wanted) return Status();
   if (started_ && wanted == kFrameHeadBytes) {
     const FrameHead head = take_head(buffer_);
-    if (Status s = check_head(head); !s) return s;
+    if (Status s = check_head(head); !s.ok()) return s;
     if (head.body_bytes > 0) return Status();
   }
   Status s = take_unit(buffer_);
@@ -116,7 +116,7 @@ Status SnapshotReader::take_chunk(Bytes body) {
   while (d.ok() && d.remaining() > 0) {
     SnapshotPair pair{static_cast<uint32_t>(space), d.bytes(), d.bytes()};
     if (!d.ok()) break;
-    if (Status s = check_order(pair, pairs.empty() ? nullptr : &pairs.back()); !s) return s;
+    if (Status s = check_order(pair, pairs.empty() ? nullptr : &pairs.back()); !s.ok()) return s;
     bytes_ += pair.key.size() + pair.value.size();
     pairs.push_back(pair);
   }
@@ -151,7 +151,7 @@ Status SnapshotReader::take_trailer(Bytes body) {
 }
 
 Status SnapshotReader::finish() {
-  if (failed_.is_ok() && !trailer_seen_)
+  if (failed_.ok() && !trailer_seen_)
     failed_ =
         corrupt_snapshot(fmt::format("the stream ended after {} pairs without a trailer", pairs_));
   return failed_;

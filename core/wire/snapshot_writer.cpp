@@ -97,7 +97,7 @@ Status write_snapshot(kv::View& view, const std::function<Status(Bytes chunk)>& 
     Result<bool> more = frames.next(&piece);
     if (!more) return more.status();
     if (!*more) return Status();
-    if (Status s = sink(piece); !s) return s;
+    if (Status s = sink(piece); !s.ok()) return s;
   }
 }
 

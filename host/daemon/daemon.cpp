@@ -148,8 +148,8 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments)
 void reload(const std::vector<std::string>& arguments, const Config& running, LogOutput* log) {
   Result<CommandLine> line = read_command_line(arguments);
   Status status = line.status();
-  if (status) status = log->open(line->config.log_file);
-  if (!status) {
+  if (status.ok()) status = log->open(line->config.log_file);
+  if (!status.ok()) {
     KVS_LOG(kError, "config", "SIGHUP: keeping the current configuration: {}", status.message());
     return;
   }
@@ -190,7 +190,7 @@ int serve(node::runtime::ServerOptions options, const std::function<void()>& rel
   wait_for_signals(&signals, &loop, reload);
 
   node::runtime::Server server(std::move(options));
-  if (Status s = server.start(); !s) {
+  if (Status s = server.start(); !s.ok()) {
     stop_with_timeout(&server);
     return report_error(s.message(), 1);
   }
@@ -253,7 +253,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
   const bool serves = line.action == Action::kRun;
   Status status = serves ? fit_to_limits(&config, loader) : Status();
-  if (!status) return report_error(line.config_prefix + status.message(), kExitUsage);
+  if (!status.ok()) return report_error(line.config_prefix + status.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
   if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
   if (!serves) {
@@ -274,7 +274,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   if (line.action == Action::kRun) {
     signal(SIGHUP, SIG_IGN);  // until serve() handles it
     umask(077);
-    if (Status s = log.open(config.log_file); !s) return report_error(s.message(), 1);
+    if (Status s = log.open(config.log_file); !s.ok()) return report_error(s.message(), 1);
   }
   set_log_sink(&log);
   active_log = &log;

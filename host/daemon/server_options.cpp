@@ -118,12 +118,12 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
         describe(choice.plugin, choice.plugin, *table, choice.options_json, loader, services);
     if (!described) return described.status();
     *into = std::move(*described);
-    return Status::ok();
+    return Status();
   };
-  if (Status s = use(config.log, &Loader::log, "/log/options", &out.log); !s) return s;
-  if (Status s = use(config.state, &Loader::state, "/state/options", &out.state); !s) return s;
+  if (Status s = use(config.log, &Loader::log, "/log/options", &out.log); !s.ok()) return s;
+  if (Status s = use(config.state, &Loader::state, "/state/options", &out.state); !s.ok()) return s;
   Status s = use(config.transport, &Loader::transport, "/transport/options", &out.transport);
-  if (!s) return s;
+  if (!s.ok()) return s;
   for (size_t i = 0; i < config.apis.size(); ++i) {
     const ApiChoice& choice = config.apis[i];
     std::string pointer = "/apis/" + std::to_string(i) + "/options";

@@ -13,7 +13,7 @@ constexpr const char* kProgramDir = "/usr/bin";
 
 Result<host::Config> config_of(Bytes json) {
   host::ConfigBuilder builder;
-  if (Status s = builder.add_text("fuzz", json); !s) return s;
+  if (Status s = builder.add_text("fuzz", json); !s.ok()) return s;
   return builder.finish(kProgramDir);
 }
 
@@ -21,7 +21,7 @@ Result<host::Config> config_of(Bytes json) {
 void assert_prints(const host::Config& config) {
   const std::string text = host::to_json(config);
   const auto again = config_of(text);
-  KVS_ASSERT(again.is_ok());
+  KVS_ASSERT(again.ok());
   KVS_ASSERT(host::to_json(*again) == text);
 }
 
@@ -48,7 +48,7 @@ void run_config_set(Bytes input) {
     const size_t equals = std::min(line.find('='), line.size());
     const Bytes value = equals == line.size() ? Bytes() : line.substr(equals + 1);
     const Status s = builder.set("--set", std::string(line.substr(0, equals)), value);
-    if (!s) return assert_says_why(s);
+    if (!s.ok()) return assert_says_why(s);
   }
   const auto config = builder.finish(kProgramDir);
   if (!config) return assert_says_why(config.status());
@@ -67,7 +67,7 @@ void run_host_address(Bytes input) {
   const std::string host =
       address->host.find(':') == std::string::npos ? address->host : "[" + address->host + "]";
   const auto again = host::parse_address(host + ":" + std::to_string(address->port));
-  KVS_ASSERT(again.is_ok());
+  KVS_ASSERT(again.ok());
   KVS_ASSERT(again->host == address->host && again->port == address->port);
 }
 

@@ -26,7 +26,7 @@ void run_command(Bytes input) {
   kv::stamp_time(&again, decoded->leader_time_ms);
   KVS_ASSERT(again == input);
   if (const auto* txn = std::get_if<kv::Txn>(&decoded->command)) {
-    if (Status s = kv::validate_txn(*txn); !s) assert_says_why(s);
+    if (Status s = kv::validate_txn(*txn); !s.ok()) assert_says_why(s);
   }
 }
 
@@ -172,16 +172,16 @@ void run_apply(Bytes input) {
   for (const kv::LogEntry& e : entries) {
     std::vector<kv::CommandResult> one;
     failed = single.machine->apply({&e, 1}, &one);
-    if (!failed) break;
+    if (!failed.ok()) break;
     one_by_one.insert(one_by_one.end(), one.begin(), one.end());
   }
   KVS_ASSERT(batch.code() == failed.code());
-  if (!batch.is_ok()) return assert_says_why(batch);
+  if (!batch.ok()) return assert_says_why(batch);
   KVS_ASSERT(results.size() == entries.size());
   KVS_ASSERT(results == one_by_one);
   KVS_ASSERT(together.store.data().contents() == single.store.data().contents());
   const auto reopened = kv::StateMachine::open(&together.store, wire::kVersionMax);
-  KVS_ASSERT(reopened.is_ok());
+  KVS_ASSERT(reopened.ok());
   KVS_ASSERT((*reopened)->revision() == single.machine->revision());
   KVS_ASSERT((*reopened)->progress().open_uploads == single.machine->progress().open_uploads);
   KVS_ASSERT((*reopened)->progress().newest_time_ms == single.machine->progress().newest_time_ms);

@@ -34,9 +34,9 @@ void seed_membership(Seeds* out) {
   auto membership = node::Membership::decode(c).value();
   for (uint64_t id = 8; id < 11; ++id) {
     const std::string name = "node" + std::to_string(id), address = name + ":7001";
-    KVS_ASSERT(membership.admit({name, address, id == 10}).is_ok());
+    KVS_ASSERT(membership.admit({name, address, id == 10}).ok());
     if (id == 10) break;
-    KVS_ASSERT(membership.bind({{id}, name, address}).is_ok());
+    KVS_ASSERT(membership.bind({{id}, name, address}).ok());
     c.set({.id = {id}, .voter = id == 8, .auto_promote = id == 9});
   }
   membership.remove({5});
@@ -53,9 +53,9 @@ void run_identity(Bytes input) {
   KVS_ASSERT(identity->has_value());
   const node::runtime::IdentityFile& first = **identity;
   KVS_ASSERT(static_cast<bool>(first.id) && !node::is_provisional(first.id));
-  KVS_ASSERT(node::runtime::write_identity(dir.path(), first).is_ok());
+  KVS_ASSERT(node::runtime::write_identity(dir.path(), first).ok());
   const auto again = node::runtime::read_identity(dir.path());
-  KVS_ASSERT(again.is_ok() && again->has_value());
+  KVS_ASSERT(again.ok() && again->has_value());
   const node::runtime::IdentityFile& second = **again;
   KVS_ASSERT(first.id == second.id && first.cluster == second.cluster);
   KVS_ASSERT(first.name == second.name && first.log_plugin == second.log_plugin);
@@ -71,7 +71,7 @@ void seed_identity(Seeds* out) {
   identity.state_plugin = "kvstore.storage-sqlite";
   for (const uint8_t fill : {uint8_t{0}, uint8_t{0x5a}}) {
     identity.cluster.fill(fill);
-    KVS_ASSERT(node::runtime::write_identity(dir.path(), identity).is_ok());
+    KVS_ASSERT(node::runtime::write_identity(dir.path(), identity).ok());
     std::ifstream in(dir.path() + "/node.json", std::ios::binary);
     out->emplace_back(std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>());
   }

@@ -45,7 +45,7 @@ const Target* find_target(Bytes name);
 
 // Every error must have a message.
 inline void assert_says_why(const Status& status) {
-  KVS_ASSERT(!status.is_ok());
+  KVS_ASSERT(!status.ok());
   KVS_ASSERT(!status.message().empty());
 }
 

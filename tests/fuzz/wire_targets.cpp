@@ -35,9 +35,9 @@ void run_raft_message(Bytes input) {
 raft::Configuration sample_configuration() {
   raft::Configuration c = node::Membership::bootstrap({{7}, "node1", "127.0.0.1:7001"});
   auto membership = node::Membership::decode(c).value();
-  KVS_ASSERT(membership.admit({"node2", "127.0.0.1:7002", true}).is_ok());
-  KVS_ASSERT(membership.bind({{9}, "node2", "127.0.0.1:7002"}).is_ok());
-  KVS_ASSERT(membership.admit({"node3", "[::1]:7003", false}).is_ok());
+  KVS_ASSERT(membership.admit({"node2", "127.0.0.1:7002", true}).ok());
+  KVS_ASSERT(membership.bind({{9}, "node2", "127.0.0.1:7002"}).ok());
+  KVS_ASSERT(membership.admit({"node3", "[::1]:7003", false}).ok());
   membership.remove({11});
   c.set({.id = {9}, .voter = false, .auto_promote = true});
   c.context = membership.encode_context();
@@ -119,7 +119,7 @@ void run_hello(Bytes input) {
   if (!hello) return assert_says_why(hello.status());
   KVS_ASSERT(input.size() <= wire::kHelloBytesMax);
   const auto again = wire::encode_hello(*hello);
-  KVS_ASSERT(again.is_ok());
+  KVS_ASSERT(again.ok());
   // Re-encoding drops the extensions of newer versions and keeps all known fields.
   KVS_ASSERT(again->size() <= input.size());
   KVS_ASSERT(*wire::decode_hello(*again) == *hello);
@@ -179,7 +179,7 @@ Received receive(Bytes stream, size_t step) {
     return Status();
   });
   for (; !stream.empty(); stream.remove_prefix(std::min(step, stream.size()))) {
-    if (!reader.feed(stream.substr(0, step))) break;
+    if (!reader.feed(stream.substr(0, step)).ok()) break;
   }
   out.status = reader.finish();
   KVS_ASSERT(reader.pairs() == out.pairs);
@@ -193,7 +193,7 @@ std::string stream_of(const test::MemoryData& data, std::string configuration = 
     out.append(chunk);
     return Status();
   };
-  KVS_ASSERT(wire::write_snapshot(view, append, std::move(configuration)).is_ok());
+  KVS_ASSERT(wire::write_snapshot(view, append, std::move(configuration)).ok());
   return out;
 }
 
@@ -206,9 +206,9 @@ void run_snapshot_stream(Bytes input) {
   KVS_ASSERT(whole.status.message() == pieces.status.message());
   KVS_ASSERT(whole.data.spaces == pieces.data.spaces);
   KVS_ASSERT(whole.pairs <= input.size());
-  if (!whole.status.is_ok()) return assert_says_why(whole.status);
+  if (!whole.status.ok()) return assert_says_why(whole.status);
   const Received again = receive(stream_of(whole.data), input.size() + 1);
-  KVS_ASSERT(again.status.is_ok());
+  KVS_ASSERT(again.status.ok());
   KVS_ASSERT(again.data.spaces == whole.data.spaces);
 }
 
@@ -237,7 +237,7 @@ FileRead read_file(Bytes file, size_t step) {
     return Status();
   });
   for (; !file.empty(); file.remove_prefix(std::min(step, file.size()))) {
-    if (!reader.feed(file.substr(0, step))) break;
+    if (!reader.feed(file.substr(0, step)).ok()) break;
   }
   out.status = reader.finish();
   if (reader.header() != nullptr) out.header = *reader.header();
@@ -257,7 +257,7 @@ void run_snapshot_file(Bytes input) {
   if (whole.header) {
     KVS_ASSERT(input.starts_with(wire::encode_snapshot_file_header(*whole.header)));
   }
-  if (!whole.status.is_ok()) return assert_says_why(whole.status);
+  if (!whole.status.ok()) return assert_says_why(whole.status);
   KVS_ASSERT(whole.header.has_value());
 }
 

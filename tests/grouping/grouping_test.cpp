@@ -81,21 +81,21 @@ Outcome apply(Store* store, const Log& log, const Limits& limits, size_t group_m
   for (std::span<const LogEntry> rest = log.entries; !rest.empty();) {
     if (machine == nullptr || random.below(15) == 0) {
       auto opened = StateMachine::open(store, wire::kVersionMax, limits);
-      REQUIRE_MESSAGE(opened.is_ok(), opened.status().to_string());
+      REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
       machine = std::move(*opened);
     }
     const size_t n = std::min<size_t>(rest.size(), 1 + random.below(group_max));
     const Status applied = machine->apply(rest.first(n), &results);
-    REQUIRE_MESSAGE(applied.is_ok(), applied.to_string());
+    REQUIRE_MESSAGE(applied.ok(), applied.to_string());
     out.results.insert(out.results.end(), results.begin(), results.end());
     rest = rest.subspan(n);
   }
   auto view = store->open_view();
-  REQUIRE(view.is_ok());
+  REQUIRE(view.ok());
   const auto hash = hash_state(**view, [] { return false; });
   const auto mark = (*view)->applied();
-  REQUIRE(hash.is_ok());
-  REQUIRE(mark.is_ok());
+  REQUIRE(hash.ok());
+  REQUIRE(mark.ok());
   out.hash = *hash;
   out.configuration = mark->meta;
   return out;
@@ -137,7 +137,7 @@ Outcome apply_on(const Engine& engine, const Log& log, const Limits& limits, siz
   auto opened =
       plugin::StateStore::open(kvstore::test::state_plugin(engine.plugin),
                                kvstore::test::runtime_host(), options, {true, engine.name});
-  REQUIRE_MESSAGE(opened.is_ok(), opened.status().to_string());
+  REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   return apply(&*opened, log, limits, group_max, random);
 }
 

@@ -33,7 +33,7 @@ void send_append(SimCluster& cluster, size_t leader, size_t follower, raft::LogI
   std::vector<wire::EncodedMessage> one;
   one.push_back(wire::encode_message(append));
   REQUIRE(cluster.network.send(&cluster[leader], cluster[follower].id(), node::Lane::kLog,
-                               std::move(one)));
+                               std::move(one)).ok());
 }
 
 void crash_all(SimCluster& cluster) {

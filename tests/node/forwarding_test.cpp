@@ -26,7 +26,7 @@ void send(SimCluster& cluster, size_t from, size_t to, std::string frame) {
   one[0].bytes = frame.size();
   one[0].parts.push_back(SharedBytes(std::move(frame)));
   REQUIRE(
-      cluster.network.send(&cluster[from], cluster[to].id(), node::Lane::kClient, std::move(one)));
+      cluster.network.send(&cluster[from], cluster[to].id(), node::Lane::kClient, std::move(one)).ok());
 }
 
 uint64_t forwarded(SimCluster& cluster, size_t i) {

@@ -19,9 +19,9 @@ struct Fixture {
   wire::Hello remote;
 
   Fixture() {
-    CHECK(membership.admit({"n2", "h2:1", false}).is_ok());
-    CHECK(membership.bind({{12}, "n2", "h2:1"}).is_ok());
-    CHECK(membership.admit({"n3", "h3:1", false}).is_ok());
+    CHECK(membership.admit({"n2", "h2:1", false}).ok());
+    CHECK(membership.bind({{12}, "n2", "h2:1"}).ok());
+    CHECK(membership.admit({"n3", "h3:1", false}).ok());
     membership.remove({99});
     remote.cluster = cluster_of(1);
     remote.node = 12;
@@ -35,8 +35,8 @@ struct Fixture {
 };
 
 TEST_CASE_FIXTURE(Fixture, "members are accepted, dialled or incoming") {
-  CHECK(judge().is_ok());
-  CHECK(judge({12}).is_ok());
+  CHECK(judge().ok());
+  CHECK(judge({12}).ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "impossible ids are invalid") {
@@ -68,7 +68,7 @@ TEST_CASE_FIXTURE(Fixture, "a version that is too old for the other's cluster is
         "the cluster of 'n2' has feature level 2, but 'n1' supports at most 1: install a newer "
         "version on 'n1'");
   self.version_max = 2;
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "another cluster is incompatible, both named") {
@@ -96,7 +96,7 @@ TEST_CASE_FIXTURE(Fixture, "admitted names may connect, others wait") {
   remote.cluster = {};
   remote.node = 13;
   remote.name = "n3";
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
   remote.name = "n4";
   CHECK(judge().code() == Code::kNotFound);
   CHECK(judge().message().find("not admitted") != std::string::npos);
@@ -105,17 +105,17 @@ TEST_CASE_FIXTURE(Fixture, "admitted names may connect, others wait") {
 TEST_CASE_FIXTURE(Fixture, "members of our cluster that we do not know yet are accepted") {
   remote.node = 13;
   remote.name = "n4";
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "a node without a cluster talks to any") {
   self.cluster = {};
   membership = {};
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
   remote.cluster = cluster_of(2);
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
   remote.cluster = {};
-  CHECK(judge().is_ok());
+  CHECK(judge().ok());
 }
 
 TEST_CASE("the largest cluster claims each of its addresses, however long they are") {
@@ -124,8 +124,8 @@ TEST_CASE("the largest cluster claims each of its addresses, however long they a
   const std::string long_host(Membership::kAddressBytesMax - 6, 'h');
   for (uint64_t i = 1; i < Membership::kMembersMax; ++i) {
     const std::string number = std::to_string(1'000 + i);
-    REQUIRE(large.admit({long_name + number, long_host + number + ":1", false}).is_ok());
-    REQUIRE(large.bind({{1 + i}, long_name + number, long_host + number + ":1"}).is_ok());
+    REQUIRE(large.admit({long_name + number, long_host + number + ":1", false}).ok());
+    REQUIRE(large.bind({{1 + i}, long_name + number, long_host + number + ":1"}).ok());
   }
   const Identity sender{cluster_of(2),          {1},        "n1000", "h1000:1",
                         {{"http", "h1000:80"}}, {"log=x/1"}};
@@ -165,7 +165,7 @@ TEST_CASE_FIXTURE(Fixture, "a handshake carries the node's identity and known me
   CHECK(hello.plugins == self.plugins);
   CHECK(hello.members == std::vector<wire::HelloMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
   Result<std::string> bytes = wire::encode_hello(hello);
-  REQUIRE(bytes.is_ok());
+  REQUIRE(bytes.ok());
   CHECK(wire::decode_hello(*bytes).value() == hello);
 }
 

@@ -17,7 +17,7 @@ kv::MachineRecord record_of(SimCluster& cluster, size_t node) {
   kv::MachineRecord record;
   Status s = (*view)->get(kv::kSpaceSystem, kv::kMachineKey,
                           [&](Bytes bytes) { record = *kv::decode_machine(bytes); });
-  REQUIRE(s.is_ok());
+  REQUIRE(s.ok());
   return record;
 }
 
@@ -30,7 +30,7 @@ std::string value_at(SimCluster& cluster, size_t node, const std::string& key, u
     value = item.value;
     return true;
   });
-  CHECK((s.is_ok() || s.code() == Code::kNotFound));
+  CHECK((s.ok() || s.code() == Code::kNotFound));
   return value;
 }
 
@@ -40,7 +40,7 @@ uint64_t count_changes(SimCluster& cluster, size_t node, uint64_t from) {
   options.range.kind = kv::Range::Kind::kAll;
   auto read =
       kv::read_changes(**view, {from, 0}, options, [](const kv::ChangeView&) { return true; });
-  REQUIRE_MESSAGE(read.is_ok(), read.status().to_string());
+  REQUIRE_MESSAGE(read.ok(), read.status().to_string());
   return read->count;
 }
 

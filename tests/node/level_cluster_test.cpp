@@ -56,8 +56,8 @@ TEST_CASE("a member that never ran does not delay the first command of a new clu
   raft::Configuration configuration;
   configuration.set({.id = cluster[0].id(), .voter = true});
   for (size_t i = 1; i < 3; ++i) {
-    REQUIRE(membership.admit({cluster[i].name(), cluster[i].address(), false}).is_ok());
-    REQUIRE(membership.bind({cluster[i].id(), cluster[i].name(), cluster[i].address()}).is_ok());
+    REQUIRE(membership.admit({cluster[i].name(), cluster[i].address(), false}).ok());
+    REQUIRE(membership.bind({cluster[i].id(), cluster[i].name(), cluster[i].address()}).ok());
     configuration.set({.id = cluster[i].id(), .voter = true});
   }
   configuration.context = membership.encode_context();

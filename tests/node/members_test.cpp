@@ -101,7 +101,7 @@ TEST_CASE_FIXTURE(PartFixture, "VoterCheck: waits for silent voters and then rej
   CHECK(voters.check(two_voters()).code() == Code::kBusy);
   advance(kTimeoutMs);
   CHECK(voters.check(two_voters()).code() == Code::kConflict);
-  CHECK(VoterCheck(ctx, Force::kYes).check(two_voters()).is_ok());
+  CHECK(VoterCheck(ctx, Force::kYes).check(two_voters()).ok());
   CHECK(VoterCheck(ctx, Force::kYes).check({}).code() == Code::kConflict);
 }
 

@@ -72,8 +72,8 @@ TEST_CASE_FIXTURE(Fixture, "edits are committed in order, each seeing the one be
   CHECK(raft.configuration_change_pending());
   settle();
   REQUIRE(ends.size() == 2);
-  CHECK(ends[0].is_ok());
-  CHECK(ends[1].is_ok());
+  CHECK(ends[0].ok());
+  CHECK(ends[1].ok());
   CHECK(membership().admissions().size() == 2);
 }
 
@@ -81,12 +81,12 @@ TEST_CASE_FIXTURE(Fixture, "an edit that is refused or changes nothing proposes 
   lead();
   raft::Index last = raft.log().last().index;
   admit("bad name");
-  manager.enqueue([](Membership*, raft::Configuration*) { return Status::ok(); }, UINT64_MAX,
+  manager.enqueue([](Membership*, raft::Configuration*) { return Status(); }, UINT64_MAX,
                   [this](const Status& status) { ends.push_back(status); });
   settle();
   REQUIRE(ends.size() == 2);
   CHECK(ends[0].code() == Code::kInvalid);
-  CHECK(ends[1].is_ok());
+  CHECK(ends[1].ok());
   CHECK(raft.log().last().index == last);
 }
 
@@ -96,7 +96,7 @@ TEST_CASE_FIXTURE(Fixture, "a configuration that consensus refuses ends the edit
       [](Membership* m, raft::Configuration* c) {
         m->remove(kSelf);
         c->remove(kSelf);  // the last voter
-        return Status::ok();
+        return Status();
       },
       UINT64_MAX, [this](const Status& status) { ends.push_back(status); });
   settle();
@@ -144,7 +144,7 @@ TEST_CASE_FIXTURE(Fixture, "an edit ends at its deadline: not made, or unknown w
   CHECK(ends[1].code() == Code::kIndeterminate);  // n2
   settle();
   REQUIRE(ends.size() == 3);
-  CHECK(ends[2].is_ok());
+  CHECK(ends[2].ok());
   CHECK(membership().find_admission("n2") != nullptr);
   CHECK(membership().find_admission("n3") == nullptr);
 }

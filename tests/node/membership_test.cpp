@@ -16,10 +16,10 @@ struct Fixture {
   Membership membership = Membership::decode(configuration).value();
 
   Fixture() {
-    CHECK(membership.admit({"n2", "h2:1", false}).is_ok());
-    CHECK(membership.bind({kB, "n2", "h2:1"}).is_ok());
+    CHECK(membership.admit({"n2", "h2:1", false}).ok());
+    CHECK(membership.bind({kB, "n2", "h2:1"}).ok());
     configuration.set({.id = kB, .voter = false, .auto_promote = true});
-    CHECK(membership.admit({"n3", "h3:1", true}).is_ok());
+    CHECK(membership.admit({"n3", "h3:1", true}).ok());
     membership.remove({99});
     configuration.context = membership.encode_context();
   }
@@ -30,14 +30,14 @@ TEST_CASE("bootstrap names one voter") {
   CHECK(configuration.is_voter(kA));
   CHECK(configuration.voter_count() == 1);
   Result<Membership> decoded = Membership::decode(configuration);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(decoded->members() == std::vector<MemberInfo>{{kA, "n1", "h1:1"}});
   CHECK(decoded->admissions().empty());
 }
 
 TEST_CASE_FIXTURE(Fixture, "a membership survives an encoding round trip") {
   Result<Membership> decoded = Membership::decode(configuration);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(*decoded == membership);
   CHECK(decoded->is_removed({99}));
   CHECK(decoded->find_admission("n3")->learner);
@@ -84,28 +84,28 @@ TEST_CASE_FIXTURE(Fixture, "admissions need a fresh name and address") {
     CHECK(membership.admit({name, "h4:1", false}).code() == Code::kInvalid);
   }
   // Admitting again replaces: the operator corrects an address.
-  CHECK(membership.admit({"n3", "h4:1", false}).is_ok());
+  CHECK(membership.admit({"n3", "h4:1", false}).ok());
   CHECK(membership.admissions() == std::vector<Admission>{{"n3", "h4:1", false}});
-  CHECK(membership.admit({std::string(128, 'x'), "[::1]:65535", false}).is_ok());
+  CHECK(membership.admit({std::string(128, 'x'), "[::1]:65535", false}).ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "members and admissions together are bounded") {
   for (size_t i = 3; i < Membership::kMembersMax; ++i) {
     std::string number = std::to_string(i);
-    REQUIRE(membership.admit({"m" + number, "m:" + number, false}).is_ok());
+    REQUIRE(membership.admit({"m" + number, "m:" + number, false}).ok());
   }
-  CHECK_FALSE(membership.admit({"one-too-many", "m:1", false}).is_ok());
+  CHECK_FALSE(membership.admit({"one-too-many", "m:1", false}).ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "binding takes the admission and an unused id") {
   CHECK(membership.bind({{99}, "n3", "h3:1"}).code() == Code::kConflict);  // removed
   CHECK(membership.bind({kA, "n3", "h3:1"}).code() == Code::kConflict);    // taken
   CHECK(membership.find_admission("n3") != nullptr);
-  CHECK(membership.bind({{13}, "n3", "h3:1"}).is_ok());
+  CHECK(membership.bind({{13}, "n3", "h3:1"}).ok());
   CHECK(membership.find_admission("n3") == nullptr);
   CHECK(membership.find({13})->name == "n3");
-  CHECK_FALSE(membership.bind({{14}, "n3", "h3:1"}).is_ok());  // nothing left to bind
-  CHECK_FALSE(membership.bind({{14}, "n9", "h9:1"}).is_ok());  // never admitted
+  CHECK_FALSE(membership.bind({{14}, "n3", "h3:1"}).ok());  // nothing left to bind
+  CHECK_FALSE(membership.bind({{14}, "n9", "h9:1"}).ok());  // never admitted
 }
 
 TEST_CASE_FIXTURE(Fixture, "members move to free addresses") {
@@ -113,8 +113,8 @@ TEST_CASE_FIXTURE(Fixture, "members move to free addresses") {
   CHECK(membership.move(kB, "h1:1").code() == Code::kConflict);
   CHECK(membership.move(kB, "h3:1").code() == Code::kConflict);
   CHECK(membership.move(kB, "nowhere").code() == Code::kInvalid);
-  CHECK(membership.move(kB, "h2:1").is_ok());  // where it is
-  CHECK(membership.move(kB, "h7:1").is_ok());
+  CHECK(membership.move(kB, "h2:1").ok());  // where it is
+  CHECK(membership.move(kB, "h7:1").ok());
   CHECK(membership.find_address("h7:1")->id == kB);
   CHECK(membership.find_address("h2:1") == nullptr);
 }
@@ -124,9 +124,9 @@ TEST_CASE_FIXTURE(Fixture, "removing frees the name and the address, never the i
   membership.remove(kB);
   CHECK(membership.find(kB) == nullptr);
   CHECK(membership.is_removed(kB));
-  CHECK(membership.admit({"n2", "h2:1", false}).is_ok());
+  CHECK(membership.admit({"n2", "h2:1", false}).ok());
   CHECK(membership.bind({kB, "n2", "h2:1"}).code() == Code::kConflict);
-  CHECK(membership.bind({{13}, "n2", "h2:1"}).is_ok());
+  CHECK(membership.bind({{13}, "n2", "h2:1"}).ok());
   membership.remove_admission("n3");
   CHECK(membership.admissions().empty());
 }

@@ -26,10 +26,10 @@ kv::AppliedMark mark() {
 TEST_CASE("the header carries the sender's term and the state's last entry") {
   for (const raft::Term term : {raft::Term{5}, raft::Term{6}}) {
     Result<wire::SnapshotHeader> sent = header_in(term, mark());
-    REQUIRE(sent.is_ok());
+    REQUIRE(sent.ok());
     Result<wire::SnapshotHeader> received =
         wire::decode_snapshot_header(*wire::encode_snapshot_header(*sent));
-    REQUIRE(received.is_ok());
+    REQUIRE(received.ok());
     CHECK(received->term == term.value);
     CHECK(received->from == kSelf.value);
     CHECK(received->meta.last == raft::LogId{{5}, {40}});
@@ -45,8 +45,8 @@ TEST_CASE("the largest configuration fits, except in clusters of the lowest feat
   const std::string host(Membership::kAddressBytesMax - 8, 'h');
   for (uint64_t i = 1; i < Membership::kMembersMax; ++i) {
     const std::string number = std::to_string(1'000 + i);
-    REQUIRE(membership.admit({longest + number, host + number + ":1", false}).is_ok());
-    REQUIRE(membership.bind({{100 + i}, longest + number, host + number + ":1"}).is_ok());
+    REQUIRE(membership.admit({longest + number, host + number + ":1", false}).ok());
+    REQUIRE(membership.bind({{100 + i}, longest + number, host + number + ":1"}).ok());
     configuration.set({.id = {100 + i}, .voter = true});
   }
   for (uint64_t i = 0; i < Membership::kRemovedMax; ++i) membership.remove({10'000 + i});
@@ -67,8 +67,8 @@ TEST_CASE("the largest configuration fits, except in clusters of the lowest feat
       **store.open_view(), [&](Bytes piece) { return reader.feed(piece); },
       sent.stream_configuration());
   CHECK(written.to_string() == Status().to_string());
-  CHECK(reader.finish().is_ok());
-  CHECK(wire::take_configuration(reader, &received).is_ok());
+  CHECK(reader.finish().ok());
+  CHECK(wire::take_configuration(reader, &received).ok());
   CHECK((received.meta.configuration == configuration));
 }
 
@@ -91,7 +91,7 @@ TEST_CASE("a file's header names the node, the state and the members of that mom
   self.name = "n1";
   self.cluster.fill(9);
   Result<wire::SnapshotFileHeader> header = file_header(mark(), {41, 12}, self, 1'000);
-  REQUIRE(header.is_ok());
+  REQUIRE(header.ok());
   CHECK(header->cluster == self.cluster);
   CHECK(header->node == kSelf.value);
   CHECK(header->node_name == "n1");

@@ -12,12 +12,12 @@ struct SmallTransport final : TransportPort {
   std::map<raft::NodeId, std::string> peers;
 
   Status send(raft::NodeId, Lane, std::vector<wire::EncodedMessage>) override {
-    return Status::ok();
+    return Status();
   }
   Status set_peer(raft::NodeId id, const std::string& address) override {
     if (peers.count(id) == 0 && peers.size() >= peers_max) return {Code::kBusy, "full"};
     peers[id] = address;
-    return Status::ok();
+    return Status();
   }
   void remove_peer(raft::NodeId id) override { peers.erase(id); }
 };

@@ -25,7 +25,7 @@ uint64_t version_of(SimNode& node, const std::string& key) {
     version = item.version;
     return true;
   });
-  CHECK((s.is_ok() || s.code() == Code::kNotFound));
+  CHECK((s.ok() || s.code() == Code::kNotFound));
   return version;
 }
 

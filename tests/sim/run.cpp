@@ -67,8 +67,8 @@ class Runner {
         membership = node::Membership::decode(configuration).value();
         continue;
       }
-      KVS_ASSERT(membership.admit({member.name, member.address, false}).is_ok());
-      KVS_ASSERT(membership.bind(member).is_ok());
+      KVS_ASSERT(membership.admit({member.name, member.address, false}).ok());
+      KVS_ASSERT(membership.bind(member).ok());
       configuration.set({.id = member.id, .voter = true});
     }
     configuration.context = membership.encode_context();

@@ -154,7 +154,7 @@ class MemoryStore final : public kv::Store {
 
   Status write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& applied) override {
     std::lock_guard lock(mutex_);
-    if (!next_write_.is_ok()) return std::exchange(next_write_, Status());
+    if (!next_write_.ok()) return std::exchange(next_write_, Status());
     if (applied.index < data_->applied.index) return Status(Code::kInternal, "mark goes back");
     if (holders_->load(std::memory_order_acquire) > 0) set(std::make_shared<MemoryData>(*data_));
     data_->write(ops, applied);

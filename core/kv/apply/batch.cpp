@@ -42,12 +42,12 @@ Status Batch::fetch() {
   for (const Slot& slot : slots_) keys_.push_back(slot.key);
   Status bad;
   Status read = store_->get_many(kSpaceUser, keys_, [&](size_t i, bool found, Bytes bytes) {
-    if (!found || !bad.is_ok()) return;
+    if (!found || !bad.ok()) return;
     KVS_ASSERT(i < slots_.size());
     slots_[i].present = true;
     bad = take_stored(&slots_[i], bytes);
   });
-  return read.is_ok() ? bad : read;
+  return read.ok() ? bad : read;
 }
 
 Status Batch::take_stored(Slot* slot, Bytes bytes) {
@@ -92,7 +92,7 @@ Status Batch::load(uint32_t number) {
         found = present;
         slot.stored.assign(bytes);
       });
-  if (!read) return read;
+  if (!read.ok()) return read;
   auto record = decode_record_of(slot.key, slot.stored);
   if (!found || !record) return Status(Code::kCorrupt, "a record changed while it was in use");
   slot.record = *record;
@@ -129,7 +129,7 @@ Status Batch::write() {
         {WriteOp::Kind::kPut, kSpaceSystem, std::string(kMachineKey), encode_machine(machine_)});
   // The write makes the view out of date, and an open view can keep an engine from reusing space.
   view_.reset();
-  if (Status s = store_->write(ops_, done_); !s) return s;
+  if (Status s = store_->write(ops_, done_); !s.ok()) return s;
   for (const WriteOp& op : ops_) {
     if (op.kind == WriteOp::Kind::kPut && op.space == kSpaceUser) empty_ranges_.on_put(op.key);
   }

@@ -29,7 +29,7 @@ Status Compactor::run(const Compact& compact, CommandResult* result) {
     return Status();
   }
   // Write the changes of earlier entries with their own mark, so that the view includes them.
-  if (Status s = batch_.flush(); !s) return s;
+  if (Status s = batch_.flush(); !s.ok()) return s;
   MachineRecord& machine = batch_.machine();
   machine.compacted_revision = std::max(machine.compacted_revision, compact.revision);
   OpResult& out = result->ops.emplace_back();
@@ -68,10 +68,10 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
     out->count++;
     bytes += value.size();
     bad = forget(*position, *change);
-    return bad.is_ok();
+    return bad.ok();
   });
-  if (!scanned) return scanned;
-  if (!bad.is_ok()) return bad;
+  if (!scanned.ok()) return scanned;
+  if (!bad.ok()) return bad;
   if (out->count != 0)
     ops.push_back({WriteOp::Kind::kDeleteRange, kSpaceChanges, options.lower, std::move(end)});
   machine.oldest_change = next_oldest;

@@ -18,12 +18,12 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
     return Status();
   }
   // Write the changes of earlier entries with their own mark, so that the view includes them.
-  if (Status s = batch_.flush(); !s) return s;
+  if (Status s = batch_.flush(); !s.ok()) return s;
   Chunk chunk;
   size_t ended = 0;
   bool all = true;
   for (; all && ended < ids.size(); ended += all ? 1 : 0) {
-    if (Status s = take_keys(ids[ended], &chunk, &all); !s) return s;
+    if (Status s = take_keys(ids[ended], &chunk, &all); !s.ok()) return s;
   }
   OpResult out;
   out.kind = Op::Kind::kDelete;
@@ -32,7 +32,7 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
   if (!chunk.deletes.empty()) {
     Txn txn;
     txn.then_ops = std::move(chunk.deletes);
-    if (Status s = txns_.run(txn, chunk.slots.data(), result); !s) return s;
+    if (Status s = txns_.run(txn, chunk.slots.data(), result); !s.ok()) return s;
     KVS_ASSERT(result->code == Code::kOk);
   }
   for (size_t i = 0; i < ended; i++) leases_.remove(ids[i], &batch_.ops());
@@ -71,11 +71,11 @@ Status LeaseRevoker::take_keys(uint64_t id, Chunk* chunk, bool* all) {
     found.emplace_back(key_of_lease_index(key));
     return found.size() < wanted;
   });
-  if (!scanned) return scanned;
+  if (!scanned.ok()) return scanned;
   for (std::string& key : found) {
     *all = !is_full(*chunk);
     if (!*all) return Status();
-    if (Status s = take_key(id, keys_.emplace_back(std::move(key)), chunk); !s) return s;
+    if (Status s = take_key(id, keys_.emplace_back(std::move(key)), chunk); !s.ok()) return s;
   }
   return Status();
 }
@@ -88,7 +88,7 @@ Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Chunk* chunk)
     slot = batch_.adopt(key, stored);
     chunk->bytes += key.size() + stored.size();
   });
-  if (!read && read.code() != Code::kNotFound) return read;
+  if (!read.ok() && read.code() != Code::kNotFound) return read;
   if (!slot) return slot.status();
   if (batch_.slot(*slot).record.lease != id)
     return Status(Code::kCorrupt,

@@ -48,12 +48,12 @@ Status Leases::load(View& view) {
     auto record = decode_lease(value);
     if (!id) failed = id.status();
     if (!record) failed = record.status();
-    if (failed.is_ok()) leases_[*id] = *record;
-    return failed.is_ok();
+    if (failed.ok()) leases_[*id] = *record;
+    return failed.ok();
   });
   changes_ = {true, {}};
   for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
-  return scanned.is_ok() ? failed : scanned;
+  return scanned.ok() ? failed : scanned;
 }
 
 const LeaseRecord* Leases::find(uint64_t id) const {
@@ -65,7 +65,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
   if (grant.id == 0 || grant.id > kLeaseIdMax)
     return Status(Code::kInvalid,
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
-  if (Status s = validate_ttl(grant.ttl_ms); !s) return s;
+  if (Status s = validate_ttl(grant.ttl_ms); !s.ok()) return s;
   if (find(grant.id) != nullptr)
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
@@ -161,7 +161,7 @@ Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {
     if (!out.more) out.keys.emplace_back(key);
     return !out.more;
   });
-  if (!scanned) return scanned;
+  if (!scanned.ok()) return scanned;
   return out;
 }
 

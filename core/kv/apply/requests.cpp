@@ -95,7 +95,7 @@ Requests::Requests(Store* store, const RequestLimits& limits) : store_(*store), 
 
 Status Requests::load(View& view) {
   begin_batch();
-  if (Status s = load_dropped(view); !s) return s;
+  if (Status s = load_dropped(view); !s.ok()) return s;
   first_ = 1;
   kept_.clear();
   numbers_.clear();
@@ -108,16 +108,16 @@ Status Requests::load(View& view) {
     const auto number = parse_request_key(key);
     const auto record = decode_request(stored);
     failed = !number ? number.status() : !record ? record.status() : add(*number, *record);
-    return failed.is_ok();
+    return failed.ok();
   });
-  return scanned.is_ok() ? failed : scanned;
+  return scanned.ok() ? failed : scanned;
 }
 
 Status Requests::load_dropped(View& view) {
   Result<uint64_t> revision = uint64_t{0};
   const Status read = view.get(kSpaceSystem, kDroppedRequestsKey,
                                [&](Bytes bytes) { revision = decode_dropped_requests(bytes); });
-  if (!read && read.code() != Code::kNotFound) return read;
+  if (!read.ok() && read.code() != Code::kNotFound) return read;
   if (revision) dropped_revision_ = *revision;
   return revision.status();
 }
@@ -157,14 +157,14 @@ Status Requests::fetch() {
   Status failed;
   const Status read =
       store_.get_many(kSpaceSystem, views, [&](size_t i, bool present, Bytes bytes) {
-        if (!failed.is_ok()) return;
+        if (!failed.ok()) return;
         if (present) {
           take(numbers[i], bytes, &failed);
         } else {
           failed = Status(Code::kCorrupt, "a request record is missing");
         }
       });
-  return read.is_ok() ? failed : read;
+  return read.ok() ? failed : read;
 }
 
 // Processes a fetched record.  It may belong to another id with the same hash.
@@ -248,7 +248,7 @@ void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms
   const std::string encoded = encode_stored(branch_of(txn, result), result);
   const RequestRecord record{now_ms, request.fingerprint, request.principal, request.id, encoded};
   const Status added = add(number, record);
-  KVS_ASSERT(added.is_ok());
+  KVS_ASSERT(added.ok());
   Named& named = named_[name_of(request.principal, request.id)];
   named = {number, encode_request(record)};
   found_.emplace(number, &named);

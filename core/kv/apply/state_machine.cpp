@@ -22,14 +22,14 @@ Result<MachineRecord> load_machine(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
       view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
-  if (s.is_ok()) return record;
+  if (s.ok()) return record;
   if (s.code() != Code::kNotFound) return s;
   bool empty = true;
   ScanOptions options;
   options.space = kSpaceUser;
   options.keys_only = true;
   s = view.scan(options, [&](Bytes, Bytes) { return empty = false; });
-  if (!s) return s;
+  if (!s.ok()) return s;
   if (!empty) return Status(Code::kCorrupt, "the store has keys but no record of its revision");
   return record;
 }
@@ -105,12 +105,12 @@ Status StateMachine::Impl::load() {
   if (!applied) return applied.status();
   auto level = read_feature_level(**view);
   if (!level) return level.status();
-  if (Status s = check_supported("the data", *level); !s) return s;
+  if (Status s = check_supported("the data", *level); !s.ok()) return s;
   auto machine = load_machine(**view);
   if (!machine) return machine.status();
-  if (Status s = uploads.load(**view); !s) return s;
-  if (Status s = leases.load(**view); !s) return s;
-  if (Status s = requests.load(**view); !s) return s;
+  if (Status s = uploads.load(**view); !s.ok()) return s;
+  if (Status s = leases.load(**view); !s.ok()) return s;
+  if (Status s = requests.load(**view); !s.ok()) return s;
   batch.load(*applied, *machine, *level);
   failed = Status();
   return Status();
@@ -140,7 +140,7 @@ Status StateMachine::Impl::decode(std::span<const LogEntry> entries) {
     planned[i].decoded = std::move(decoded).value();
     const auto* raise = std::get_if<RaiseLevel>(&planned[i].decoded.command);
     if (raise == nullptr) continue;
-    if (Status s = check_supported("the cluster", raise->level); !s) return s;
+    if (Status s = check_supported("the cluster", raise->level); !s.ok()) return s;
   }
   return Status();
 }
@@ -163,8 +163,8 @@ Status StateMachine::Impl::plan() {
       if (uploads.needs_lookup(*part)) lookups.push_back(part->upload_id);
     }
   }
-  if (Status s = batch.fetch(); !s) return s;
-  if (Status s = requests.fetch(); !s) return s;
+  if (Status s = batch.fetch(); !s.ok()) return s;
+  if (Status s = requests.fetch(); !s.ok()) return s;
   return look_up_parts();
 }
 
@@ -209,7 +209,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   Command& command = p.decoded.command;
   auto* txn = std::get_if<Txn>(&command);
   if (txn != nullptr) {
-    if (Status s = run_txn(*txn, p.first_slot, result); !s) return s;
+    if (Status s = run_txn(*txn, p.first_slot, result); !s.ok()) return s;
   } else if (auto* part = std::get_if<UploadPart>(&command)) {
     result->set_status(uploads.add_part(part, now_ms, &batch.ops()));
   } else if (auto* abort = std::get_if<UploadAbort>(&command)) {
@@ -217,11 +217,11 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   } else if (auto* sweep = std::get_if<SweepUploads>(&command)) {
     uploads.sweep(sweep->idle_before_ms, &batch.ops());
   } else if (auto* compact = std::get_if<Compact>(&command)) {
-    if (Status s = compactor.run(*compact, result); !s) return s;
+    if (Status s = compactor.run(*compact, result); !s.ok()) return s;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
     result->set_status(leases.grant(*grant, index, &batch.ops()));
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
-    if (Status s = lease_revoker.run(*end, result); !s) return s;
+    if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
     if (raise->level > batch.feature_level()) batch.raise_feature_level(raise->level);
   } else if (auto* bump = std::get_if<BumpRevision>(&command)) {
@@ -240,20 +240,20 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
 
 Status StateMachine::Impl::apply_all(std::span<const LogEntry> entries,
                                      std::vector<CommandResult>* results) {
-  if (Status s = check_order(entries); !s) return s;
-  if (Status s = decode(entries); !s) return s;
-  if (Status s = plan(); !s) return s;
+  if (Status s = check_order(entries); !s.ok()) return s;
+  if (Status s = decode(entries); !s.ok()) return s;
+  if (Status s = plan(); !s.ok()) return s;
   for (size_t i = 0; i < entries.size(); i++) {
     CommandResult& result = results->emplace_back();
     if (planned[i].is_command) {
-      if (Status s = apply_command(i, entries[i].index, &result); !s) return s;
+      if (Status s = apply_command(i, entries[i].index, &result); !s.ok()) return s;
     } else if (entries[i].kind == LogEntry::Kind::kConfiguration) {
       batch.set_configuration(entries[i].data);
     }
     if (!result.replayed) result.revision = batch.machine().revision;
     batch.complete(entries[i].term, entries[i].index);
     if (!batch.is_full()) continue;
-    if (Status s = batch.flush(); !s) return s;
+    if (Status s = batch.flush(); !s.ok()) return s;
   }
   return batch.finish();
 }
@@ -261,7 +261,7 @@ Status StateMachine::Impl::apply_all(std::span<const LogEntry> entries,
 Status StateMachine::Impl::apply(std::span<const LogEntry> entries,
                                  std::vector<CommandResult>* results) {
   results->clear();
-  if (!failed.is_ok()) return failed;
+  if (!failed.ok()) return failed;
   if (entries.empty()) return Status();
   results->reserve(entries.size());
   failed = apply_all(entries, results);
@@ -278,18 +278,18 @@ StateMachine::~StateMachine() = default;
 Result<std::unique_ptr<StateMachine>> StateMachine::open(Store* store, uint32_t feature_level_max,
                                                          const Limits& limits) {
   std::unique_ptr<StateMachine> machine(new StateMachine(store, feature_level_max, limits));
-  if (Status s = machine->reload(); !s) return s;
+  if (Status s = machine->reload(); !s.ok()) return s;
   return machine;
 }
 
 Status StateMachine::reload() {
-  if (Status s = impl_->load(); !s) return impl_->failed = s;
+  if (Status s = impl_->load(); !s.ok()) return impl_->failed = s;
   publish();
   return Status();
 }
 
 Status StateMachine::apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results) {
-  if (Status s = impl_->apply(entries, results); !s) return s;
+  if (Status s = impl_->apply(entries, results); !s.ok()) return s;
   publish();
   return Status();
 }

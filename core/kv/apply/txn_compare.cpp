@@ -61,7 +61,7 @@ bool TxnExecutor::compare_one(const Compare& compare, uint32_t number, bool* hol
   if (number != kNoSlot) {
     const Slot& slot = batch_.slot(number);
     if (slot.present && compare.target == Compare::Target::kValue) {
-      if (Status s = batch_.load(number); !s) return fail(s);
+      if (Status s = batch_.load(number); !s.ok()) return fail(s);
     }
     if (slot.present) return compare_present(compare, slot.record, holds);
     *holds = compare.target == Compare::Target::kValue
@@ -69,7 +69,7 @@ bool TxnExecutor::compare_one(const Compare& compare, uint32_t number, bool* hol
                  : holds_for(compare.op, order_of(0, compare.number));
     return true;
   }
-  if (Status s = batch_.flush(); !s) return fail(s);
+  if (Status s = batch_.flush(); !s.ok()) return fail(s);
   *holds = true;
   return walk(KeyInterval(compare.range), false, false, [&](Bytes, const Record& record) {
     return compare_present(compare, record, holds) && *holds;
@@ -91,7 +91,7 @@ bool TxnExecutor::compare_present(const Compare& compare, const Record& record, 
 
 // Compares the stored parts, one at a time, until the order is known.
 bool TxnExecutor::compare_parts(Bytes value, const Record& record, int* order) {
-  if (Status s = batch_.flush(); !s) return fail(s);
+  if (Status s = batch_.flush(); !s.ok()) return fail(s);
   uint64_t parts = part_count(record.value_bytes);
   *order = 0;
   for (uint64_t part = 0; part < parts && *order == 0; part++) {
@@ -106,7 +106,7 @@ bool TxnExecutor::compare_parts(Bytes value, const Record& record, int* order) {
       *order = stored.compare(piece);
       value.remove_prefix(piece.size());
     });
-    if (!s) return fail(s);
+    if (!s.ok()) return fail(s);
     if (!intact)
       return fail(
           Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
@@ -213,8 +213,8 @@ bool TxnExecutor::scan(KeyInterval interval, bool reverse, bool keys_only, const
     }
     return sink(key, value);
   });
-  if (!failed_.is_ok()) return false;
-  if (!scanned) return fail(scanned);
+  if (!failed_.ok()) return false;
+  if (!scanned.ok()) return fail(scanned);
   if (!empty.empty()) known.add(empty);
   return true;
 }

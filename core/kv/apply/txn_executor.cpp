@@ -43,8 +43,8 @@ void TxnExecutor::plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slot
 
 Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* result) {
   begin(txn);
-  bool done = rejected_.is_ok() && execute(txn, slots, result);
-  if (!failed_.is_ok()) return failed_;
+  bool done = rejected_.ok() && execute(txn, slots, result);
+  if (!failed_.ok()) return failed_;
   if (done) {
     commit();
   } else {
@@ -92,7 +92,7 @@ bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* 
   slots += txn.compares.size() + (result->succeeded ? 0 : txn.then_ops.size());
   if (!check_uploads(ops)) return false;
   if (has_ranges(ops)) {
-    if (Status s = batch_.flush(); !s) return fail(s);
+    if (Status s = batch_.flush(); !s.ok()) return fail(s);
   }
   ops_begin_ = batch_.ops().size();
   result->ops.resize(ops.size());
@@ -115,7 +115,7 @@ bool TxnExecutor::reject(Status status) {
 bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   for (const Op& op : ops) {
     if (op.upload_id == 0) continue;
-    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s) return reject(s);
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s.ok()) return reject(s);
   }
   return true;
 }
@@ -138,7 +138,7 @@ bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult*
     if (!slot.present) return true;
     out->count = 1;
     if (count_only) return true;
-    if (Status s = batch_.load(number); !s) return fail(s);
+    if (Status s = batch_.load(number); !s.ok()) return fail(s);
     return add_item(slot.key, slot.record, op.flags, out);
   }
   bool reverse = (op.flags & kOpReverse) != 0;
@@ -184,7 +184,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
     record.links = batch_.keep(links_after(slot.record));
     leases_.detach(slot.key, slot.record, &batch_.ops());
   }
-  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s) return reject(s);
+  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s.ok()) return reject(s);
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
   slot.present = true;
   slot.record = record;
@@ -259,7 +259,7 @@ bool TxnExecutor::change(uint32_t number) {
   Slot& slot = batch_.slot(number);
   const bool first = slot.changed_by != serial_;
   if (first) {
-    if (Status s = batch_.load(number); !s) return fail(s);
+    if (Status s = batch_.load(number); !s.ok()) return fail(s);
   }
   undo_.push_back({number, slot.present, slot.pristine, slot.deferred, slot.record});
   if (first) {

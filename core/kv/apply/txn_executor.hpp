@@ -61,7 +61,7 @@ class TxnExecutor {
   bool fail(Status status);
   bool reject(Status status);
   bool reject_changes();
-  bool can_continue() const { return failed_.is_ok() && rejected_.is_ok(); }
+  bool can_continue() const { return failed_.ok() && rejected_.ok(); }
 
   bool compare_all(const std::vector<Compare>& compares, const uint32_t* slots, bool* holds);
   bool compare_one(const Compare& compare, uint32_t slot, bool* holds);

@@ -47,10 +47,10 @@ Status Uploads::load(View& view) {
     auto record = decode_upload(value);
     if (!id) failed = id.status();
     if (!record) failed = record.status();
-    if (failed.is_ok()) open_[*id] = *record;
-    return failed.is_ok();
+    if (failed.ok()) open_[*id] = *record;
+    return failed.ok();
   });
-  return scanned.is_ok() ? failed : scanned;
+  return scanned.ok() ? failed : scanned;
 }
 
 const UploadRecord* Uploads::find(uint64_t id) const {
@@ -74,7 +74,7 @@ bool Uploads::in_use(uint64_t id) const {
 Status Uploads::add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>* ops) {
   const UploadRecord* known = find(part->upload_id);
   UploadRecord upload = known != nullptr ? *known : UploadRecord();
-  if (Status s = check_part(*part, upload); !s) return s;
+  if (Status s = check_part(*part, upload); !s.ok()) return s;
   if (part->part < upload.parts) return Status();
   if (known == nullptr) {
     if (in_use(part->upload_id))

@@ -31,7 +31,7 @@ Status check_not_put(const Op& op) {
 }
 
 Status check_op(const Op& op) {
-  if (Status s = validate_range(op.range); !s) return s;
+  if (Status s = validate_range(op.range); !s.ok()) return s;
   if ((op.flags & ~traits_of(op.kind).flags) != 0)
     return invalid(fmt::format("flags {:#x} are not valid for this operation", op.flags));
   return traits_of(op.kind).stores_value ? check_put(op) : check_not_put(op);
@@ -40,7 +40,7 @@ Status check_op(const Op& op) {
 Status check_branch(const std::vector<Op>& ops, const char* name) {
   std::vector<Bytes> put_keys;
   for (size_t i = 0; i < ops.size(); i++) {
-    if (Status s = check_op(ops[i]); !s)
+    if (Status s = check_op(ops[i]); !s.ok())
       return invalid(fmt::format("{}[{}]: {}", name, i, s.message()));
     if (ops.size() > 1 && ops[i].kind == Op::Kind::kPut) put_keys.push_back(ops[i].range.key);
   }
@@ -106,14 +106,14 @@ uint32_t required_level(const Command& command) {
 
 Status validate_txn(const Txn& txn) {
   if (txn.request) {
-    if (Status s = check_request(*txn.request); !s) return s;
+    if (Status s = check_request(*txn.request); !s.ok()) return s;
   }
   for (size_t i = 0; i < txn.compares.size(); i++) {
-    if (Status s = validate_range(txn.compares[i].range); !s)
+    if (Status s = validate_range(txn.compares[i].range); !s.ok())
       return invalid(fmt::format("compares[{}]: {}", i, s.message()));
   }
-  if (Status s = check_branch(txn.then_ops, "then"); !s) return s;
-  if (Status s = check_branch(txn.else_ops, "else"); !s) return s;
+  if (Status s = check_branch(txn.then_ops, "then"); !s.ok()) return s;
+  if (Status s = check_branch(txn.else_ops, "else"); !s.ok()) return s;
   return check_uploads(txn);
 }
 

@@ -19,7 +19,7 @@ Result<uint64_t> count_items(View& view, const ScanOptions& options) {
     count++;
     return true;
   });
-  if (!s) return s;
+  if (!s.ok()) return s;
   return count;
 }
 
@@ -93,13 +93,13 @@ Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interva
       if (walked.version != nullptr) result.count++;
       return true;
     });
-    if (!s) return s;
+    if (!s.ok()) return s;
     return result;
   }
   Page page(flags, limit, bytes_max, sink);
   Status s = walk_versions(view, interval, at, reverse,
                            [&page](const WalkedKey& walked) { return page.take(walked); });
-  if (!s) return s;
+  if (!s.ok()) return s;
   return std::move(page.result());
 }
 
@@ -120,7 +120,7 @@ Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t en
     if (s.code() == Code::kNotFound || !whole)
       return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
                                                 part, record.upload_id));
-    if (!s) return s;
+    if (!s.ok()) return s;
     offset = part_begin + size;
   }
   return Status();
@@ -150,14 +150,14 @@ Result<uint32_t> read_feature_level(View& view) {
   Result<uint32_t> level = kFeatureLevelMin;
   Status s =
       view.get(kSpaceSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
-  return s || s.code() == Code::kNotFound ? level : s;
+  return s.ok() || s.code() == Code::kNotFound ? level : s;
 }
 
 Result<Revisions> read_revisions(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
       view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
-  if (!s && s.code() != Code::kNotFound) return s;
+  if (!s.ok() && s.code() != Code::kNotFound) return s;
   if (!record) return record.status();
   return Revisions{record->revision, record->compacted_revision};
 }
@@ -185,12 +185,12 @@ Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
     else
       bad = record.status();
   });
-  return s.is_ok() ? bad : s;
+  return s.ok() ? bad : s;
 }
 
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,
                               uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
-  if (Status s = validate_range(range); !s) return s;
+  if (Status s = validate_range(range); !s.ok()) return s;
   KeyInterval interval(range);
   if (interval.empty()) return ScanResult();
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
@@ -209,8 +209,8 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   }
   Page page(flags, limit, bytes_max, sink);
   Status s = view.scan(options, [&page](Bytes key, Bytes value) { return page.take(key, value); });
-  if (!s) return s;
-  if (!page.bad().is_ok()) return page.bad();
+  if (!s.ok()) return s;
+  if (!page.bad().ok()) return page.bad();
   return std::move(page.result());
 }
 
@@ -235,8 +235,8 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
                          else
                            bad = record.status();
                        });
-  if (!s) return s;
-  if (!bad.is_ok()) return bad;
+  if (!s.ok()) return s;
+  if (!bad.ok()) return bad;
   return parts.in_parts() ? read_parts(view, parts, offset, end, sink) : Status();
 }
 

@@ -38,7 +38,7 @@ Result<StateHash> hash_state(View& view, const std::function<bool()>& stop) {
       stopped = ++out.pairs % kPairsPerStopCheck == 0 && stop();
       return !stopped;
     });
-    if (!scanned) return scanned;
+    if (!scanned.ok()) return scanned;
   }
   if (stopped) return Status(Code::kCancelled, "the node is shutting down");
   out.hash = XXH3_64bits_digest(&state);

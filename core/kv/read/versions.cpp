@@ -34,7 +34,7 @@ class DeletedKeys {
     for (int steps = 0;; steps++) {
       if (steps == kStepsBeforeJump && !key_.empty()) {
         Status s = cursor_->seek(reverse_ ? deletions_begin(key_) : deletions_end(key_));
-        if (!s) return s;
+        if (!s.ok()) return s;
       }
       Result<bool> moved = cursor_->next();
       if (!moved) return moved.status();
@@ -83,8 +83,8 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
       older = change_towards(*record, at);
     }
   });
-  if (!newest && newest.code() != Code::kNotFound) return newest;
-  if (settled || !bad.is_ok()) return bad;
+  if (!newest.ok() && newest.code() != Code::kNotFound) return newest;
+  if (settled || !bad.ok()) return bad;
   return older ? follow(key, *older, at, visit, path) : find_deleted(key, at, visit, path);
 }
 
@@ -101,7 +101,7 @@ Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPa
     deletions_ = std::move(*cursor);
   }
   const std::string first = deletion_key(key, at + 1);
-  if (Status s = deletions_->seek(first); !s) return s;
+  if (Status s = deletions_->seek(first); !s.ok()) return s;
   Result<bool> moved = deletions_->next();
   if (!moved) return moved.status();
   if (!*moved || deletion_prefix(deletions_->key()) != deletion_prefix(first))
@@ -140,7 +140,7 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
     if (read.code() == Code::kNotFound)
       return Status(Code::kCorrupt,
                     fmt::format("a change of revision {} is missing", from.revision));
-    if (!read) return read;
+    if (!read.ok()) return read;
     if (!older) return found;
     from = *older;
   }
@@ -150,7 +150,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
                      FunctionRef<bool(const WalkedKey&)> visit) {
   if (interval.empty()) return Status();
   DeletedKeys deleted;
-  if (Status s = deleted.open(view, interval, reverse); !s) return s;
+  if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
   VersionFinder versions(&view);
   bool wanted = true;
   // `newest`: null for a key that does not exist now.
@@ -172,7 +172,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
     }
     if (found.code() == Code::kNotFound)
       wanted = visit({key, nullptr, newest_bytes + versions.read_bytes() - read_before});
-    else if (!found)
+    else if (!found.ok())
       return found;
     return was_deleted && wanted ? deleted.next() : Status();
   };
@@ -182,14 +182,14 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
   Status bad;
   ScanOptions options{kSpaceUser, interval.lower, interval.upper, reverse, false};
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
-    while (wanted && bad.is_ok() && comes_first(key)) bad = take(deleted.key(), nullptr);
-    if (!wanted || !bad.is_ok()) return false;
+    while (wanted && bad.ok() && comes_first(key)) bad = take(deleted.key(), nullptr);
+    if (!wanted || !bad.ok()) return false;
     auto newest = decode_record_of(key, value);
     bad = newest ? take(key, &*newest) : newest.status();
-    return wanted && bad.is_ok();
+    return wanted && bad.ok();
   });
-  if (!scanned) return scanned;
-  while (wanted && bad.is_ok() && !deleted.at_end()) bad = take(deleted.key(), nullptr);
+  if (!scanned.ok()) return scanned;
+  while (wanted && bad.ok() && !deleted.at_end()) bad = take(deleted.key(), nullptr);
   return bad;
 }
 

@@ -36,7 +36,7 @@ class ChangeWalk {
       Result<bool> moved = cursor->next();
       if (!moved) return moved.status();
       if (!*moved) break;
-      if (Status s = take(*cursor); !s) return s;
+      if (Status s = take(*cursor); !s.ok()) return s;
       if (result_.more) return result_;
       scanned_bytes_ += cursor->value().size();
       const bool enough = (options_.scanned_max != 0 && scanned >= options_.scanned_max) ||
@@ -47,7 +47,7 @@ class ChangeWalk {
       return result_;
     }
     if (held_) {
-      if (Status s = deliver(false); !s) return s;
+      if (Status s = deliver(false); !s.ok()) return s;
       if (result_.more) return result_;
     }
     result_.next = {revision + 1, 0};
@@ -70,7 +70,7 @@ class ChangeWalk {
     }
     const bool same = held_ && held_->position.revision == at_.revision;
     if (held_ && (wanted || !same)) {
-      if (Status s = deliver(wanted && same); !s) return s;
+      if (Status s = deliver(wanted && same); !s.ok()) return s;
     }
     if (wanted) held_ = std::move(found);
     return Status();
@@ -86,7 +86,7 @@ class ChangeWalk {
       view.more_of_revision = more_of_revision;
       taken = emit(change.position, view);
     });
-    if (!s || taken || result_.more) return s;
+    if (!s.ok() || taken || result_.more) return s;
     result_.more = true;
     result_.next = {change.position.revision, change.position.number + 1};
     return Status();
@@ -160,7 +160,7 @@ Status ChangeLoader::load(ChangePosition at, const Change& change, bool with_pre
 
 Result<ChangesResult> read_changes(View& view, ChangePosition from, const ChangeOptions& options,
                                    const ChangeSink& sink) {
-  if (Status s = validate_range(options.range); !s) return s;
+  if (Status s = validate_range(options.range); !s.ok()) return s;
   Result<Revisions> revisions = read_revisions(view);
   if (!revisions) return revisions.status();
   if (from.revision <= revisions->compacted)

@@ -141,11 +141,11 @@ Result<bool> WatchHub::step(uint64_t revision) {
   if (followers_ == 0) {
     live_ = std::max(live_, revision + 1);
   } else if (live_ <= revision) {
-    if (Status s = run_live(); !s) return s;
+    if (Status s = run_live(); !s.ok()) return s;
   }
   if (!behind_.empty()) {
     Watcher* const watcher = behind_.front();
-    if (Status s = run_behind(watcher); !s) return s;
+    if (Status s = run_behind(watcher); !s.ok()) return s;
   }
   return !behind_.empty() || (followers_ > 0 && live_ <= revision);
 }
@@ -177,7 +177,7 @@ Status WatchHub::run_live() {
     auto position = parse_change_key((*cursor)->key());
     auto change = decode_change((*cursor)->value());
     status = !position ? position.status() : change.status();
-    if (!status) break;
+    if (!status.ok()) break;
     if (position->revision != at) {
       const bool full = scanned >= kScannedMax || scanned_bytes >= kScannedBytesMax ||
                         collected_ >= kSharedMax || collected_bytes_ >= limits_.batch_bytes;
@@ -188,10 +188,10 @@ Status WatchHub::run_live() {
     }
     scanned_bytes += (*cursor)->value().size();
     status = collect(*position, *change, &loader);
-    if (!status) break;
+    if (!status.ok()) break;
   }
-  if (status) live_ = std::max(live_, next);
-  if (!status) {
+  if (status.ok()) live_ = std::max(live_, next);
+  if (!status.ok()) {
     // Nothing has been delivered yet, so the pass can be retried.
     for (Watcher* watcher : touched_) {
       const bool behind = watcher->state == Watcher::State::kBehind && !watcher->batch.empty();

@@ -97,9 +97,9 @@ void Leases::grant(ControlPtr control) {
   const uint64_t wanted = args.number("id", 0);
   const uint64_t ttl_ms = args.number("ttl_ms", 0);
   Status valid = args.error().empty() ? kv::validate_ttl(ttl_ms) : invalid(args.error());
-  if (valid && wanted > kv::kLeaseIdMax)
+  if (valid.ok() && wanted > kv::kLeaseIdMax)
     valid = invalid(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
-  if (!valid) return reject(std::move(control), invalid_argument(valid.message()));
+  if (!valid.ok()) return reject(std::move(control), invalid_argument(valid.message()));
   const uint64_t id = wanted != 0 ? wanted : choose_id();
   auto done = [this, id, ttl_ms](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code == Code::kNotLeader) {
@@ -200,8 +200,8 @@ void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPt
 void Leases::serve_keepalive(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   Status status = id.status();
-  if (status && !clock_.renew(*id)) status = kv::lease_not_found(*id);
-  if (!status) return reject(std::move(control), status);
+  if (status.ok() && !clock_.renew(*id)) status = kv::lease_not_found(*id);
+  if (!status.ok()) return reject(std::move(control), status);
   ++ctx_.counters().lease_keepalives;
   control->finish(Code::kOk, {},
                   ordered_json{{"id", *id}, {"ttl_ms", clock_.find(*id)->ttl_ms}}.dump());
@@ -229,8 +229,8 @@ void Leases::serve_get(ControlPtr control) {
   Status status = wanted.status();
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
-  if (status && (!lease || lease->ends)) status = kv::lease_not_found(id);
-  if (!status) return reject(std::move(control), status);
+  if (status.ok() && (!lease || lease->ends)) status = kv::lease_not_found(id);
+  if (!status.ok()) return reject(std::move(control), status);
   const uint64_t number =
       held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ctx_.ports().state->read_lease_keys(

@@ -78,7 +78,7 @@ void HistoryCompactor::compact(ControlPtr control) {
 void HistoryCompactor::bump_revision(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
-  if (Status supported = level_.check_level(kv::kBumpRevisionLevel); !supported)
+  if (Status supported = level_.check_level(kv::kBumpRevisionLevel); !supported.ok())
     return control->finish(supported.code(), supported.message());
   auto done = [](ControlPtr call, const ProposalOutcome& outcome) {
     const uint64_t reached = outcome.result.revision;

@@ -35,7 +35,7 @@ bool SnapshotTransfers::begin_install(raft::SnapshotStaged staged,
   KVS_ASSERT(ctx_.output().snapshot_decision.has_value());
   switch (*std::exchange(ctx_.output().snapshot_decision, std::nullopt)) {
     case raft::SnapshotDecision::kAlreadyHave:
-      decided(Status::ok());
+      decided(Status());
       return false;
     case raft::SnapshotDecision::kStale:
       decided(Status(Code::kConflict, "the snapshot is stale"));
@@ -52,7 +52,7 @@ bool SnapshotTransfers::begin_install(raft::SnapshotStaged staged,
 void SnapshotTransfers::finish_install(const Status& status) {
   if (!decided_) return;
   ctx_.set_installing(false);
-  if (status.is_ok()) ++ctx_.counters().snapshots_installed;
+  if (status.ok()) ++ctx_.counters().snapshots_installed;
   std::exchange(decided_, nullptr)(status);
 }
 

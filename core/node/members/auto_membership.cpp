@@ -42,9 +42,9 @@ void AutoMembership::bind_joining_node(const wire::Hello& hello, uint32_t level)
           membership->remove(replaced);
         }
         if (!admitted) {
-          if (Status s = membership->admit({member.name, member.address, false}); !s) return s;
+          if (Status s = membership->admit({member.name, member.address, false}); !s.ok()) return s;
         }
-        if (Status s = membership->bind(member); !s) return s;
+        if (Status s = membership->bind(member); !s.ok()) return s;
         configuration->set({.id = member.id, .voter = false, .auto_promote = auto_promote});
         return voters->check(*configuration);
       },

@@ -109,7 +109,7 @@ bool Formation::accept_cluster_of(raft::NodeId from) {
 bool Formation::adopt(const wire::ClusterId& cluster) {
   Identity joined = ctx_.identity();
   joined.cluster = cluster;
-  if (Status saved = ctx_.ports().observer->save_identity(joined); !saved) {
+  if (Status saved = ctx_.ports().observer->save_identity(joined); !saved.ok()) {
     on_fatal_(saved);
     return false;
   }

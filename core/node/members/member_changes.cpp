@@ -53,7 +53,7 @@ void MemberChanges::add(ControlPtr control) {
   const MemberInfo* member = ctx_.membership().find_name(wanted.name);
   // A malformed or taken address is rejected without contacting any node.
   const bool moves = member != nullptr && member->address != wanted.address &&
-                     Membership(ctx_.membership()).move(member->id, wanted.address).is_ok();
+                     Membership(ctx_.membership()).move(member->id, wanted.address).ok();
   if (!moves ||
       (member->id == ctx_.identity().id && wanted.address == ctx_.identity().raft_address))
     return admit(std::move(call));
@@ -83,7 +83,7 @@ void MemberChanges::check_moves(uint64_t now_ms) {
     const Admission& wanted = call.admission;
     const MemberInfo* member = ctx_.membership().find_name(wanted.name);
     const Dialed* dialed = peers_.dialed(provisional_id(wanted.address));
-    const bool answered = dialed != nullptr && (dialed->found || !dialed->refused.is_ok());
+    const bool answered = dialed != nullptr && (dialed->found || !dialed->refused.ok());
     if (!ctx_.leads()) {
       fail_edit(std::move(call.control), {Code::kNotLeader, "this node is not the leader"});
     } else if (member == nullptr || (answered && dialed->found == member->id)) {
@@ -114,7 +114,7 @@ void MemberChanges::admit(AddCall call) {
   // An earlier rejection may be out of date.
   const MemberInfo* known = ctx_.membership().find_name(call.admission.name);
   const raft::NodeId id = known != nullptr ? known->id : provisional_id(call.admission.address);
-  if (const Dialed* dialed = peers_.dialed(id); dialed != nullptr && !dialed->refused.is_ok()) {
+  if (const Dialed* dialed = peers_.dialed(id); dialed != nullptr && !dialed->refused.ok()) {
     dialer_.redial(id);
   }
   MembershipManager::RoleWait wait;
@@ -134,13 +134,13 @@ void MemberChanges::admit(AddCall call) {
               {.id = member->id, .voter = false, .auto_promote = !admission.learner});
         }
         const bool moves = member->address != admission.address;
-        Status moved = moves ? membership->move(member->id, admission.address) : Status::ok();
-        return moved ? voters->check(*configuration) : moved;
+        Status moved = moves ? membership->move(member->id, admission.address) : Status();
+        return moved.ok() ? voters->check(*configuration) : moved;
       },
       deadline_ms,
       [this, shared, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
           const Status& status) {
-        if (!status) return fail_edit(std::move(*shared), status);
+        if (!status.ok()) return fail_edit(std::move(*shared), status);
         dialer_.invalidate();
         wait->control = std::move(*shared);
         wait->grace_until_ms = ctx_.now_ms() + kStaleRefusalMs;
@@ -171,7 +171,7 @@ void MemberChanges::remove(ControlPtr control) {
       },
       deadline_ms,
       [this, shared, name](const Status& status) {
-        if (!status) return fail_edit(std::move(*shared), status);
+        if (!status.ok()) return fail_edit(std::move(*shared), status);
         (*shared)->finish(Code::kOk, {}, removed_json(name));
       });
 }
@@ -238,7 +238,7 @@ Obstacle MemberChanges::obstacle_of(const std::string& name) const {
   const Dialed* dialed = peers_.dialed(id);
   const bool found = dialed != nullptr && dialed->found;  // it will join shortly
   if (found || (peer != nullptr && peer->connected)) return {};
-  if (dialed == nullptr || dialed->refused.is_ok()) return {no_answer(name, address), false};
+  if (dialed == nullptr || dialed->refused.ok()) return {no_answer(name, address), false};
   // NOT_FOUND is temporary: the handshake may have happened before this node knew of the admission.
   return {dialed->refused.message(), dialed->refused.code() != Code::kNotFound};
 }

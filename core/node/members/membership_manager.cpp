@@ -68,7 +68,7 @@ void MembershipManager::pump(const raft::RaftNode& raft, const Membership& membe
       auto term = raft.log().term_at(current_id_.index);
       bool ours = !term || *term == current_id_.term;
       finish_current(
-          ours ? Status::ok()
+          ours ? Status()
                : Status(Code::kNotLeader, "leadership was lost before the change was committed"));
     } else if (raft.role() != raft::Role::kLeader) {
       finish_current(Status(Code::kIndeterminate,
@@ -93,8 +93,8 @@ void MembershipManager::pump(const raft::RaftNode& raft, const Membership& membe
       queue_.push_front(std::move(change));
       return;
     }
-    if (status) configuration.context = edited.encode_context();
-    if (!status || configuration == raft.configuration()) {
+    if (status.ok()) configuration.context = edited.encode_context();
+    if (!status.ok() || configuration == raft.configuration()) {
       change.done(status);
       continue;
     }

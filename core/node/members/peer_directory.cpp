@@ -13,7 +13,7 @@ void PeerDirectory::on_hello(const wire::Hello& hello, raft::NodeId dialed, uint
   const auto it = dialed_.find(dialed);
   if (it == dialed_.end()) return;
   it->second.found = {hello.node};
-  it->second.refused = Status::ok();
+  it->second.refused = Status();
   if (!is_provisional(dialed)) return;
   Contact& contact = contacts_[dialed];
   contact.hello = hello;
@@ -56,7 +56,7 @@ void PeerDirectory::set_connected(raft::NodeId id, bool connected) {
 
 std::string PeerDirectory::standing_refusal() const {
   for (const auto& [id, there] : dialed_) {
-    if (!is_provisional(id) && there.by_peer && !there.refused.is_ok() &&
+    if (!is_provisional(id) && there.by_peer && !there.refused.ok() &&
         there.refused.code() != Code::kNotFound)
       return there.refused.message();
   }
@@ -102,8 +102,8 @@ bool PeerDirectory::dial(const std::map<raft::NodeId, std::string>& wanted) {
     if (const auto it = dialed_.find(id); it != dialed_.end() && it->second.address == address)
       continue;
     const Status set = transport_->set_peer(id, address);
-    if (set) {
-      dialed_[id] = {address, raft::kNoNode, Status::ok(), false};
+    if (set.ok()) {
+      dialed_[id] = {address, raft::kNoNode, Status(), false};
       // The connection to an earlier address ends without an event.
       if (const auto peer = peers_.find(id); peer != peers_.end()) peer->second.connected = false;
       continue;

@@ -80,7 +80,7 @@ void ForwardTable::on_response(raft::NodeId from, wire::ForwardResponse response
       outcome.code = Code::kInternal;
       outcome.message = "malformed response from the leader: " + result.status().message();
     }
-  } else if (auto result = kv::decode_result(response.result.view()); result.is_ok()) {
+  } else if (auto result = kv::decode_result(response.result.view()); result.ok()) {
     outcome.result.reason = result->reason;
   }
   proposal->done(std::move(outcome));

@@ -42,7 +42,7 @@ void Forwarder::forward(ForwardTable::Request request) {
         wire::ControlRequest{number, deadline_ms - now_ms, control->verb, control->json});
   }
   table_.add_sent(number, leader, std::move(request));
-  if (ctx_.send_frame(leader, std::move(frame)).is_ok()) {
+  if (ctx_.send_frame(leader, std::move(frame)).ok()) {
     ++ctx_.counters().forwarded;
   } else {
     table_.wait_for_leader(table_.take_back(number));
@@ -56,7 +56,7 @@ void Forwarder::ask_member(raft::NodeId member, ControlPtr control) {
   const uint64_t number = table_.next_number();
   Status sent = ctx_.send_frame(
       member, wire::encode(wire::ControlRequest{number, timeout_ms, control->verb, control->json}));
-  if (!sent) {
+  if (!sent.ok()) {
     control->finish(sent.code(), "not reachable");
     return;
   }

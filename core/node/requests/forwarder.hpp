@@ -31,7 +31,7 @@ class Forwarder {
 
   template <typename Response>
   void on_response(raft::NodeId from, Result<Response> response) {
-    if (!response.is_ok()) return;
+    if (!response.ok()) return;
     pause_after_refusal(from, response->code);
     table_.on_response(from, std::move(*response));
   }

@@ -24,7 +24,7 @@ ControlPtr HeldCalls::take(uint64_t number) {
 
 void HeldCalls::expire(uint64_t now_ms) {
   for (auto it = calls_.begin(); it != calls_.end();) {
-    if (it->second.late.is_ok() || it->second.control->deadline_ms > now_ms) {
+    if (it->second.late.ok() || it->second.control->deadline_ms > now_ms) {
       ++it;
       continue;
     }

@@ -8,7 +8,7 @@
 namespace kvstore::node {
 
 Status LevelCheck::check_level(uint32_t level) const {
-  if (ctx_.applied().feature_level >= level) return Status::ok();
+  if (ctx_.applied().feature_level >= level) return Status();
   std::vector<std::string> old, unknown;
   if (ctx_.options().feature_level_max < level) old.push_back(ctx_.identity().name);
   for (const MemberInfo& member : ctx_.membership().members()) {
@@ -26,7 +26,7 @@ Status LevelCheck::check_level(uint32_t level) const {
                         "upgrade {}",
                         level, ctx_.applied().feature_level, fmt::join(old, ", "))};
   }
-  if (!ctx_.leads()) return Status::ok();  // let the leader decide
+  if (!ctx_.leads()) return Status();  // let the leader decide
   if (!unknown.empty()) {
     return {Code::kUnsupported,
             fmt::format("this request needs feature level {}, and the cluster has level {} until "
@@ -53,7 +53,7 @@ Status LevelCheck::check_supported(const Proposal& proposal) const {
 void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals) const {
   std::erase_if(*proposals, [this](ProposalPtr& proposal) {
     const Status supported = check_supported(*proposal);
-    if (supported) return false;
+    if (supported.ok()) return false;
     proposal->fail(supported.code(), supported.message(), Committed::kNo);
     return true;
   });

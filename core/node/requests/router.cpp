@@ -18,7 +18,7 @@ Status check_command(Bytes encoded, uint32_t* level) {
   if (!command) return command.status();
   *level = kv::required_level(command->command);
   const auto* txn = std::get_if<kv::Txn>(&command->command);
-  return txn != nullptr ? kv::validate_txn(*txn) : Status::ok();
+  return txn != nullptr ? kv::validate_txn(*txn) : Status();
 }
 
 // Returns the substitute for a response that is too large for an older member.
@@ -55,12 +55,12 @@ Status Router::check_serving() const {
   if (ctx_.failed()) return {Code::kClosed, "this node stopped: " + ctx_.failure().message()};
   if (claim_.active()) return {Code::kUnreachable, claim_.problem()};
   if (ctx_.draining()) return {Code::kClosed, "the node is shutting down"};
-  return Status::ok();
+  return Status();
 }
 
 void Router::submit(std::vector<ProposalPtr> proposals) {
   ctx_.counters().proposals += proposals.size();
-  if (Status status = check_serving(); !status.is_ok()) {
+  if (Status status = check_serving(); !status.ok()) {
     for (ProposalPtr& p : proposals) p->fail(status.code(), status.message(), Committed::kNo);
     return;
   }
@@ -74,7 +74,7 @@ void Router::submit(std::vector<ProposalPtr> proposals) {
 
 void Router::read(std::vector<ReadPtr> reads) {
   ctx_.counters().reads += reads.size();
-  if (Status status = check_serving(); !status.is_ok()) {
+  if (Status status = check_serving(); !status.ok()) {
     for (ReadPtr& r : reads) r->fail(status.code(), status.message());
     return;
   }
@@ -88,7 +88,7 @@ void Router::control(ControlPtr control) {
   if (ctx_.failed()) return control->finish(status.code(), status.message());
   if (verb == nullptr || verb->scope == Verb::kPeer) return reject_unknown(std::move(control));
   if (verb->scope == Verb::kLeader) {
-    if (!status.is_ok()) return control->finish(status.code(), status.message());
+    if (!status.ok()) return control->finish(status.code(), status.message());
     if (!ctx_.leads()) return forwarder_.forward(std::move(control));
   }
   verb->handler(std::move(control));
@@ -130,11 +130,11 @@ void Router::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
   const uint64_t bytes = request->command.size();
   uint32_t level = kv::kFeatureLevelMin;
   Status status = check_serving();
-  if (status.is_ok() && !ctx_.leads()) status = {Code::kNotLeader, "this node is not the leader"};
-  if (status.is_ok()) status = check_capacity(bytes);
+  if (status.ok() && !ctx_.leads()) status = {Code::kNotLeader, "this node is not the leader"};
+  if (status.ok()) status = check_capacity(bytes);
   // A malformed command must not reach the log, where it would stop every node.
-  if (status.is_ok()) status = check_command(request->command.view(), &level);
-  if (!status.is_ok()) {
+  if (status.ok()) status = check_command(request->command.view(), &level);
+  if (!status.ok()) {
     wire::ForwardResponse response;
     response.request = request->request;
     // A leader that rejects all requests is transferring leadership. Its successor serves this one.
@@ -178,7 +178,7 @@ void Router::on_control_request(raft::NodeId from, const SharedBytes& payload) {
   control->deadline_ms = ctx_.now_ms() + request->timeout_ms;
   control->may_forward = false;
   const Status capacity = check_capacity(0);
-  const uint64_t reserved = capacity.is_ok() ? 1 : 0;
+  const uint64_t reserved = capacity.ok() ? 1 : 0;
   forwarded_requests_ += reserved;
   control->done = Completion<ControlOutcome>(
       [this, from, reserved, number = request->request](ControlOutcome&& outcome) {
@@ -187,11 +187,11 @@ void Router::on_control_request(raft::NodeId from, const SharedBytes& payload) {
         post_response(from, answer, reserved, 0);
       });
   const Verb* verb = find_verb(control->verb);
-  if (!capacity.is_ok()) {
+  if (!capacity.ok()) {
     control->finish(capacity.code(), capacity.message());
   } else if (verb != nullptr && verb->scope == Verb::kPeer) {
     verb->handler(std::move(control));
-  } else if (!ctx_.leads() || !check_serving().is_ok()) {  // the next leader serves it
+  } else if (!ctx_.leads() || !check_serving().ok()) {  // the next leader serves it
     control->finish(Code::kNotLeader, "this node is not the leader, or is stepping down");
   } else {
     execute_as_leader(std::move(control));
@@ -226,7 +226,7 @@ void Router::post_response(raft::NodeId to, const Response& response, uint64_t r
 void Router::respond(raft::NodeId to, std::string frame) {
   // If the response is lost, the request times out on the other node.
   Status sent = ctx_.send_frame(to, std::move(frame));
-  if (!sent)
+  if (!sent.ok())
     KVS_LOG(kDebug, "node", "cannot send a response to {:016x}: {}", to.value, sent.to_string());
 }
 

@@ -21,7 +21,7 @@ Status check_restored(const Options& options, const Restored& restored) {
       return corrupt(
           fmt::format("log entry {}: {}", entry.id.index.value, decoded.status().message()));
   }
-  return Status::ok();
+  return Status();
 }
 
 RaftNode::Impl::Impl(const Options& options, Restored restored)
@@ -65,7 +65,7 @@ void RaftNode::Impl::restore_configurations(Configuration as_of_applied) {
   for (const Entry& entry : log_.restored_configurations()) {
     if (entry.id.index <= applied_) continue;
     auto decoded = Configuration::decode(entry.data.view());
-    KVS_ASSERT(decoded.is_ok());  // see check_restored
+    KVS_ASSERT(decoded.ok());  // see check_restored
     configurations_.emplace_back(entry.id.index, std::move(decoded.value()));
   }
   log_.forget_restored_configurations();

@@ -38,7 +38,7 @@ void fill(Cluster& cluster, size_t keys) {
       for (size_t i; (i = next++) < keys;) {
         bool done = false;
         for (int attempt = 0; attempt < 5 && !done; ++attempt)
-          done = client.put(key_of(i), std::string(100, 'v')).is_ok();
+          done = client.put(key_of(i), std::string(100, 'v')).ok();
         if (!done) ++failed;
       }
     });

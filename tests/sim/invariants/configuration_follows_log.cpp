@@ -18,7 +18,7 @@ class ConfigurationFollowsLog final : public Invariant {
       std::optional<raft::Entry> entry = checker.entry(node, {i});
       if (!entry || entry->kind != raft::EntryKind::kConfiguration) continue;
       Result<raft::Configuration> newest = raft::Configuration::decode(entry->data.view());
-      return compare(checker, node, newest.is_ok() && *newest == raft.configuration());
+      return compare(checker, node, newest.ok() && *newest == raft.configuration());
     }
     compare(checker, node, raft.configuration() == raft.configuration_at(now.applied));
   }

@@ -41,7 +41,7 @@ class OnePast final : public Invariant {
 
   void on_state(Checker& checker, SimNode& node) override {
     auto opened = node.store().open_view();
-    KVS_ASSERT(opened.is_ok());
+    KVS_ASSERT(opened.ok());
     kv::View& view = **opened;
     const kv::Revisions revisions = *kv::read_revisions(view);
     if (revisions.current == 0) return;
@@ -72,7 +72,7 @@ class OnePast final : public Invariant {
       digest.add(item);
       return true;
     };
-    auto scanned = kv::scan_items(view, at.is_ok() ? *at : 0, rest, 0, 0, UINT64_MAX, add);
+    auto scanned = kv::scan_items(view, at.ok() ? *at : 0, rest, 0, 0, UINT64_MAX, add);
     while (at && scanned && scanned->more) {
       rest = kv::continue_range(rest, scanned->cursor, false);
       scanned = kv::scan_items(view, *at, rest, 0, 0, UINT64_MAX, add);

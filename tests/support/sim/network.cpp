@@ -115,7 +115,7 @@ void Network::attempt(const Key& key) {
     return;
   }
   Status met = shake_hands(from, to, key.second);
-  if (!met) {
+  if (!met.ok()) {
     attempt_later(key, world_->between(kRedialUs, 3 * kRedialUs));
     from->on_rejected(met, key.second);
     return;
@@ -130,7 +130,7 @@ void Network::attempt(const Key& key) {
 Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed) {
   auto pass = [](const wire::Hello& hello) {
     Result<std::string> bytes = wire::encode_hello(hello);
-    KVS_ASSERT(bytes.is_ok());
+    KVS_ASSERT(bytes.ok());
     return wire::decode_hello(*bytes);
   };
   Result<wire::Hello> ours = pass(from->hello());
@@ -139,7 +139,7 @@ Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed) {
   if (!theirs) return theirs.status();
   Status accepted = to->meet(*ours, raft::kNoNode);
   Status agreed = from->meet(*theirs, dialed);
-  return accepted ? agreed : accepted;
+  return accepted.ok() ? agreed : accepted;
 }
 
 void Network::break_link(const Key& key) {
@@ -192,7 +192,7 @@ Status Network::send(Endpoint* from, raft::NodeId to, node::Lane lane,
       });
     }
   }
-  return Status::ok();
+  return Status();
 }
 
 void Network::deliver(const Key& key, uint64_t session, size_t lane, const SharedBytes& payload) {

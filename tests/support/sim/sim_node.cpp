@@ -118,7 +118,7 @@ node::Start SimNode::recover() {
   raft::Configuration configuration;
   if (!found_.applied.meta.empty()) {
     Result<raft::Configuration> decoded = raft::Configuration::decode(found_.applied.meta);
-    KVS_ASSERT(decoded.is_ok());
+    KVS_ASSERT(decoded.ok());
     configuration = std::move(*decoded);
   }
   // Such a node refuses to start: "the state lost data".
@@ -131,7 +131,7 @@ node::Start SimNode::recover() {
   start.restored = log_.restore(mark_of(found_), std::move(configuration),
                                 config.options.raft.entry_cache_bytes);
   start.restored.holdings = holdings_;
-  KVS_ASSERT(raft::check_restored(start.options.raft, start.restored).is_ok());
+  KVS_ASSERT(raft::check_restored(start.options.raft, start.restored).ok());
   start.applied = report();
   return start;
 }
@@ -149,7 +149,7 @@ void SimNode::start() {
   }
   Result<std::unique_ptr<kv::StateMachine>> opened =
       kv::StateMachine::open(store_.get(), config.options.feature_level_max, config.limits);
-  KVS_ASSERT(opened.is_ok());
+  KVS_ASSERT(opened.ok());
   machine_ = std::move(*opened);
   network_->join(this);
   node::Ports ports{this, this, this, this, this, this, this};
@@ -308,9 +308,9 @@ void SimNode::control(node::ControlPtr control) {
 
 void SimNode::look_up(const std::string& key, const kv::ItemSink& sink) {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  KVS_ASSERT(view.is_ok());
+  KVS_ASSERT(view.ok());
   Status read = kv::read_item(**view, 0, key, sink);
-  KVS_ASSERT(read || read.code() == Code::kNotFound);
+  KVS_ASSERT(read.ok() || read.code() == Code::kNotFound);
 }
 
 std::optional<SimNode::Found> SimNode::find(const std::string& key) {
@@ -323,7 +323,7 @@ std::optional<SimNode::Found> SimNode::find(const std::string& key) {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
   Status read =
       kv::read_value(**view, 0, key, 0, UINT64_MAX, [&](Bytes piece) { found->value += piece; });
-  if (!read) found->value = "(unreadable: " + read.to_string() + ")";
+  if (!read.ok()) found->value = "(unreadable: " + read.to_string() + ")";
   return found;
 }
 
@@ -338,14 +338,14 @@ std::vector<std::pair<std::string, SimNode::Found>> SimNode::list(const std::str
         items.emplace_back(item.key, Found{std::string(item.value), item.mod_revision});
         return true;
       });
-  KVS_ASSERT(scanned.is_ok());
+  KVS_ASSERT(scanned.ok());
   return items;
 }
 
 uint64_t SimNode::store_revision() {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
   Result<uint64_t> revision = kv::read_revision(**view);
-  KVS_ASSERT(revision.is_ok());
+  KVS_ASSERT(revision.ok());
   return *revision;
 }
 
@@ -484,7 +484,7 @@ std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEnt
     const auto count = static_cast<size_t>(checkpoint - group.begin()) + (found ? 1 : 0);
     const Status applied = machine_->apply(entries.first(count), &some);
     // Among others: the feature level rises only when every member supports it.
-    KVS_ASSERT(applied.is_ok());
+    KVS_ASSERT(applied.ok());
     std::move(some.begin(), some.end(), std::back_inserter(results));
     entries = entries.subspan(count);
     if (found) hash_state();
@@ -494,9 +494,9 @@ std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEnt
 
 void SimNode::hash_state() {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  KVS_ASSERT(view.is_ok());
+  KVS_ASSERT(view.ok());
   Result<kv::StateHash> hash = kv::hash_state(**view, [] { return false; });
-  KVS_ASSERT(hash.is_ok());
+  KVS_ASSERT(hash.ok());
   enter_later(world_->below(disk_faults.sync_max_us + 1),
               [h = *hash](node::Node& n) { n.on_state_hash(h); });
 }
@@ -512,7 +512,7 @@ void SimNode::run_install(Install* install) {
                       install->meta.configuration.encode()};
   store_->replace(durable_);
   Status reloaded = machine_->reload();
-  KVS_ASSERT(reloaded.is_ok());
+  KVS_ASSERT(reloaded.ok());
   ++snapshots_received_;
   if (probe != nullptr) probe->on_install(*this);
   if (probe != nullptr) probe->on_state(*this);
@@ -545,7 +545,7 @@ void SimNode::read_lease_keys(uint64_t lease, uint64_t limit,
                               std::function<void(Result<kv::LeaseKeys>)> done) {
   later(world_->between(10, disk_faults.apply_max_us), [this, lease, limit, done] {
     Result<std::unique_ptr<kv::View>> view = store_->open_view();
-    KVS_ASSERT(view.is_ok());
+    KVS_ASSERT(view.ok());
     done(kv::read_lease_keys(**view, lease, limit));
   });
 }
@@ -564,7 +564,7 @@ void SimNode::on_view(const node::NodeView& view) {
 
 Status SimNode::save_identity(const node::Identity& identity) {
   cluster_ = identity.cluster;
-  return Status::ok();
+  return Status();
 }
 
 }  // namespace kvstore::sim

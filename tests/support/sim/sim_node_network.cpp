@@ -15,7 +15,7 @@ Status SimNode::send(raft::NodeId to, node::Lane lane, std::vector<wire::Encoded
     std::string bytes;
     for (const SharedBytes& part : messages[i].parts) bytes += part.view();
     Result<raft::Message> message = wire::decode_message(SharedBytes(std::move(bytes)));
-    KVS_ASSERT(message.is_ok());
+    KVS_ASSERT(message.ok());
     probe->on_send(*this, *message);
   }
   return network_->send(this, to, lane, std::move(messages));
@@ -23,7 +23,7 @@ Status SimNode::send(raft::NodeId to, node::Lane lane, std::vector<wire::Encoded
 
 Status SimNode::set_peer(raft::NodeId id, const std::string& address) {
   network_->dial(this, id, address);
-  return Status::ok();
+  return Status();
 }
 
 void SimNode::remove_peer(raft::NodeId id) {
@@ -42,7 +42,7 @@ Status SimNode::meet(const wire::Hello& remote, raft::NodeId dialed) {
   if (node::claims_us(view_.identity, remote)) {
     enter_later(0, [remote](node::Node& n) { n.on_foreign_hello(remote); });
   }
-  if (judged) enter_later(0, [remote, dialed](node::Node& n) { n.on_hello(remote, dialed); });
+  if (judged.ok()) enter_later(0, [remote, dialed](node::Node& n) { n.on_hello(remote, dialed); });
   return judged;
 }
 
@@ -72,10 +72,10 @@ void SimNode::on_rejected(const Status& why, raft::NodeId dialed) {
 void SimNode::send(raft::NodeId peer, raft::Term term) {
   later(world_->below(kMs), [this, peer, term] {
     Result<std::unique_ptr<kv::View>> view = store_->open_view();
-    KVS_ASSERT(view.is_ok());
+    KVS_ASSERT(view.ok());
     Result<kv::AppliedMark> mark = (*view)->applied();
     Result<uint32_t> level = kv::read_feature_level(**view);
-    KVS_ASSERT(mark.is_ok() && level.is_ok());
+    KVS_ASSERT(mark.ok() && level.ok());
     Result<wire::SnapshotHeader> header = node::outgoing_header(*mark, *level, term, id_, cluster_);
     if (!header) {
       KVS_ASSERT(header.status().code() == Code::kNotLeader);
@@ -85,10 +85,10 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
     std::string bytes;
     const auto write = [&](Bytes chunk) {
       bytes += chunk;
-      return Status::ok();
+      return Status();
     };
     Status written = wire::write_snapshot(**view, write, header->stream_configuration());
-    KVS_ASSERT(written.is_ok());
+    KVS_ASSERT(written.ok());
     Result<std::string> encoded = wire::encode_snapshot_header(*header);
     if (!encoded) {
       return enter_later(0,
@@ -109,19 +109,19 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
 void SimNode::on_stream(raft::NodeId from, const std::string& header_bytes,
                         const std::string& bytes, std::function<void(Status)> done) {
   Result<wire::SnapshotHeader> header = wire::decode_snapshot_header(header_bytes);
-  KVS_ASSERT(header.is_ok() && header->from == from.value);
+  KVS_ASSERT(header.ok() && header->from == from.value);
   if (receiving_) return done(Status(Code::kBusy, "another snapshot is being received"));
   test::MemoryData data;
   wire::SnapshotReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& p : pairs) {
       data.spaces[p.space].emplace(std::string(p.key), std::string(p.value));
     }
-    return Status::ok();
+    return Status();
   });
   Status read = reader.feed(bytes);
-  if (read) read = reader.finish();
-  if (read) read = wire::take_configuration(reader, &*header);
-  if (!read) return done(read);
+  if (read.ok()) read = reader.finish();
+  if (read.ok()) read = wire::take_configuration(reader, &*header);
+  if (!read.ok()) return done(read);
   receiving_ = true;
   auto staged = std::make_shared<std::unique_ptr<node::StagedSnapshot>>(
       std::make_unique<Staged>(std::move(data)));

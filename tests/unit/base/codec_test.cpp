@@ -96,9 +96,9 @@ TEST_CASE("a slice keeps its owner alive") {
 
 TEST_CASE("a status names its code") {
   CHECK(Status(Code::kNotLeader, "node2 leads").to_string() == "not_leader: node2 leads");
-  CHECK(Status::ok().to_string() == "ok");
+  CHECK(Status().to_string() == "ok");
   Result<int> r = Status(Code::kNotFound);
-  CHECK_FALSE(r.is_ok());
+  CHECK_FALSE(r.ok());
   CHECK(r.status().code() == Code::kNotFound);
 }
 

@@ -22,17 +22,17 @@ TEST_CASE("a history is read as it was written") {
   std::stringstream text;
   write_json_lines(text, history);
   Result<History> read = read_json_lines(text);
-  REQUIRE(read.is_ok());
+  REQUIRE(read.ok());
   CHECK(*read == history);
 }
 
 TEST_CASE("an invalid line is reported") {
   std::stringstream text(to_json_line(ok(1, 2, {absent("k")})) + "\n\n{\"client\": 1}\n");
   Result<History> read = read_json_lines(text);
-  REQUIRE_FALSE(read.is_ok());
+  REQUIRE_FALSE(read.ok());
   CHECK(read.status().message() == "line 3 is no operation");
   std::stringstream garbage("not json");
-  CHECK_FALSE(read_json_lines(garbage).is_ok());
+  CHECK_FALSE(read_json_lines(garbage).ok());
 }
 
 TEST_CASE("a recorder keeps what was called and what was answered") {

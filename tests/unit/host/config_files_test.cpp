@@ -123,12 +123,12 @@ TEST_CASE("the defaults of the schema are those of the program") {
 
 TEST_CASE("the output of --print-config parses to the same configuration") {
   host::ConfigBuilder builder;
-  REQUIRE(builder.add_file(kDir + "/mixed-engine.json"));
+  REQUIRE(builder.add_file(kDir + "/mixed-engine.json").ok());
   std::string printed = host::to_json(builder.finish("/opt/bin").value());
   host::ConfigBuilder again;
   Status status = again.add_text("printed", printed);
   INFO(status.to_string());
-  REQUIRE(status);
+  REQUIRE(status.ok());
   CHECK(host::to_json(again.finish("/elsewhere/bin").value()) == printed);
   // Every key of the schema is in it, except for the shorthand.
   Json shown = Json::parse(printed);
@@ -163,7 +163,7 @@ TEST_CASE("the examples are valid") {
     host::ConfigBuilder builder;
     Status status = builder.add_file(kDir + '/' + name);
     INFO(status.to_string());
-    REQUIRE(status);
+    REQUIRE(status.ok());
     Result<host::Config> config = builder.finish("/opt/bin");
     REQUIRE(config);
     CHECK(config->warnings.empty());

@@ -17,7 +17,7 @@ namespace {
 std::string fault(const std::string& json) {
   ConfigBuilder builder;
   Status status = builder.add_text("a.json", json);
-  if (status) status = builder.finish("/opt/bin").status();
+  if (status.ok()) status = builder.finish("/opt/bin").status();
   CHECK(status.code() != Code::kInternal);
   CHECK(status.message().find('\n') == std::string::npos);
   return status.message();
@@ -26,18 +26,18 @@ std::string fault(const std::string& json) {
 // The message for a setting on top of {"node_id": "n"}.
 std::string set_fault(const std::string& path, const std::string& value) {
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})"));
+  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})").ok());
   Status status = builder.set("--set", path, value);
-  if (status) status = builder.finish("/opt/bin").status();
+  if (status.ok()) status = builder.finish("/opt/bin").status();
   return status.message();
 }
 
 Config with(const std::string& path, const std::string& value) {
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})"));
+  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})").ok());
   Status status = builder.set("--set", path, value);
   INFO(status.to_string());
-  REQUIRE(status);
+  REQUIRE(status.ok());
   return builder.finish("/opt/bin").value();
 }
 
@@ -45,7 +45,7 @@ Config with(const std::string& path, const std::string& value) {
 
 TEST_CASE("only the name is required") {
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "node7"})"));
+  REQUIRE(builder.add_text("a.json", R"({"node_id": "node7"})").ok());
   Config c = builder.finish("/opt/bin").value();
   CHECK(c.data_dir == "data/node7");
   CHECK(c.plugin_dir == "/opt/lib/kvstore/plugins");
@@ -64,11 +64,11 @@ TEST_CASE("only the name is required") {
 TEST_CASE("later sources win, key by key") {
   ConfigBuilder builder;
   REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "raft": {"heartbeat_ms": 50,
-    "disk_stall_ms": 900}, "storage": {"plugin": "storage-sqlite", "options": {"x": 1}}})"));
-  REQUIRE(builder.set("--set", "raft.heartbeat_ms", "60"));
-  REQUIRE(builder.set("--set", "storage.options.y", "[2]"));
-  REQUIRE(builder.set("--set", "state.plugin", "storage-leveldb"));
-  REQUIRE(builder.set("--set", "bootstrap", "true"));
+    "disk_stall_ms": 900}, "storage": {"plugin": "storage-sqlite", "options": {"x": 1}}})").ok());
+  REQUIRE(builder.set("--set", "raft.heartbeat_ms", "60").ok());
+  REQUIRE(builder.set("--set", "storage.options.y", "[2]").ok());
+  REQUIRE(builder.set("--set", "state.plugin", "storage-leveldb").ok());
+  REQUIRE(builder.set("--set", "bootstrap", "true").ok());
   Config c = builder.finish("/opt/bin").value();
   CHECK(c.raft.heartbeat_ms == 60);
   CHECK(c.raft.disk_stall_ms == 900);
@@ -101,16 +101,16 @@ TEST_CASE("the http port goes to the first api-http, which is added when there i
   ConfigBuilder builder;
   REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "apis": [
     {"plugin": "/x/other.so", "listen": "127.0.0.1:1"},
-    {"plugin": "/x/api-http.so", "listen": "[::1]:2"}]})"));
-  REQUIRE(builder.set_http_port("--http-port", 9000));
+    {"plugin": "/x/api-http.so", "listen": "[::1]:2"}]})").ok());
+  REQUIRE(builder.set_http_port("--http-port", 9000).ok());
   Config c = builder.finish("/opt/bin").value();
   CHECK(c.apis[0].listen == "127.0.0.1:1");
   CHECK(c.apis[1].listen == "[::1]:9000");
   CHECK(c.apis[1].name == "api-http");
 
   ConfigBuilder none;
-  REQUIRE(none.add_text("a.json", R"({"node_id": "n", "apis": []})"));
-  REQUIRE(none.set_http_port("--http-port", 9000));
+  REQUIRE(none.add_text("a.json", R"({"node_id": "n", "apis": []})").ok());
+  REQUIRE(none.set_http_port("--http-port", 9000).ok());
   CHECK(none.finish("/opt/bin").value().apis[0].listen == "127.0.0.1:9000");
 }
 
@@ -172,8 +172,8 @@ TEST_CASE("addresses") {
 
   // The address to advertise may come from another source than the one to bind.
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "bind_address": "0.0.0.0:7001"})"));
-  REQUIRE(builder.set("--advertise-address", "advertise_address", "10.0.0.1:7001"));
+  REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "bind_address": "0.0.0.0:7001"})").ok());
+  REQUIRE(builder.set("--advertise-address", "advertise_address", "10.0.0.1:7001").ok());
   CHECK(builder.finish("/opt/bin"));
 
   CHECK(host::parse_address("[::1]:80").value().host == "::1");
@@ -195,8 +195,8 @@ TEST_CASE("constraints between keys") {
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:7001"}]})") ==
         "a.json: /apis/0/listen: \"127.0.0.1:7001\" is already in use; choose another port");
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})"));
-  REQUIRE(builder.set("KVSTORE_SET raft.heartbeat_ms", "raft.heartbeat_ms", "9999"));
+  REQUIRE(builder.add_text("a.json", R"({"node_id": "n"})").ok());
+  REQUIRE(builder.set("KVSTORE_SET raft.heartbeat_ms", "raft.heartbeat_ms", "9999").ok());
   CHECK(
       builder.finish("/opt/bin").status().message().find("KVSTORE_SET raft.heartbeat_ms: /raft") ==
       0);
@@ -221,8 +221,8 @@ TEST_CASE("options of a plugin are checked against its schema") {
   const char* schema = R"({"type": "object", "properties": {
     "mode": {"enum": ["a", "b"]},
     "list": {"type": "array", "items": {"type": "integer", "minimum": 0, "maximum": 9}}}})";
-  CHECK(host::validate_options(schema, R"({"mode": "a", "other": 1})", "x"));
-  CHECK(host::validate_options(schema, "", "x"));
+  CHECK(host::validate_options(schema, R"({"mode": "a", "other": 1})", "x").ok());
+  CHECK(host::validate_options(schema, "", "x").ok());
   CHECK(host::validate_options(schema, R"({"mode": "c"})", "x").message() ==
         "x/mode: must be one of [\"a\",\"b\"], got \"c\"");
   CHECK(host::validate_options(schema, R"({"list": [1, 12]})", "x").message() ==

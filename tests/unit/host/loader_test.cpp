@@ -68,9 +68,9 @@ void check_message(const Status& status, Code code, const std::string& file,
 }  // namespace
 
 TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") {
-  CHECK(load_log("good"));
-  CHECK(load_log(kDir + "/good.so", R"({"cache_bytes": 7})"));
-  CHECK(load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so"));
+  CHECK(load_log("good").ok());
+  CHECK(load_log(kDir + "/good.so", R"({"cache_bytes": 7})").ok());
+  CHECK(load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so").ok());
   REQUIRE(loader.loaded().size() == 1);
   host::PluginInfo info = loader.loaded()[0];
   CHECK(info.name == "good");
@@ -86,7 +86,7 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
                  "interfaces=kvstore.log/1.7 path="));
   loader.unload_all();
   CHECK(loader.loaded().empty());
-  CHECK(load_log("good"));
+  CHECK(load_log("good").ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {

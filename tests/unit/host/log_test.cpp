@@ -110,10 +110,10 @@ TEST_CASE("lines dropped for lack of space are counted and reported later") {
   const test::TempDir dir("log");
   const std::string path = dir.path() + "/node.log";
   host::LogOutput log(parse_log_levels("info").value(), "n");
-  REQUIRE(log.open("/dev/full"));
+  REQUIRE(log.open("/dev/full").ok());
   for (int i = 0; i < 3; ++i) log.write(LogLevel::kInfo, "m", "lost");
   log.flush();
-  REQUIRE(log.open(path));
+  REQUIRE(log.open(path).ok());
   log.write(LogLevel::kInfo, "m", "kept");
   log.flush();
   const std::string text = read_file(path);
@@ -127,7 +127,7 @@ TEST_CASE("a log file is private, and is recreated when it is renamed") {
   const std::string path = dir.path() + "/node.log";
   host::LogOutput log(parse_log_levels("info").value(), "n");
   const mode_t before = umask(0);
-  REQUIRE(log.open(path));
+  REQUIRE(log.open(path).ok());
   umask(before);
   log.write(LogLevel::kInfo, "m", "first");
   log.flush();

@@ -104,7 +104,7 @@ TEST_CASE("commands survive their encoding") {
         Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
         Command(revision_txn())}) {
     auto decoded = decode_command(encode_command(command));
-    REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
+    REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     CHECK(decoded->leader_time_ms == 0);
     CHECK(decoded->command == command);
   }
@@ -114,7 +114,7 @@ TEST_CASE("the leader's time is stamped without touching the rest") {
   std::string encoded = encode_command(sample_txn());
   stamp_time(&encoded, 0x0102030405060708);
   auto decoded = decode_command(encoded);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(decoded->leader_time_ms == 0x0102030405060708);
   CHECK(decoded->command == Command(sample_txn()));
 }
@@ -122,7 +122,7 @@ TEST_CASE("the leader's time is stamped without touching the rest") {
 TEST_CASE("results survive their encoding") {
   for (const CommandResult& result : {sample_result(), CommandResult(), replayed_result()}) {
     auto decoded = decode_result(encode_result(result));
-    REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
+    REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     CHECK(*decoded == result);
   }
 }
@@ -166,7 +166,7 @@ TEST_CASE("damaged records never crash and are never misread") {
   Record inline_value{3, 9, 4, 1, 5, 0, "value"};
   good = encode_record(inline_value);
   for (size_t size = 0; size + 5 < good.size(); size++)
-    CHECK_FALSE(decode_record(Bytes(good).substr(0, size)).is_ok());
+    CHECK_FALSE(decode_record(Bytes(good).substr(0, size)).ok());
 }
 
 TEST_CASE("records survive their encoding") {
@@ -177,7 +177,7 @@ TEST_CASE("records survive their encoding") {
                                Record{1, 7, 2, private_lease_id(7, 0), 3, 0, "abc", 5000}}) {
     std::string encoded = encode_record(record);
     auto decoded = decode_record(encoded);
-    REQUIRE(decoded.is_ok());
+    REQUIRE(decoded.ok());
     CHECK(decoded->create_revision == record.create_revision);
     CHECK(decoded->mod_revision == record.mod_revision);
     CHECK(decoded->version == record.version);
@@ -263,13 +263,13 @@ TEST_CASE("keys of the machine's own data") {
   CHECK(parts_end(1) == std::string("\0\0\0\0\0\0\0\2", 8));
   CHECK(parts_end(UINT64_MAX).empty());
   CHECK(*parse_upload_key(upload_key(0x1234)) == 0x1234);
-  CHECK_FALSE(parse_upload_key("upload/").is_ok());
-  CHECK_FALSE(parse_upload_key(upload_key(0)).is_ok());
-  CHECK_FALSE(parse_upload_key("Upload/12345678").is_ok());
+  CHECK_FALSE(parse_upload_key("upload/").ok());
+  CHECK_FALSE(parse_upload_key(upload_key(0)).ok());
+  CHECK_FALSE(parse_upload_key("Upload/12345678").ok());
   CHECK(*parse_lease_key(lease_key(kLeaseIdMax)) == kLeaseIdMax);
   CHECK(*parse_lease_key(lease_key(private_lease_id(5, 6))) == private_lease_id(5, 6));
   for (const std::string& bad : {std::string("lease/"), lease_key(0), lease_key(kLeaseIdMax + 1)})
-    CHECK_FALSE(parse_lease_key(bad).is_ok());
+    CHECK_FALSE(parse_lease_key(bad).ok());
   CHECK(key_of_lease_index(lease_index_key(7, "the key")) == "the key");
   for (const LeaseRecord& lease : {LeaseRecord{kTtlMsMin, 1, false}, {kTtlMsMax, UINT64_MAX, true}})
     CHECK(*decode_lease(encode_lease(lease)) == lease);
@@ -281,17 +281,17 @@ TEST_CASE("keys of the machine's own data") {
   CHECK(*parse_request_key(request_key(7)) == 7);
   for (const std::string& bad : {request_key(0), request_key(UINT64_MAX), std::string("request/"),
                                  "x" + request_key(7).substr(1)})
-    CHECK_FALSE(parse_request_key(bad).is_ok());
+    CHECK_FALSE(parse_request_key(bad).ok());
   const std::string encoded = encode_request({1000, {1, 2}, "me", "id", "result"});
   auto request = decode_request(encoded);
-  REQUIRE(request.is_ok());
+  REQUIRE(request.ok());
   CHECK(request->fingerprint == Fingerprint{1, 2});
   CHECK(request->result == "result");
   CHECK(request->time_ms == 1000);
   CHECK(request->principal == "me");
   CHECK(request->id == "id");
-  CHECK_FALSE(decode_request(encode_request({1000, {1, 2}, "me", "id", ""})).is_ok());
-  CHECK_FALSE(decode_request(encode_request({1000, {1, 2}, "me", "", "result"})).is_ok());
+  CHECK_FALSE(decode_request(encode_request({1000, {1, 2}, "me", "id", ""})).ok());
+  CHECK_FALSE(decode_request(encode_request({1000, {1, 2}, "me", "", "result"})).ok());
   MachineRecord machine{7, 8, 6, 5, 1000};
   CHECK(*decode_machine(encode_machine(machine)) == machine);
   for (const MachineRecord& impossible :

@@ -110,7 +110,7 @@ TEST_CASE("the first key of a queue is found after the deleted ones") {
     const std::string command = encode_command(txn(std::move(ops)));
     const LogEntry entry{1, ++index, LogEntry::Kind::kCommand, command};
     std::vector<CommandResult> results;
-    REQUIRE(machine->apply(std::span(&entry, 1), &results).is_ok());
+    REQUIRE(machine->apply(std::span(&entry, 1), &results).ok());
     return results[0];
   };
   apply({put("q1", ""), put("q2", ""), put("q3", ""), put("q4", "")});

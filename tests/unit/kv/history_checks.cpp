@@ -57,7 +57,7 @@ class PastCheck {
       if (it->second.bytes().size() < kPartBytes || below_(4) != 0) continue;
       std::string whole;
       s = read_value(*view_, at, key, 0, UINT64_MAX, [&](Bytes piece) { whole += piece; });
-      CHECK(s.is_ok());
+      CHECK(s.ok());
       CHECK((whole == it->second.bytes()));
       out_.large_reads++;
     }

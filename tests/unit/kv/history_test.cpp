@@ -26,7 +26,7 @@ std::string value_at(Machine& m, const std::string& key, uint64_t revision) {
     value = item.value;
     return true;
   });
-  return s.is_ok() ? value : std::string(code_name(s.code()));
+  return s.ok() ? value : std::string(code_name(s.code()));
 }
 
 // "+key=value(before)" and "-key(before)" with the revision, one after another.
@@ -232,7 +232,7 @@ TEST_CASE("every version of a key is found with few reads") {
     REQUIRE(read_item(view, at == newest ? 0 : at, "k", [&](const ItemView& item) {
       value = item.value;
       return true;
-    }));
+    }).ok());
     REQUIRE(value == std::to_string(expected));
     REQUIRE(view.reads <= kReadsMax);
   }
@@ -244,7 +244,7 @@ TEST_CASE("every version of a key is found with few reads") {
     found++;
     return c.now.value == std::to_string(c.revision);
   });
-  REQUIRE(read.is_ok());
+  REQUIRE(read.ok());
   CHECK_FALSE(read->more);
   CHECK(found >= kVersions);
   CHECK(view.reads <= static_cast<int>(3 * found));
@@ -276,7 +276,7 @@ TEST_CASE("reusing the previous search path finds every version, even of a recre
       std::string value = "not_found";
       const Status s = finder.find(
           "k", at, [&](const Record& record) { value = record.value; }, &way);
-      REQUIRE((s.is_ok() || s.code() == Code::kNotFound));
+      REQUIRE((s.ok() || s.code() == Code::kNotFound));
       REQUIRE(value == expected[at]);
     }
   }
@@ -460,9 +460,9 @@ TEST_CASE("a batch does not keep old values that it moved into the history") {
     const Txn change = txn({put("a", "2"), del("b"), get("c")});
     std::vector<uint32_t> slots;
     TxnExecutor::plan(change, &batch, &slots);
-    REQUIRE(batch.fetch());
+    REQUIRE(batch.fetch().ok());
     CommandResult result;
-    REQUIRE(executor.run(change, slots.data(), &result));
+    REQUIRE(executor.run(change, slots.data(), &result).ok());
     CHECK(result.code == Code::kOk);
     CHECK(batch.slot(slots[0]).stored.capacity() < old.size());
     CHECK(batch.slot(slots[1]).stored.capacity() < old.size());

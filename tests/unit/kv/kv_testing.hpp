@@ -131,7 +131,7 @@ struct Machine {
 
   void reopen() {
     auto opened = StateMachine::open(&store, wire::kVersionMax, limits);
-    REQUIRE_MESSAGE(opened.is_ok(), opened.status().to_string());
+    REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
     machine = std::move(opened).value();
   }
 
@@ -139,7 +139,7 @@ struct Machine {
   std::vector<CommandResult> apply(const std::vector<Command>& commands) {
     std::vector<CommandResult> results;
     Status s = try_apply(commands, &results);
-    REQUIRE_MESSAGE(s.is_ok(), s.to_string());
+    REQUIRE_MESSAGE(s.ok(), s.to_string());
     REQUIRE(results.size() == commands.size());
     CHECK(machine->applied_index() == index);
     return results;
@@ -165,7 +165,7 @@ struct Machine {
     Item found;
     Status s = (*view)->get(kSpaceUser, key, [&](Bytes bytes) {
       auto record = decode_record(bytes);
-      REQUIRE(record.is_ok());
+      REQUIRE(record.ok());
       found = {key,
                std::string(record->value),
                record->create_revision,
@@ -175,7 +175,7 @@ struct Machine {
                record->value_bytes,
                record->ttl_ms};
     });
-    REQUIRE((s.is_ok() || s.code() == Code::kNotFound));
+    REQUIRE((s.ok() || s.code() == Code::kNotFound));
     return found;
   }
   bool has(const std::string& key) { return !item(key).key.empty(); }

@@ -30,7 +30,7 @@ std::string past_value(Machine& m, const std::string& key, uint64_t revision) {
     value = item.value;
     return true;
   });
-  return s.is_ok() ? value : "";
+  return s.ok() ? value : "";
 }
 
 }  // namespace
@@ -262,7 +262,7 @@ TEST_CASE("lease changes are reported in order, and all leases after a reload") 
                                                     {private_lease_id(1, 0), 1, kTtlMs, false},
                                                     {private_lease_id(1, 0), 0, 0, false}});
   CHECK(m.machine->take_lease_changes().changes.empty());
-  REQUIRE(m.machine->reload());
+  REQUIRE(m.machine->reload().ok());
   changes = m.machine->take_lease_changes();
   CHECK(changes.reset);
   CHECK(changes.changes == std::vector<LeaseChange>{{7, generation, kTtlMs, false}});

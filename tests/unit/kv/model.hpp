@@ -222,7 +222,7 @@ class Model {
   }
 
   Code apply_grant(const LeaseGrant& grant) {
-    if (grant.id == 0 || grant.id > kLeaseIdMax || !validate_ttl(grant.ttl_ms))
+    if (grant.id == 0 || grant.id > kLeaseIdMax || !validate_ttl(grant.ttl_ms).ok())
       return Code::kInvalid;
     if (leases.count(grant.id) != 0) return Code::kConflict;
     leases[grant.id] = {grant.ttl_ms, index_, false};
@@ -294,7 +294,7 @@ class Model {
     const uint64_t revision_before = revision;
     touched_.clear();
     std::optional<Refused> refused;
-    if (!validate_txn(txn)) refused = Refused{Code::kInvalid};
+    if (!validate_txn(txn).ok()) refused = Refused{Code::kInvalid};
     if (!refused) {
       result.succeeded = true;
       for (const Compare& c : txn.compares) result.succeeded = result.succeeded && holds(c);

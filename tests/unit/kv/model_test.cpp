@@ -19,7 +19,7 @@ std::vector<CommandResult> run(Machine& m, std::span<const LogEntry> rest, size_
   while (!rest.empty()) {
     size_t n = std::min<size_t>(rest.size(), 1 + cuts.below(batch_max));
     Status s = m.machine->apply(rest.first(n), &results);
-    REQUIRE_MESSAGE(s.is_ok(), s.to_string());
+    REQUIRE_MESSAGE(s.ok(), s.to_string());
     REQUIRE(results.size() == n);
     all.insert(all.end(), results.begin(), results.end());
     rest = rest.subspan(n);

@@ -25,7 +25,7 @@ Page scan(Machine& m, const Range& range, uint32_t flags = 0, uint64_t limit = 0
         page.values += item.value;
         return true;
       });
-  REQUIRE_MESSAGE(result.is_ok(), result.status().to_string());
+  REQUIRE_MESSAGE(result.ok(), result.status().to_string());
   page.result = *result;
   return page;
 }
@@ -81,7 +81,7 @@ TEST_CASE("an item is read with all its numbers") {
     CHECK_FALSE(item.in_parts);
     return true;
   });
-  CHECK(s.is_ok());
+  CHECK(s.ok());
   CHECK(seen);
   auto never = [](const ItemView&) -> bool {
     FAIL("delivered an absent key");
@@ -210,9 +210,9 @@ TEST_CASE("an inline value is read in part or whole") {
   CHECK(download(m, "a", 3, 4).bytes == "3456");
   CHECK(download(m, "a", 8, 100).bytes == "89");
   CHECK(download(m, "a", 10, 1).pieces == 0);
-  CHECK(download(m, "a", UINT64_MAX, UINT64_MAX).status.is_ok());
+  CHECK(download(m, "a", UINT64_MAX, UINT64_MAX).status.ok());
   CHECK(download(m, "a", 2, 0).pieces == 0);
-  CHECK(download(m, "empty", 0, 5).status.is_ok());
+  CHECK(download(m, "empty", 0, 5).status.ok());
   CHECK(download(m, "none", 0, 5).status.code() == Code::kNotFound);
 }
 
@@ -224,7 +224,7 @@ TEST_CASE("a value in parts is read across them, piece by piece") {
   std::string whole =
       part_bytes(3, 0, kPartBytes) + part_bytes(3, 1, kPartBytes) + part_bytes(3, 2, 5);
   Download d = download(m, "big", 0, UINT64_MAX);
-  CHECK(d.status.is_ok());
+  CHECK(d.status.ok());
   CHECK(d.pieces == 3);
   CHECK((d.bytes == whole));
   for (auto [offset, bytes] : {std::pair{kPartBytes - 2, uint64_t{4}},
@@ -240,7 +240,7 @@ TEST_CASE("a value in parts is read across them, piece by piece") {
     CHECK(item.value_bytes == kBytes);
     return true;
   });
-  CHECK(s.is_ok());
+  CHECK(s.ok());
 }
 
 TEST_CASE("a missing or truncated part is CORRUPT") {
@@ -259,7 +259,7 @@ TEST_CASE("a missing or truncated part is CORRUPT") {
         "part 1 of upload 0000000000000003 is missing or truncated");
   CHECK(status_with([](Space& s) { s[part_key(3, 0)].pop_back(); }).code() == Code::kCorrupt);
   CHECK(status_with([](Space& s) { s[part_key(3, 1)] += "x"; }).code() == Code::kCorrupt);
-  CHECK(status_with([](Space&) {}).is_ok());
+  CHECK(status_with([](Space&) {}).ok());
 }
 
 TEST_CASE("a damaged record is CORRUPT for every reader") {

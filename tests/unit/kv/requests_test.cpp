@@ -70,7 +70,7 @@ TEST_CASE("a snapshot includes the stored responses") {
   const CommandResult first = m.apply(once);
   other.apply({put("other", "x")});
   other.store.replace(m.store.data());
-  REQUIRE(other.machine->reload().is_ok());
+  REQUIRE(other.machine->reload().ok());
   CHECK(other.machine->progress().request_records == 1);
   other.index = 1;
   CHECK(other.apply(once) == replay_of(first));
@@ -291,9 +291,9 @@ TEST_CASE("responses are stored and dropped in a batch as they are one by one") 
   for (const std::string& bytes : encoded)
     entries.push_back({1, entries.size() + 1, LogEntry::Kind::kCommand, bytes});
   std::vector<CommandResult> results, one;
-  REQUIRE(together.machine->apply(entries, &results).is_ok());
+  REQUIRE(together.machine->apply(entries, &results).ok());
   for (size_t i = 0; i < entries.size(); i++) {
-    REQUIRE(single.machine->apply({&entries[i], 1}, &one).is_ok());
+    REQUIRE(single.machine->apply({&entries[i], 1}, &one).ok());
     CHECK(one[0] == results[i]);
   }
   CHECK((together.store.data().contents() == single.store.data().contents()));
@@ -326,7 +326,7 @@ TEST_CASE("damaged records of requests stop the machine") {
     data.spaces[kSpaceSystem].erase(request_key(number));
     if (!value.empty()) data.spaces[kSpaceSystem][request_key(number)] = value;
     m.store.replace(data);
-    if (Status s = m.machine->reload(); !s) return s.code();
+    if (Status s = m.machine->reload(); !s.ok()) return s.code();
     std::vector<CommandResult> results;
     return m.try_apply({once, put_once("id4", "k", "v")}, &results).code();
   };

@@ -20,7 +20,7 @@ struct Pair {
 void write(MemoryStore* store, const std::vector<Pair>& pairs, uint64_t index) {
   std::vector<WriteOp> ops;
   for (const Pair& p : pairs) ops.push_back({WriteOp::Kind::kPut, p.space, p.key, p.value});
-  REQUIRE(store->write(ops, {3, index, {}}).is_ok());
+  REQUIRE(store->write(ops, {3, index, {}}).ok());
 }
 
 StateHash hash_of(MemoryStore* store) {
@@ -42,7 +42,7 @@ TEST_CASE("equal states have equal hashes, however they were written") {
   write(&store, {{0, "gone", "x"}, {2, "p", "q"}}, 2);
   write(&store, {{0, "a", "1"}}, 3);
   REQUIRE(store.write(std::vector<WriteOp>{{WriteOp::Kind::kDelete, 0, "gone", {}}}, {3, 7, {}})
-              .is_ok());
+              .ok());
   const StateHash hash = hash_of(&store);
   CHECK(hash.hash == hash_of({{0, "a", "1"}, {0, "b", "2"}, {2, "p", "q"}}).hash);
   CHECK(hash.index == 7);

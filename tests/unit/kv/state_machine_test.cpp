@@ -25,7 +25,7 @@ TEST_CASE("every entry moves the applied mark, and the newest configuration is i
                                    configuration(4, "second"),
                                    noop(3, 5)};
   std::vector<CommandResult> results;
-  REQUIRE(m.machine->apply(entries, &results).is_ok());
+  REQUIRE(m.machine->apply(entries, &results).ok());
   REQUIRE(results.size() == 5);
   CHECK(results[1].revision == 0);
   CHECK(results[2].revision == 1);
@@ -35,7 +35,7 @@ TEST_CASE("every entry moves the applied mark, and the newest configuration is i
   CHECK(mark.term == 3);
   CHECK(mark.index == 5);
   CHECK(mark.meta == "second");
-  REQUIRE(m.machine->apply(std::vector{noop(3, 6)}, &results).is_ok());
+  REQUIRE(m.machine->apply(std::vector{noop(3, 6)}, &results).ok());
   CHECK(m.store.data().applied.meta == "second");
 }
 
@@ -49,17 +49,17 @@ TEST_CASE("a configuration is written with the mark of a flush that covers it, n
   std::vector<CommandResult> results;
   std::vector<LogEntry> entries = {command(1, change), configuration(2, "one"), command(3, range),
                                    configuration(4, "two")};
-  REQUIRE(m.machine->apply(std::span(entries).first(3), &results).is_ok());
+  REQUIRE(m.machine->apply(std::span(entries).first(3), &results).ok());
   CHECK(m.store.write_marks == std::vector<uint64_t>{2, 3});
   CHECK(m.store.data().applied.meta == "one");
-  REQUIRE(m.machine->apply(std::span(entries).last(1), &results).is_ok());
+  REQUIRE(m.machine->apply(std::span(entries).last(1), &results).ok());
   CHECK(m.store.data().applied.meta == "two");
 }
 
 TEST_CASE("an empty batch writes nothing") {
   Machine m;
   std::vector<CommandResult> results(3);
-  CHECK(m.machine->apply({}, &results).is_ok());
+  CHECK(m.machine->apply({}, &results).ok());
   CHECK(results.empty());
   CHECK(m.store.write_marks.empty());
 }
@@ -94,7 +94,7 @@ TEST_CASE("entries that do not follow the applied one are an error") {
   CHECK(s.code() == Code::kInternal);
   CHECK(s.message() == "apply: entry 2 follows entry 0");
   m.reopen();
-  CHECK_FALSE(m.machine->apply(std::vector{noop(1, 1), noop(1, 3)}, &results).is_ok());
+  CHECK_FALSE(m.machine->apply(std::vector{noop(1, 1), noop(1, 3)}, &results).ok());
   CHECK(m.store.write_marks.empty());
 }
 
@@ -125,7 +125,7 @@ TEST_CASE("a failed write is final until the store is read again") {
   CHECK(m.machine->revision() == 1);
   CHECK(m.machine->applied_index() == 1);
   CHECK(m.try_apply({txn({put("a", "3")})}, &results).code() == Code::kIo);
-  REQUIRE(m.machine->reload().is_ok());
+  REQUIRE(m.machine->reload().ok());
   m.index = m.machine->applied_index();
   CHECK(m.apply({put("a", "4")}).revision == 2);
 }
@@ -139,7 +139,7 @@ TEST_CASE("reload takes over what a snapshot install left in the store") {
   Machine m;
   m.apply({put("old", "1")});
   m.store.replace(source.store.data());
-  REQUIRE(m.machine->reload().is_ok());
+  REQUIRE(m.machine->reload().ok());
   CHECK(m.machine->revision() == 2);
   CHECK(m.machine->applied_index() == 3);
   CHECK(m.machine->progress().newest_time_ms == 9000);
@@ -193,7 +193,7 @@ TEST_CASE("a store without its machine record, or with a damaged one, is not ope
   CHECK(open_with([](Space& s) {
           s[upload_key(4)] = encode_upload({5, 2, 1});
         }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space&) {}).is_ok());
+  CHECK(open_with([](Space&) {}).ok());
 }
 
 TEST_CASE("the feature level rises for later commands, and is stored") {
@@ -226,7 +226,7 @@ TEST_CASE("a version that is too old stops at a higher feature level and does no
   const Status refused = StateMachine::open(&m.store, wire::kVersionMax).status();
   CHECK(refused.code() == Code::kIncompatible);
   CHECK(refused.message().starts_with("the data has feature level " + std::to_string(above)));
-  CHECK(StateMachine::open(&m.store, above).is_ok());
+  CHECK(StateMachine::open(&m.store, above).ok());
   data.spaces[kSpaceSystem]["feature"] = encode_feature(wire::kVersionMin);
   m.store.replace(data);
   CHECK(StateMachine::open(&m.store, wire::kVersionMax).status().code() == Code::kCorrupt);

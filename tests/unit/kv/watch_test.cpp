@@ -88,7 +88,7 @@ struct Fixture {
   void run() {
     for (int i = 0; i < 100'000; i++) {
       Result<bool> more = hub->step(m.machine->revision());
-      REQUIRE_MESSAGE(more.is_ok(), more.status().to_string());
+      REQUIRE_MESSAGE(more.ok(), more.status().to_string());
       if (!*more) return;
     }
     FAIL("the hub does not come to rest");
@@ -313,7 +313,7 @@ TEST_CASE_FIXTURE(Fixture, "a long stretch of other keys is skipped piece by pie
   open(key_range("k"), 10'002, &near);
   int steps = 0;
   while (far.text.empty()) {
-    REQUIRE(hub->step(m.machine->revision()).is_ok());
+    REQUIRE(hub->step(m.machine->revision()).ok());
     steps++;
     if (steps == 2) {
       m.apply({put("k", "2")});
@@ -336,13 +336,13 @@ TEST_CASE_FIXTURE(Fixture, "a step reads a bounded number of bytes of other keys
   Listener past;
   open(key_range("k"), 2, &past);
   int steps = 0;
-  for (; past.text.empty(); steps++) REQUIRE(hub->step(m.machine->revision()).is_ok());
+  for (; past.text.empty(); steps++) REQUIRE(hub->step(m.machine->revision()).ok());
   CHECK(steps >= 3);
   CHECK(past.take() == std::to_string(kLarge + 2) + "+k=2,|");
   run();
   for (int i = 0; i < kLarge; i++) m.apply({put("large", std::string(kPartBytes, 'y'))});
   m.apply({put("k", "3")});
-  for (steps = 0; past.text.empty(); steps++) REQUIRE(hub->step(m.machine->revision()).is_ok());
+  for (steps = 0; past.text.empty(); steps++) REQUIRE(hub->step(m.machine->revision()).ok());
   CHECK(steps >= 3);
 }
 
@@ -445,7 +445,7 @@ struct RandomRun : Fixture {
       log[c.revision].push_back(seen_of(c));
       return true;
     });
-    REQUIRE(read.is_ok());
+    REQUIRE(read.ok());
   }
   void watch() {
     auto one = std::make_unique<One>();
@@ -504,7 +504,7 @@ struct RandomRun : Fixture {
         }
         return;
       default:
-        REQUIRE(hub->step(m.machine->revision()).is_ok());
+        REQUIRE(hub->step(m.machine->revision()).ok());
     }
   }
   // With enough credit, every watcher receives everything.

@@ -97,7 +97,7 @@ struct Fixture {
   }
   Api started(bool checked = true) {
     Api api = open(checked).value();
-    REQUIRE(api.start());
+    REQUIRE(api.start().ok());
     e = fake.engine;
     return api;
   }
@@ -278,7 +278,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the plugin never reaches the engine") {
   e = fake.engine;
   CHECK(submit() == KVS_E_INTERNAL);
   CHECK(reported("engine.txn: called before start() or after stop()"));
-  REQUIRE(api.start());
+  REQUIRE(api.start().ok());
 
   CHECK(e->txn(e->ctx, nullptr, &txn, note, &outcome, nullptr) == KVS_E_INTERNAL);
   CHECK(reported("without a complete kvs_call"));

@@ -104,11 +104,11 @@ TEST_CASE("a log read while it is written, truncated and compacted") {
       300,
       [&](uint64_t i) {
         kvs_entry e{{i, i}, 0, 0, plugin::to_slice("data")};
-        if (!store.write(KVS_LOG_SYNC, {}, 0, {&e, 1})) ++failures;
+        if (!store.write(KVS_LOG_SYNC, {}, 0, {&e, 1}).ok()) ++failures;
         if (i % 10 == 0) {  // the same entry again, as after a lost acknowledgement
-          if (!store.write(KVS_LOG_TRUNCATE, {}, i, {&e, 1})) ++failures;
+          if (!store.write(KVS_LOG_TRUNCATE, {}, i, {&e, 1}).ok()) ++failures;
         }
-        if (i % 25 == 0 && !store.compact({i - 5, i - 5})) ++failures;
+        if (i % 25 == 0 && !store.compact({i - 5, i - 5}).ok()) ++failures;
       },
       [&] {
         auto expected = [&](Code code) {
@@ -141,7 +141,7 @@ TEST_CASE("a state viewed and synced while it is written") {
         300,
         [&](uint64_t i) {
           const kv::WriteOp op{kv::WriteOp::Kind::kPut, 0, "key", "value"};
-          if (!store.write({&op, 1}, {1, i, ""})) ++failures;
+          if (!store.write({&op, 1}, {1, i, ""}).ok()) ++failures;
         },
         [&] {
           auto view = store.open_view();

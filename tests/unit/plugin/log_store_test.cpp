@@ -64,27 +64,27 @@ TEST_CASE_FIXTURE(Fixture, "log calls pass through, with and without the proxy")
       CHECK(log.open);
       CHECK(log.open_flags == KVS_STORAGE_CREATE);
       CHECK(log.config == R"({"a": 1})");
-      CHECK(store.write(KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE, {2, 5, 0}, 0, {}));
-      CHECK(append(store, {entry(1, 1, "a"), entry(2, 2, "bb"), entry(2, 3, "ccc")}));
+      CHECK(store.write(KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE, {2, 5, 0}, 0, {}).ok());
+      CHECK(append(store, {entry(1, 1, "a"), entry(2, 2, "bb"), entry(2, 3, "ccc")}).ok());
       std::vector<kvs_entry> replacement{entry(3, 3, "d")};
-      CHECK(store.write(KVS_LOG_TRUNCATE, {}, 3, replacement));
+      CHECK(store.write(KVS_LOG_TRUNCATE, {}, 3, replacement).ok());
 
       kvs_log_state state = store.state().value();
       CHECK(state.hard.voted_for == 5);
       CHECK(state.last.index == 3);
       CHECK(state.last.term == 3);
       std::string all;
-      CHECK(read_all(store, 1, &all));
+      CHECK(read_all(store, 1, &all).ok());
       CHECK(all == "a,bb,d,");
       CHECK(store.term(2).value() == 2);
-      CHECK(store.compact({2, 2}));
+      CHECK(store.compact({2, 2}).ok());
       CHECK(read_all(store, 2, &all).code() == Code::kCompacted);
       CHECK(store.term(1).status().code() == Code::kCompacted);
       CHECK(store.term(2).value() == 2);
       CHECK(read_all(store, 4, &all).code() == Code::kEnd);
-      CHECK(store.write(KVS_LOG_TRUNCATE, {}, 3, {}));
+      CHECK(store.write(KVS_LOG_TRUNCATE, {}, 3, {}).ok());
       CHECK(store.state().value().last.index == 2);
-      CHECK(store.reset({9, 90}));
+      CHECK(store.reset({9, 90}).ok());
       CHECK(store.state().value().base.index == 90);
       CHECK(store.stats().value() == R"({"entries": 1})");
 
@@ -116,7 +116,7 @@ TEST_CASE_FIXTURE(Fixture, "a sink that fails ends the read with its own status"
   for (bool checked : {false, true}) {
     log.entries.clear();
     LogStore store = open(checked).value();
-    CHECK(append(store, {entry(1, 1, "a"), entry(1, 2, "b")}));
+    CHECK(append(store, {entry(1, 1, "a"), entry(1, 2, "b")}).ok());
     int calls = 0;
     Status status = store.read(1, 10, 10, [&](const kvs_entry&) {
       ++calls;
@@ -129,7 +129,7 @@ TEST_CASE_FIXTURE(Fixture, "a sink that fails ends the read with its own status"
 
 TEST_CASE_FIXTURE(Fixture, "contract violations become kInternal and are reported") {
   LogStore store = open().value();
-  REQUIRE(append(store, {entry(1, 1, "aaaa"), entry(2, 2, "bbbb"), entry(2, 3, "cccc")}));
+  REQUIRE(append(store, {entry(1, 1, "aaaa"), entry(2, 2, "bbbb"), entry(2, 3, "cccc")}).ok());
   auto caught = [&](const Status& status, const char* what) {
     std::string bugs = host.take_bugs();
     INFO(status.to_string() << " / " << bugs);
@@ -203,8 +203,8 @@ TEST_CASE_FIXTURE(Fixture, "contract violations become kInternal and are reporte
 
 TEST_CASE_FIXTURE(Fixture, "misuse of a log by the host aborts") {
   LogStore store = open().value();
-  REQUIRE(append(store, {entry(1, 1, "a"), entry(2, 2, "b")}));
-  REQUIRE(store.write(KVS_LOG_SET_HARD_STATE, {5, 1, 0}, 0, {}));
+  REQUIRE(append(store, {entry(1, 1, "a"), entry(2, 2, "b")}).ok());
+  REQUIRE(store.write(KVS_LOG_SET_HARD_STATE, {5, 1, 0}, 0, {}).ok());
   CHECK(aborts([&] { (void)append(store, {entry(2, 4, "gap")}); }));
   CHECK(aborts([&] { (void)append(store, {entry(1, 3, "older term")}); }));
   CHECK(aborts([&] { (void)store.write(KVS_LOG_TRUNCATE, {}, 4, {}); }));
@@ -221,8 +221,8 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured on the host's clock when it has m
   host.with_metrics = true;
   host.step_ns(1000);
   LogStore store = open(/*checked=*/false).value();
-  CHECK(append(store, {entry(1, 1, "a")}));
-  CHECK(append(store, {entry(1, 2, "b")}));
+  CHECK(append(store, {entry(1, 1, "a")}).ok());
+  CHECK(append(store, {entry(1, 2, "b")}).ok());
   auto seen =
       host.observed(R"(kvstore_plugin_call_seconds{interface="log",plugin="fake",call="write"})");
   REQUIRE(seen.size() == 2);

@@ -30,7 +30,7 @@ kv::WriteOp put(const std::string& key, const std::string& value, uint32_t space
 Result<std::string> get(kv::View& view, uint32_t space, Bytes key) {
   std::string value;
   Status status = view.get(space, key, [&](Bytes bytes) { value = bytes; });
-  if (!status.is_ok()) return status;
+  if (!status.ok()) return status;
   return value;
 }
 
@@ -57,7 +57,7 @@ struct Fixture {
 void fill(StateStore& store) {
   static const std::string a = "a", b = "b", c = "c", one = "1", two = "22", three = "333";
   std::vector<kv::WriteOp> ops{put(a, one), put(b, two), put(c, three), put(a, three, 1)};
-  REQUIRE(store.write(ops, {1, 3, "meta"}));
+  REQUIRE(store.write(ops, {1, 3, "meta"}).ok());
 }
 
 std::string walk(kv::Cursor& cursor) {
@@ -79,7 +79,7 @@ TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy
     CHECK(store.sync().value().index == 3);
     {
       auto view = store.open_view().value();
-      CHECK(store.write({}, {2, 4, ""}));
+      CHECK(store.write({}, {2, 4, ""}).ok());
       kv::AppliedMark mark = view->applied().value();
       CHECK(mark.index == 3);
       CHECK(mark.meta == "meta");
@@ -88,7 +88,7 @@ TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy
 
       auto it = view->cursor({.lower = "a", .upper = "c"}).value();
       CHECK(walk(*it) == "a=1 b=22 ");
-      CHECK(it->seek("b"));
+      CHECK(it->seek("b").ok());
       CHECK(walk(*it) == "b=22 ");
       auto back =
           view->cursor({.lower = "", .upper = "", .reverse = true, .keys_only = true}).value();
@@ -98,7 +98,7 @@ TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy
     std::string found;
     CHECK(store.get_many(0, keys, [&](size_t i, bool hit, Bytes value) {
       found += std::to_string(i) + (hit ? "+" : "-") + std::string(value) + ' ';
-    }));
+    }).ok());
     CHECK(found == "0+333 1- ");
     CHECK(state.live == 0);
     CHECK(store.stats().value() == "{}");
@@ -114,12 +114,12 @@ TEST_CASE_FIXTURE(Fixture, "a restore is committed or, when dropped, aborted") {
     std::vector<kvs_pair> pairs{{plugin::to_slice("k"), plugin::to_slice("v")}};
     {
       Restore dropped = store.restore().value();
-      CHECK(dropped.put(0, pairs));
+      CHECK(dropped.put(0, pairs).ok());
     }
     CHECK(state.live == 0);
     Restore restore = store.restore().value();
-    CHECK(restore.put(0, pairs));
-    CHECK(restore.commit({4, 44, "m"}));
+    CHECK(restore.put(0, pairs).ok());
+    CHECK(restore.commit({4, 44, "m"}).ok());
     restore.abort();
     CHECK(state.live == 0);
     auto view = store.open_view().value();
@@ -136,7 +136,7 @@ TEST_CASE_FIXTURE(Fixture, "a scan ends when its sink returns false") {
     CHECK(store.open_view().value()->scan({}, [&](Bytes key, Bytes) {
       keys += key;
       return key != "b";
-    }));
+    }).ok());
     CHECK(keys == "ab");
     CHECK(state.live == 0);
   }
@@ -210,8 +210,8 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by an iterator become kInternal 
     CHECK(caught(next(it), "out of order"));
   }
   SUBCASE("the same key again in the next call") {
-    REQUIRE(next(it));
-    REQUIRE(next(it));
+    REQUIRE(next(it).ok());
+    REQUIRE(next(it).ok());
     state.on_next = [](auto* p) { p->assign(1, kvs_pair{plugin::to_slice("b"), {}}); };
     CHECK(caught(next(it), "out of order"));
   }
@@ -220,7 +220,7 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by an iterator become kInternal 
     CHECK(caught(next(it), "outside the bounds"));
   }
   SUBCASE("seek") {
-    REQUIRE(it->seek("b"));
+    REQUIRE(it->seek("b").ok());
     state.on_next = [](auto* p) { (*p)[0].key = plugin::to_slice("a"); };
     CHECK(caught(next(it), "before the seek target"));
   }

@@ -65,7 +65,7 @@ struct Fixture {
   }
   Transport started(bool checked = true) {
     Transport t = open(checked).value();
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     return t;
   }
   bool reported(const char* what) {
@@ -121,19 +121,19 @@ TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the p
     fake = FakeTransport();
     Transport t = started(checked);
     CHECK(fake.hello == "hi");
-    CHECK(t.set_hello("ho"));
+    CHECK(t.set_hello("ho").ok());
     CHECK(fake.hello == "ho");
     CHECK(t.bound_address().value() == "h:1");
     CHECK(t.stats().value() == "{}");
-    CHECK(t.peer_set(2, "h:2"));
+    CHECK(t.peer_set(2, "h:2").ok());
     CHECK(fake.peer_address == "h:2");
-    CHECK(t.peer_remove(2));
+    CHECK(t.peer_remove(2).ok());
     CHECK(fake.removed == 2);
     {
       TxStream stream = t.stream_open(2, "head", 9, 100).value();
-      CHECK(stream.write("chunk", 100));
+      CHECK(stream.write("chunk", 100).ok());
       TxStream moved = std::move(stream);
-      CHECK(moved.finish(100));
+      CHECK(moved.finish(100).ok());
       TxStream dropped = t.stream_open(2, "head", 9, 100).value();
     }
     CHECK(fake.streams == 0);
@@ -157,7 +157,7 @@ TEST_CASE_FIXTURE(Fixture, "a sent message stays alive until the transport relea
       std::vector<TxMessage> messages{
           {SharedBytes(std::string("head")), SharedBytes(bytes, *bytes)}};
       uint32_t accepted = 0;
-      CHECK(t.send(2, KVS_LANE_LOG, messages, &accepted));
+      CHECK(t.send(2, KVS_LANE_LOG, messages, &accepted).ok());
       CHECK(accepted == 1);
       CHECK(fake.sent == "headbody|");
       bytes.reset();
@@ -183,7 +183,7 @@ TEST_CASE_FIXTURE(Fixture, "refused messages stay with the caller") {
     fake.accept_max = 0;
     fake.refusal = KVS_E_UNREACHABLE;
     CHECK(t.send(2, KVS_LANE_CONTROL, messages, &accepted).code() == Code::kUnreachable);
-    CHECK(t.send(2, KVS_LANE_CONTROL, {}, &accepted));
+    CHECK(t.send(2, KVS_LANE_CONTROL, {}, &accepted).ok());
   }
   CHECK(host.take_bugs() == "");
 }
@@ -239,7 +239,7 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by send and stop are reported") 
   auto send = [&] { return t.send(2, KVS_LANE_LOG, messages, &accepted); };
 
   SUBCASE("released twice") {
-    REQUIRE(send());
+    REQUIRE(send().ok());
     kvs_tx_message m = fake.taken[0];
     m.release(m.owner);
     CHECK(host.take_bugs() == "");
@@ -264,13 +264,13 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by send and stop are reported") 
   }
   SUBCASE("calls back inside send") {
     fake.call_back_in_send = true;
-    CHECK(send());
+    CHECK(send().ok());
     CHECK(reported("on_peer: called inside send()"));
     CHECK(events.peers.empty());
   }
   SUBCASE("keeps messages and streams after stop") {
     fake.keep_on_stop = true;
-    REQUIRE(send());
+    REQUIRE(send().ok());
     kvs_rx_stream rx{};
     kvs_stream_info i = info();
     REQUIRE(fake.events->on_stream(fake.events->ctx, &i, &rx) == KVS_OK);
@@ -297,7 +297,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("before start() or after stop()"));
   }
   SUBCASE("messages") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     deliver(0, KVS_LANE_LOG, 1);
     CHECK(reported("from node 0"));
     deliver(2, 7, 1);
@@ -309,7 +309,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("delivered no message"));
   }
   SUBCASE("peer events") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     peer_event(9, 1);
     CHECK(reported("malformed event"));
     peer_event(KVS_PEER_CONNECTED, 1, 0);
@@ -319,7 +319,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("does not have a higher number"));
   }
   SUBCASE("handshake") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     kvs_hello hello{};
     hello.dialed = 3;
     kvs_node_id peer = 4;
@@ -331,7 +331,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("above 4 KiB"));
   }
   SUBCASE("a stream after its end") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     kvs_rx_stream rx{};
     kvs_stream_info i = info();
     REQUIRE(fake.events->on_stream(fake.events->ctx, &i, &rx) == KVS_OK);

@@ -66,7 +66,7 @@ TEST_CASE("configuration: a single change adds, removes, promotes or demotes one
 TEST_CASE("configuration: decode returns what encode wrote") {
   for (const Configuration& configuration : {sample(), voters({1}), Configuration{}}) {
     auto decoded = Configuration::decode(configuration.encode());
-    REQUIRE(decoded.is_ok());
+    REQUIRE(decoded.ok());
     CHECK(*decoded == configuration);
   }
 }
@@ -75,11 +75,11 @@ TEST_CASE("configuration: every truncation and every appended byte is refused") 
   const std::string bytes = sample().encode();
   for (size_t size = 0; size < bytes.size(); ++size) {
     auto decoded = Configuration::decode(Bytes(bytes).substr(0, size));
-    REQUIRE_FALSE(decoded.is_ok());
+    REQUIRE_FALSE(decoded.ok());
     CHECK(decoded.status().code() == Code::kCorrupt);
     CHECK_FALSE(decoded.status().message().empty());
   }
-  CHECK_FALSE(Configuration::decode(bytes + '\0').is_ok());
+  CHECK_FALSE(Configuration::decode(bytes + '\0').ok());
 }
 
 TEST_CASE("configuration: a changed byte never yields an invalid configuration") {
@@ -97,22 +97,22 @@ TEST_CASE("configuration: a changed byte never yields an invalid configuration")
 TEST_CASE("configuration: duplicates, wrong order, node 0, unknown flags and formats are refused") {
   Configuration bad;
   bad.members = {{{2}, true, false}, {{1}, true, false}};
-  CHECK_FALSE(Configuration::decode(bad.encode()).is_ok());
+  CHECK_FALSE(Configuration::decode(bad.encode()).ok());
   bad.members = {{{2}, true, false}, {{2}, true, false}};
-  CHECK_FALSE(Configuration::decode(bad.encode()).is_ok());
+  CHECK_FALSE(Configuration::decode(bad.encode()).ok());
   bad.members = {{{0}, true, false}};
-  CHECK_FALSE(Configuration::decode(bad.encode()).is_ok());
+  CHECK_FALSE(Configuration::decode(bad.encode()).ok());
   std::string bytes = voters({1}).encode();
   bytes[10] = 4;  // flags of the first member
-  CHECK_FALSE(Configuration::decode(bytes).is_ok());
+  CHECK_FALSE(Configuration::decode(bytes).ok());
   bytes = voters({1}).encode();
   bytes[0] = 2;
-  CHECK_FALSE(Configuration::decode(bytes).is_ok());
+  CHECK_FALSE(Configuration::decode(bytes).ok());
 }
 
 TEST_CASE("configuration: a huge member count does not drive an allocation") {
   const std::string bytes("\x01\xff\xff\xff\xff\xff\xff\xff\xff\x7f", 10);
-  CHECK_FALSE(Configuration::decode(bytes).is_ok());
+  CHECK_FALSE(Configuration::decode(bytes).ok());
 }
 
 TEST_CASE("entry: the checksum covers term, index, kind and data") {

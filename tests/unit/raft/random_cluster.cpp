@@ -79,7 +79,7 @@ void RandomCluster::start(SimNode& node) {
   const Restored restored =
       node.disk.restore(node.state.at, node.state.configuration, node.options.entry_cache_bytes);
   const Status status = check_restored(node.options, restored);
-  if (!status) throw Violation(status.to_string());
+  if (!status.ok()) throw Violation(status.to_string());
   node.raft.emplace(node.options, restored);
   checker_.begin_life(*node.raft);
   schedule_tick(node.options.id);

@@ -189,8 +189,8 @@ TEST_CASE("check_restored reports inconsistencies") {
     r.log.restore(make_entry(2, 4));
     return r;
   };
-  CHECK(check_restored(test_options(), restored({{2}, {4}})).is_ok());
-  CHECK(check_restored(test_options(), restored({{1}, {3}})).is_ok());
+  CHECK(check_restored(test_options(), restored({{2}, {4}})).ok());
+  CHECK(check_restored(test_options(), restored({{1}, {3}})).ok());
   CHECK(check_restored(test_options(), restored({{1}, {4}})).code() == Code::kCorrupt);
   CHECK(check_restored(test_options(), restored({{2}, {5}})).code() == Code::kCorrupt);
   CHECK(check_restored(test_options(), restored({{1}, {2}})).code() == Code::kCorrupt);

@@ -10,7 +10,7 @@ namespace kvstore::node::runtime::damage_mark_test {
 
 TEST_CASE("a marked directory is not trusted") {
   test::TempDir dir;
-  CHECK(check_not_damaged(dir.path()).is_ok());
+  CHECK(check_not_damaged(dir.path()).ok());
   mark_damaged(dir.path(), Status(Code::kCorrupt, "log.read: entry 7: wrong checksum"));
   Status refused = check_not_damaged(dir.path());
   CHECK(refused.code() == Code::kCorrupt);
@@ -20,7 +20,7 @@ TEST_CASE("a marked directory is not trusted") {
 
 TEST_CASE("marking a missing disk fails harmlessly") {
   mark_damaged("/nowhere/at/all", Status(Code::kCorrupt, "x"));
-  CHECK(check_not_damaged("/nowhere/at/all").is_ok());
+  CHECK(check_not_damaged("/nowhere/at/all").ok());
 }
 
 }  // namespace kvstore::node::runtime::damage_mark_test

@@ -19,7 +19,7 @@ struct Fixture {
     node.options.node.bootstrap = true;
     Status s = node.start();
     INFO(s.to_string());
-    REQUIRE(s.is_ok());
+    REQUIRE(s.ok());
   }
   // 0 when it cannot be read.
   uint64_t revision_of(kvs_reader* reader, kvs_status expected = KVS_OK) {
@@ -538,7 +538,7 @@ TEST_CASE_FIXTURE(Fixture, "control verbs, metrics, and unsupported calls") {
 
 TEST_CASE_FIXTURE(Fixture,
                   "without a cluster, calls end at their deadlines with a definite failure") {
-  REQUIRE(node.start().is_ok());  // waits for an admission
+  REQUIRE(node.start().ok());  // waits for an admission
   Pending write = node.put("k", "v", 200);
   Pending read = node.open(linearizable(), 200);
   Pending add = node.control("cluster.add", R"({"node_id":"x","address":"x:1"})", 200);
@@ -552,7 +552,7 @@ TEST_CASE_FIXTURE(Fixture,
 
 TEST_CASE_FIXTURE(Fixture, "stop ends everything that is pending") {
   node.options.drain_ms = 100;
-  REQUIRE(node.start().is_ok());
+  REQUIRE(node.start().ok());
   std::vector<Pending> all;
   for (int i = 0; i < 50; ++i) {
     all.push_back(node.put("k", "v", 600'000));

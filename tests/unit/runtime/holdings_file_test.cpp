@@ -16,7 +16,7 @@ TEST_CASE("a damaged acknowledged.json is ignored") {
   const test::TempDir dir;
   const std::string path = dir.path() + "/acknowledged.json";
   const std::vector<raft::Holding> holdings{{{0xa1}, {123}}, {{0xb2}, {45}}};
-  REQUIRE(write_holdings(dir.path(), holdings).is_ok());
+  REQUIRE(write_holdings(dir.path(), holdings).ok());
   CHECK(read_holdings(dir.path()) == holdings);
   std::string text;
   std::getline(std::ifstream(path), text);

@@ -43,7 +43,7 @@ TEST_CASE_FIXTURE(Fixture, "the identity file is read back and replaced atomical
   for (int i = 0; i < 2; ++i) {
     IdentityFile f = sample();
     if (i == 0) f.cluster = {};  // not in a cluster yet
-    REQUIRE(write_identity(dir.path(), f).is_ok());
+    REQUIRE(write_identity(dir.path(), f).ok());
     IdentityFile back = read_identity(dir.path()).value().value();
     CHECK(back.id == f.id);
     CHECK(back.cluster == f.cluster);
@@ -55,7 +55,7 @@ TEST_CASE_FIXTURE(Fixture, "the identity file is read back and replaced atomical
 }
 
 TEST_CASE_FIXTURE(Fixture, "a damaged file is named and refused, never treated as missing") {
-  REQUIRE(write_identity(dir.path(), sample()).is_ok());
+  REQUIRE(write_identity(dir.path(), sample()).ok());
   const std::string good = text();
   for (size_t n = 0; n + 2 < good.size(); n += 7) {
     put(good.substr(0, n));
@@ -87,14 +87,14 @@ TEST_CASE_FIXTURE(Fixture, "one holder at a time") {
   std::string data = dir.path() + "/a/b";
   {
     Result<DataDirLock> first = DataDirLock::acquire(data);
-    REQUIRE(first.is_ok());
+    REQUIRE(first.ok());
     Result<DataDirLock> second = DataDirLock::acquire(data);
     CHECK(second.status().code() == Code::kBusy);
     CHECK(second.status().message().find(data) != std::string::npos);
     DataDirLock moved = std::move(*first);
     CHECK(DataDirLock::acquire(data).status().code() == Code::kBusy);
   }
-  CHECK(DataDirLock::acquire(data).is_ok());
+  CHECK(DataDirLock::acquire(data).ok());
 }
 
 TEST_CASE("ids are random, not zero, and never provisional") {

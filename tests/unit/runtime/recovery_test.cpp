@@ -43,14 +43,14 @@ struct Fixture {
                     static_cast<uint32_t>(e.kind),
                     e.crc ^ (damaged ? 1u : 0u),
                     plugin::to_slice(e.data.view())};
-      REQUIRE(log.write(KVS_LOG_SYNC, {}, 0, {&raw, 1}).is_ok());
+      REQUIRE(log.write(KVS_LOG_SYNC, {}, 0, {&raw, 1}).ok());
     }
   }
   void set_hard(uint64_t term, uint64_t voted, uint64_t commit) {
-    REQUIRE(log.write(KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE, {term, voted, commit}, 0, {}).is_ok());
+    REQUIRE(log.write(KVS_LOG_SYNC | KVS_LOG_SET_HARD_STATE, {term, voted, commit}, 0, {}).ok());
   }
   void apply_up_to(uint64_t term, uint64_t index) {
-    REQUIRE(state.write({}, {term, index, configuration.encode()}).is_ok());
+    REQUIRE(state.write({}, {term, index, configuration.encode()}).ok());
   }
 };
 
@@ -60,7 +60,7 @@ TEST_CASE_FIXTURE(Fixture, "log and state that agree come back as they were") {
   append(2, 4, 6);
   apply_up_to(1, 3);
   Result<raft::Restored> restored = recover_all();
-  REQUIRE(restored.is_ok());
+  REQUIRE(restored.ok());
   CHECK(restored->applied == raft::LogId{{1}, {3}});
   CHECK(restored->configuration == configuration);
   CHECK(restored->hard_state == raft::HardState{{2}, {7}, {4}});
@@ -80,7 +80,7 @@ TEST_CASE_FIXTURE(Fixture, "a log that lost its tail starts at the state") {
   append(1, 1, 2);
   apply_up_to(2, 5);
   Result<raft::Restored> restored = recover_all();
-  REQUIRE(restored.is_ok());
+  REQUIRE(restored.ok());
   CHECK(restored->log.base() == raft::LogId{{2}, {5}});
   CHECK(restored->log.last() == raft::LogId{{2}, {5}});
   // Its vote is kept: term 3 is above everything applied.
@@ -94,7 +94,7 @@ TEST_CASE_FIXTURE(Fixture, "an interrupted install is finished with the state's 
   append(1, 1, 8);
   apply_up_to(4, 5);  // the log holds index 5 in another term
   Result<raft::Restored> restored = recover_all();
-  REQUIRE(restored.is_ok());
+  REQUIRE(restored.ok());
   CHECK(restored->log.base() == raft::LogId{{4}, {5}});
   CHECK(restored->log.last() == raft::LogId{{4}, {5}});
   CHECK(restored->hard_state == raft::HardState{{4}, {}, {5}});
@@ -112,7 +112,7 @@ TEST_CASE_FIXTURE(Fixture, "a damaged entry is refused by its index") {
 TEST_CASE_FIXTURE(Fixture, "a state behind the log's beginning lost data") {
   set_hard(1, 7, 5);
   append(1, 1, 5);
-  REQUIRE(log.compact({1, 4}).is_ok());
+  REQUIRE(log.compact({1, 4}).ok());
   apply_up_to(1, 2);
   Status s = recover_all().status();
   CHECK(s.code() == Code::kCorrupt);
@@ -126,7 +126,7 @@ TEST_CASE_FIXTURE(Fixture, "an emptied log under a state forgot its votes and is
   CHECK(s.message().find("the log was lost") != std::string::npos);
   // With a term of its own it is an install that was cut short on a new node.
   set_hard(2, 0, 0);
-  CHECK(recover_all().is_ok());
+  CHECK(recover_all().ok());
 }
 
 }  // namespace

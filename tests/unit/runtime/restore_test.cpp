@@ -32,7 +32,7 @@ void place(const std::string& data_dir, const std::string& bytes) {
 // As --revision-gap and --keep-revisions do.
 void plan_revision(const std::string& data_dir, const std::string& bytes, uint64_t revision) {
   wire::SnapshotFileReader reader;
-  REQUIRE(reader.feed(bytes).is_ok());
+  REQUIRE(reader.feed(bytes).ok());
   std::ofstream(data_dir + "/" + wire::kRestorePlanName)
       << nlohmann::json{{"file", reader.fingerprint()}, {"revision", revision}};
 }
@@ -45,7 +45,7 @@ bool is_placed(const std::string& data_dir) {
 std::string saved_state() {
   TestServer old("old");
   old.options.node.bootstrap = true;
-  REQUIRE(old.start().is_ok());
+  REQUIRE(old.start().ok());
   for (const char* value : {"1", "2", "3"}) {
     REQUIRE(old.put("k", value, 20'000).wait().status == KVS_OK);
   }
@@ -90,7 +90,7 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   place(a.options.data_dir, file);
   plan_revision(a.options.data_dir, file, 4);
   Status started = a.start();
-  REQUIRE_MESSAGE(started.is_ok(), started.to_string());
+  REQUIRE_MESSAGE(started.ok(), started.to_string());
   CHECK_FALSE(is_placed(a.options.data_dir));
   CHECK(a.get("k") == "3");
   const nlohmann::json status = status_of(a);
@@ -98,7 +98,7 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   CHECK(status["members"].size() == 1);
   CHECK(status["members"][0]["node_id"] == "a");
   wire::SnapshotFileReader reader;
-  REQUIRE(reader.feed(file).is_ok());
+  REQUIRE(reader.feed(file).ok());
   CHECK(status["cluster_id"] != cluster_id_text(reader.header()->cluster));
   // History, versions and remembered ids were restored.
   kvs_read_options past = test::linearizable();
@@ -114,7 +114,7 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   CHECK(a.put("k", "4", 20'000).wait().revision == 5);
 
   TestServer b("b");
-  REQUIRE(b.start().is_ok());
+  REQUIRE(b.start().ok());
   const nlohmann::json arguments{
       {"node_id", "b"}, {"address", b.server().raft_address()}, {"timeout_ms", 40'000}};
   REQUIRE(a.control("cluster.add", arguments.dump(), 60'000).wait().status == KVS_OK);
@@ -133,7 +133,7 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   a.stop();
   fs::remove(dir + "/" + wire::kRestorePlanName);
   const Status started = a.start();
-  REQUIRE_MESSAGE(started.is_ok(), started.to_string());
+  REQUIRE_MESSAGE(started.ok(), started.to_string());
   CHECK(a.get("k") == "3");
   const uint64_t revision = 4 + wire::kRevisionGap;
   CHECK(status_of(a)["revision"] == revision);
@@ -182,7 +182,7 @@ TEST_CASE("a directory that belongs to a cluster cannot be restored into") {
   const std::string file = saved_state();
   TestServer node("n");
   node.options.node.bootstrap = true;
-  REQUIRE(node.start().is_ok());
+  REQUIRE(node.start().ok());
   node.stop();
   place(node.options.data_dir, file);
   Status s = node.start();
@@ -201,18 +201,18 @@ TEST_CASE("the next start recovers from a crash between any two steps") {
     CAPTURE(steps);
     Stores stores;
     auto found = find_restore_file(dir.path(), nullptr, true);
-    REQUIRE(found.is_ok());
+    REQUIRE(found.ok());
     const RestoreFile& file = **found;
     const kvs_log_id base{file.header.last.term.value, file.header.last.index.value};
-    if (steps >= 1) REQUIRE(restore_state(file, &stores.state, first).is_ok());
-    if (steps >= 2) REQUIRE(stores.log.reset(base).is_ok());
-    if (steps >= 3) REQUIRE(restore_log(file, &stores.log).is_ok());
+    if (steps >= 1) REQUIRE(restore_state(file, &stores.state, first).ok());
+    if (steps >= 2) REQUIRE(stores.log.reset(base).ok());
+    if (steps >= 3) REQUIRE(restore_log(file, &stores.log).ok());
 
-    REQUIRE(check_restorable(file, stores.log, &stores.state).is_ok());
-    REQUIRE(restore_state(file, &stores.state, second).is_ok());
-    REQUIRE(restore_log(file, &stores.log).is_ok());
+    REQUIRE(check_restorable(file, stores.log, &stores.state).ok());
+    REQUIRE(restore_state(file, &stores.state, second).ok());
+    REQUIRE(restore_log(file, &stores.log).ok());
     auto restored = recover(&stores.log, &stores.state, 1 << 20);
-    REQUIRE(restored.is_ok());
+    REQUIRE(restored.ok());
     CHECK((restored->applied == file.header.last));
     CHECK((restored->log.base() == file.header.last));
     CHECK((restored->log.last() == file.header.last));
@@ -223,7 +223,7 @@ TEST_CASE("the next start recovers from a crash between any two steps") {
     CHECK(stores.revision() == 4 + wire::kRevisionGap);
     raft::Options options;
     options.id = {8};
-    CHECK(raft::check_restored(options, *restored).is_ok());
+    CHECK(raft::check_restored(options, *restored).ok());
   }
 }
 
@@ -231,17 +231,17 @@ TEST_CASE("an already restored file is recognised and removed") {
   TempDir dir;
   place(dir.path(), saved_state());
   auto found = find_restore_file(dir.path(), nullptr, true);
-  REQUIRE(found.is_ok());
+  REQUIRE(found.ok());
   IdentityFile identity;
   identity.id = {7};
   identity.name = "n";
   identity.restored_file = (*found)->fingerprint;
-  REQUIRE(write_identity(dir.path(), identity).is_ok());
+  REQUIRE(write_identity(dir.path(), identity).ok());
   auto known = read_identity(dir.path());
-  REQUIRE(known.is_ok());
+  REQUIRE(known.ok());
   CHECK((*known)->restored_file == (*found)->fingerprint);
   found = find_restore_file(dir.path(), &**known, true);
-  REQUIRE(found.is_ok());
+  REQUIRE(found.ok());
   CHECK_FALSE(found->has_value());
   CHECK_FALSE(is_placed(dir.path()));
 }
@@ -250,18 +250,18 @@ TEST_CASE("stores with other data are not overwritten") {
   TempDir dir;
   place(dir.path(), saved_state());
   auto found = find_restore_file(dir.path(), nullptr, true);
-  REQUIRE(found.is_ok());
+  REQUIRE(found.ok());
   const raft::Configuration configuration = Membership::bootstrap({{7}, "n", "h:1"});
   {
     Stores stores;
-    REQUIRE(stores.state.write({}, {1, 2, configuration.encode()}).is_ok());
+    REQUIRE(stores.state.write({}, {1, 2, configuration.encode()}).ok());
     Status s = check_restorable(**found, stores.log, &stores.state);
     CHECK(s.code() == Code::kInvalid);
     CHECK(s.message().find("the state already contains data") != std::string::npos);
   }
   Stores stores;
   const kvs_entry entry{{1, 1}, 0, 0, {}};
-  REQUIRE(stores.log.write(KVS_LOG_SYNC, {}, 0, {&entry, 1}).is_ok());
+  REQUIRE(stores.log.write(KVS_LOG_SYNC, {}, 0, {&entry, 1}).ok());
   Status s = check_restorable(**found, stores.log, &stores.state);
   CHECK(s.message().find("the log already contains data") != std::string::npos);
 }

@@ -145,7 +145,7 @@ TestServer::TestServer(const std::string& name) {
 Status TestServer::start() {
   server_ = std::make_unique<node::runtime::Server>(options);
   Status s = server_->start();
-  if (s) engine_ = FakeApi::engine_of(options.apis[0].listen_address);
+  if (s.ok()) engine_ = FakeApi::engine_of(options.apis[0].listen_address);
   return s;
 }
 

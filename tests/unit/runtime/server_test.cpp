@@ -17,11 +17,11 @@ struct Trio {
 
   void bootstrap() {
     a.options.node.bootstrap = true;
-    REQUIRE(a.start().is_ok());
+    REQUIRE(a.start().ok());
     REQUIRE(a.put("first", "1", 20'000).wait().status == KVS_OK);
   }
   void join(TestServer& node) {
-    REQUIRE(node.start().is_ok());
+    REQUIRE(node.start().ok());
     nlohmann::json arguments{{"node_id", node.name()},
                              {"address", node.server().raft_address()},
                              {"timeout_ms", 40'000}};
@@ -129,7 +129,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   CHECK(a.start().code() == Code::kInvalid);
   a.options.bind_address = "a:0";
   a.options.node.bootstrap = true;
-  REQUIRE(a.start().is_ok());
+  REQUIRE(a.start().ok());
   // Its directory is taken, and no second cluster is created beside it.
   b.options.data_dir = a.options.data_dir;
   CHECK(b.start().code() == Code::kBusy);
@@ -137,7 +137,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   b.options.data_dir += "-b";
   b.options.node.bootstrap = true;
   b.options.node.peers = {a.server().raft_address()};
-  REQUIRE(b.start().is_ok());
+  REQUIRE(b.start().ok());
   CHECK(eventually([&] {
     return b.control("health", "{}").wait().json.find("rejects this node: 'b' is not admitted") !=
            std::string::npos;
@@ -147,7 +147,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   a.stop();
   // The stores of the memory plugin do not outlive it: the directory knows, and does not start
   // again.
-  CHECK_FALSE(a.start().is_ok());
+  CHECK_FALSE(a.start().ok());
   a.options.name = "other";
   CHECK(a.start().code() == Code::kInvalid);
 }

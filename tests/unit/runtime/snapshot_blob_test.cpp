@@ -28,7 +28,7 @@ void read_into(const std::string& bytes, File* out) {
     return Status();
   });
   out->status = reader.feed(bytes);
-  if (out->status) out->status = reader.finish();
+  if (out->status.ok()) out->status = reader.finish();
   if (reader.header() != nullptr) out->header = *reader.header();
   out->keys = reader.keys();
   out->store.replace(data);
@@ -48,7 +48,7 @@ struct Fixture {
   TestServer node{"solo"};
   void start() {
     node.options.node.bootstrap = true;
-    REQUIRE(node.start().is_ok());
+    REQUIRE(node.start().ok());
   }
   void put(const std::string& key, const std::string& value) {
     REQUIRE(node.put(key, value, 20'000).wait().status == KVS_OK);
@@ -64,7 +64,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot is a file with everything that was acknow
     CHECK(blob.status == KVS_E_END);
     File file;
     read_into(blob.bytes, &file);
-    REQUIRE_MESSAGE(file.status.is_ok(), file.status.to_string());
+    REQUIRE_MESSAGE(file.status.ok(), file.status.to_string());
     CHECK(file.header.node_name == "solo");
     CHECK(file.header.revision == 51);
     CHECK(file.header.last.index.value >= 51);
@@ -88,7 +88,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes continue") 
   for (int i = 0; i < 20; ++i) {
     File file;
     read_into(node.snapshot(100).bytes, &file);
-    REQUIRE(file.status.is_ok());
+    REQUIRE(file.status.ok());
     // The value and the revision were written together.
     CHECK(value_in(file, "count") == std::to_string(file.header.revision - 1));
     CHECK(file.header.revision >= last);
@@ -162,7 +162,7 @@ TEST_CASE_FIXTURE(Fixture, "a slow download ends while the disk is nearly full")
 }
 
 TEST_CASE_FIXTURE(Fixture, "a node without cluster state has no snapshot") {
-  REQUIRE(node.start().is_ok());  // waits for an admission
+  REQUIRE(node.start().ok());  // waits for an admission
   const TestServer::Blob blob = node.snapshot();
   CHECK(blob.status == KVS_E_UNREACHABLE);
   CHECK(blob.bytes.empty());

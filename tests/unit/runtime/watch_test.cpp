@@ -109,7 +109,7 @@ struct Fixture {
     node.options.node.bootstrap = true;
     Status s = node.start();
     INFO(s.to_string());
-    REQUIRE(s.is_ok());
+    REQUIRE(s.ok());
   }
   uint64_t put(const std::string& key, const std::string& value) {
     Answer a = node.put(key, value, 20'000).wait();
@@ -287,7 +287,7 @@ TEST_CASE("a watch on an empty joiner continues through the snapshot that it ins
     node->options.node.sync_interval_ms = 20;
   }
   a.options.node.bootstrap = true;
-  REQUIRE(a.start().is_ok());
+  REQUIRE(a.start().ok());
   std::string expected;
   const auto put = [&](int i) {
     const std::string key = "k" + std::to_string(i);
@@ -302,7 +302,7 @@ TEST_CASE("a watch on an empty joiner continues through the snapshot that it ins
         .get<uint64_t>();
   };
   REQUIRE(eventually([&] { return first_index() > 50; }));
-  REQUIRE(b.start().is_ok());
+  REQUIRE(b.start().ok());
   Watching whole(&b);
   REQUIRE(whole.open("k", 1, 1'000'000) == KVS_OK);
   const nlohmann::json arguments{

@@ -48,7 +48,7 @@ std::string forged(const Hello& hello, Change change) {
 
 TEST_CASE("a handshake survives the wire") {
   auto decoded = decode_hello(*encode_hello(sample()));
-  REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
+  REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
   CHECK(*decoded == sample());
 }
 
@@ -56,18 +56,18 @@ TEST_CASE("members are dropped first, then plugins, when a handshake gets too la
   Hello h = sample();
   for (uint64_t i = 0; i < 200; i++) h.members.push_back({i, "name", std::string(60, 'a')});
   auto bytes = encode_hello(h);
-  REQUIRE(bytes.is_ok());
+  REQUIRE(bytes.ok());
   CHECK(bytes->size() <= kHelloBytesMax);
   CHECK(bytes->size() > kHelloBytesMax - 100);
   auto decoded = decode_hello(*bytes);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(decoded->plugins == h.plugins);
   CHECK(decoded->members.size() > 40);
   CHECK(std::equal(decoded->members.begin(), decoded->members.end(), h.members.begin()));
 
   h.plugins.assign(100, std::string(60, 'p'));
   decoded = decode_hello(*encode_hello(h));
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(decoded->members.empty());
   CHECK(decoded->plugins.size() > 40);
   CHECK(decoded->name == "node1");
@@ -90,7 +90,7 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   CHECK(s.code() == Code::kIncompatible);
   CHECK(s.message() == "handshake: the peer has feature levels 5..7, this node has 3..4");
   CHECK(decode_hello(*encode_hello(with_versions(0, 0))).status().code() == Code::kIncompatible);
-  CHECK(decode_hello(*encode_hello(with_versions(1, 7))).is_ok());
+  CHECK(decode_hello(*encode_hello(with_versions(1, 7))).ok());
   CHECK(decode_hello(*encode_hello(with_versions(2, 1))).status().code() == Code::kCorrupt);
 }
 
@@ -105,7 +105,7 @@ TEST_CASE("trailing fields of a newer version are skipped") {
     Encoder(&b).bytes("something new");
   });
   auto decoded = decode_hello(bytes);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   CHECK(*decoded == with_versions(3, 4));
 }
 

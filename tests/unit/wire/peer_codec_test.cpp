@@ -31,7 +31,7 @@ ControlResponse control_response() {
 // Checks that nothing but the good bytes decodes.
 template <typename Decode>
 void check_damage(const std::string& good, Decode decode) {
-  REQUIRE(decode(shared(good)).is_ok());
+  REQUIRE(decode(shared(good)).ok());
   for (const std::string& bad : mutations(good))
     CHECK(decode(shared(bad)).status().code() == Code::kCorrupt);
 }
@@ -61,7 +61,7 @@ TEST_CASE("requests and responses survive the wire") {
 TEST_CASE("commands and results are slices of the payload") {
   SharedBytes payload = shared(encode(forward_request()));
   auto request = decode_forward_request(payload);
-  REQUIRE(request.is_ok());
+  REQUIRE(request.ok());
   CHECK(request->command.owner() == payload.owner());
   CHECK(request->command.data() > payload.data());
 }

@@ -112,11 +112,11 @@ TEST_CASE("every type of message survives the wire") {
       m.holding = {{uint64_t{1} << 62}, {6}};
     }
     auto decoded = decode(join(encode_message(m)));
-    REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
+    REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     check_equal(*decoded, m);
   }
   auto append = decode(join(encode_message(sample_append())));
-  REQUIRE_MESSAGE(append.is_ok(), append.status().to_string());
+  REQUIRE_MESSAGE(append.ok(), append.status().to_string());
   check_equal(*append, sample_append());
 }
 
@@ -132,7 +132,7 @@ TEST_CASE("entries are encoded without a copy") {
 TEST_CASE("decoded entries are slices that keep the payload alive") {
   SharedBytes payload(join(encode_message(sample_append())));
   auto decoded = decode_message(payload);
-  REQUIRE(decoded.is_ok());
+  REQUIRE(decoded.ok());
   const char* begin = payload.data();
   const char* end = begin + payload.size();
   payload = SharedBytes();
@@ -146,7 +146,7 @@ TEST_CASE("a raft message begins with its frame kind") {
   CHECK(frame_kind("").status().code() == Code::kCorrupt);
   for (char unknown : {'\0', '\6', '\xff'})
     CHECK(frame_kind(std::string(1, unknown)).status().code() == Code::kUnsupported);
-  for (char kind = 1; kind <= 5; kind++) CHECK(frame_kind(std::string(1, kind)).is_ok());
+  for (char kind = 1; kind <= 5; kind++) CHECK(frame_kind(std::string(1, kind)).ok());
 }
 
 TEST_CASE("no damaged message is accepted") {

@@ -51,7 +51,7 @@ std::vector<std::string> pieces_of(const SnapshotFileHeader& header, const Space
   for (;;) {
     std::string piece;
     Result<bool> more = frames.next(&piece);
-    REQUIRE(more.is_ok());
+    REQUIRE(more.ok());
     if (!*more) break;
     pieces.push_back(std::move(piece));
   }
@@ -81,12 +81,12 @@ Read read(Bytes file, size_t piece) {
       out.spaces[pair.space].emplace(std::string(pair.key), std::string(pair.value));
     return Status();
   });
-  while (!file.empty() && out.status.is_ok()) {
+  while (!file.empty() && out.status.ok()) {
     out.status = reader.feed(file.substr(0, piece));
     file.remove_prefix(std::min(piece, file.size()));
   }
-  if (out.status.is_ok()) out.status = reader.finish();
-  if (!out.status) CHECK(reader.finish().code() == out.status.code());
+  if (out.status.ok()) out.status = reader.finish();
+  if (!out.status.ok()) CHECK(reader.finish().code() == out.status.code());
   if (reader.header() != nullptr) out.header = *reader.header();
   out.keys = reader.keys();
   out.pairs = reader.pairs();
@@ -106,7 +106,7 @@ TEST_CASE("a file carries its header and every pair, fed in pieces of any size")
        {size_t{1}, size_t{15}, size_t{16}, size_t{17}, size_t{4096}, file.size()}) {
     CAPTURE(piece);
     const Read got = read(file, piece);
-    REQUIRE_MESSAGE(got.status.is_ok(), got.status.to_string());
+    REQUIRE_MESSAGE(got.status.ok(), got.status.to_string());
     CHECK((got.header == sample()));
     CHECK((got.spaces == data()));
     CHECK(got.keys == 3);

@@ -30,7 +30,7 @@ std::vector<std::string> write_chunks(const Spaces& spaces) {
     chunks.emplace_back(chunk);
     return Status();
   });
-  REQUIRE_MESSAGE(s.is_ok(), s.to_string());
+  REQUIRE_MESSAGE(s.ok(), s.to_string());
   return chunks;
 }
 
@@ -56,11 +56,11 @@ Received read(Bytes stream, size_t piece) {
       r.spaces[pair.space].emplace(std::string(pair.key), std::string(pair.value));
     return Status();
   });
-  while (!stream.empty() && r.status.is_ok()) {
+  while (!stream.empty() && r.status.ok()) {
     r.status = reader.feed(stream.substr(0, piece));
     stream.remove_prefix(std::min(piece, stream.size()));
   }
-  if (r.status.is_ok()) r.status = reader.finish();
+  if (r.status.ok()) r.status = reader.finish();
   r.pairs = reader.pairs();
   r.bytes = reader.bytes();
   return r;
@@ -117,7 +117,7 @@ class Forger {
     CHECK(r.status.code() == Code::kCorrupt);
     return r.status.message();
   }
-  bool accepted() const { return read(stream_, 1).status.is_ok(); }
+  bool accepted() const { return read(stream_, 1).status.ok(); }
 
  private:
   std::string stream_;
@@ -143,7 +143,7 @@ TEST_CASE("a stream carries every pair of every space, in pieces of any size") {
   for (size_t piece : {size_t{1}, size_t{2}, size_t{7}, size_t{13}, stream.size()}) {
     CAPTURE(piece);
     Received r = read(stream, piece);
-    REQUIRE_MESSAGE(r.status.is_ok(), r.status.to_string());
+    REQUIRE_MESSAGE(r.status.ok(), r.status.to_string());
     CHECK(r.spaces == small());
     CHECK(r.pairs == 6);
     CHECK(r.bytes == 29);
@@ -160,22 +160,22 @@ TEST_CASE("large stores are split into bounded chunks") {
   }
   for (size_t piece : {size_t{1000}, size_t{kSnapshotChunkBytes}, stream.size()}) {
     Received r = read(stream, piece);
-    REQUIRE_MESSAGE(r.status.is_ok(), r.status.to_string());
+    REQUIRE_MESSAGE(r.status.ok(), r.status.to_string());
     CHECK((r.spaces == spaces));
   }
 }
 
 TEST_CASE("an empty store is a stream too") {
   Received r = read(write({}), 3);
-  CHECK(r.status.is_ok());
+  CHECK(r.status.ok());
   CHECK(r.pairs == 0);
   CHECK(r.spaces.empty());
 }
 
 TEST_CASE("no truncated, extended or damaged stream passes") {
   for (const std::string& bad : mutations(write(small()))) {
-    CHECK_FALSE(read(bad, bad.size() + 1).status.is_ok());
-    CHECK_FALSE(read(bad, 5).status.is_ok());
+    CHECK_FALSE(read(bad, bad.size() + 1).status.ok());
+    CHECK_FALSE(read(bad, 5).status.ok());
   }
 }
 
@@ -284,7 +284,7 @@ TEST_CASE("the longest key with the largest inline value fits a snapshot") {
   change.deleted = true;
   spaces[kv::kSpaceChanges][kv::change_key({UINT64_MAX, 0})] = kv::encode_change(change);
   Received r = read(write(spaces), 4096);
-  CHECK(r.status.is_ok());
+  CHECK(r.status.ok());
   CHECK((r.spaces == spaces));
 }
 
@@ -294,7 +294,7 @@ TEST_CASE("a snapshot header survives the wire, damage is refused") {
     h.format = format;
     std::string bytes = *encode_snapshot_header(h);
     auto decoded = decode_snapshot_header(bytes);
-    REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
+    REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     CHECK(decoded->format == format);
     CHECK(decoded->term == h.term);
     CHECK(decoded->from == h.from);
@@ -317,15 +317,15 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
     stream += piece;
     return Status();
   };
-  REQUIRE(write_snapshot(**view, append, h.stream_configuration()).is_ok());
+  REQUIRE(write_snapshot(**view, append, h.stream_configuration()).ok());
   const size_t frame = kFrameHeadBytes + h.stream_configuration().size();
   for (const size_t piece : {size_t{1}, size_t{7}, stream.size()}) {
     SnapshotReader reader([](auto) { return Status(); });
     for (size_t at = 0; at < stream.size(); at += piece)
-      REQUIRE(reader.feed(Bytes(stream).substr(at, piece)).is_ok());
-    REQUIRE(reader.finish().is_ok());
+      REQUIRE(reader.feed(Bytes(stream).substr(at, piece)).ok());
+    REQUIRE(reader.finish().ok());
     SnapshotHeader received;
-    CHECK(take_configuration(reader, &received).is_ok());
+    CHECK(take_configuration(reader, &received).ok());
     CHECK((received.meta.configuration == h.meta.configuration));
   }
   // Twice, with the right checksum.
@@ -340,11 +340,11 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
         std::string::npos);
   // A stream without one does not complete a header that needs it.
   SnapshotReader bare([](auto) { return Status(); });
-  REQUIRE(bare.feed(write({})).is_ok());
-  REQUIRE(bare.finish().is_ok());
+  REQUIRE(bare.feed(write({})).ok());
+  REQUIRE(bare.finish().ok());
   CHECK(take_configuration(bare, &h).code() == Code::kCorrupt);
   h.format = 1;
-  CHECK(take_configuration(bare, &h).is_ok());
+  CHECK(take_configuration(bare, &h).ok());
 }
 
 TEST_CASE("an impossible snapshot header is refused with a specific error") {

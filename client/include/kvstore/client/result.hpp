@@ -62,16 +62,16 @@ class [[nodiscard]] Result {
   Result(T value) : value_(std::move(value)) {}      // NOLINT: implicit by design
   Result(Error error) : value_(std::move(error)) {}  // NOLINT: implicit by design
 
-  bool is_ok() const { return std::holds_alternative<T>(value_); }
-  explicit operator bool() const { return is_ok(); }
+  bool ok() const { return std::holds_alternative<T>(value_); }
+  explicit operator bool() const { return ok(); }
 
-  // Requires is_ok().
+  // Requires ok().
   T& value() {
-    assert(is_ok());
+    assert(ok());
     return std::get<T>(value_);
   }
   const T& value() const {
-    assert(is_ok());
+    assert(ok());
     return std::get<T>(value_);
   }
   T& operator*() { return value(); }
@@ -79,9 +79,9 @@ class [[nodiscard]] Result {
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
 
-  // Requires !is_ok().
+  // Requires !ok().
   const Error& error() const {
-    assert(!is_ok());
+    assert(!ok());
     return std::get<Error>(value_);
   }
 
