@@ -134,10 +134,27 @@ function(kvs_library name)
   kvs_precompile(${name} ${ARG_PCH})
 endfunction()
 
-# kvs_test(NAME LABEL <unit|datadriven|...> SOURCES ... LINK ... [ENV ...]): one doctest program, one
-# CTest entry.  The program gets tests/support/ on its include path and doctest's main.
+# kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] PROPERTIES ...): one CTest entry
+# AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
+function(kvs_discover_tests area)
+  cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;PROPERTIES" ${ARGN})
+  set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
+  file(GENERATE OUTPUT ${script} CONTENT "
+    include([=[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/KvsDiscoverTests.cmake]=])
+    kvs_add_cases(${area} [=[$<TARGET_FILE:${ARG_PROGRAM}>;${ARG_ARGS}]=]
+      [=[${ARG_ENV}]=] [=[${ARG_PROPERTIES}]=])\n")
+  set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})
+endfunction()
+
+# kvs_test(AREA_test LABEL <unit|datadriven|...> SOURCES ... LINK ... [ENV ...] [TIMEOUT seconds]): a
+# doctest program and a CTest entry for each of its cases.  The program gets tests/ on its include
+# path and doctest's main.
 function(kvs_test name)
-  cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "SOURCES;LINK;ENV;ARGS" ${ARGN})
+  cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "SOURCES;LINK;ENV" ${ARGN})
+  if(NOT name MATCHES "^(.+)_test$")
+    message(FATAL_ERROR "invalid name of a test program '${name}': use <area>_test")
+  endif()
+  set(area ${CMAKE_MATCH_1})
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 300)
   endif()
@@ -148,12 +165,9 @@ function(kvs_test name)
     target_compile_options(${name} PRIVATE -Wno-maybe-uninitialized)
   endif()
   kvs_precompile(${name} test)
-  add_test(NAME ${name} COMMAND ${name} ${ARG_ARGS})
-  if(NOT ARG_ENV MATCHES TSAN_OPTIONS)
-    list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
-  endif()
+  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
   # glibc overwrites freed memory with this byte, so that its use shows without a sanitizer, too.
   list(APPEND ARG_ENV MALLOC_PERTURB_=165)
-  set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT}
-    ENVIRONMENT "${ARG_ENV}")
+  kvs_discover_tests(${area} PROGRAM ${name} ENV ${ARG_ENV}
+    PROPERTIES LABELS ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT})
 endfunction()

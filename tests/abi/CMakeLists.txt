@@ -18,12 +18,12 @@ set_target_properties(abi_headers_alone PROPERTIES UNITY_BUILD OFF)
 kvs_warnings(abi_headers_alone)
 
 # The same layout in both languages, and the one written down.
-kvs_test(abi_layout_test LABEL unit SOURCES layout_test.cpp layout.c LINK kvstore::abi)
-target_link_libraries(abi_layout_test PRIVATE $<TARGET_OBJECTS:abi_headers_alone>)
-target_compile_definitions(abi_layout_test PRIVATE KVS_LAYOUT_GOLDEN="${CMAKE_CURRENT_SOURCE_DIR}/layout.golden")
+kvs_test(abi_test LABEL unit SOURCES layout_test.cpp layout.c LINK kvstore::abi)
+target_link_libraries(abi_test PRIVATE $<TARGET_OBJECTS:abi_headers_alone>)
+target_compile_definitions(abi_test PRIVATE KVS_LAYOUT_GOLDEN="${CMAKE_CURRENT_SOURCE_DIR}/layout.golden")
 
 # Every plugin of this build exports one symbol.
-add_test(NAME abi_plugin_exports COMMAND ${CMAKE_COMMAND}
+add_test(NAME abi.plugin-exports COMMAND ${CMAKE_COMMAND}
   -DNM=${CMAKE_NM} "-DDIRS=${KVS_PLUGIN_OUTPUT_DIRECTORY}|${CMAKE_BINARY_DIR}/tests/plugins"
   -P ${CMAKE_CURRENT_SOURCE_DIR}/check_exports.cmake)
-set_tests_properties(abi_plugin_exports PROPERTIES LABELS unit)
+set_tests_properties(abi.plugin-exports PROPERTIES LABELS unit)

@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "client_program.hpp"
+#include "faults/machine.hpp"
 
 namespace kvstore::test::import_test {
 namespace {
@@ -67,6 +68,7 @@ TEST_CASE("an-export-comes-back") {
 }
 
 TEST_CASE("an-export-of-etcd") {
+  KVS_NEEDS(no_program("etcd"));
   Cluster cluster("import-etcd");
   cluster.boot(1);
   const std::string dir = cluster.dir().string(), port = std::to_string(free_port());

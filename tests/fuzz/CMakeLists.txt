@@ -56,24 +56,20 @@ if(KVS_FUZZ)
   target_link_options(kvs_fuzz PRIVATE -fsanitize=fuzzer)
 endif()
 
-# fuzz_test(TARGET MUTATIONS): the stored inputs of a target and mutations of them.
-function(fuzz_test target mutations)
-  add_test(NAME fuzz_${target} COMMAND fuzz_replay ${target} --mutations ${mutations}
-    ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${target})
-  set_tests_properties(fuzz_${target} PROPERTIES LABELS fuzz TIMEOUT 300
+# One entry for each folder of the corpus: its inputs, and mutations of them for at most a second.
+set(slow apply identity http_options http_body thrift_connection thrift_batch leveldb_redo
+  data_dir_file client_answer client_watch client_list)
+set(slowest config config_set daemon_command_line http_connection client_http client_command_line)
+file(GLOB corpora CONFIGURE_DEPENDS corpus/*)
+foreach(corpus ${corpora})
+  cmake_path(GET corpus FILENAME target)
+  set(mutations 20000)
+  if(target IN_LIST slow)
+    set(mutations 4000)
+  elseif(target IN_LIST slowest)
+    set(mutations 500)
+  endif()
+  add_test(NAME fuzz.${target} COMMAND fuzz_replay ${target} --mutations ${mutations} ${corpus})
+  set_tests_properties(fuzz.${target} PROPERTIES LABELS fuzz TIMEOUT 300
     ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
-endfunction()
-
-# A second each in the release build, or less.
-foreach(target raft_message peer_message hello snapshot_header snapshot_stream snapshot_file command command_result record
-        system_record membership host_address percent query base64 cursor etag idempotency_key scalar put_body
-        json_text txn_document batch_document http_head leveldb_record transport_address client_text client_duration)
-  fuzz_test(${target} 20000)
-endforeach()
-foreach(target apply identity http_options http_body thrift_connection thrift_batch leveldb_redo
-        data_dir_file client_answer client_watch client_list)
-  fuzz_test(${target} 4000)
-endforeach()
-foreach(target config config_set daemon_command_line http_connection client_http client_command_line)
-  fuzz_test(${target} 500)
 endforeach()

@@ -20,8 +20,8 @@ target_compile_definitions(sim_test PRIVATE
   KVS_SIM_REGRESSIONS="${CMAKE_CURRENT_SOURCE_DIR}/regressions.txt")
 kvs_warnings(sim_test)
 kvs_precompile(sim_test std)
-add_test(NAME sim_test COMMAND sim_test)
-set_tests_properties(sim_test PROPERTIES LABELS sim TIMEOUT 900)
+add_test(NAME sim.seeds COMMAND sim_test)
+set_tests_properties(sim.seeds PROPERTIES LABELS sim TIMEOUT 900)
 
 # Copies of the core's libraries with the planted bugs.  The linker prefers their objects to the
 # members of the original libraries.
@@ -56,7 +56,7 @@ list(TRANSFORM core_bugs REPLACE "^(formation )?bug " "")
 file(STRINGS mutants.cpp storage_bugs REGEX "^ +{\"")
 list(TRANSFORM storage_bugs REPLACE "^ +{\"([^\"]+)\".*" "\\1")
 foreach(bug ${core_bugs} ${storage_bugs})
-  string(MAKE_C_IDENTIFIER "sim_finds_${bug}" name)
-  add_test(NAME ${name} COMMAND sim_mutants --only ${bug})
-  set_tests_properties(${name} PROPERTIES LABELS sim TIMEOUT 600)
+  string(REGEX REPLACE "[^A-Za-z0-9_]+" "-" case "${bug}")
+  add_test(NAME sim.finds-${case} COMMAND sim_mutants --only ${bug})
+  set_tests_properties(sim.finds-${case} PROPERTIES LABELS sim TIMEOUT 600)
 endforeach()

@@ -5,21 +5,21 @@ target_compile_definitions(tidy_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}
 find_program(KVS_CLANG_FORMAT clang-format)
 find_program(KVS_SHELLCHECK shellcheck)
 if(KVS_CLANG_FORMAT AND EXISTS ${CMAKE_SOURCE_DIR}/.git)
-  add_test(NAME tidy_format COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check-format ${KVS_CLANG_FORMAT})
-  set_tests_properties(tidy_format PROPERTIES LABELS tidy TIMEOUT 120)
+  add_test(NAME tidy.format COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check-format ${KVS_CLANG_FORMAT})
+  set_tests_properties(tidy.format PROPERTIES LABELS tidy TIMEOUT 120)
 endif()
 if(KVS_SHELLCHECK)
-  add_test(NAME tidy_scripts
+  add_test(NAME tidy.scripts
     COMMAND ${KVS_SHELLCHECK} -x scripts/install-deps scripts/build scripts/test scripts/run-cluster scripts/soak
             scripts/fuzz scripts/common.sh .ci/run tests/tidy/check-format tests/cluster/proxy/through-nginx bench/common.sh bench/idle-watchers
             bench/load-generator bench/overwrites bench/request-ids bench/ttl-lateness
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  set_tests_properties(tidy_scripts PROPERTIES LABELS tidy TIMEOUT 120)
+  set_tests_properties(tidy.scripts PROPERTIES LABELS tidy TIMEOUT 120)
 endif()
 
 find_program(KVS_PROMTOOL promtool)
 if(KVS_PROMTOOL)
-  add_test(NAME tidy_alerts COMMAND ${KVS_PROMTOOL} check rules ${CMAKE_SOURCE_DIR}/deploy/alerts.yml)
-  add_test(NAME tidy_alerts_fire COMMAND ${KVS_PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.yml)
-  set_tests_properties(tidy_alerts tidy_alerts_fire PROPERTIES LABELS tidy TIMEOUT 60)
+  add_test(NAME tidy.alerts COMMAND ${KVS_PROMTOOL} check rules ${CMAKE_SOURCE_DIR}/deploy/alerts.yml)
+  add_test(NAME tidy.alerts-fire COMMAND ${KVS_PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.yml)
+  set_tests_properties(tidy.alerts tidy.alerts-fire PROPERTIES LABELS tidy TIMEOUT 60)
 endif()

@@ -48,6 +48,11 @@ std::optional<std::string> no_loop_disk() {
   return LoopDisk::why_impossible();
 }
 
+std::optional<std::string> no_program(const std::string& name) {
+  if (std::system(("command -v " + name + " >/dev/null").c_str()) == 0) return std::nullopt;
+  return name + " is not installed: run scripts/install-deps --dev";
+}
+
 void note_skipped(const std::string& reason) {
   g_skipped = true;
   std::cout << "SKIPPED on this machine: " << reason << std::endl;

@@ -10,6 +10,8 @@ namespace kvstore::test {
 std::optional<std::string> no_packet_network();
 // Why a file system of our own cannot be mounted here.
 std::optional<std::string> no_loop_disk();
+// Returns a reason to skip unless the program is on the PATH.
+std::optional<std::string> no_program(const std::string& name);
 
 // Prints why the running case cannot show what it is for on this machine.  The program ends with
 // exit code 77, which CTest shows as skipped, unless a case failed.

@@ -212,13 +212,9 @@ TEST_CASE("faults-at-random") {
   print_summary(workload, nemesis);
 }
 
-// KVS_HISTORY: judges a stored history again.
-TEST_CASE("judge-a-stored-history") {
+// A tool, not a test: checks the history in the file KVS_HISTORY again.
+TEST_CASE("judge-a-stored-history" * doctest::skip(std::getenv("KVS_HISTORY") == nullptr)) {
   const std::string file = given("KVS_HISTORY", "");
-  if (file.empty()) {
-    note_skipped("no history is given in KVS_HISTORY");
-    return;
-  }
   std::ifstream in(file);
   REQUIRE_MESSAGE(in, file << " cannot be read");
   const auto stored = history::read_json_lines(in);

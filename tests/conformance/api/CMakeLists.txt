@@ -1,6 +1,6 @@
 # Contract tests of an API plugin through the ABI, over real HTTP.
 
-kvs_test(api_conformance_test LABEL conformance TIMEOUT 600
+kvs_test(api_test LABEL conformance TIMEOUT 600
   SOURCES fake_engine.cpp fake_txn.cpp fake_watches.cpp http_client.cpp lifecycle_test.cpp completion_test.cpp
     kv_test.cpp lease_test.cpp list_test.cpp txn_test.cpp batch_test.cpp delete_range_test.cpp once_test.cpp error_table_test.cpp
     large_value_test.cpp protocol_test.cpp hostile_test.cpp cluster_test.cpp snapshot_test.cpp watch_test.cpp
@@ -9,4 +9,4 @@ kvs_test(api_conformance_test LABEL conformance TIMEOUT 600
   ENV KVS_API_PLUGIN=$<TARGET_FILE:api-http>
     KVS_SOURCE_DIR=${CMAKE_SOURCE_DIR}
     TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
-add_dependencies(api_conformance_test api-http)
+add_dependencies(api_test api-http)

@@ -10,13 +10,12 @@ target_link_libraries(storage-conformance PRIVATE kvstore::sdk Threads::Threads 
 set_target_properties(storage-conformance PROPERTIES ENABLE_EXPORTS ON)
 kvs_warnings(storage-conformance)
 
-# kvs_storage_conformance(PLUGIN [ARGS ...]): one CTest entry per plugin.
+# kvs_storage_conformance(PLUGIN [ARGS ...]): a CTest entry for each case that applies to the plugin.
 function(kvs_storage_conformance plugin)
-  string(REPLACE "-" "_" name ${plugin})
-  add_test(NAME conformance_${name}
-    COMMAND storage-conformance --plugin $<TARGET_FILE:${plugin}> ${ARGN})
-  set_tests_properties(conformance_${name} PROPERTIES LABELS conformance TIMEOUT 1200
-    ENVIRONMENT "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp")
+  string(REPLACE "-" "_" area ${plugin})
+  kvs_discover_tests(${area} PROGRAM storage-conformance ARGS --plugin $<TARGET_FILE:${plugin}> ${ARGN}
+    ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp
+    PROPERTIES LABELS conformance TIMEOUT 1200)
   add_dependencies(storage-conformance ${plugin})
 endfunction()
 

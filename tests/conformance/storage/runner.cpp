@@ -97,10 +97,11 @@ namespace fs = std::filesystem;
 constexpr int kCaseTimeoutSeconds = 300;
 
 struct Arguments {
-  std::string plugin, other, config, include, dir, case_name, child;
+  std::string plugin, other, config, include, test_case, dir, case_name, child;
   uint64_t seed = 0;
   bool persists = true;
   bool list = false;
+  bool list_selected = false;
   bool in_process = false;
   bool keep_dirs = false;
 };
@@ -109,7 +110,8 @@ struct Arguments {
   std::cerr
       << wrong
       << "\nusage: storage-conformance --plugin FILE [--other FILE] [--config JSON] [--memory]\n"
-      << "  [--seed N] [--include TEXT] [--list] [--in-process] [--keep-dirs] [--dir DIR]\n";
+      << "  [--seed N] [--include TEXT] [--list] [--in-process] [--keep-dirs] [--dir DIR]\n"
+      << "  [--test-case=NAME] [--list-test-cases]\n";
   std::exit(2);
 }
 
@@ -141,6 +143,10 @@ Arguments parse(int argc, char** argv) {
       a.persists = false;
     else if (flag == "--list")
       a.list = true;
+    else if (flag == "--list-test-cases")
+      a.list_selected = true;
+    else if (flag.starts_with("--test-case="))
+      a.test_case = flag.substr(flag.find('=') + 1);
     else if (flag == "--in-process")
       a.in_process = true;
     else if (flag == "--keep-dirs")
@@ -257,6 +263,11 @@ int64_t milliseconds_since(std::chrono::steady_clock::time_point start) {
       .count();
 }
 
+bool is_selected(const Case& c, const Arguments& a, const PluginFile& plugin) {
+  return applies(c, plugin, a.persists) && std::strstr(c.name, a.include.c_str()) != nullptr &&
+         (a.test_case.empty() || a.test_case == c.name);
+}
+
 int run_all(const Arguments& a, const PluginFile& plugin, const PluginFile* other) {
   const std::string root =
       (a.dir.empty() ? scratch_dir() : a.dir) + "/kvs-conformance-" + std::to_string(::getpid());
@@ -265,8 +276,7 @@ int run_all(const Arguments& a, const PluginFile& plugin, const PluginFile* othe
             << a.seed << std::endl;
   size_t passed = 0, failed = 0;
   for (const Case& c : all_cases()) {
-    if (!applies(c, plugin, a.persists) || std::strstr(c.name, a.include.c_str()) == nullptr)
-      continue;
+    if (!is_selected(c, a, plugin)) continue;
     const std::string dir = root + "/" + c.name;
     std::string failure;
     const auto start = std::chrono::steady_clock::now();
@@ -297,6 +307,12 @@ int run(int argc, char** argv) {
   }
   if (a.seed == 0) a.seed = static_cast<uint64_t>(::time(nullptr));
   const PluginFile plugin(a.plugin);
+  if (a.list_selected) {
+    for (const Case& c : all_cases()) {
+      if (is_selected(c, a, plugin)) std::cout << c.name << "\n";
+    }
+    return 0;
+  }
   std::unique_ptr<PluginFile> other;
   if (!a.other.empty()) other = std::make_unique<PluginFile>(a.other);
   if (!a.child.empty()) return run_child(a, plugin);

@@ -1,6 +1,6 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
-kvs_test(http_unit_test LABEL unit
+kvs_test(http_test LABEL unit
   SOURCES base64_test.cpp text_test.cpp put_body_test.cpp key_range_test.cpp error_test.cpp
     openapi_test.cpp params_test.cpp router_test.cpp request_head_test.cpp body_decoder_test.cpp
     call_exchange_test.cpp places_test.cpp txn_document_test.cpp batch_plan_test.cpp
@@ -10,6 +10,6 @@ add_executable(print_openapi print_openapi.cpp)
 target_link_libraries(print_openapi PRIVATE api_http)
 kvs_warnings(print_openapi)
 find_program(KVS_PERL perl REQUIRED)
-add_test(NAME http_openapi_valid COMMAND ${KVS_PERL}
+add_test(NAME http.openapi-is-valid COMMAND ${KVS_PERL}
   ${CMAKE_CURRENT_SOURCE_DIR}/validate_openapi.pl $<TARGET_FILE:print_openapi>)
-set_tests_properties(http_openapi_valid PROPERTIES LABELS unit TIMEOUT 60)
+set_tests_properties(http.openapi-is-valid PROPERTIES LABELS unit TIMEOUT 60)

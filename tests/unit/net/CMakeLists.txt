@@ -1,2 +1,2 @@
-kvs_test(net_unit_test LABEL unit
+kvs_test(net_test LABEL unit
   SOURCES buffered_socket_test.cpp event_loop_test.cpp work_pool_test.cpp LINK kvstore_net)

@@ -1,0 +1,28 @@
+# Read by CTest when it starts; see kvs_discover_tests() in KvsBuild.cmake.
+#
+# doctest's own doctest_discover_tests() is not used.  It splits a name at a semicolon into entries
+# that pass without running anything, and it cannot set more than one environment variable.
+
+# Adds the entry AREA.CASE for each case that `command` lists.  CASE is the name of the case with
+# hyphens for spaces and punctuation, so that `ctest -R` takes it without quoting.
+function(kvs_add_cases area command environment properties)
+  execute_process(COMMAND ${command} --list-test-cases OUTPUT_VARIABLE text RESULT_VARIABLE status)
+  string(REGEX REPLACE "(\\[doctest\\] [^\n]*|=====+)\n" "" text "${text}")
+  if(NOT status EQUAL 0 OR text STREQUAL "")
+    add_test(${area}.NOT-BUILT-OR-NO-CASES false)
+    set_tests_properties(${area}.NOT-BUILT-OR-NO-CASES PROPERTIES ${properties})
+    return()
+  endif()
+
+  # The wildcard "?" stands in for each character that is special in a CMake list or a filter.
+  string(REGEX REPLACE "[][;,*\\]" "?" text "${text}")
+  string(REPLACE "\n" ";" filters "${text}")
+  foreach(filter ${filters})
+    string(REGEX MATCHALL "[A-Za-z0-9_]+" words "${filter}")
+    list(JOIN words "-" case)
+    add_test(${area}.${case} ${command} "--test-case=${filter}")
+    # An entry fails unless its filter selects exactly one case.
+    set_tests_properties(${area}.${case} PROPERTIES ${properties} ENVIRONMENT "${environment}"
+      FAIL_REGULAR_EXPRESSION "test cases: +([02-9]|1[0-9])")
+  endforeach()
+endfunction()
