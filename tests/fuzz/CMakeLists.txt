@@ -18,12 +18,7 @@ fuzz_part(fuzz_core
   SOURCES targets.cpp plain_crc32c.cpp wire_targets.cpp kv_targets.cpp node_targets.cpp
   LINK kvstore_runtime Boost::headers)
 fuzz_part(fuzz_host SOURCES host_targets.cpp LINK kvstore_host)
-fuzz_part(fuzz_http
-  SOURCES http_text_targets.cpp http_server_targets.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_engine.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_txn.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_watches.cpp
-  INCLUDE ${CMAKE_SOURCE_DIR}/tests/conformance/api LINK api_http)
+fuzz_part(fuzz_http SOURCES http_text_targets.cpp http_server_targets.cpp LINK api_http kvs_fake_engine)
 fuzz_part(fuzz_thrift
   SOURCES thrift_targets.cpp ${plugins}/transport-thrift/batch.cpp
     ${plugins}/transport-thrift/frame_transport.cpp ${plugins}/transport-thrift/incoming.cpp

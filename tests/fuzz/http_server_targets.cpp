@@ -8,8 +8,8 @@
 #include <Poco/Net/SocketAddress.h>
 #include <nlohmann/json.hpp>
 
+#include "conformance/api/fake_engine.hpp"
 #include "engine.hpp"
-#include "fake_engine.hpp"
 #include "options.hpp"
 #include "server/body_decoder.hpp"
 #include "server/connection.hpp"

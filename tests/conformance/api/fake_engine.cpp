@@ -5,32 +5,64 @@
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
-using kvstore::conformance::FakeEngine;
-using kvstore::conformance::FakeItems;
-
-struct kvs_blob {
-  FakeEngine* engine;
-  size_t at = 0;
-};
-
-struct kvs_reader {
-  FakeEngine* engine;
-  FakeItems items;
-  uint64_t revision;
-  uint64_t reads = 0;
-
-  bool is_too_old();
-};
-
-bool kvs_reader::is_too_old() {
-  const uint64_t allowed = engine->reads_per_reader();
-  return allowed != 0 && ++reads > allowed;
-}
+#include "kv/commands/fingerprint.hpp"
+#include "kv/read/reader.hpp"
+#include "memory_machine.hpp"
+#include "plugin/status.hpp"
+#include "runtime/engine_convert.hpp"
 
 namespace kvstore::conformance {
 namespace {
 
+namespace runtime = node::runtime;
+
 constexpr uint64_t kTerm = 7;
+constexpr runtime::EngineLimits kLimits;
+
+// The objects behind the handles.  The structs that the ABI names are defined by the real engine.
+struct Blob {
+  FakeEngine* engine;
+  size_t at = 0;
+};
+
+struct Reader {
+  FakeEngine* engine;
+  std::unique_ptr<kv::View> view;
+  uint64_t reads = 0;
+};
+
+struct Upload {
+  FakeEngine* engine;
+  uint64_t id;
+  uint64_t total;
+  uint64_t bytes = 0;
+  uint32_t parts = 0;
+  kv::ContentHash content{};
+  bool writing = false;
+};
+
+void attach_uploads(const kvs_op* from, std::vector<kv::Op>* ops,
+                    std::vector<kv::Fingerprint>* contents) {
+  for (size_t i = 0; i < ops->size(); ++i) {
+    const auto* upload = reinterpret_cast<const Upload*>(from[i].upload);
+    if (upload == nullptr) continue;
+    (*ops)[i].upload_id = upload->id;
+    (*ops)[i].upload_bytes = upload->bytes;
+    contents->push_back(upload->content.sum());
+  }
+}
+
+Result<kv::Txn> make_txn(const kvs_txn& from, Bytes request_id) {
+  Result<kv::Txn> txn = runtime::txn_from_abi(from, kLimits);
+  if (!txn) return txn;
+  std::vector<kv::Fingerprint> contents;
+  attach_uploads(from.then_ops, &txn->then_ops, &contents);
+  attach_uploads(from.else_ops, &txn->else_ops, &contents);
+  if (!request_id.empty()) {
+    txn->request = kv::RequestId{"", std::string(request_id), kv::fingerprint_of(*txn, contents)};
+  }
+  return txn;
+}
 
 kvs_result result_of(const Scripted& answer) {
   kvs_result result{};
@@ -45,6 +77,30 @@ kvs_result result_of(const Scripted& answer) {
   return result;
 }
 
+void complete(const Scripted& answer, kvs_done done, void* user) {
+  const kvs_result result = result_of(answer);
+  done(user, &result);
+}
+
+// Completes a transaction with the state machine's result, as modified by the script.
+void complete(kv::CommandResult applied, const Scripted& answer, kvs_done done, void* user) {
+  if (answer.without_items) {
+    for (kv::OpResult& op : applied.ops) op.items.clear();
+  }
+  const runtime::ResultArrays arrays(applied);
+  kvs_result result = result_of(answer);
+  result.status = static_cast<kvs_status>(applied.code);
+  result.message = sdk::slice(applied.message);
+  result.committed = KVS_COMMITTED_YES;
+  result.revision = applied.revision;
+  result.succeeded = applied.succeeded ? 1 : 0;
+  result.replayed = answer.replayed;
+  if (applied.replayed) result.replayed = applied.shortened ? KVS_REPLAYED_SHORTENED : KVS_REPLAYED;
+  result.ops = arrays.ops();
+  result.op_count = arrays.count();
+  done(user, &result);
+}
+
 }  // namespace
 
 // The functions of the table.
@@ -54,8 +110,21 @@ struct FakeTable {
     e.called();
     return e;
   }
+  template <typename Object>
+  static Object* object(void* handle) {
+    auto* self = static_cast<Object*>(handle);
+    self->engine->called();
+    return self;
+  }
   static kvs_status closed(kvs_error* err) {
     return sdk::fail(err, KVS_E_CLOSED, "the engine is drained");
+  }
+
+  static kv::CommandResult apply(FakeEngine& e, const kv::Txn& txn) {
+    kv::CommandResult result = e.machine_->apply(txn);
+    std::lock_guard lock(e.mutex_);
+    if (txn.request) e.requests_.emplace(txn.request->id, kv::encode_txn(txn));
+    return result;
   }
 
   static kvs_status txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
@@ -71,37 +140,34 @@ struct FakeTable {
       e.last_call_ = *c;
       e.last_request_id_ = sdk::view(c->request_id);
     }
-    auto owned = std::make_shared<OwnedTxn>(*t);
-    const std::string id(sdk::view(c->request_id));
-    e.later({[&e, owned, id, answer, scripted, done, user] {
-               static const Scripted kDone;
-               kvs_result result = result_of(answer.lost ? kDone : answer);
-               std::shared_ptr<FakeTxn> run;
-               if (!scripted || answer.by_store || answer.replayed != 0 || answer.lost)
-                 run = e.apply(owned->txn, id, &result);
-               if (answer.replayed != 0) result.replayed = answer.replayed;
-               std::vector<kvs_op_result> bare(result.ops, result.ops + result.op_count);
-               for (kvs_op_result& op : bare) op.item_count = 0;
-               if (answer.without_items) result.ops = bare.data();
-               if (answer.lost) result = result_of(answer);
-               done(user, &result);
+    Result<kv::Txn> made = make_txn(*t, e.remembers_ ? sdk::view(c->request_id) : Bytes());
+    if (!made) return plugin::fill_error(err, made.status());
+    const bool by_store = !scripted || answer.by_store || answer.replayed != 0;
+    e.later({[&e, command = std::move(*made), answer, by_store, done, user] {
+               if (by_store) return complete(apply(e, command), answer, done, user);
+               if (answer.lost) apply(e, command);
+               complete(answer, done, user);
              },
              [done, user] {
                Scripted cancelled;
                cancelled.status = KVS_E_INDETERMINATE;
                cancelled.committed = KVS_COMMITTED_UNKNOWN;
-               const kvs_result result = result_of(cancelled);
-               done(user, &result);
+               complete(cancelled, done, user);
              }},
             c);
     return KVS_OK;
   }
 
+  // A reader sees the newest revision, whichever was requested.
   static kvs_reader* make_reader(FakeEngine& e) {
-    std::lock_guard lock(e.mutex_);
     ++e.open_readers_;
     ++e.readers_opened_;
-    return new kvs_reader{&e, e.items_, e.revision_};
+    return reinterpret_cast<kvs_reader*>(new Reader{&e, e.machine_->open_view()});
+  }
+
+  static bool is_too_old(Reader* r) {
+    const uint64_t allowed = r->engine->reads_per_reader_;
+    return allowed != 0 && ++r->reads > allowed;
   }
 
   static kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* o,
@@ -137,77 +203,72 @@ struct FakeTable {
     return KVS_OK;
   }
 
-  static kvs_status read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
-    r->engine->called();
+  static kvs_status read_revision(kvs_reader* handle, uint64_t* revision, kvs_error* err) noexcept {
+    auto* r = object<Reader>(handle);
     const kvs_status refusal = r->engine->view_refusal_;
     if (refusal != KVS_OK) return sdk::fail(err, refusal, "no view of the state");
-    *revision = r->revision;
+    *revision = kv::read_revision(*r->view).value();
     return KVS_OK;
   }
 
-  static kvs_status get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
+  static kvs_status get(kvs_reader* handle, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                         kvs_error* err) noexcept {
-    r->engine->called();
-    const auto found = r->items.find(std::string(sdk::view(*key)));
-    if (found == r->items.end()) return sdk::fail(err, KVS_E_NOT_FOUND, "no such key");
-    const kvs_item item = fake_item(found->first, *found->second, true);
-    return sink(sctx, &item);
+    auto* r = object<Reader>(handle);
+    kvs_status sunk = KVS_OK;
+    const Status status =
+        kv::read_item(*r->view, 0, sdk::view(*key), [&](const kv::ItemView& item) {
+          const kvs_item out = runtime::item_to_abi(item);
+          sunk = sink(sctx, &out);
+          return true;
+        });
+    return status.is_ok() ? sunk : plugin::fill_error(err, status);
   }
 
-  static kvs_status scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
+  static kvs_status scan(kvs_reader* handle, const kvs_range* range, uint32_t flags, uint64_t limit,
                          uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                          kvs_error* err) noexcept {
-    r->engine->called();
-    if (r->is_too_old()) return sdk::fail(err, KVS_E_CANCELLED, "the read took too long");
-    if (r->engine->endless()) {
+    auto* r = object<Reader>(handle);
+    if (is_too_old(r)) return sdk::fail(err, KVS_E_CANCELLED, "the read took too long");
+    if (r->engine->endless_) {
       const kvs_slice same = (flags & KVS_OP_REVERSE) != 0 ? range->end : range->key;
       return cursor(sctx, &same);
     }
-    std::vector<const std::pair<const std::string, std::shared_ptr<const FakeItem>>*> found;
-    for (const auto& entry : r->items) {
-      if (in_range(*range, entry.first)) found.push_back(&entry);
-    }
-    if ((flags & KVS_OP_REVERSE) != 0) std::reverse(found.begin(), found.end());
-    uint64_t count = 0, bytes = 0;
-    for (const auto* entry : found) {
-      if (entry->first.front() == r->engine->younger()) {
-        const std::string next = (flags & KVS_OP_REVERSE) != 0 ? entry->first : entry->first + '\0';
-        const kvs_slice rest = sdk::slice(next);
-        return cursor(sctx, &rest);
+    const Result<kv::Range> bounds = runtime::range_from_abi(*range, kLimits);
+    if (!bounds) return plugin::fill_error(err, bounds.status());
+    kvs_status sunk = KVS_OK;
+    std::string after_younger;  // the cursor, if the scan ends at a younger key
+    const auto deliver = [&](const kv::ItemView& item) {
+      if (item.key.front() == r->engine->younger_) {
+        after_younger = item.key;
+        if ((flags & KVS_OP_REVERSE) == 0) after_younger.push_back('\0');
+        return false;
       }
-      const kvs_item item =
-          fake_item(entry->first, *entry->second, (flags & KVS_OP_KEYS_ONLY) == 0);
-      bytes += item.key.len + item.value.len;
-      if ((limit != 0 && count == limit) || (count != 0 && bytes > bytes_max)) {
-        return cursor == nullptr ? KVS_OK : cursor(sctx, &item.key);
-      }
-      ++count;
-      const kvs_status status = sink(sctx, &item);
-      if (status != KVS_OK) return status;
-    }
-    return KVS_OK;
+      const kvs_item out = runtime::item_to_abi(item);
+      sunk = sink(sctx, &out);
+      return sunk == KVS_OK;
+    };
+    const auto page = kv::scan_items(*r->view, 0, *bounds, flags, limit, bytes_max, deliver);
+    if (!page) return plugin::fill_error(err, page.status());
+    const kvs_slice next = sdk::slice(after_younger.empty() ? page->cursor : after_younger);
+    return sunk == KVS_OK && next.len != 0 && cursor != nullptr ? cursor(sctx, &next) : sunk;
   }
 
-  static kvs_status value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
-                               kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
-    r->engine->called();
-    if (r->is_too_old()) return sdk::fail(err, KVS_E_CANCELLED, "the read took too long");
-    const auto found = r->items.find(std::string(sdk::view(*key)));
-    if (found == r->items.end()) return sdk::fail(err, KVS_E_NOT_FOUND, "no such key");
-    std::string_view rest = found->second->value;
-    rest.remove_prefix(std::min<uint64_t>(offset, rest.size()));
-    rest = rest.substr(0, bytes);
-    while (!rest.empty()) {  // in pieces of odd sizes, as the parts of a store are
-      const kvs_slice piece = sdk::slice(rest.substr(0, 300'001));
-      const kvs_status status = sink(sctx, &piece);
-      if (status != KVS_OK) return status;
-      rest.remove_prefix(piece.len);
-    }
-    return KVS_OK;
+  static kvs_status value_read(kvs_reader* handle, const kvs_slice* key, uint64_t offset,
+                               uint64_t bytes, kvs_slice_sink sink, void* sctx,
+                               kvs_error* err) noexcept {
+    auto* r = object<Reader>(handle);
+    if (is_too_old(r)) return sdk::fail(err, KVS_E_CANCELLED, "the read took too long");
+    kvs_status sunk = KVS_OK;
+    const Status status =
+        kv::read_value(*r->view, 0, sdk::view(*key), offset, bytes, [&](Bytes piece) {
+          const kvs_slice out = sdk::slice(piece);
+          if (sunk == KVS_OK) sunk = sink(sctx, &out);
+        });
+    return status.is_ok() ? sunk : plugin::fill_error(err, status);
   }
 
-  static void read_close(kvs_reader* r) noexcept {
-    r->engine->called();
+  static void read_close(kvs_reader* handle) noexcept {
+    auto* r = object<Reader>(handle);
     --r->engine->open_readers_;
     delete r;
   }
@@ -218,39 +279,31 @@ struct FakeTable {
     ++e.upload_calls_;
     ++e.open_uploads_;
     e.last_upload_total_ = total;
-    *out = new kvs_upload{&e, total, {}};
+    *out = reinterpret_cast<kvs_upload*>(new Upload{&e, ++e.last_upload_id_, total});
     return KVS_OK;
   }
 
-  static kvs_status upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done done, void* user,
-                                 kvs_error* err) noexcept {
+  static kvs_status upload_write(kvs_upload* handle, const kvs_slice* chunk, kvs_done done,
+                                 void* user, kvs_error* err) noexcept {
+    auto* u = object<Upload>(handle);
     FakeEngine& e = *u->engine;
-    e.called();
     Scripted answer;
     e.take_script(&answer);
     if (answer.at_once != KVS_OK) return sdk::fail(err, answer.at_once, answer.message);
-    if (chunk->len == 0 || chunk->len > kFakePartBytes) e.violation("a chunk's size");
+    if (chunk->len == 0 || chunk->len > kv::kPartBytes) e.violation("a chunk's size");
     if (u->writing) e.violation("a chunk before the last one was done");
-    if (u->short_chunk_seen) e.violation("a chunk after a short one");
-    u->short_chunk_seen = chunk->len < kFakePartBytes;
+    if (u->bytes % kv::kPartBytes != 0) e.violation("a chunk after a short one");
     u->writing = true;
-    u->bytes.append(sdk::view(*chunk));
+    u->bytes += chunk->len;
+    u->content.add(sdk::view(*chunk));
+    e.machine_->apply(kv::UploadPart{u->id, u->parts++, std::string(sdk::view(*chunk))});
     e.upload_bytes_ += chunk->len;
-    if (u->total != 0 && u->bytes.size() > u->total) e.violation("more than was announced");
+    if (u->total != 0 && u->bytes > u->total) e.violation("more than was announced");
     const auto end = [u, done, user](const Scripted& a) {
       u->writing = false;
-      const kvs_result result = result_of(a);
-      done(user, &result);
+      complete(a, done, user);
     };
-    e.later({[&e, end, answer] {
-               std::function<void()> on_part;
-               {
-                 std::lock_guard lock(e.mutex_);
-                 on_part = e.on_part_;
-               }
-               if (on_part) on_part();
-               end(answer);
-             },
+    e.later({[end, answer] { end(answer); },
              [end] {
                Scripted cancelled;
                cancelled.status = KVS_E_CANCELLED;
@@ -260,8 +313,8 @@ struct FakeTable {
     return KVS_OK;
   }
 
-  static void upload_close(kvs_upload* u) noexcept {
-    u->engine->called();
+  static void upload_close(kvs_upload* handle) noexcept {
+    auto* u = object<Upload>(handle);
     if (u->writing) u->engine->violation("an upload closed while it is written");
     --u->engine->open_uploads_;
     delete u;
@@ -294,15 +347,11 @@ struct FakeTable {
       if (found != e.controls_.end()) answer = found->second;
     }
     if (answer.at_once != KVS_OK) return sdk::fail(err, answer.at_once, answer.message);
-    e.later({[answer, done, user] {
-               const kvs_result result = result_of(answer);
-               done(user, &result);
-             },
+    e.later({[answer, done, user] { complete(answer, done, user); },
              [done, user] {
                Scripted cancelled;
                cancelled.status = KVS_E_CANCELLED;
-               const kvs_result result = result_of(cancelled);
-               done(user, &result);
+               complete(cancelled, done, user);
              },
              answer.at_any_time},
             c);
@@ -317,13 +366,13 @@ struct FakeTable {
     const kvs_status refusal = e.snapshot_refusal_.exchange(KVS_OK);
     if (refusal != KVS_OK) return sdk::fail(err, refusal, "no snapshot now");
     ++e.open_blobs_;
-    *out = new kvs_blob{&e};
+    *out = reinterpret_cast<kvs_blob*>(new Blob{&e});
     return KVS_OK;
   }
-  static kvs_status blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink, void* sctx,
+  static kvs_status blob_read(kvs_blob* handle, uint64_t bytes_max, kvs_slice_sink sink, void* sctx,
                               kvs_error* err) noexcept {
+    auto* b = object<Blob>(handle);
     FakeEngine& e = *b->engine;
-    e.called();
     std::string piece;
     kvs_status end = KVS_OK;
     {
@@ -336,8 +385,8 @@ struct FakeTable {
     const kvs_slice slice = sdk::slice(piece);
     return sink(sctx, &slice);
   }
-  static void blob_close(kvs_blob* b) noexcept {
-    b->engine->called();
+  static void blob_close(kvs_blob* handle) noexcept {
+    auto* b = object<Blob>(handle);
     --b->engine->open_blobs_;
     delete b;
   }
@@ -362,7 +411,7 @@ struct FakeTable {
   }
 };
 
-FakeEngine::FakeEngine() {
+FakeEngine::FakeEngine() : machine_(std::make_unique<MemoryMachine>()) {
   using T = FakeTable;
   table_ = {sizeof table_,
             0,
@@ -477,58 +526,42 @@ void FakeEngine::set_control(const std::string& verb, Scripted answer) {
   controls_[verb] = std::move(answer);
 }
 
-void FakeEngine::set_on_part(std::function<void()> fn) {
-  std::lock_guard lock(mutex_);
-  on_part_ = std::move(fn);
+void FakeEngine::put(const std::string& key, std::string value) {
+  kv::Op op;
+  op.range.key = key;
+  if (value.size() <= kv::kPartBytes) {
+    op.value = std::move(value);
+  } else {
+    op.upload_id = ++last_upload_id_;
+    op.upload_bytes = value.size();
+    for (uint32_t part = 0; part * kv::kPartBytes < value.size(); ++part) {
+      machine_->apply(
+          kv::UploadPart{op.upload_id, part, value.substr(part * kv::kPartBytes, kv::kPartBytes)});
+    }
+  }
+  const kv::CommandResult result = machine_->apply(kv::Txn{{}, {op}, {}});
+  KVS_ASSERT(result.succeeded);
 }
 
-void FakeEngine::put(const std::string& key, std::string value) {
-  std::lock_guard lock(mutex_);
-  ++revision_;
-  auto item = std::make_shared<FakeItem>();
-  item->value = std::move(value);
-  item->create_revision = item->mod_revision = revision_;
-  item->version = 1;
-  items_[key] = std::move(item);
+void FakeEngine::grant_lease(uint64_t id) {
+  machine_->apply(kv::LeaseGrant{id, kv::kTtlMsMax});
 }
 
 bool FakeEngine::has(const std::string& key) const {
-  std::lock_guard lock(mutex_);
-  return items_.count(key) != 0;
+  return kv::read_item(*machine_->open_view(), 0, key, [](const auto&) { return true; }).is_ok();
 }
 
 std::string FakeEngine::value_of(const std::string& key) const {
-  std::lock_guard lock(mutex_);
-  const auto found = items_.find(key);
-  return found == items_.end() ? std::string() : found->second->value;
-}
-
-std::shared_ptr<FakeTxn> FakeEngine::apply(const kvs_txn& txn, const std::string& id,
-                                           kvs_result* result) {
-  std::lock_guard lock(mutex_);
-  const bool remembers = remembers_ && !id.empty();
-  const auto before = remembers ? requests_.find(id) : requests_.end();
-  if (before != requests_.end()) {
-    const bool same = before->second.asked == text_of(txn);
-    if (same) *result = before->second.result;
-    if (!same) result->status = KVS_E_CONFLICT;
-    return before->second.run;
-  }
-  auto run = std::make_shared<FakeTxn>();
-  run->run(txn, &items_, &revision_, result);
-  if (remembers) {
-    Remembered& kept = requests_[id];
-    kept = {text_of(txn), run, *result};
-    kept.result.replayed = KVS_REPLAYED;
-  }
-  return run;
+  std::string value;
+  const Status status = kv::read_value(*machine_->open_view(), 0, key, 0, UINT64_MAX,
+                                       [&](Bytes piece) { value.append(piece); });
+  KVS_ASSERT(status.is_ok() || status.code() == Code::kNotFound);
+  return value;
 }
 
 std::map<std::string, std::string> FakeEngine::remembered_requests() const {
   std::lock_guard lock(mutex_);
-  std::map<std::string, std::string> out;
-  for (const auto& [id, request] : requests_) out[id] = request.asked;
-  return out;
+  return requests_;
 }
 
 std::vector<FakeEngine::ControlCall> FakeEngine::control_calls() const {

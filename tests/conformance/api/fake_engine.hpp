@@ -1,5 +1,5 @@
-// A scripted engine behind an API plugin: a small store in memory whose answers a test can replace,
-// delay or hold back, and which watches how the plugin uses it.
+// The engine behind an API plugin under test.  Transactions and reads run on the real state
+// machine. A test can replace or delay the responses, and see how the plugin used the engine.
 #pragma once
 
 #include <atomic>
@@ -17,10 +17,11 @@
 
 #include <kvstore/abi/api.h>
 
-#include "fake_txn.hpp"
 #include "fake_watches.hpp"
 
 namespace kvstore::conformance {
+
+class MemoryMachine;
 
 // What one call is answered with instead of the store's own answer.
 struct Scripted {
@@ -45,9 +46,7 @@ class FakeEngine {
 
   // The next calls of txn, read_open and control, in order, get these answers.
   void script(Scripted answer);
-  // From now on a request id takes effect once, as in a host: the result of the first execution is
-  // given again, and CONFLICT to another transaction under the id.  Results that are not the
-  // store's own are not kept.
+  // From now on, request ids reach the state machine, so that each takes effect once.
   void remember_requests() { remembers_ = true; }
   // What was asked, by id.
   std::map<std::string, std::string> remembered_requests() const;
@@ -60,14 +59,11 @@ class FakeEngine {
 
   // Readers end, as too old ones do, after so many scans or pieces of values; 0: never.
   void set_reads_per_reader(uint64_t reads) { reads_per_reader_ = reads; }
-  uint64_t reads_per_reader() const { return reads_per_reader_; }
   uint64_t readers_opened() const { return readers_opened_; }
   // Keys that begin with this are younger than what is read: a scan ends behind each.
   void set_younger(char first) { younger_ = first; }
   // Scans find nothing, however often they go on.
   void set_endless(bool endless) { endless_ = endless; }
-  char younger() const { return younger_; }
-  bool endless() const { return endless_; }
   // Readers are ready at once instead of by completion; those of stale reads alone.
   void set_readers_ready(bool ready) { readers_ready_ = ready; }
   void set_stale_readers_ready(bool ready) { stale_readers_ready_ = ready; }
@@ -84,10 +80,9 @@ class FakeEngine {
   // The next blob_open fails.
   void refuse_snapshot(kvs_status status) { snapshot_refusal_ = status; }
   uint64_t open_blobs() const { return open_blobs_; }
-  // Called before each upload_write completes, on the completion thread.
-  void set_on_part(std::function<void()> fn);
 
   void put(const std::string& key, std::string value);
+  void grant_lease(uint64_t id);
   bool has(const std::string& key) const;
   std::string value_of(const std::string& key) const;
 
@@ -134,31 +129,22 @@ class FakeEngine {
   bool take_script(Scripted* answer);
   void later(Waiting waiting, const kvs_call* call);
   void run();
-  // The one that holds what the result borrows.
-  std::shared_ptr<FakeTxn> apply(const kvs_txn& txn, const std::string& id, kvs_result* result);
 
   kvs_engine table_{};
+  const std::unique_ptr<MemoryMachine> machine_;
   mutable std::mutex mutex_;
   std::condition_variable wake_;
   std::deque<Waiting> queue_;
   bool held_ = false;
   bool stop_ = false;
-  FakeItems items_;
-  uint64_t revision_ = 1;
   std::deque<Scripted> scripts_;
   std::map<std::string, Scripted> controls_;
   std::vector<ControlCall> control_calls_;
-  std::function<void()> on_part_;
   kvs_call last_call_{};
   std::string last_request_id_;
   uint64_t last_revision_ = 0;
   std::string violations_;
-  struct Remembered {
-    std::string asked;
-    std::shared_ptr<FakeTxn> run;
-    kvs_result result{};
-  };
-  std::map<std::string, Remembered> requests_;
+  std::map<std::string, std::string> requests_;
   std::atomic<bool> remembers_{false}, endless_{false};
   std::atomic<char> younger_{'\0'};
   std::atomic<bool> readers_ready_{false}, stale_readers_ready_{false}, forbidden_{false},
@@ -166,7 +152,7 @@ class FakeEngine {
   std::atomic<uint64_t> txn_calls_{0}, read_calls_{0}, upload_calls_{0};
   std::atomic<uint64_t> reads_per_reader_{0}, readers_opened_{0};
   std::atomic<uint64_t> open_readers_{0}, open_uploads_{0}, upload_bytes_{0};
-  std::atomic<uint64_t> last_upload_total_{0};
+  std::atomic<uint64_t> last_upload_total_{0}, last_upload_id_{0};
   std::string snapshot_;
   uint64_t snapshot_piece_ = 1;
   kvs_status snapshot_end_ = KVS_E_END;

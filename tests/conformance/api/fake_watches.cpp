@@ -5,18 +5,18 @@
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
-struct kvs_watch {
-  kvstore::conformance::FakeWatches* owner = nullptr;
+namespace kvstore::conformance {
+
+struct FakeWatches::State {
+  FakeWatches* owner = nullptr;
   kvs_watch_fn fn = nullptr;
   void* user = nullptr;
-  kvstore::conformance::WatchAsked asked;
+  WatchAsked asked;
   uint64_t credit = 0;
   bool in_call = false;
   bool ended = false;
   bool closed = false;
 };
-
-namespace kvstore::conformance {
 
 void FakeWatches::refuse_next(kvs_status status, std::string message) {
   std::lock_guard lock(mutex_);
@@ -126,7 +126,7 @@ kvs_status FakeWatches::watch_open(const kvs_call& call, const kvs_watch_options
   if (refusal_ != KVS_OK) {
     return sdk::fail(err, std::exchange(refusal_, KVS_OK), refusal_message_);
   }
-  auto watch = std::make_shared<kvs_watch>();
+  auto watch = std::make_shared<State>();
   watch->owner = this;
   watch->fn = fn;
   watch->user = user;
@@ -137,18 +137,20 @@ kvs_status FakeWatches::watch_open(const kvs_call& call, const kvs_watch_options
                   std::string(sdk::view(options.range.end)),
                   options.from_revision,
                   std::string(sdk::view(call.remote_address))};
-  *out = watch.get();
+  *out = reinterpret_cast<kvs_watch*>(watch.get());
   watches_.push_back(std::move(watch));
   return KVS_OK;
 }
 
-void FakeWatches::watch_credit(kvs_watch* watch, uint32_t batches) {
+void FakeWatches::watch_credit(kvs_watch* handle, uint32_t batches) {
+  auto* watch = reinterpret_cast<State*>(handle);
   std::lock_guard lock(watch->owner->mutex_);
   watch->credit += batches;
 }
 
 // The watch itself stays, so that a test can look at it.
-void FakeWatches::watch_close(kvs_watch* watch) {
+void FakeWatches::watch_close(kvs_watch* handle) {
+  auto* watch = reinterpret_cast<State*>(handle);
   FakeWatches& owner = *watch->owner;
   std::unique_lock lock(owner.mutex_);
   watch->closed = true;

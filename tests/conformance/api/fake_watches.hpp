@@ -55,7 +55,8 @@ class FakeWatches {
   static void watch_close(kvs_watch* watch);
 
  private:
-  using Watch = std::shared_ptr<kvs_watch>;
+  struct State;  // the object behind a kvs_watch
+  using Watch = std::shared_ptr<State>;
   Watch find(size_t watch) const;
   bool call(const Watch& watch, bool costs_credit, const std::function<void()>& fn);
 

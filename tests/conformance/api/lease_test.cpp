@@ -37,6 +37,7 @@ size_t lease_calls(const ApiFixture& f) {
 
 TEST_CASE("a put carries its lease or its TTL, and the item shows it") {
   ApiFixture f;
+  f.engine.grant_lease(7);
   Answer answer = f.fetch("PUT", "/api/v1/kv/k?lease=7", "v");
   CHECK(answer.status == 200);
   CHECK(json::parse(answer.body)["lease"] == 7);
@@ -57,6 +58,7 @@ TEST_CASE("a put carries its lease or its TTL, and the item shows it") {
 
 TEST_CASE("large values have leases, too") {
   ApiFixture f;
+  f.engine.grant_lease(9);
   const Answer answer = f.fetch("PUT", "/api/v1/kv/big?lease=9", std::string(3 << 20, 'v'));
   CHECK(answer.status == 200);
   CHECK(json::parse(answer.body)["lease"] == 9);
