@@ -23,10 +23,10 @@ add_executable(cluster_test
   slow_client_test.cpp
   waiting_test.cpp
   surface/golden.cpp surface/golden_test.cpp surface/metrics_test.cpp surface/openapi_test.cpp
-  surface/reads_test.cpp surface/schema.cpp surface/stream_test.cpp)
+  surface/reads_test.cpp surface/stream_test.cpp)
 target_include_directories(cluster_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(cluster_test PRIVATE
-  kvs_test_main kvs_history kvs_io_faults kvstore_client Poco::Net Poco::Foundation Threads::Threads)
+  kvs_test_main kvs_history kvs_io_faults kvstore_client kvstore_host Poco::Net Poco::Foundation Threads::Threads)
 target_compile_definitions(cluster_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}"
   KVS_SERVER_DEFAULT="$<TARGET_FILE:kvstore-server>" KVS_CLIENT_DEFAULT="$<TARGET_FILE:kvstore-client>")
 kvs_warnings(cluster_test)

@@ -9,8 +9,8 @@
 
 #include <doctest/doctest.h>
 
+#include "host/json_check.hpp"
 #include "support/cluster.hpp"
-#include "surface/schema.hpp"
 
 namespace kvstore::test::openapi_test {
 namespace {
@@ -55,8 +55,8 @@ struct Operation {
 class Fuzz {
  public:
   explicit Fuzz(Node& node)
-      : node_(node), schemas_(json::parse(node.http("GET", "/api/v1/openapi.json").body)) {
-    for (const auto& [path, item] : schemas_.document()["paths"].items()) {
+      : node_(node), document_(json::parse(node.http("GET", "/api/v1/openapi.json").body)) {
+    for (const auto& [path, item] : document_["paths"].items()) {
       for (const auto& [method, operation] : item.items()) {
         if (method != "parameters") add(path, method, item, operation);
       }
@@ -88,7 +88,7 @@ class Fuzz {
     Operation op{path, upper(method), operation, {}};
     for (const json* list : {&item, &operation}) {
       for (const json& one : list->value("parameters", json::array()))
-        op.parameters.push_back(schemas_.resolve(one));
+        op.parameters.push_back(resolve(one));
     }
     for (const json& parameter : op.parameters) {
       if (parameter["in"] == "query") names_.insert(parameter["name"]);
@@ -132,7 +132,7 @@ class Fuzz {
     const std::string status = std::to_string(answer.status);
     REQUIRE(op.operation["responses"].contains(status));
     CHECK(answer.status != 500);
-    const json& response = schemas_.resolve(op.operation["responses"][status]);
+    const json& response = resolve(op.operation["responses"][status]);
     if (!response.contains("content")) return;
     const std::string type = answer.headers.at("content-type");
     const std::string media = type.substr(0, type.find(';'));
@@ -140,7 +140,7 @@ class Fuzz {
     if (media != "application/json") return;
     const json document = json::parse(answer.body, nullptr, false);
     REQUIRE_FALSE(document.is_discarded());
-    CHECK(schemas_.mismatch(response["content"][media]["schema"], document) == "");
+    CHECK(mismatch(response["content"][media]["schema"], document) == "");
   }
 
   void expect_refused(const Operation& op, const HttpAnswer& answer, const std::string& named) {
@@ -175,7 +175,7 @@ class Fuzz {
   void try_query(const Operation& op, const json& parameter) {
     const std::string name = parameter["name"];
     CAPTURE(name);
-    const json& schema = schemas_.resolve(parameter["schema"]);
+    const json& schema = resolve(parameter["schema"]);
     std::string rest = op.base(name);
     if (!rest.empty()) rest.insert(0, "&");
     // What has to stand beside it: its own word, or the operation's for what every operation takes.
@@ -211,7 +211,7 @@ class Fuzz {
   void try_bodies(const Operation& op) {
     if (!op.operation.contains("requestBody")) return;
     const json& content = op.operation["requestBody"]["content"]["application/json"];
-    const json schema = schemas_.resolve(content["schema"]);
+    const json schema = resolve(content["schema"]);
     const auto refuse = [&](const std::string& body) {
       CAPTURE(body);
       const HttpAnswer answer = send_raw(op.method, target(op, op.base("")), body, kJson);
@@ -226,7 +226,7 @@ class Fuzz {
     for (const auto& [name, of_field] : schema["properties"].items()) {
       for (const json& wrong : {json(nullptr), json(-1), json(1.5), json::array(), json::object(),
                                 json(true), json("")}) {
-        if (schemas_.mismatch(of_field, wrong).empty() && wrong != "") continue;
+        if (mismatch(of_field, wrong).empty() && wrong != "") continue;
         if (wrong == "" && of_field.value("type", "") == "string" &&
             of_field.value("minLength", 0) == 0)
           continue;
@@ -252,7 +252,7 @@ class Fuzz {
   // Routes end at the first open part of a path: what follows is the handler's business.
   bool is_routed(const std::string& path, const std::string& method) const {
     const std::string head = path.substr(0, path.find('{'));
-    for (const auto& [other, item] : schemas_.document()["paths"].items()) {
+    for (const auto& [other, item] : document_["paths"].items()) {
       if (other.substr(0, other.find('{')) == head && item.contains(method) &&
           (other.find('{') == std::string::npos) == (path.find('{') == std::string::npos))
         return true;
@@ -261,7 +261,7 @@ class Fuzz {
   }
 
   void try_methods() {
-    for (const auto& [path, item] : schemas_.document()["paths"].items()) {
+    for (const auto& [path, item] : document_["paths"].items()) {
       const auto any = std::find_if(operations_.begin(), operations_.end(),
                                     [&, p = path](const Operation& op) { return op.path == p; });
       for (const char* method : {"get", "put", "post", "delete", "patch", "options"}) {
@@ -277,8 +277,30 @@ class Fuzz {
     }
   }
 
+  // Follows {"$ref": "#/..."}.  Returns any other node unchanged.
+  const json& resolve(const json& node) const {
+    if (!node.contains("$ref")) return node;
+    return resolve(document_.at(json::json_pointer(node["$ref"].get<std::string>().substr(1))));
+  }
+
+  // Converts a schema of OpenAPI 3.0 to JSON Schema: inlines references and rewrites "nullable".
+  json to_json_schema(const json& node) const {
+    json schema = resolve(node);
+    if (!schema.is_structured()) return schema;
+    for (json& child : schema) child = to_json_schema(child);
+    if (!schema.is_object() || !schema.value("nullable", false)) return schema;
+    return {{"anyOf", {schema, {{"type", "null"}}}}};
+  }
+
+  // Returns how the value violates the schema, or "" if it is valid.
+  std::string mismatch(const json& schema, const json& value) const {
+    const auto parsed = host::JsonSchema::parse(to_json_schema(schema).dump());
+    REQUIRE_MESSAGE(parsed, parsed.status().message());
+    return std::string(parsed->check(value, "").message());
+  }
+
   Node& node_;
-  const Schemas schemas_;
+  const json document_;
   std::vector<Operation> operations_;
   std::set<std::string> names_;  // of all query parameters
   size_t requests_ = 0;
