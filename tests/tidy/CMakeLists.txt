@@ -1,4 +1,4 @@
-kvs_test(tidy_test LABEL tidy SOURCES deploy_test.cpp layering_test.cpp documents_test.cpp tree.cpp
+kvs_test(tidy_test LABEL tidy SOURCES deploy_test.cpp layering_test.cpp documents_test.cpp references_test.cpp tree.cpp
   LINK nlohmann_json::nlohmann_json)
 target_compile_definitions(tidy_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 

@@ -1,6 +1,5 @@
-// Goal: every room explains itself, links lead somewhere, and nothing unfinished is left in the
-// code. Method: reads the tree; README.md files are looked for, Markdown links resolved against the
-// file system.
+// Goal: every module has a README, the tests that PITFALLS.md names exist, and the code has no
+// unfinished work or oversized files.  Method: reads the source tree.
 #include <map>
 #include <set>
 
@@ -35,26 +34,6 @@ std::set<std::string> rooms() {
   return out;
 }
 
-// The targets of [text](target) outside of code.
-std::vector<std::string> links_of(const std::string& text) {
-  std::vector<std::string> out;
-  bool fenced = false;
-  for (std::string_view line : lines_of(text)) {
-    if (starts_with(line, "```")) fenced = !fenced;
-    if (fenced) continue;
-    for (size_t at = line.find("]("); at != std::string_view::npos; at = line.find("](", at + 2)) {
-      const size_t end = line.find(')', at);
-      if (end != std::string_view::npos) out.emplace_back(line.substr(at + 2, end - at - 2));
-    }
-  }
-  return out;
-}
-
-bool is_local(const std::string& target) {
-  return !target.empty() && target[0] != '#' && target.find("://") == std::string::npos &&
-         !starts_with(target, "mailto:");
-}
-
 TEST_CASE("every room has a README") {
   for (const std::string& room : rooms()) {
     CAPTURE(room);
@@ -62,24 +41,6 @@ TEST_CASE("every room has a README") {
   }
   CHECK(fs::is_regular_file(top() / "README.md"));
   CHECK(fs::is_regular_file(top() / "LICENSE"));
-}
-
-TEST_CASE("links in documents resolve") {
-  for (const SourceFile& file : tree()) {
-    if (!ends_with(file.path, ".md")) continue;
-    for (const std::string& target : links_of(file.text)) {
-      if (!is_local(target)) continue;
-      const std::string path = target.substr(0, target.find('#'));
-      CAPTURE(file.path);
-      CAPTURE(target);
-      CHECK(fs::exists((top() / file.path).parent_path() / path));
-    }
-  }
-}
-
-TEST_CASE("links are found in text and not in code") {
-  CHECK(links_of("a [b](c.md) [d](e#f)\n```\n[x](y)\n```\n[z](#q)") ==
-        std::vector<std::string>{"c.md", "e#f", "#q"});
 }
 
 // A text without line breaks, comment marks at their beginnings and breaks of string literals.
