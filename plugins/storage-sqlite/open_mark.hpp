@@ -1,7 +1,8 @@
 // The OPEN file exists while the log is open.  It records the state of the log at the last sync.
 //
 // After a crash, SQLite treats a missing write-ahead file as empty, and damage in it as its end.
-// Without this record the log would silently lose data, and the node could vote twice.
+// Without this record the log would silently lose data, and the node could vote twice.  A damaged
+// page of the database can do the same, so a close renames OPEN to CLOSED.
 #pragma once
 
 #include <optional>
@@ -22,7 +23,8 @@ struct Held {
   bool covers(const Held& older) const;
 };
 
-// Lifecycle: the destructor removes the file, unless begin() found damage.
+// Lifecycle: the destructor renames the file to CLOSED, unless it was left by a crash and
+// begin() has not succeeded.
 // Concurrency: used only by the log's writer.
 class OpenMark {
  public:
@@ -48,6 +50,7 @@ class OpenMark {
 
   const std::string dir_;
   const std::string path_;
+  const std::string closed_path_;
   bool keep_file_ = false;  // keep the file, so that the next open also detects the damage
   std::optional<Held> found_;
   Held held_;

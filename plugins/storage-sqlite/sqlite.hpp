@@ -77,6 +77,8 @@ class Connection {
   void transact(Fn&& fn);
   // Sets whether commits sync the write-ahead file.
   void set_full_sync(bool full);
+  // Keeps the write-ahead file if this connection is the last one to close.
+  void keep_wal(bool keep);
   // A passive checkpoint copies as many pages as it can without blocking readers or writers.  A
   // truncating checkpoint empties the write-ahead file, or returns false if the file is in use.
   void checkpoint_passive();
@@ -93,12 +95,11 @@ class Connection {
   void commit();
   void rollback() noexcept;  // harmless if SQLite has already rolled back
   void run(sqlite3_stmt** prepared, const char* sql);
-  void wait_for_space(const sdk::Error& error);
+  void wait_for_space(const sdk::Error& error, sdk::SpaceWait* space);
   bool checkpoint(int mode);
   uint64_t pragma(const char* name);
 
   const std::string path_;
-  sdk::SpaceWait space_{path_};
 
   sqlite3* db_ = nullptr;
   sqlite3_stmt* begin_ = nullptr;
@@ -114,6 +115,7 @@ void prepare_reader(Connection& connection, const Options& options);
 
 template <typename Fn>
 void Connection::transact(Fn&& fn) {
+  sdk::SpaceWait space(path_);
   for (;;) {
     try {
       begin();
@@ -121,7 +123,7 @@ void Connection::transact(Fn&& fn) {
       return commit();
     } catch (const sdk::Error& error) {
       rollback();
-      wait_for_space(error);
+      wait_for_space(error, &space);
     } catch (...) {
       rollback();
       throw;

@@ -284,7 +284,7 @@ void seed_snapshot_file(Seeds* out) {
   out->push_back("\x07" + wire::encode_snapshot_file_header(header));
 }
 
-constexpr Target kTargets[] = {
+constexpr Target kWireTargets[] = {
     {"raft_message", run_raft_message, seed_raft_message},
     {"peer_message", run_peer_message, seed_peer_message},
     {"hello", run_hello, seed_hello},
@@ -296,7 +296,7 @@ constexpr Target kTargets[] = {
 }  // namespace
 
 std::span<const Target> wire_targets() {
-  return kTargets;
+  return kWireTargets;
 }
 
 }  // namespace kvstore::fuzz

@@ -129,7 +129,7 @@ void term_going_back_is_refused(Context& c) {
   log.check_after_reopen();
 }
 
-void unknown_flag_is_refused(Context& c) {
+void unknown_write_flag_is_refused(Context& c) {
   MirroredLog log(c);
   log.append(1, 1);
   const Entry e = make_entry(1, 2, 4);
@@ -224,7 +224,7 @@ std::vector<Case> log_cases() {
       {"log-term-going-back-is-refused", "A term that goes back is INVALID and changes nothing.",
        Needs::kLog, false, term_going_back_is_refused},
       {"log-unknown-flag-is-refused", "An unknown flag is UNSUPPORTED and changes nothing.",
-       Needs::kLog, false, unknown_flag_is_refused},
+       Needs::kLog, false, unknown_write_flag_is_refused},
       {"log-truncate-positions", "Truncation at the first, a middle, the last entry and behind it.",
        Needs::kLog, false, truncate_positions},
       {"log-truncate-and-append", "Truncation and new entries, fewer or more, in one step.",
