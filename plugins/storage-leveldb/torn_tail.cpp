@@ -13,9 +13,9 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-// LevelDB's log format (doc/log_format.md in LevelDB): a file consists of blocks, which contain
-// record fragments.  A fragment header has a checksum (4 bytes), a length (2) and a type (1).  The
-// end of a block is unused if it is too short for a header.
+// LevelDB's log format (https://github.com/google/leveldb/blob/main/doc/log_format.md): a file
+// consists of blocks, which contain record fragments.  A fragment header has a checksum (4 bytes),
+// a length (2) and a type (1).  The end of a block is unused if it is too short for a header.
 constexpr size_t kBlockBytes = 32768;
 constexpr size_t kHeaderBytes = 7;
 constexpr size_t kTypeAt = 6;
