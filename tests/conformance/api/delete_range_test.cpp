@@ -96,7 +96,11 @@ TEST_CASE("atomic=true is all or nothing") {
   CHECK(parsed(answer)["error"]["message"] == "what happened");
   CHECK(f.engine.txn_calls() == 1);
   answer = f.fetch("DELETE", "/api/v1/kv?prefix=p%2F&atomic=true");
-  CHECK(parsed(answer)["deleted"] == 12'000);
+  CHECK(answer.status == 400);  // more keys than a transaction may change
+  CHECK(f.engine.has("p/0"));
+  fill(f, "q/", 10'000);
+  answer = f.fetch("DELETE", "/api/v1/kv?prefix=q%2F&atomic=true");
+  CHECK(parsed(answer)["deleted"] == 10'000);
   CHECK(parsed(answer)["transactions"] == 1);
 }
 

@@ -89,9 +89,9 @@ void complete(kv::CommandResult applied, const Scripted& answer, kvs_done done, 
   }
   const runtime::ResultArrays arrays(applied);
   kvs_result result = result_of(answer);
-  result.status = static_cast<kvs_status>(applied.code);
+  result.status = plugin::to_abi(applied.code);
   result.message = sdk::slice(applied.message);
-  result.committed = KVS_COMMITTED_YES;
+  result.committed = applied.code == Code::kOk ? KVS_COMMITTED_YES : KVS_COMMITTED_NO;
   result.revision = applied.revision;
   result.succeeded = applied.succeeded ? 1 : 0;
   result.replayed = answer.replayed;
