@@ -17,12 +17,13 @@ function(kvs_add_cases area command environment properties)
   # The wildcard "?" stands in for each character that is special in a CMake list or a filter.
   string(REGEX REPLACE "[][;,*\\]" "?" text "${text}")
   string(REPLACE "\n" ";" filters "${text}")
+  list(REMOVE_DUPLICATES filters) # cases of the same name share an entry
   foreach(filter ${filters})
     string(REGEX MATCHALL "[A-Za-z0-9_]+" words "${filter}")
     list(JOIN words "-" case)
     add_test(${area}.${case} ${command} "--test-case=${filter}")
-    # An entry fails unless its filter selects exactly one case.
+    # doctest reports success when a filter selects nothing.
     set_tests_properties(${area}.${case} PROPERTIES ${properties} ENVIRONMENT "${environment}"
-      FAIL_REGULAR_EXPRESSION "test cases: +([02-9]|1[0-9])")
+      FAIL_REGULAR_EXPRESSION "test cases: +0 ")
   endforeach()
 endfunction()
