@@ -43,11 +43,11 @@ Result<TxnResult> Client::txn_json(std::string_view document, const RequestId& r
   if (call.is_write) {
     if (auto error = impl_->identify(&call, request)) return *error;
   }
-  auto answer = impl_->run_text(std::move(call), document);
-  if (!answer) return answer.error();
-  auto result = parse_txn_result(answer->response.body);
-  if (!result) return malformed(answer->info, "transaction result");
-  result->info = answer->info;
+  auto response = impl_->run_text(std::move(call), document);
+  if (!response) return response.error();
+  auto result = parse_txn_result(response->http.body);
+  if (!result) return malformed(*response, "transaction result");
+  result->info = response->info;
   return std::move(*result);
 }
 
@@ -59,22 +59,20 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
     if (auto error = impl_->identify(&call, request)) return *error;
   }
   if (call.has_request_id()) call.is_incomplete = is_incomplete_batch;
-  auto answer = impl_->run_json(std::move(call), batch_document(operations));
-  if (!answer) return answer.error();
-  auto result = parse_batch_result(answer->response.body);
+  auto response = impl_->run_json(std::move(call), batch_document(operations));
+  if (!response) return response.error();
+  auto result = parse_batch_result(response->http.body);
   if (!result || result->results.size() != operations.size()) {
-    return malformed(answer->info, "batch result");
+    return malformed(*response, "batch result");
   }
-  if (answer->is_repetition) {
-    for (size_t i = 0; i < operations.size(); ++i) {
-      // An earlier attempt may have executed an operation that failed in this one.
-      std::optional<Error>& error = result->results[i].error;
-      if (error && is_transient(*error) && writes(operations[i])) {
-        error->kind = ErrorKind::kUnknownOutcome;
-      }
-    }
+  for (size_t i = 0; i < operations.size(); ++i) {
+    std::optional<Error>& error = result->results[i].error;
+    if (!error || !writes(operations[i])) continue;
+    // An earlier attempt may have executed an operation that failed in this one.
+    if (response->is_retry && is_transient(*error)) error->kind = ErrorKind::kUnknownOutcome;
+    if (error->kind == ErrorKind::kUnknownOutcome) error->request = response->request;
   }
-  result->info = answer->info;
+  result->info = response->info;
   return std::move(*result);
 }
 
@@ -86,34 +84,41 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
   }
   const std::string target =
       kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeleteChunkKeys);
-  if (options.request_id.size() > kDeleteIdBytesMax) {
+  if (options.request.id.size() > kDeleteIdBytesMax) {
     return invalid_argument("the request id has more than " + std::to_string(kDeleteIdBytesMax) +
                             " characters");
   }
-  const std::string id = options.request_id.empty() && impl_->uses_request_ids()
-                             ? random_request_id()
-                             : options.request_id;
+  RequestId request = options.request;
+  if (request.id.empty() && impl_->uses_request_ids()) request = random_request_id();
+  // A retry starts again at the first chunk, so it must carry that chunk's revision.  With a later
+  // one, the cluster would take an expired id for a new one and delete keys written since.
+  uint64_t first_revision = 0;
   DeleteRangeResult result;
-  for (uint64_t piece = 0;; ++piece) {
+  const auto fail = [&](Error error) {
+    if (!error.request.id.empty()) {
+      error.request.id = request.id;
+      if (first_revision != 0) error.request.revision = first_revision;
+    }
+    if (result.deleted != 0) {
+      error.message += " (" + std::to_string(result.deleted) + " keys were already deleted)";
+    }
+    return error;
+  };
+  for (uint64_t chunk = 0;; ++chunk) {
     Call call = write_call("DELETE", target);
-    if (!id.empty()) {
-      if (auto error = impl_->identify(&call, id + "." + std::to_string(piece))) return *error;
+    if (!request.id.empty()) {
+      const RequestId chunk_id(request.id + "." + std::to_string(chunk), request.revision);
+      if (auto error = impl_->identify(&call, chunk_id)) return *error;
     }
-    auto answer = impl_->run(call);
-    if (!answer) {
-      Error error = answer.error();
-      if (!error.request.id.empty()) error.request = id;
-      if (result.deleted != 0) {
-        error.message += " (" + std::to_string(result.deleted) + " keys were already deleted)";
-      }
-      return error;
-    }
-    const auto document = parse_object(answer->response.body);
+    auto response = impl_->run(call);
+    if (!response) return fail(response.error());
+    if (chunk == 0) first_revision = response->request.revision;
+    const auto document = parse_object(response->http.body);
     if (!document || find_field(*document, "deleted") == nullptr) {
-      return malformed(answer->info, "delete result");
+      return fail(malformed(*response, "delete result"));
     }
     result.deleted += get_number(*document, "deleted");
-    result.info = answer->info;
+    result.info = response->info;
     if (!get_bool(*document, "more")) return result;
     if (options.on_progress && !options.on_progress(result.deleted)) {
       return Error{ErrorKind::kCancelled, "cancelled",
@@ -123,15 +128,15 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
 }
 
 Result<CompactResult> Client::compact(uint64_t revision) {
-  auto answer =
+  auto response =
       impl_->run_json(write_call("POST", kApi + "/admin/compact"), {{"revision", revision}});
-  if (!answer) return answer.error();
-  const auto document = parse_object(answer->response.body);
-  if (!document) return malformed(answer->info, "compaction result");
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "compaction result");
   CompactResult result;
   result.compacted_revision = get_number(*document, "compacted_revision");
-  result.json = answer->response.body;
-  result.info = answer->info;
+  result.json = response->http.body;
+  result.info = response->info;
   return result;
 }
 

@@ -12,11 +12,11 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Folders down to this depth are rooms; what is deeper is explained by the room's README.
+// Folders down to this depth are modules. The module's README covers deeper folders.
 constexpr int kRoomDepth = 2;
 constexpr size_t kCodeLinesMax = 600;
 
-// What a room is divided into at large is explained by the room itself.
+// These standard subfolders are covered by their parent's README.
 bool needs_readme(const std::string& folder) {
   static const std::set<std::string> kParts = {"cmake", "include", "cli", "lib", "daemon"};
   return kParts.count(fs::path(folder).filename().string()) == 0;
@@ -34,7 +34,7 @@ std::set<std::string> rooms() {
   return out;
 }
 
-TEST_CASE("every room has a README") {
+TEST_CASE("every module has a README") {
   for (const std::string& room : rooms()) {
     CAPTURE(room);
     CHECK(fs::is_regular_file(top() / room / "README.md"));
@@ -43,7 +43,7 @@ TEST_CASE("every room has a README") {
   CHECK(fs::is_regular_file(top() / "LICENSE"));
 }
 
-// A text without line breaks, comment marks at their beginnings and breaks of string literals.
+// Joins lines, removing leading comment markers and the breaks in string literals.
 std::string flowing(const std::string& text) {
   std::string out;
   for (std::string_view line : lines_of(text)) {
@@ -98,7 +98,7 @@ TEST_CASE("no marker of unfinished work") {
   }
 }
 
-TEST_CASE("code files stay of a size that can be read") {
+TEST_CASE("code files stay within the line limit") {
   for (const SourceFile& file : tree()) {
     if (!is_code(file.path)) continue;
     CAPTURE(file.path);

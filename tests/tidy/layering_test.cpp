@@ -1,7 +1,7 @@
 // Goal: the dependency rule of the architecture holds: base <- raft <- node; base <- wire, kv <-
-// node; abi <- sdk <- plugins; abi <- plugin <- runtime <- host; what the simulator runs knows
-// no thread, clock or Boost. Method: reads the #include lines of every source file and looks each
-// one up in a table by folder.
+// node; abi <- sdk <- plugins; abi <- plugin <- runtime <- host; code that the simulator runs uses
+// no thread, clock or Boost.
+// Method: reads the #include lines of every source file and looks each one up in a table by folder.
 #include <algorithm>
 #include <optional>
 
@@ -22,9 +22,12 @@ const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_vari
                        "ctime",     "time.h",    "fstream",      "iostream",           "filesystem",
                        "boost/",    "pthread.h", "unistd.h"};
 
+// Pure text functions that depend only on the standard library.
+constexpr std::string_view kText = "kvstore/sdk/text/";
+
 struct Rule {
   std::string_view folder;
-  std::string_view except;  // a folder below with a rule of its own
+  std::string_view except;  // a folder below with its own rule
   Names layers;             // whose headers may be included, as "layer/file.hpp"
   Names kvstore;            // what may be included as <kvstore/...>
   Names forbidden;          // other headers, or prefixes that end with "/"
@@ -32,27 +35,28 @@ struct Rule {
 
 const Rule kRules[] = {
     {"core/abi/", "", {}, {"kvstore/abi/"}, {}},
+    {"core/sdk/include/kvstore/sdk/text/", "", {}, {kText}, kImpure},
     {"core/sdk/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"core/base/", "", {"base"}, {}, {"boost/"}},
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {}, kImpure},
-    {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {}, kImpure},
+    {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/runtime/",
      "",
      {"base", "raft", "kv", "wire", "node", "plugin", "runtime"},
      {"kvstore/abi/"},
      {}},
     {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
-    {"host/", "", kLayers, {"kvstore/abi/"}, {}},
+    {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"client/",
      "client/cli/",
      {},
-     {"kvstore/client/", "kvstore/sdk/host_addresses.hpp"},
+     {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      {"boost/"}},
     // The program checks snapshot files, whose format is wire's.
-    {"client/cli/", "", {"base", "wire"}, {"kvstore/client/"}, {"boost/"}},
+    {"client/cli/", "", {"base", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
 };
 
 struct Include {
@@ -110,7 +114,7 @@ std::vector<std::string> violations(const SourceFile& file) {
   return out;
 }
 
-TEST_CASE("the rules catch what they are for") {
+TEST_CASE("the rules detect violations") {
   const auto count = [](const char* path, const char* text) {
     return violations({path, text}).size();
   };
@@ -131,7 +135,7 @@ TEST_CASE("the rules catch what they are for") {
               "#include \"text/percent.hpp\"\n#include <kvstore/sdk/guard.hpp>\n") == 0);
 }
 
-TEST_CASE("no file includes what its layer must not know") {
+TEST_CASE("no file includes a header forbidden for its layer") {
   for (const SourceFile& file : tree()) {
     for (const std::string& violation : violations(file)) FAIL_CHECK(violation);
   }
@@ -141,9 +145,10 @@ TEST_CASE("the table in core/README.md matches the rules") {
   const auto readme = std::ranges::find(tree(), "core/README.md", &SourceFile::path);
   REQUIRE(readme != tree().end());
   for (const Rule& rule : kRules) {
-    if (!starts_with(rule.folder, "core/")) continue;
+    if (!starts_with(rule.folder, "core/") || ends_with(rule.folder, kText)) continue;
     const std::string folder(rule.folder.substr(5));
     std::string allowed = rule.kvstore.empty() || folder == "abi/" ? "" : "`abi`";
+    if (rule.kvstore == Names{kText}) allowed = "`sdk/text`";
     for (const std::string_view layer : rule.layers) {
       if (!starts_with(folder, layer))
         allowed += (allowed.empty() ? "`" : ", `") + std::string(layer) + "`";
@@ -156,7 +161,7 @@ TEST_CASE("the table in core/README.md matches the rules") {
   }
 }
 
-TEST_CASE("every header says once that it is included once") {
+TEST_CASE("every header has pragma once") {
   for (const SourceFile& file : tree()) {
     if (!ends_with(file.path, ".hpp") && !ends_with(file.path, ".h")) continue;
     if (file.path == "tests/abi/layout_members.h") continue;  // a list, included once per use
