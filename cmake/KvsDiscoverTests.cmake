@@ -16,7 +16,7 @@ function(kvs_add_cases area command environment properties)
 
   # The wildcard "?" stands in for each character that is special in a CMake list or a filter.
   string(REGEX REPLACE "[][;,*\\]" "?" text "${text}")
-  string(REPLACE "\n" ";" filters "${text}")
+  string(REGEX MATCHALL "[^\n]+" filters "${text}")
   list(REMOVE_DUPLICATES filters) # cases of the same name share an entry
   foreach(filter ${filters})
     string(REGEX MATCHALL "[A-Za-z0-9_]+" words "${filter}")

@@ -42,7 +42,11 @@ set(parts fuzz_core fuzz_host fuzz_http fuzz_thrift fuzz_storage fuzz_client tra
 add_executable(fuzz_replay replay_main.cpp)
 target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core)
 target_link_libraries(fuzz_replay PRIVATE ${parts})
+target_compile_definitions(fuzz_replay PRIVATE KVS_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 kvs_warnings(fuzz_replay)
+kvs_discover_tests(fuzz PROGRAM fuzz_replay
+  ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp
+  PROPERTIES LABELS fuzz TIMEOUT 300)
 
 if(KVS_FUZZ)
   add_executable(kvs_fuzz libfuzzer_main.cpp)
@@ -50,21 +54,3 @@ if(KVS_FUZZ)
   target_link_libraries(kvs_fuzz PRIVATE ${parts})
   target_link_options(kvs_fuzz PRIVATE -fsanitize=fuzzer)
 endif()
-
-# One entry for each folder of the corpus: its inputs, and mutations of them for at most a second.
-set(slow apply identity http_options http_body thrift_connection thrift_batch leveldb_redo
-  data_dir_file client_answer client_watch client_list)
-set(slowest config config_set daemon_command_line http_connection client_http client_command_line)
-file(GLOB corpora CONFIGURE_DEPENDS corpus/*)
-foreach(corpus ${corpora})
-  cmake_path(GET corpus FILENAME target)
-  set(mutations 20000)
-  if(target IN_LIST slow)
-    set(mutations 4000)
-  elseif(target IN_LIST slowest)
-    set(mutations 500)
-  endif()
-  add_test(NAME fuzz.${target} COMMAND fuzz_replay ${target} --mutations ${mutations} ${corpus})
-  set_tests_properties(fuzz.${target} PROPERTIES LABELS fuzz TIMEOUT 300
-    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
-endforeach()

@@ -375,13 +375,13 @@ void seed_client_command_line(Seeds* out) {
 }
 
 constexpr Target kTargets[] = {
-    {"client_answer", run_client_answer, seed_client_answer},
-    {"client_watch", run_client_watch, seed_client_watch},
-    {"client_list", run_client_list, seed_client_list},
-    {"client_http", run_client_http, seed_client_http},
+    {"client_answer", run_client_answer, seed_client_answer, 4'000},
+    {"client_watch", run_client_watch, seed_client_watch, 4'000},
+    {"client_list", run_client_list, seed_client_list, 4'000},
+    {"client_http", run_client_http, seed_client_http, 500},
     {"client_text", run_client_text, seed_client_text},
     {"client_duration", run_client_duration, seed_client_duration},
-    {"client_command_line", run_client_command_line, seed_client_command_line},
+    {"client_command_line", run_client_command_line, seed_client_command_line, 500},
 };
 
 }  // namespace

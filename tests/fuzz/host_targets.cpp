@@ -99,10 +99,10 @@ void seed_daemon_command_line(Seeds* out) {
 }
 
 constexpr Target kTargets[] = {
-    {"config", run_config, seed_config},
-    {"config_set", run_config_set, seed_config_set},
+    {"config", run_config, seed_config, 500},
+    {"config_set", run_config_set, seed_config_set, 500},
     {"host_address", run_host_address, seed_host_address},
-    {"daemon_command_line", run_daemon_command_line, seed_daemon_command_line},
+    {"daemon_command_line", run_daemon_command_line, seed_daemon_command_line, 500},
 };
 
 }  // namespace

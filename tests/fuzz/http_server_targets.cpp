@@ -239,8 +239,8 @@ void seed_http_connection(Seeds* out) {
 
 constexpr Target kHttpServerTargets[] = {
     {"http_head", run_http_head, seed_http_head},
-    {"http_body", run_http_body, seed_http_body},
-    {"http_connection", run_http_connection, seed_http_connection},
+    {"http_body", run_http_body, seed_http_body, 4'000},
+    {"http_connection", run_http_connection, seed_http_connection, 500},
 };
 
 }  // namespace

@@ -362,7 +362,7 @@ constexpr Target kHttpTextTargets[] = {
     {"json_text", run_json_text, seed_json_text},
     {"txn_document", run_txn_document, seed_txn_document},
     {"batch_document", run_batch_document, seed_batch_document},
-    {"http_options", run_http_options, seed_http_options},
+    {"http_options", run_http_options, seed_http_options, 4'000},
 };
 
 }  // namespace

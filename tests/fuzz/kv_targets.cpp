@@ -326,7 +326,7 @@ void seed_system_record(Seeds* out) {
 constexpr Target kKvTargets[] = {
     {"command", run_command, seed_command},
     {"command_result", run_result, seed_result},
-    {"apply", run_apply, seed_apply},
+    {"apply", run_apply, seed_apply, 4'000},
     {"record", run_record, seed_record},
     {"system_record", run_system_record, seed_system_record},
 };

@@ -79,7 +79,7 @@ void seed_identity(Seeds* out) {
 
 constexpr Target kNodeTargets[] = {
     {"membership", run_membership, seed_membership},
-    {"identity", run_identity, seed_identity},
+    {"identity", run_identity, seed_identity, 4'000},
 };
 
 }  // namespace

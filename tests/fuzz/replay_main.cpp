@@ -22,7 +22,8 @@ namespace fs = std::filesystem;
 
 constexpr size_t kInputBytesMax = 4096;  // of mutations
 constexpr const char* kUsage =
-    "Usage: fuzz_replay --list\n"
+    "Usage: fuzz_replay --list | --list-test-cases\n"
+    "       fuzz_replay --test-case=TARGET    (its corpus and mutations, as in CTest)\n"
     "       fuzz_replay --write-seeds DIR\n"
     "       fuzz_replay TARGET [--mutations N] [--seed N] [FILE|DIR]...\n"
     "Without a file the target's own seeds are run.\n";
@@ -137,8 +138,14 @@ struct Arguments {
 };
 
 bool parse(int argc, char** argv, Arguments* out) {
-  out->target = find_target(argv[1]);
+  constexpr Bytes kTestCase = "--test-case=";
+  const bool is_test_case = Bytes(argv[1]).starts_with(kTestCase);
+  out->target = find_target(argv[1] + (is_test_case ? kTestCase.size() : 0));
   if (out->target == nullptr) return false;
+  if (is_test_case) {
+    out->mutations = out->target->mutations;
+    out->paths.push_back(fs::path(KVS_FUZZ_CORPUS) / out->target->name);
+  }
   for (int i = 2; i < argc; ++i) {
     const std::string word = argv[i];
     if (word == "--mutations" || word == "--seed") {
@@ -190,7 +197,7 @@ int write_seeds(const fs::path& dir) {
 
 int run_program(int argc, char** argv) {
   const std::string first = argc > 1 ? argv[1] : "";
-  if (first == "--list") {
+  if (first == "--list" || first == "--list-test-cases") {
     for (const Target& target : all_targets()) std::cout << target.name << "\n";
     return 0;
   }

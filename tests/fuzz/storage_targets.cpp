@@ -157,8 +157,8 @@ void seed_data_dir_file(Seeds* out) {
 
 constexpr Target kTargets[] = {
     {"leveldb_record", run_leveldb_record, seed_leveldb_record},
-    {"leveldb_redo", run_leveldb_redo, seed_leveldb_redo},
-    {"data_dir_file", run_data_dir_file, seed_data_dir_file},
+    {"leveldb_redo", run_leveldb_redo, seed_leveldb_redo, 4'000},
+    {"data_dir_file", run_data_dir_file, seed_data_dir_file, 4'000},
 };
 
 }  // namespace

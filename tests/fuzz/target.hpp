@@ -25,6 +25,8 @@ struct Target {
   void (*run)(Bytes input);
   // Valid inputs, made by the real encoders.
   void (*seeds)(Seeds* out);
+  // The number of mutations that CTest runs.  They should take at most a second.
+  uint64_t mutations = 20'000;
 };
 
 // One list per library whose decoders are reached.

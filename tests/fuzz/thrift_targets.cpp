@@ -187,8 +187,8 @@ void seed_transport_address(Seeds* out) {
 }
 
 constexpr Target kTargets[] = {
-    {"thrift_connection", run_thrift_connection, seed_thrift_connection},
-    {"thrift_batch", run_thrift_batch, seed_thrift_batch},
+    {"thrift_connection", run_thrift_connection, seed_thrift_connection, 4'000},
+    {"thrift_batch", run_thrift_batch, seed_thrift_batch, 4'000},
     {"transport_address", run_transport_address, seed_transport_address},
 };
 
