@@ -1,7 +1,7 @@
 // Goal: compaction removes only entries that are durable in the state and that no peer is about to
 // need.
 // Method: a log of known entries; each bound alone and the strictest of several.
-#include "node/compaction.hpp"
+#include "node/maintenance/compaction.hpp"
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 // is removed in chunks.
 // Method: states as the machine would report them, one revision a second unless a case says
 // otherwise.
-#include "node/history_retention.hpp"
+#include "node/maintenance/history_retention.hpp"
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 // already be ending.
 // Method: feed the table times and changes step by step, and compare random lifetimes with a simple
 // model.
-#include "node/lease_clock.hpp"
+#include "node/leases/lease_clock.hpp"
 
 #include <map>
 #include <random>

@@ -1,6 +1,6 @@
 // Goal: a read is served only at an index that was confirmed for it, and always ends.
 // Method: read index requests are answered, lost, refused and late, in every order that matters.
-#include "node/read_table.hpp"
+#include "node/reads/read_table.hpp"
 
 #include "table_testing.hpp"
 
@@ -123,7 +123,7 @@ TEST_CASE("local and confirmed reads wait for min_revision") {
   table.tick(1'000, 350, "");
   REQUIRE(ends.reads.size() == 3);
   CHECK(ends.reads[2].code == Code::kTimeout);
-  CHECK(std::string(ends.reads[2].reason) == "revision_not_reached");
+  CHECK(ends.reads[2].reason == Reason::kRevisionNotReached);
 }
 
 TEST_CASE("a read that is confirmed already waits for its index alone") {

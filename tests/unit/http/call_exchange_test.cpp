@@ -40,8 +40,8 @@ struct Fixture {
     return exchange->next();
   }
   Response answer() const {
-    REQUIRE(wait() == Next::kAnswer);
-    return exchange->take_answer();
+    REQUIRE(wait() == Next::kResponse);
+    return exchange->take_response();
   }
 };
 
@@ -59,14 +59,14 @@ TEST_CASE("the first response counts, and is seen when the handler has returned"
   handle->respond(with_body("first"));
   handle->respond(with_body("second"));
   CHECK(f.exchange->next() == Next::kNothing);
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().body == "first");
 }
 
 TEST_CASE("dropped without a response: 500") {
   Fixture f;
   f.exchange->handle();
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().status == 500);
 }
 
@@ -87,7 +87,7 @@ TEST_CASE("tasks run in order, one at a time, and never after the response") {
   });
   handle.reset();
   CHECK(order.empty());  // the handler still runs
-  f.exchange->go_on();
+  f.exchange->resume();
   CHECK(f.answer().body == "done");
   CHECK(order == std::vector<int>{1, 2});
   // Tasks that did not run are destroyed with everything they owned.
@@ -97,7 +97,7 @@ TEST_CASE("tasks run in order, one at a time, and never after the response") {
 TEST_CASE("tasks of many threads never overlap") {
   Fixture f;
   const ExchangePtr handle = f.exchange->handle();
-  f.exchange->go_on();
+  f.exchange->resume();
   int running = 0, done = 0;  // no atomics: a thread sanitizer would see an overlap, too
   bool overlap = false;
   {
@@ -139,18 +139,18 @@ TEST_CASE("the body comes piece by piece, as it is asked for") {
     std::string text;
   };
   std::make_shared<Handler>(f.exchange->handle())->ask();
-  f.exchange->go_on();
+  f.exchange->resume();
   for (int piece = 1; piece <= 3; ++piece) {
     REQUIRE(f.wait() == Next::kBody);
-    f.exchange->give_body("piece", piece == 3, std::nullopt);
+    f.exchange->deliver_body("piece", piece == 3, std::nullopt);
   }
   CHECK(f.answer().body == "piecepiecepiece");
 
   Fixture broken;
   std::make_shared<Handler>(broken.exchange->handle())->ask();
-  broken.exchange->go_on();
+  broken.exchange->resume();
   REQUIRE(broken.wait() == Next::kBody);
-  broken.exchange->give_body({}, false, ApiError(408, "request_timeout", "late"));
+  broken.exchange->deliver_body({}, false, ApiError(408, "request_timeout", "late"));
   CHECK(broken.answer().status == 408);
 }
 
@@ -162,8 +162,8 @@ TEST_CASE("an exchange whose connection is gone keeps nothing") {
   {
     const ExchangePtr handle = f.exchange->handle();
     handle->post([owned, handle] {});  // which owns its own exchange
-    f.exchange->give_up();
-    f.exchange->go_on();
+    f.exchange->cancel();
+    f.exchange->resume();
     handle->post([owned, handle] {});
     handle->respond(with_body("late"));
   }
