@@ -91,6 +91,7 @@ void complete(kv::CommandResult applied, const Scripted& answer, kvs_done done, 
   kvs_result result = result_of(answer);
   result.status = plugin::to_abi(applied.code);
   result.message = sdk::slice(applied.message);
+  result.json = sdk::slice(reason_json(applied.reason));
   result.committed = applied.code == Code::kOk ? KVS_COMMITTED_YES : KVS_COMMITTED_NO;
   result.revision = applied.revision;
   result.succeeded = applied.succeeded ? 1 : 0;

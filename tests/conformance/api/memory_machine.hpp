@@ -17,7 +17,8 @@ namespace kvstore::conformance {
 // Starts without keys, at revision 1.  Concurrency: [any-thread].
 class MemoryMachine {
  public:
-  MemoryMachine() : machine_(kv::StateMachine::open(&store_, kv::kFeatureLevelMin).value()) {
+  MemoryMachine() : machine_(kv::StateMachine::open(&store_, kv::kFeatureLevelMax).value()) {
+    apply(kv::RaiseLevel{kv::kFeatureLevelMax});
     apply(kv::BumpRevision{1});
   }
 
