@@ -7,18 +7,7 @@
 namespace kvstore::node {
 
 AppliedReport AppliedReport::of(kv::StateMachine* machine) {
-  AppliedReport r;
-  r.index = {machine->applied_index()};
-  r.revision = machine->revision();
-  r.newest_time_ms = machine->newest_time_ms();
-  r.open_uploads = machine->open_uploads();
-  r.oldest_upload_ms = machine->oldest_upload_ms();
-  r.compacted_revision = machine->compacted_revision();
-  r.oldest_change = machine->oldest_change();
-  r.history_bytes = machine->history_bytes();
-  r.feature_level = machine->feature_level();
-  r.leases = machine->take_lease_changes();
-  return r;
+  return {machine->progress(), {machine->applied_index()}, 0, machine->take_lease_changes()};
 }
 
 Context::Context(Options options, Identity identity, raft::Restored restored,

@@ -48,8 +48,15 @@ std::string host_of(const std::string& address) {
   return address.substr(0, address.rfind(':'));
 }
 
-Status in_role(const char* role, const PluginUse& plugin, const Status& status) {
+Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
+}
+
+template <typename Instance>
+void log_statistics(const char* role, const Instance& instance) {
+  if (!instance.is_open() || !log_enabled(LogLevel::kDebug, "server")) return;
+  Result<std::string> stats = instance.stats();
+  KVS_LOG(kDebug, "server", "{} statistics: {}", role, stats ? *stats : stats.status().to_string());
 }
 
 }  // namespace
@@ -73,7 +80,7 @@ struct Server::Impl : ObserverPort {
   Status open_transport();
   Status open_stores();
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
-  Status check_stores_are_new() const;
+  Status check_stores_are_new();
   Status finish_first_start();
   Status restore_cluster();
   Status build_node();
@@ -102,9 +109,6 @@ struct Server::Impl : ObserverPort {
     holdings_writer.push(std::move(holdings));
   }
   void on_fatal(const Status& why) override { fatal(why); }
-  plugin::ProxyOptions proxy(const PluginUse& use) const {
-    return {options.checked, options.metrics != nullptr, use.id};
-  }
 
   ServerOptions options;
   SystemClock clock;
@@ -117,7 +121,6 @@ struct Server::Impl : ObserverPort {
 
   plugin::LogStore log_store;
   plugin::StateStore state_store;
-  std::unique_ptr<StateAdapter> adapter;
   std::unique_ptr<kv::StateMachine> machine;
   PeerMetrics peer_metrics;
   RaftThread raft_thread;
@@ -150,11 +153,12 @@ Status Server::Impl::start() {
 }
 
 Status Server::Impl::start_parts() {
-  if (is_wildcard(options.advertise_address.empty() ? options.bind_address
-                                                    : options.advertise_address)) {
-    return {Code::kInvalid,
-            fmt::format("other nodes cannot connect to bind address {}: set advertise_address",
-                        options.bind_address)};
+  const bool advertised = !options.advertise_address.empty();
+  const std::string& address = advertised ? options.advertise_address : options.bind_address;
+  if (is_wildcard(address)) {
+    return {Code::kInvalid, fmt::format("other nodes cannot connect to {} address {}: set "
+                                        "advertise_address to an address that they can reach",
+                                        advertised ? "advertise" : "bind", address)};
   }
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
@@ -227,15 +231,15 @@ Status Server::Impl::open_transport() {
   o.config_json = options.transport.config_json;
   o.lane_queue_bytes_max = options.lane_queue_bytes_max;
   o.message_bytes_max = options.node.message_bytes_max;
-  Result<plugin::Transport> opened =
-      plugin::Transport::open(static_cast<const kvs_transport_api*>(options.transport.table),
-                              options.transport.host, o, &host, proxy(options.transport));
-  if (!opened) return in_role("transport", options.transport, opened.status());
+  Result<plugin::Transport> opened = plugin::Transport::open(
+      static_cast<const kvs_transport_api*>(options.transport.table), options.transport.host, o,
+      &host, {options.checked, options.transport.id});
+  if (!opened) return with_role("transport", options.transport, opened.status());
   transport = std::move(*opened);
   host.attach(&transport);
-  if (Status s = transport.start(); !s) return in_role("transport", options.transport, s);
+  if (Status s = transport.start(); !s) return with_role("transport", options.transport, s);
   Result<std::string> bound = transport.bound_address();
-  if (!bound) return in_role("transport", options.transport, bound.status());
+  if (!bound) return with_role("transport", options.transport, bound.status());
   if (options.advertise_address.empty()) {
     // The host as configured (it may be a name), the port as bound (it may have been 0).
     identity.raft_address = host_of(options.bind_address) + ":" + port_of(*bound);
@@ -246,11 +250,11 @@ Status Server::Impl::open_transport() {
 
 Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
                                   const Status& status) const {
-  const Status told = in_role(role, plugin, status);
+  const Status error = with_role(role, plugin, status);
   // Only a directory without node.json may have no store yet.
-  if (status.code() != Code::kNotFound) return told;
-  return {status.code(),
-          told.message() + ": it was lost; restore it, or " + rebuild_advice(options.data_dir)};
+  if (status.code() != Code::kNotFound) return error;
+  return {status.code(), error.message() + ": it was lost, and an old copy cannot replace it; " +
+                             rebuild_advice(options.data_dir)};
 }
 
 Status Server::Impl::open_stores() {
@@ -264,20 +268,19 @@ Status Server::Impl::open_stores() {
   };
   Result<plugin::LogStore> log =
       plugin::LogStore::open(static_cast<const kvs_log_api*>(options.log.table), options.log.host,
-                             storage("log", options.log), proxy(options.log));
+                             storage("log", options.log), {options.checked, options.log.id});
   if (!log) return store_failed("log", options.log, log.status());
   log_store = std::move(*log);
   Result<plugin::StateStore> state = plugin::StateStore::open(
       static_cast<const kvs_state_api*>(options.state.table), options.state.host,
-      storage("state", options.state), proxy(options.state));
+      storage("state", options.state), {options.checked, options.state.id});
   if (!state) return store_failed("state", options.state, state.status());
   state_store = std::move(*state);
-  adapter = std::make_unique<StateAdapter>(&state_store);
   return Status::ok();
 }
 
-Status Server::Impl::check_stores_are_new() const {
-  Result<std::unique_ptr<kv::View>> view = adapter->open_view();
+Status Server::Impl::check_stores_are_new() {
+  Result<std::unique_ptr<kv::View>> view = state_store.open_view();
   if (!view) return view.status();
   Result<kv::AppliedMark> mark = (*view)->applied();
   if (!mark) return mark.status();
@@ -300,7 +303,7 @@ Status Server::Impl::finish_first_start() {
 
 // See restore_file.hpp for the order of the steps.
 Status Server::Impl::restore_cluster() {
-  if (Status s = check_restorable(*restore, log_store, adapter.get()); !s) return s;
+  if (Status s = check_restorable(*restore, log_store, &state_store); !s) return s;
   identity.cluster = file.cluster = make_cluster_id();
   const raft::Configuration alone =
       Membership::bootstrap({identity.id, identity.name, identity.raft_address});
@@ -317,11 +320,11 @@ Status Server::Impl::build_node() {
   // Open the state machine first. It rejects data from a newer version before recover() can change
   // the log.
   Result<std::unique_ptr<kv::StateMachine>> opened =
-      kv::StateMachine::open(adapter.get(), options.node.feature_level_max);
+      kv::StateMachine::open(&state_store, options.node.feature_level_max);
   if (!opened) return opened.status();
   machine = std::move(*opened);
   Result<raft::Restored> restored =
-      recover(&log_store, adapter.get(), options.node.raft.entry_cache_bytes);
+      recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
   if (!restored) return restored.status();
   options.node.raft.id = identity.id;
   if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
@@ -330,10 +333,10 @@ Status Server::Impl::build_node() {
   auto on_fatal = [this](const Status& why) { fatal(why); };
   kv::WatchLimits watch_limits;
   watch_limits.lag_bytes_max = options.limits.watch_lag_bytes_max;
-  watches = std::make_unique<WatchService>(adapter.get(), machine.get(), options.limits.watches_max,
+  watches = std::make_unique<WatchService>(&state_store, machine.get(), options.limits.watches_max,
                                            watch_limits, on_fatal);
   engine =
-      std::make_unique<Engine>(Engine::Parts{&raft_thread, adapter.get(), machine.get(),
+      std::make_unique<Engine>(Engine::Parts{&raft_thread, &state_store, machine.get(),
                                              watches.get(), &clock, options.metrics_text, on_fatal},
                                options.limits);
   log_thread = std::make_unique<LogThread>(
@@ -348,7 +351,7 @@ Status Server::Impl::build_node() {
                            },
                            on_fatal});
   apply_thread = std::make_unique<ApplyThread>(
-      &state_store, adapter.get(), machine.get(),
+      &state_store, machine.get(),
       ApplyThread::Callbacks{
           [this](const AppliedReport& r) { raft_thread.post([this, r] { node->on_applied(r); }); },
           [this](uint64_t revision) { watches->advanced(revision); },
@@ -360,7 +363,6 @@ Status Server::Impl::build_node() {
   parts.raft_thread = &raft_thread;
   parts.transport = &transport;
   parts.state = &state_store;
-  parts.adapter = adapter.get();
   parts.apply = apply_thread.get();
   parts.log = log_thread.get();
   parts.self = identity.id;
@@ -417,11 +419,11 @@ void Server::Impl::start_threads() {
                      [this](const DiskUse& use) {
                        ballast.on_free_space(use.free_bytes);
                        const uint64_t reserve = options.node.disk_reserve_bytes;
-                       const bool is_short = use.free_bytes < reserve + reserve / 8;
-                       engine->set_disk_short(is_short);
-                       if (is_short) release_idle_views(&engine->view_holders());
+                       const bool is_low = use.free_bytes < reserve + reserve / 8;
+                       engine->set_disk_low(is_low);
+                       if (is_low) release_idle_views(&engine->view_holders());
                        raft_thread.post([this, use] {
-                         metrics->set_storage(use.used_bytes[0], use.used_bytes[1]);
+                         metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
                          node->on_disk_space(use.free_bytes);
                        });
                      });
@@ -438,12 +440,12 @@ Status Server::Impl::start_apis() {
     Result<plugin::Api> api =
         plugin::Api::open(static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
                           {use.name, use.listen_address, advertise, use.plugin.config_json},
-                          frontends.back()->table(), proxy(use.plugin));
-    if (!api) return in_role("api", use.plugin, api.status());
+                          frontends.back()->table(), {options.checked, use.plugin.id});
+    if (!api) return with_role("api", use.plugin, api.status());
     apis.push_back(std::move(*api));
-    if (Status s = apis.back().start(); !s) return in_role("api", use.plugin, s);
+    if (Status s = apis.back().start(); !s) return with_role("api", use.plugin, s);
     Result<std::string> bound = apis.back().bound_address();
-    if (!bound) return in_role("api", use.plugin, bound.status());
+    if (!bound) return with_role("api", use.plugin, bound.status());
     if (advertise.empty() || port_of(advertise) == "0") {
       advertise = (advertise.empty() ? host_of(use.listen_address) : host_of(advertise)) + ":" +
                   port_of(*bound);
@@ -509,6 +511,10 @@ void Server::Impl::drain() {
 void Server::Impl::stop() {
   stop_step = "the leadership transfer";
   if (threads_running) drain();
+  stop_step = "the plugin statistics";
+  log_statistics("log", log_store);
+  log_statistics("state", state_store);
+  log_statistics("transport", transport);
   stop_step = "the API plugins";
   for (plugin::Api& api : apis) api.stop();
   stop_step = "the watches";
@@ -546,7 +552,6 @@ void Server::Impl::release() {
   engine.reset();
   watches.reset();
   machine.reset();
-  adapter.reset();
   stop_step = "the closing of the transport plugin";
   if (transport.is_open()) transport.close();
   stop_step = "the closing of the state store";

@@ -24,7 +24,6 @@ class SnapshotStreams : public SnapshotPort {
     RaftThread* raft_thread = nullptr;
     plugin::Transport* transport = nullptr;
     plugin::StateStore* state = nullptr;
-    StateAdapter* adapter = nullptr;
     ApplyThread* apply = nullptr;
     LogThread* log = nullptr;
     std::function<wire::ClusterId()> cluster;
@@ -57,7 +56,7 @@ class SnapshotStreams : public SnapshotPort {
     raft::Term term;
   };
   class Incoming;
-  Status own_state_failed(const Status& why);
+  Status handle_read_error(const Status& why);
   Status stream_to(const Outgoing& task, raft::LogId* last);
 
   Parts parts_;

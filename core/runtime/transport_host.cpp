@@ -1,6 +1,5 @@
 #include "runtime/transport_host.hpp"
 
-#include <numeric>
 #include <utility>
 
 #include "base/log.hpp"
@@ -8,22 +7,8 @@
 #include "plugin/status.hpp"
 
 namespace kvstore::node::runtime {
-namespace {
-
-// A gather list that lives as long as the transport needs it.
-struct OwnedMessage {
-  std::vector<SharedBytes> parts;
-  std::vector<kvs_slice> slices;
-};
-
-void release_owned(void* owner) noexcept {
-  delete static_cast<OwnedMessage*>(owner);
-}
-
-}  // namespace
 
 void TransportHost::set_identity(const Identity& identity, const Membership& membership) {
-  std::string hello;
   {
     std::lock_guard lock(mutex_);
     identity_ = identity;
@@ -42,29 +27,15 @@ void TransportHost::open_for_peers(Node* node, StreamFn on_stream) {
 }
 
 Status TransportHost::send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) {
-  std::vector<kvs_tx_message> raw;
-  std::vector<uint64_t> bytes;
-  raw.reserve(messages.size());
-  bytes.reserve(messages.size());
-  for (wire::EncodedMessage& m : messages) {
-    bytes.push_back(m.bytes);
-    auto* owned = new OwnedMessage{std::move(m.parts), {}};
-    owned->slices.reserve(owned->parts.size());
-    for (const SharedBytes& part : owned->parts)
-      owned->slices.push_back(plugin::to_slice(part.view()));
-    kvs_tx_message tx{};
-    tx.parts = owned->slices.data();
-    tx.part_count = static_cast<uint32_t>(owned->slices.size());
-    tx.owner = owned;
-    tx.release = release_owned;
-    raw.push_back(tx);
-  }
+  std::vector<plugin::TxMessage> batch;
+  batch.reserve(messages.size());
+  for (wire::EncodedMessage& message : messages) batch.push_back(std::move(message.parts));
   uint32_t accepted = 0;
-  Status status = transport_->send_raw(to.value, static_cast<uint32_t>(lane), raw, &accepted);
-  for (size_t i = accepted; i < raw.size(); ++i) release_owned(raw[i].owner);
-  metrics_->on_sent(to, lane, accepted,
-                    std::accumulate(bytes.begin(), bytes.begin() + accepted, uint64_t{0}),
-                    raw.size() - accepted);
+  Status status =
+      transport_->send(to.value, static_cast<uint32_t>(lane), std::move(batch), &accepted);
+  uint64_t bytes = 0;
+  for (uint32_t i = 0; i < accepted; ++i) bytes += messages[i].bytes;
+  metrics_->on_sent(to, lane, accepted, bytes, messages.size() - accepted);
   return status;
 }
 
@@ -171,16 +142,16 @@ Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
   }
   if (node == nullptr && hello.incoming != 0) return Status(Code::kBusy, "this node is starting");
   raft::NodeId dialed{hello.dialed};
-  Status judged = check_admitted_name(membership, dialed, *remote);
-  if (judged) {
-    judged = validate_hello(identity, membership, *remote,
+  Status status = check_admitted_name(membership, dialed, *remote);
+  if (status) {
+    status = validate_hello(identity, membership, *remote,
                             is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
     post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
   }
-  if (judged && hello.incoming != 0) judged = check_duplicate_node(*remote);
-  if (!judged) return judged;
+  if (status && hello.incoming != 0) status = check_duplicate_node(*remote);
+  if (!status) return status;
   if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
   kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;
   post_to_node(

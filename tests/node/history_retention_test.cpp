@@ -12,7 +12,7 @@ namespace {
 constexpr uint64_t kStartMs = 1'000'000;
 constexpr uint64_t kSecondMs = 1'000;
 
-HistoryState at(uint64_t revision, uint64_t time_ms, uint64_t compacted = 0) {
+kv::Progress at(uint64_t revision, uint64_t time_ms, uint64_t compacted = 0) {
   return {revision, time_ms, compacted, compacted + 1, (revision - compacted) * 100};
 }
 
@@ -98,7 +98,7 @@ TEST_CASE("above the byte limit the oldest history is compacted regardless of ag
 
 TEST_CASE("a single large revision is compacted when nothing else is left") {
   HistoryRetention retention({10, 3'600 * kSecondMs, 1'000});
-  HistoryState state = at(7, kStartMs, 6);
+  kv::Progress state = at(7, kStartMs, 6);
   state.history_bytes = 5'000;
   retention.on_applied(state);
   CHECK(due(retention, kStartMs) == 7);
@@ -106,7 +106,7 @@ TEST_CASE("a single large revision is compacted when nothing else is left") {
 
 TEST_CASE("compacted history is removed in chunks, which grow with the backlog") {
   HistoryRetention retention({10, 0, 1 << 30});
-  HistoryState state = at(50'000, kStartMs);
+  kv::Progress state = at(50'000, kStartMs);
   retention.on_applied(state);
   auto compact = retention.due(kStartMs);
   REQUIRE(compact);

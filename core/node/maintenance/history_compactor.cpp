@@ -37,14 +37,8 @@ HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
   on_state_replaced();
 }
 
-HistoryState HistoryCompactor::history_state() const {
-  const AppliedReport& applied = ctx_.applied();
-  return {applied.revision, applied.newest_time_ms, applied.compacted_revision,
-          applied.oldest_change, applied.history_bytes};
-}
-
 void HistoryCompactor::on_applied() {
-  retention_.on_applied(history_state());
+  retention_.on_applied(ctx_.applied());
   maybe_compact();
 }
 

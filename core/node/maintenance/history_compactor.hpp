@@ -21,11 +21,9 @@ class HistoryCompactor {
   // Proposes one command at a time: the next one waits until the previous one is applied locally.
   void maybe_compact();
   void on_applied();
-  void on_state_replaced() { retention_.reset(history_state()); }
+  void on_state_replaced() { retention_.reset(ctx_.applied()); }
 
  private:
-  HistoryState history_state() const;
-
   const Context& ctx_;
   Proposer& proposer_;
   const DiskReserve& reserve_;

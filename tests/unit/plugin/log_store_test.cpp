@@ -13,8 +13,8 @@
 #include "unit/plugin/fake_log.hpp"
 
 namespace kvstore::log_store_test {
+using plugin::InstanceOptions;
 using plugin::LogStore;
-using plugin::ProxyOptions;
 using test::aborts;
 using test::FakeHost;
 using test::FakeLog;
@@ -30,7 +30,7 @@ struct Fixture {
     options.data_dir = "/nowhere";
     options.config_json = R"({"a": 1})";
     options.create = true;
-    return LogStore::open(&table, host.raw(), options, ProxyOptions{checked, true, "fake"});
+    return LogStore::open(&table, host.raw(), options, InstanceOptions{checked, "fake"});
   }
 
   kvs_log_api table = test::fake_log_table();
@@ -87,8 +87,6 @@ TEST_CASE_FIXTURE(Fixture, "log calls pass through, with and without the proxy")
       CHECK(store.reset({9, 90}));
       CHECK(store.state().value().base.index == 90);
       CHECK(store.stats().value() == R"({"entries": 1})");
-      CHECK(store.get_extension("test.thing/1") != nullptr);
-      CHECK(store.get_extension("test.other/1") == nullptr);
 
       LogStore moved = std::move(store);
       CHECK(!store.is_open());
@@ -229,6 +227,13 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured on the host's clock when it has m
       host.observed(R"(kvstore_plugin_call_seconds{interface="log",plugin="fake",call="write"})");
   REQUIRE(seen.size() == 2);
   CHECK(seen[0] == doctest::Approx(1e-6));
+}
+
+TEST_CASE_FIXTURE(Fixture, "an impossible state is rejected even without the proxy") {
+  LogStore store = open(/*checked=*/false).value();
+  log.on_state = [](kvs_log_state* s) { s->base = {9, 9}; };
+  CHECK(store.state().status().code() == Code::kInternal);
+  CHECK(host.take_bugs().find("lies before base") != std::string::npos);
 }
 
 }  // namespace kvstore::log_store_test
