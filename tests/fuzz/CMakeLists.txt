@@ -18,12 +18,7 @@ fuzz_part(fuzz_core
   SOURCES targets.cpp plain_crc32c.cpp wire_targets.cpp kv_targets.cpp node_targets.cpp
   LINK kvstore_runtime Boost::headers)
 fuzz_part(fuzz_host SOURCES host_targets.cpp LINK kvstore_host)
-fuzz_part(fuzz_http
-  SOURCES http_text_targets.cpp http_server_targets.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_engine.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_txn.cpp
-    ${CMAKE_SOURCE_DIR}/tests/conformance/api/fake_watches.cpp
-  INCLUDE ${CMAKE_SOURCE_DIR}/tests/conformance/api LINK api_http)
+fuzz_part(fuzz_http SOURCES http_text_targets.cpp http_server_targets.cpp LINK api_http kvs_fake_engine)
 fuzz_part(fuzz_thrift
   SOURCES thrift_targets.cpp ${plugins}/transport-thrift/batch.cpp
     ${plugins}/transport-thrift/frame_transport.cpp ${plugins}/transport-thrift/incoming.cpp
@@ -47,7 +42,11 @@ set(parts fuzz_core fuzz_host fuzz_http fuzz_thrift fuzz_storage fuzz_client tra
 add_executable(fuzz_replay replay_main.cpp)
 target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core)
 target_link_libraries(fuzz_replay PRIVATE ${parts})
+target_compile_definitions(fuzz_replay PRIVATE KVS_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 kvs_warnings(fuzz_replay)
+kvs_discover_tests(fuzz PROGRAM fuzz_replay
+  ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp
+  PROPERTIES LABELS fuzz TIMEOUT 300)
 
 if(KVS_FUZZ)
   add_executable(kvs_fuzz libfuzzer_main.cpp)
@@ -55,25 +54,3 @@ if(KVS_FUZZ)
   target_link_libraries(kvs_fuzz PRIVATE ${parts})
   target_link_options(kvs_fuzz PRIVATE -fsanitize=fuzzer)
 endif()
-
-# fuzz_test(TARGET MUTATIONS): the stored inputs of a target and mutations of them.
-function(fuzz_test target mutations)
-  add_test(NAME fuzz_${target} COMMAND fuzz_replay ${target} --mutations ${mutations}
-    ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${target})
-  set_tests_properties(fuzz_${target} PROPERTIES LABELS fuzz TIMEOUT 300
-    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
-endfunction()
-
-# A second each in the release build, or less.
-foreach(target raft_message peer_message hello snapshot_header snapshot_stream snapshot_file command command_result record
-        system_record membership host_address percent query base64 cursor etag idempotency_key scalar put_body
-        json_text txn_document batch_document http_head leveldb_record transport_address client_text client_duration)
-  fuzz_test(${target} 20000)
-endforeach()
-foreach(target apply identity http_options http_body thrift_connection thrift_batch leveldb_redo
-        data_dir_file client_answer client_watch client_list)
-  fuzz_test(${target} 4000)
-endforeach()
-foreach(target config config_set daemon_command_line http_connection client_http client_command_line)
-  fuzz_test(${target} 500)
-endforeach()
