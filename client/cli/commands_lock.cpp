@@ -239,6 +239,8 @@ class Lock {
     if (kill_at_ && now >= *kill_at_) {
       child_.send(SIGKILL);
       kill_at_ = Time::max();
+      // A process that leaves the group raises no SIGCHLD.
+      if (!child_.is_running()) exit_code_ = kExitLockFailed;
     }
     if (wait_until_ && now >= *wait_until_) {
       fail_locally(options_, io_, "the lock is held by another client");

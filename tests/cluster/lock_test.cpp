@@ -155,6 +155,16 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     CHECK(locker.wait() == 125);
     CHECK_MESSAGE(::kill(-std::stoi(text_of(group)), SIGKILL) == -1, "a process survived");
   }
+  SUBCASE("the last process of the group leaves it") {
+    const std::string leaves = "trap \"sleep 0.3; exec setsid sleep 15\" TERM; echo on >" + trace +
+                               "; while :; do sleep 0.1; done";
+    Locker locker(url, "--ttl 3s job", "(" + leaves + ") & wait", log);
+    cluster.wait_until("the command", is_running);
+    REQUIRE(cluster.client().revoke_lease(only_lease(cluster)));
+    const auto before = Clock::now();
+    CHECK(locker.wait() == 125);
+    CHECK(Clock::now() - before < seconds(10));
+  }
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);
     cluster.wait_until("the command", is_running);
