@@ -16,9 +16,9 @@ namespace kvstore::kv {
 struct WriteOp {
   enum class Kind : uint8_t { kPut = 1, kDelete = 2, kDeleteRange = 3 };
   Kind kind = Kind::kPut;
-  uint32_t space = 0;
+  uint32_t table = 0;
   std::string key;    // range start for kDeleteRange
-  std::string value;  // exclusive range end for kDeleteRange; empty: to the end of the space
+  std::string value;  // exclusive range end for kDeleteRange; empty: to the end of the table
 };
 
 // The state machine's applied position, stored atomically with the data.
@@ -29,7 +29,7 @@ struct AppliedMark {
 };
 
 struct ScanOptions {
-  uint32_t space = 0;
+  uint32_t table = 0;
   std::string lower;  // inclusive; empty: unbounded
   std::string upper;  // exclusive; empty: unbounded
   bool reverse = false;
@@ -40,7 +40,7 @@ using ScanSink = std::function<bool(Bytes key, Bytes value)>;
 using GetSink = std::function<void(Bytes value)>;
 using GetManySink = std::function<void(size_t i, bool found, Bytes value)>;
 
-// An iterator over the pairs of one space.  Must not outlive its view.
+// An iterator over the pairs of one table.  Must not outlive its view.
 class Cursor {
  public:
   virtual ~Cursor() = default;
@@ -60,7 +60,7 @@ class View {
   virtual ~View() = default;
   virtual Result<AppliedMark> applied() = 0;
   // NOT_FOUND without calling the sink when the key is absent.
-  virtual Status get(uint32_t space, Bytes key, const GetSink& sink) = 0;
+  virtual Status get(uint32_t table, Bytes key, const GetSink& sink) = 0;
   virtual Status scan(const ScanOptions& options, const ScanSink& sink) = 0;
   // Use a cursor to seek or to interleave iterations.  Otherwise scan() is cheaper.
   virtual Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) = 0;
@@ -70,7 +70,7 @@ class View {
 class Store {
  public:
   virtual ~Store() = default;
-  virtual Status get_many(uint32_t space, std::span<const Bytes> keys, const GetManySink& sink) = 0;
+  virtual Status get_many(uint32_t table, std::span<const Bytes> keys, const GetManySink& sink) = 0;
   // Atomic; visible to every view opened after it returned.
   virtual Status write(std::span<const WriteOp> ops, const AppliedMark& applied) = 0;
   virtual Result<std::unique_ptr<View>> open_view() = 0;

@@ -13,14 +13,14 @@
 
 namespace kvstore::kv {
 
-// The spaces (separate tables) of the store.
-inline constexpr uint32_t kSpaceUser = 0;    // key -> Record
-inline constexpr uint32_t kSpaceSystem = 1;  // the machine's own data
-inline constexpr uint32_t kSpaceParts =
+// The tables of the store.
+inline constexpr uint32_t kTableUser = 0;    // key -> Record
+inline constexpr uint32_t kTableSystem = 1;  // the machine's own data
+inline constexpr uint32_t kTableParts =
     2;  // be64(upload id) + be32(part) -> bytes of a large value
-inline constexpr uint32_t kSpaceDeletions = 3;  // deleted key -> position of the change
-inline constexpr uint32_t kSpaceChanges = 4;    // position -> changed key and its previous version
-inline constexpr uint32_t kSpaceCount = 5;
+inline constexpr uint32_t kTableDeletions = 3;  // deleted key -> position of the change
+inline constexpr uint32_t kTableChanges = 4;    // position -> changed key and its previous version
+inline constexpr uint32_t kTableCount = 5;
 
 // The position of a change: its revision and its number within that revision.  Numbers may have
 // gaps.

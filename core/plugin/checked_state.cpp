@@ -35,7 +35,7 @@ void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
   KVS_ASSERT(b.op_count == 0 || b.ops != nullptr);
   for (uint64_t i = 0; i < b.op_count; ++i) {
     const kvs_kv_op& op = b.ops[i];
-    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE && op.space < kSpaces);
+    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE && op.table < kTables);
     KVS_ASSERT(valid_slice(&op.key) && valid_slice(&op.value));
   }
 }
@@ -122,12 +122,12 @@ kvs_status check_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* v
   return check.stopped;
 }
 
-kvs_status get_many(kvs_state* handle, uint32_t space, const kvs_slice* keys, uint32_t n,
+kvs_status get_many(kvs_state* handle, uint32_t table, const kvs_slice* keys, uint32_t n,
                     kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
   CheckedState& state = *self(handle);
-  KVS_ASSERT(space < kSpaces && (n == 0 || keys != nullptr) && sink != nullptr);
+  KVS_ASSERT(table < kTables && (n == 0 || keys != nullptr) && sink != nullptr);
   FoundCheck check{sink, ctx, 0, n, KVS_OK, ""};
-  kvs_status status = state.table->get_many(state.inner, space, keys, n, check_found, &check, err);
+  kvs_status status = state.table->get_many(state.inner, table, keys, n, check_found, &check, err);
   if (check.violation.empty() && check.stopped != KVS_OK) {
     if (status == check.stopped) return status;
     check.violation = "did not return the status with which the sink stopped";
@@ -157,17 +157,17 @@ kvs_status restore_begin(kvs_state* handle, kvs_restore** out, kvs_error* err) n
   return KVS_OK;
 }
 
-kvs_status restore_put(kvs_restore* handle, uint32_t space, const kvs_pair* pairs, uint32_t n,
+kvs_status restore_put(kvs_restore* handle, uint32_t table, const kvs_pair* pairs, uint32_t n,
                        kvs_error* err) noexcept {
   CheckedRestore& restore = *self(handle);
   Exclusive::Scope exclusive(restore.user);
-  KVS_ASSERT(space < kSpaces && (n == 0 || pairs != nullptr));
+  KVS_ASSERT(table < kTables && (n == 0 || pairs != nullptr));
   for (uint32_t i = 0; i < n; ++i) {
     KVS_ASSERT(valid_slice(&pairs[i].key) && valid_slice(&pairs[i].value));
   }
   const CheckedState& state = *restore.state;
   return check_result(state.contract, "restore_put",
-                      state.table->restore_put(restore.inner, space, pairs, n, err), err);
+                      state.table->restore_put(restore.inner, table, pairs, n, err), err);
 }
 
 kvs_status restore_commit(kvs_restore* handle, const kvs_applied* applied,

@@ -12,7 +12,7 @@
 
 namespace kvstore::plugin::checked_state {
 
-constexpr uint32_t kSpaces = 16;
+constexpr uint32_t kTables = 16;
 
 struct CheckedState {
   CheckedState(const kvs_state_api* t, const Contract& c) : table(t), contract(c) {}
@@ -91,7 +91,7 @@ kvs_status view_open(kvs_state* s, kvs_view** out, kvs_error* err) noexcept;
 void view_close(kvs_view* v) noexcept;
 kvs_status view_applied(kvs_view* v, kvs_log_id* at, kvs_slice_sink meta, void* ctx,
                         kvs_error* err) noexcept;
-kvs_status view_get(kvs_view* v, uint32_t space, const kvs_slice* key, kvs_slice_sink sink,
+kvs_status view_get(kvs_view* v, uint32_t table, const kvs_slice* key, kvs_slice_sink sink,
                     void* ctx, kvs_error* err) noexcept;
 kvs_status iter_open(kvs_view* v, const kvs_iter_options* opt, kvs_iter** out,
                      kvs_error* err) noexcept;

@@ -87,14 +87,14 @@ kvs_status check_value(void* ctx, const kvs_slice* value) noexcept {
 
 }  // namespace
 
-kvs_status view_get(kvs_view* handle, uint32_t space, const kvs_slice* key, kvs_slice_sink sink,
+kvs_status view_get(kvs_view* handle, uint32_t table, const kvs_slice* key, kvs_slice_sink sink,
                     void* ctx, kvs_error* err) noexcept {
   CheckedView& view = *self(handle);
   Exclusive::Scope exclusive(view.user);
-  KVS_ASSERT(space < kSpaces && valid_slice(key) && sink != nullptr);
+  KVS_ASSERT(table < kTables && valid_slice(key) && sink != nullptr);
   const Contract& contract = view.state->contract;
   ValueCheck check{sink, ctx};
-  kvs_status status = view.state->table->view_get(view.inner, space, key, check_value, &check, err);
+  kvs_status status = view.state->table->view_get(view.inner, table, key, check_value, &check, err);
   if (!check.valid || check.calls > 1) {
     return contract.plugin_bug(err, "view_get",
                                "delivered a value in more than one piece or as NULL");
@@ -119,7 +119,7 @@ kvs_status iter_open(kvs_view* handle, const kvs_iter_options* opt, kvs_iter** o
   Exclusive::Scope exclusive(view.user);
   constexpr uint32_t kKnown = KVS_ITER_REVERSE | KVS_ITER_KEYS_ONLY;
   KVS_ASSERT(opt != nullptr && opt->struct_size >= sizeof *opt && (opt->flags & ~kKnown) == 0);
-  KVS_ASSERT(opt->space < kSpaces && valid_slice(&opt->lower) && valid_slice(&opt->upper));
+  KVS_ASSERT(opt->table < kTables && valid_slice(&opt->lower) && valid_slice(&opt->upper));
   KVS_ASSERT(out != nullptr);
   const Contract& contract = view.state->contract;
   auto iter = std::make_unique<CheckedIter>();

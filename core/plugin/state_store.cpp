@@ -83,7 +83,7 @@ class StateView final : public kv::View {
   }
 
   Result<kv::AppliedMark> applied() override;
-  Status get(uint32_t space, Bytes key, const kv::GetSink& sink) override;
+  Status get(uint32_t table, Bytes key, const kv::GetSink& sink) override;
   Status scan(const kv::ScanOptions& options, const kv::ScanSink& sink) override;
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override;
 
@@ -156,11 +156,11 @@ Result<kv::AppliedMark> StateView::applied() {
   return kv::AppliedMark{at.term, at.index, std::move(meta)};
 }
 
-Status StateView::get(uint32_t space, Bytes key, const kv::GetSink& sink) {
+Status StateView::get(uint32_t table, Bytes key, const kv::GetSink& sink) {
   kvs_slice raw = to_slice(key);
   CallError error;
   kvs_status status =
-      state_->read_latency.measure(state_->table->view_get, view_, space, &raw, deliver_value,
+      state_->read_latency.measure(state_->table->view_get, view_, table, &raw, deliver_value,
                                    const_cast<kv::GetSink*>(&sink), error.raw());
   return error.status(status, "state.view_get");
 }
@@ -187,7 +187,7 @@ Result<kvs_iter*> StateView::open_iterator(const kv::ScanOptions& options) {
   raw.struct_size = sizeof raw;
   raw.flags = (options.reverse ? uint32_t{KVS_ITER_REVERSE} : 0) |
               (options.keys_only ? uint32_t{KVS_ITER_KEYS_ONLY} : 0);
-  raw.space = options.space;
+  raw.table = options.table;
   raw.lower = to_slice(options.lower);
   raw.upper = to_slice(options.upper);
   kvs_iter* iter = nullptr;
@@ -219,10 +219,10 @@ Restore& Restore::operator=(Restore&& other) noexcept {
   return *this;
 }
 
-Status Restore::put(uint32_t space, std::span<const kvs_pair> pairs) {
+Status Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
   KVS_ASSERT(restore_ != nullptr);
   CallError error;
-  return error.status(state_->table->restore_put(restore_, space, pairs.data(),
+  return error.status(state_->table->restore_put(restore_, table, pairs.data(),
                                                  static_cast<uint32_t>(pairs.size()), error.raw()),
                       "state.restore_put");
 }
@@ -281,14 +281,14 @@ void StateStore::close() {
   handle_.reset();
 }
 
-Status StateStore::get_many(uint32_t space, std::span<const Bytes> keys,
+Status StateStore::get_many(uint32_t table, std::span<const Bytes> keys,
                             const kv::GetManySink& sink) {
   KVS_ASSERT(is_open());
   handle_->keys.clear();
   for (Bytes key : keys) handle_->keys.push_back(to_slice(key));
   CallError error;
   kvs_status status = handle_->read_latency.measure(
-      handle_->table->get_many, handle_->state, space, handle_->keys.data(),
+      handle_->table->get_many, handle_->state, table, handle_->keys.data(),
       static_cast<uint32_t>(keys.size()), deliver_found, const_cast<kv::GetManySink*>(&sink),
       error.raw());
   return error.status(status, "state.get_many");
@@ -300,7 +300,7 @@ Status StateStore::write(std::span<const kv::WriteOp> ops, const kv::AppliedMark
   handle_->ops.clear();
   for (const kv::WriteOp& op : ops) {
     handle_->ops.push_back(
-        {static_cast<uint32_t>(op.kind), op.space, to_slice(op.key), to_slice(op.value)});
+        {static_cast<uint32_t>(op.kind), op.table, to_slice(op.key), to_slice(op.value)});
     handle_->written_bytes += op.key.size() + op.value.size();
   }
   kvs_applied applied = raw_applied(mark);

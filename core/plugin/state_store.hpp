@@ -26,8 +26,8 @@ class Restore {
   ~Restore() { abort(); }
 
   // Call on the stream's thread. The pairs are borrowed.
-  Status put(uint32_t space, std::span<const kvs_pair> pairs);
-  // [apply-thread] Atomically and durably replaces all spaces and the applied mark. Ends the
+  Status put(uint32_t table, std::span<const kvs_pair> pairs);
+  // [apply-thread] Atomically and durably replaces all tables and the applied mark. Ends the
   // restore, even on failure.
   Status commit(const kv::AppliedMark& mark);
   // Idempotent; nothing happens after commit().
@@ -63,7 +63,7 @@ class StateStore final : public kv::Store {
   bool is_open() const { return handle_ != nullptr; }
   void close();
 
-  Status get_many(uint32_t space, std::span<const Bytes> keys,
+  Status get_many(uint32_t table, std::span<const Bytes> keys,
                   const kv::GetManySink& sink) override;
   // The write is not durable until sync().
   Status write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) override;

@@ -72,7 +72,7 @@ Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
 Status put_bumped(plugin::Restore* restore, uint64_t revision,
                   std::span<const wire::SnapshotPair> pairs) {
   const auto is_machine = [](const wire::SnapshotPair& pair) {
-    return pair.space == kv::kSpaceSystem && pair.key == kv::kMachineKey;
+    return pair.table == kv::kTableSystem && pair.key == kv::kMachineKey;
   };
   const auto found = std::find_if(pairs.begin(), pairs.end(), is_machine);
   if (found == pairs.end()) return put_pairs(restore, pairs);

@@ -8,7 +8,7 @@
 
 namespace kvstore::node::runtime {
 
-// Makes one plugin call for each run of pairs in the same space.
+// Makes one plugin call for each run of pairs in the same table.
 Status put_pairs(plugin::Restore* restore, std::span<const wire::SnapshotPair> pairs);
 
 }  // namespace kvstore::node::runtime

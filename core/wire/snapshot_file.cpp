@@ -138,8 +138,8 @@ Status SnapshotFileReader::take_header(Bytes* piece) {
 
 Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
   for (const SnapshotPair& pair : pairs) {
-    if (pair.space == kv::kSpaceUser) ++keys_;
-    if (pair.space != kv::kSpaceSystem || pair.key != kv::kFeatureKey) continue;
+    if (pair.table == kv::kTableUser) ++keys_;
+    if (pair.table != kv::kTableSystem || pair.key != kv::kFeatureKey) continue;
     const Result<uint32_t> level = kv::decode_feature(pair.value);
     if (!level) return level.status();
     feature_level_ = *level;

@@ -22,7 +22,7 @@ inline constexpr size_t kTrailerBytes = 8 + 8;
 // Maximum size of a chunk's body: a full chunk or a single large pair.
 inline constexpr size_t kChunkBodyBytesMax =
     kSnapshotChunkBytes > kSnapshotPairBytesMax ? kSnapshotChunkBytes : kSnapshotPairBytesMax;
-// Maximum encoded size of the space number plus one key length and one value length.
+// Maximum encoded size of the table number plus one key length and one value length.
 inline constexpr size_t kPairOverheadMax = 16;
 
 // Returns a frame's checksum, which also covers all preceding frames.

@@ -110,11 +110,11 @@ Status SnapshotReader::take_unit(Bytes unit) {
 
 Status SnapshotReader::take_chunk(Bytes body) {
   Decoder d(body);
-  uint64_t space = d.varint();
-  if (space >= kv::kSpaceCount) return corrupt_snapshot(fmt::format("space {} is unknown", space));
+  uint64_t table = d.varint();
+  if (table >= kv::kTableCount) return corrupt_snapshot(fmt::format("table {} is unknown", table));
   std::vector<SnapshotPair> pairs;
   while (d.ok() && d.remaining() > 0) {
-    SnapshotPair pair{static_cast<uint32_t>(space), d.bytes(), d.bytes()};
+    SnapshotPair pair{static_cast<uint32_t>(table), d.bytes(), d.bytes()};
     if (!d.ok()) break;
     if (Status s = check_order(pair, pairs.empty() ? nullptr : &pairs.back()); !s) return s;
     bytes_ += pair.key.size() + pair.value.size();
@@ -123,7 +123,7 @@ Status SnapshotReader::take_chunk(Bytes body) {
   if (!d.ok() || pairs.empty()) return corrupt_snapshot("malformed chunk");
   pairs_ += pairs.size();
   any_ = true;
-  last_space_ = pairs.back().space;
+  last_table_ = pairs.back().table;
   last_key_.assign(pairs.back().key);
   return sink_(pairs);
 }
@@ -133,9 +133,9 @@ Status SnapshotReader::check_order(const SnapshotPair& pair, const SnapshotPair*
   if (before != nullptr)
     ascends = pair.key > before->key;
   else if (any_)
-    ascends = pair.space > last_space_ || (pair.space == last_space_ && pair.key > last_key_);
+    ascends = pair.table > last_table_ || (pair.table == last_table_ && pair.key > last_key_);
   if (ascends) return Status();
-  return corrupt_snapshot(fmt::format("pairs of space {} are not in ascending order", pair.space));
+  return corrupt_snapshot(fmt::format("pairs of table {} are not in ascending order", pair.table));
 }
 
 Status SnapshotReader::take_trailer(Bytes body) {

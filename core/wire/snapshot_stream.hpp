@@ -43,7 +43,7 @@ inline constexpr size_t kSnapshotChunkBytes = 256 << 10;
 // The largest pair: the longest key and the largest stored value plus overhead.
 inline constexpr size_t kSnapshotPairBytesMax = (1 << 20) + (192 << 10);
 
-// Produces the snapshot stream for all spaces of a view, in bounded pieces.  The bytes depend only
+// Produces the snapshot stream for all tables of a view, in bounded pieces.  The bytes depend only
 // on the content, not on the storage engine.
 // Lifecycle: call next() until it returns false or fails.  The view must outlive this object.
 class SnapshotFrames {
@@ -61,10 +61,10 @@ class SnapshotFrames {
   void send(uint8_t type, std::string* out);
 
   kv::View* view_;
-  std::unique_ptr<kv::Cursor> cursor_;  // over space_; null until opened
+  std::unique_ptr<kv::Cursor> cursor_;  // over table_; null until opened
   bool at_pair_ = false;                // the cursor is at an unconsumed pair
   std::string body_;
-  uint32_t space_ = 0;
+  uint32_t table_ = 0;
   uint32_t chain_;
   uint64_t pairs_ = 0;
   uint64_t bytes_ = 0;
@@ -78,7 +78,7 @@ Status write_snapshot(kv::View& view, const std::function<Status(Bytes chunk)>& 
                       std::string configuration = {});
 
 struct SnapshotPair {
-  uint32_t space = 0;
+  uint32_t table = 0;
   Bytes key;
   Bytes value;
 };
@@ -117,7 +117,7 @@ class SnapshotReader {
   uint64_t bytes_ = 0;
   bool started_ = false;
   bool trailer_seen_ = false;
-  uint32_t last_space_ = 0;
+  uint32_t last_table_ = 0;
   std::string last_key_;
   bool any_ = false;
   std::string configuration_;

@@ -38,12 +38,12 @@ Result<bool> SnapshotFrames::next(std::string* out) {
   return true;
 }
 
-// Collects pairs of one space until a chunk is full or the space ends; false when none is left.
+// Collects pairs of one table until a chunk is full or the table ends; false when none is left.
 Result<bool> SnapshotFrames::fill() {
-  while (space_ < kv::kSpaceCount) {
+  while (table_ < kv::kTableCount) {
     if (cursor_ == nullptr) {
       kv::ScanOptions options;
-      options.space = space_;
+      options.table = table_;
       Result<std::unique_ptr<kv::Cursor>> opened = view_->cursor(options);
       if (!opened) return opened.status();
       cursor_ = std::move(*opened);
@@ -55,7 +55,7 @@ Result<bool> SnapshotFrames::fill() {
     }
     if (!at_pair_) {
       cursor_.reset();
-      ++space_;
+      ++table_;
       if (!body_.empty()) return true;
       continue;
     }
@@ -64,11 +64,11 @@ Result<bool> SnapshotFrames::fill() {
     const size_t pair_bytes = key.size() + value.size() + kPairOverheadMax;
     if (pair_bytes > kSnapshotPairBytesMax)
       return Status(Code::kCorrupt,
-                    fmt::format("snapshot: a pair in space {} has {} bytes; the limit is {}",
-                                space_, pair_bytes, kSnapshotPairBytesMax));
+                    fmt::format("snapshot: a pair in table {} has {} bytes; the limit is {}",
+                                table_, pair_bytes, kSnapshotPairBytesMax));
     if (!body_.empty() && body_.size() + pair_bytes > kSnapshotChunkBytes) return true;
     Encoder e(&body_);
-    if (body_.empty()) e.varint(space_);
+    if (body_.empty()) e.varint(table_);
     e.bytes(key);
     e.bytes(value);
     pairs_++;

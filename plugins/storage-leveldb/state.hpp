@@ -41,7 +41,7 @@ class State {
 
   void write(const kvs_kv_batch& batch);
   kvs_log_id sync();
-  kvs_status get_many(uint32_t space, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
+  kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                       void* ctx);
   std::string stats();
 
@@ -82,7 +82,7 @@ class View {
   explicit View(State& state) : latch_(state.latch()) { generation_ = state.pin(&snapshot_); }
 
   kvs_status applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx);
-  kvs_status get(uint32_t space, std::string_view key, kvs_slice_sink sink, void* ctx);
+  kvs_status get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx);
   std::unique_ptr<leveldb::Iterator> iterate() { return generation_->db().iterate(&*snapshot_); }
   sdk::FailureLatch& latch() { return *latch_; }
 
@@ -109,11 +109,11 @@ class Iter {
   bool in_range() const;
 
   View& view_;
-  const uint32_t space_;
+  const uint32_t table_;
   const bool reverse_;
   const bool keys_only_;
-  std::string lower_;  // inclusive, with the space prefix
-  std::string upper_;  // exclusive, with the space prefix
+  std::string lower_;  // inclusive, with the table prefix
+  std::string upper_;  // exclusive, with the table prefix
   std::unique_ptr<leveldb::Iterator> it_;
   sdk::PairBuffer pairs_;
 };
@@ -122,16 +122,16 @@ class Iter {
 class Restore {
  public:
   explicit Restore(State& state)
-      : state_(state), next_(state.new_generation()), space_(next_->dir()) {}
+      : state_(state), next_(state.new_generation()), table_(next_->dir()) {}
 
-  void put(uint32_t space, const kvs_pair* pairs, uint32_t n);
+  void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
   void commit(const kvs_applied& applied);
   State& state() { return state_; }
 
  private:
   State& state_;
   std::shared_ptr<Generation> next_;
-  sdk::CommitSpace space_;
+  sdk::CommitSpace table_;
   WriteBatch batch_;
   std::string key_;
 };

@@ -9,7 +9,7 @@ namespace kvstore::storage_leveldb {
 
 bool BatchBuilder::add(const kvs_kv_op& op) {
   if (op.kind == KVS_KV_DELETE_RANGE) return delete_range(op);
-  const std::string_view key = space_key(op.space, sdk::view(op.key), &key_);
+  const std::string_view key = table_key(op.table, sdk::view(op.key), &key_);
   if (op.kind == KVS_KV_PUT) {
     batch_.put(to_leveldb(key), to_leveldb(sdk::view(op.value)));
     if (has_ranges_) pending_.emplace(key);
@@ -21,8 +21,8 @@ bool BatchBuilder::add(const kvs_kv_op& op) {
 }
 
 bool BatchBuilder::delete_range(const kvs_kv_op& op) {
-  const std::string begin(space_key(op.space, sdk::view(op.key), &key_));
-  const std::string end = range_end(op.space, sdk::view(op.value));
+  const std::string begin(table_key(op.table, sdk::view(op.key), &key_));
+  const std::string end = range_end(op.table, sdk::view(op.value));
   // Keys put by earlier operations of this batch are not in the database yet.
   for (auto it = pending_.lower_bound(begin); it != pending_.end() && *it < end;) {
     batch_.remove(*it);
@@ -93,7 +93,7 @@ std::string encode_redo(const kvs_kv_batch& batch, const kvs_applied& applied) {
   for (uint64_t i = 0; i < batch.op_count; ++i) {
     const kvs_kv_op& op = batch.ops[i];
     out.push_back(static_cast<char>(op.kind));
-    out.push_back(static_cast<char>(op.space));
+    out.push_back(static_cast<char>(op.table));
     append_bytes(&out, op.key);
     append_bytes(&out, op.value);
   }
@@ -111,7 +111,7 @@ void apply_redo(Database& db, const std::string& record, bool sync) {
     const std::string_view head = in.take(2);
     kvs_kv_op op{};
     op.kind = static_cast<uint32_t>(head[0]);
-    op.space = static_cast<uint32_t>(head[1]);
+    op.table = static_cast<uint32_t>(head[1]);
     op.key = in.bytes();
     op.value = in.bytes();
     if (!builder.add(op))

@@ -1,6 +1,6 @@
 // Keys of the state's database.
 //
-//   space(1 byte, < 16) key   a pair of the state machine
+//   table(1 byte, < 16) key   a pair of the state machine
 //   0x10 "A"                  applied mark: term, index (be64 each)
 //   0x10 "M"                  the core's meta blob
 //   0x10 "R"                  redo record: a large write in progress (state_batch.hpp)
@@ -27,16 +27,16 @@ constexpr std::string_view kRedoKey =
     "\x10"
     "R";
 
-// Prefixes `key` with its space.  The result points into `out`, a reusable buffer.
-inline std::string_view space_key(uint32_t space, std::string_view key, std::string* out) {
-  out->assign(1, static_cast<char>(space));
+// Prefixes `key` with its table.  The result points into `out`, a reusable buffer.
+inline std::string_view table_key(uint32_t table, std::string_view key, std::string* out) {
+  out->assign(1, static_cast<char>(table));
   out->append(key);
   return *out;
 }
 
-// The exclusive upper end of a range of `space`: an empty end means the end of the space.
-inline std::string range_end(uint32_t space, std::string_view end) {
-  std::string out(1, static_cast<char>(end.empty() ? space + 1 : space));
+// The exclusive upper end of a range of `table`: an empty end means the end of the table.
+inline std::string range_end(uint32_t table, std::string_view end) {
+  std::string out(1, static_cast<char>(end.empty() ? table + 1 : table));
   return out.append(end);
 }
 

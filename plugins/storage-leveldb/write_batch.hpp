@@ -13,7 +13,7 @@ namespace kvstore::storage_leveldb {
 
 // Statistics of one or more batches.
 struct Written {
-  // Bounds of the deleted keys.  There is one range per first byte (the space or the kind of key).
+  // Bounds of the deleted keys.  There is one range per first byte (the table or the kind of key).
   struct Range {
     std::string first;
     std::string last;

@@ -55,11 +55,11 @@ void get_meta(Statement& s, uint64_t id) {
   }
 }
 
-void put_pair(Statement& s, uint32_t space, std::string_view key, std::string_view value) {
-  s.bind(1, static_cast<uint64_t>(space));
+void put_pair(Statement& s, uint32_t table, std::string_view key, std::string_view value) {
+  s.bind(1, static_cast<uint64_t>(table));
   s.bind(2, key);
   s.bind(3, value);
-  s.bind(4, pair_sum(space, key, value));
+  s.bind(4, pair_sum(table, key, value));
   s.run();
 }
 
@@ -88,8 +88,8 @@ sdk::Error corrupt_state(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "sqlite state: " + what);
 }
 
-uint64_t pair_sum(uint64_t space, std::string_view key, std::string_view value) {
-  return row_sum(space, key, value);
+uint64_t pair_sum(uint64_t table, std::string_view key, std::string_view value) {
+  return row_sum(table, key, value);
 }
 
 // ---- reader
@@ -175,10 +175,10 @@ Generation::Generation(sdk::GenerationDir dir, const Options& options, bool crea
 
 void Generation::apply(const kvs_kv_op& op) {
   const std::string_view key = sdk::view(op.key);
-  if (op.kind == KVS_KV_PUT) return put_pair(put_, op.space, key, sdk::view(op.value));
+  if (op.kind == KVS_KV_PUT) return put_pair(put_, op.table, key, sdk::view(op.value));
   const bool to_end = op.kind == KVS_KV_DELETE_RANGE && op.value.len == 0;
   Statement& s = op.kind == KVS_KV_DELETE ? delete_ : to_end ? delete_from_ : delete_range_;
-  s.bind(1, static_cast<uint64_t>(op.space));
+  s.bind(1, static_cast<uint64_t>(op.table));
   s.bind(2, key);
   if (op.kind == KVS_KV_DELETE_RANGE && !to_end) s.bind(3, sdk::view(op.value));
   s.run();
@@ -248,19 +248,19 @@ uint64_t Generation::file_bytes(const char* suffix) const {
   return failed ? 0 : size;
 }
 
-kvs_status Generation::get_many(uint32_t space, const kvs_slice* keys, uint32_t n,
+kvs_status Generation::get_many(uint32_t table, const kvs_slice* keys, uint32_t n,
                                 kvs_found_sink sink, void* ctx) {
   std::lock_guard lock(writer_mutex_);
   for (uint32_t i = 0; i < n; ++i) {
     Resetter resetter(select_value_);
     const std::string_view key = sdk::view(keys[i]);
-    select_value_.bind(1, static_cast<uint64_t>(space));
+    select_value_.bind(1, static_cast<uint64_t>(table));
     select_value_.bind(2, key);
     const bool found = select_value_.step();
     kvs_slice value{nullptr, 0};
     if (found) {
       const std::string_view bytes = select_value_.bytes(0);
-      if (select_value_.number(1) != pair_sum(space, key, bytes))
+      if (select_value_.number(1) != pair_sum(table, key, bytes))
         throw corrupt_state("a pair is damaged");
       value = sdk::slice(bytes);
     }
@@ -295,9 +295,9 @@ StagedGeneration::StagedGeneration(const std::string& dir, const Options& option
   connection_->exec("BEGIN IMMEDIATE");
 }
 
-void StagedGeneration::put(uint32_t space, const kvs_pair* pairs, uint32_t n) {
+void StagedGeneration::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   for (uint32_t i = 0; i < n; ++i)
-    put_pair(put_, space, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
+    put_pair(put_, table, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
   // Commit in every call, so that a full disk is reported here and not by restore_commit.  The host
   // can abandon a restore, but cannot continue with a failed state.
   connection_->exec("COMMIT");

@@ -24,7 +24,7 @@ struct AppliedMark {
 };
 
 // Returns the checksum of a row of table kv.
-uint64_t pair_sum(uint64_t space, std::string_view key, std::string_view value);
+uint64_t pair_sum(uint64_t table, std::string_view key, std::string_view value);
 
 // Returns a CORRUPT error for the state.
 sdk::Error corrupt_state(const std::string& what);
@@ -74,7 +74,7 @@ class Generation {
   void write(const kvs_kv_batch& batch, const kvs_applied& applied);
   // Makes all completed writes durable, and checkpoints the write-ahead file if it is large.
   void sync();
-  kvs_status get_many(uint32_t space, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
+  kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                       void* ctx);
   AppliedMark mark();
 
@@ -107,7 +107,7 @@ class Generation {
 class StagedGeneration {
  public:
   StagedGeneration(const std::string& dir, const Options& options);
-  void put(uint32_t space, const kvs_pair* pairs, uint32_t n);
+  void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
   // Stores the mark, closes the database and makes it durable.
   void finish(const AppliedMark& mark);
 

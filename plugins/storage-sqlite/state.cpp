@@ -58,10 +58,10 @@ kvs_log_id State::sync() {
   return at;
 }
 
-kvs_status State::get_many(uint32_t space, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
+kvs_status State::get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                            void* ctx) {
-  sdk::check_space(space);
-  return current_->get_many(space, keys, n, sink, ctx);
+  sdk::check_table(table);
+  return current_->get_many(table, keys, n, sink, ctx);
 }
 
 std::string State::stats() {
@@ -117,22 +117,22 @@ kvs_status View::applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx) {
   return meta(ctx, &slice);
 }
 
-kvs_status View::get(uint32_t space, std::string_view key, kvs_slice_sink sink, void* ctx) {
-  sdk::check_space(space);
+kvs_status View::get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx) {
+  sdk::check_table(table);
   Statement& select = lease_->select_value();
   Resetter resetter(select);
-  select.bind(1, static_cast<uint64_t>(space));
+  select.bind(1, static_cast<uint64_t>(table));
   select.bind(2, key);
   if (!select.step()) return KVS_E_NOT_FOUND;
   const std::string_view value = select.bytes(0);
-  if (select.number(1) != pair_sum(space, key, value)) throw corrupt_state("a pair is damaged");
+  if (select.number(1) != pair_sum(table, key, value)) throw corrupt_state("a pair is damaged");
   const kvs_slice slice = sdk::slice(value);
   return sink(ctx, &slice);
 }
 
 Iter::Iter(View& view, const kvs_iter_options& options)
     : view_(view),
-      space_(options.space),
+      table_(options.table),
       reverse_((options.flags & KVS_ITER_REVERSE) != 0),
       keys_only_((options.flags & KVS_ITER_KEYS_ONLY) != 0),
       lower_(sdk::view(options.lower)),
@@ -156,7 +156,7 @@ void Iter::start(std::string lower, std::optional<std::string> upper) {
   bound_upper_ = std::move(upper);
   shape_ = {reverse_, bound_upper_.has_value(), keys_only_};
   scan_ = view_.reader().acquire_scan(shape_);
-  scan_->bind(1, static_cast<uint64_t>(space_));
+  scan_->bind(1, static_cast<uint64_t>(table_));
   scan_->bind(2, std::string_view(bound_lower_));
   if (bound_upper_.has_value()) scan_->bind(3, std::string_view(*bound_upper_));
   step();
@@ -182,7 +182,7 @@ kvs_status Iter::next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t*
     const std::string_view key = scan_->bytes(0);
     const std::string_view value = keys_only_ ? std::string_view() : scan_->bytes(1);
     if (!pairs_.fits(key.size() + value.size(), cap, bytes_max)) break;
-    if (!keys_only_ && scan_->number(2) != pair_sum(space_, key, value)) {
+    if (!keys_only_ && scan_->number(2) != pair_sum(table_, key, value)) {
       throw corrupt_state("a pair is damaged");
     }
     pairs_.add(key, value);
@@ -195,14 +195,14 @@ kvs_status Iter::next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t*
 
 // ---- restore
 
-void Restore::put(uint32_t space, const kvs_pair* pairs, uint32_t n) {
-  sdk::check_space(space);
-  staged_.put(space, pairs, n);
+void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
+  sdk::check_table(table);
+  staged_.put(table, pairs, n);
 }
 
 void Restore::commit(const kvs_applied& applied) {
   sdk::check_slice(applied.meta);
-  space_.release();
+  table_.release();
   state_.commit(staged_, std::move(dir_), applied);
 }
 

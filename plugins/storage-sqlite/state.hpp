@@ -28,7 +28,7 @@ class State {
 
   void write(const kvs_kv_batch& batch);
   kvs_log_id sync();
-  kvs_status get_many(uint32_t space, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
+  kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                       void* ctx);
   std::string stats();
 
@@ -65,7 +65,7 @@ class View {
   ~View();
 
   kvs_status applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx);
-  kvs_status get(uint32_t space, std::string_view key, kvs_slice_sink sink, void* ctx);
+  kvs_status get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx);
   StateReader& reader() { return *lease_; }
   sdk::FailureLatch& latch() { return *latch_; }
 
@@ -93,7 +93,7 @@ class Iter {
   void release() noexcept;
 
   View& view_;
-  const uint32_t space_;
+  const uint32_t table_;
   const bool reverse_;
   const bool keys_only_;
   const std::string lower_;                 // inclusive
@@ -113,17 +113,17 @@ class Restore {
   explicit Restore(State& state)
       : state_(state),
         dir_(state.new_generation()),
-        space_(dir_),
+        table_(dir_),
         staged_(dir_.path(), state.options()) {}
 
-  void put(uint32_t space, const kvs_pair* pairs, uint32_t n);
+  void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
   void commit(const kvs_applied& applied);
   State& state() { return state_; }
 
  private:
   State& state_;
   sdk::GenerationDir dir_;
-  sdk::CommitSpace space_;
+  sdk::CommitSpace table_;
   StagedGeneration staged_;
 };
 

@@ -102,7 +102,7 @@ void seed_leveldb_redo(Seeds* out) {
   const auto op = [](uint32_t kind, const char* key, const char* value) {
     kvs_kv_op o{};
     o.kind = kind;
-    o.space = 2;
+    o.table = 2;
     o.key = sdk::slice(Bytes(key));
     o.value = sdk::slice(Bytes(value));
     return o;

@@ -171,9 +171,9 @@ Received receive(Bytes stream, size_t step) {
   Received out;
   wire::SnapshotReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) {
-      KVS_ASSERT(pair.space < kv::kSpaceCount);
-      auto& space = out.data.spaces[pair.space];
-      KVS_ASSERT(space.emplace(pair.key, pair.value).second);
+      KVS_ASSERT(pair.table < kv::kTableCount);
+      auto& table = out.data.tables[pair.table];
+      KVS_ASSERT(table.emplace(pair.key, pair.value).second);
     }
     out.pairs += pairs.size();
     return Status();
@@ -204,21 +204,21 @@ void run_snapshot_stream(Bytes input) {
   const Received pieces = receive(input, step);
   KVS_ASSERT(whole.status.code() == pieces.status.code());
   KVS_ASSERT(whole.status.message() == pieces.status.message());
-  KVS_ASSERT(whole.data.spaces == pieces.data.spaces);
+  KVS_ASSERT(whole.data.tables == pieces.data.tables);
   KVS_ASSERT(whole.pairs <= input.size());
   if (!whole.status.is_ok()) return assert_says_why(whole.status);
   const Received again = receive(stream_of(whole.data), input.size() + 1);
   KVS_ASSERT(again.status.is_ok());
-  KVS_ASSERT(again.data.spaces == whole.data.spaces);
+  KVS_ASSERT(again.data.tables == whole.data.tables);
 }
 
 void seed_snapshot_stream(Seeds* out) {
   test::MemoryData data;
   out->push_back("\x05" + stream_of(data));
-  data.spaces[0] = {{"a", "1"}, {"b", std::string(100, 'x')}, {std::string("\0k", 2), ""}};
+  data.tables[0] = {{"a", "1"}, {"b", std::string(100, 'x')}, {std::string("\0k", 2), ""}};
   out->push_back("\x3f" + stream_of(data));
-  data.spaces[1] = {{"machine", "m"}};
-  data.spaces[2] = {{"part", std::string(300, 'p')}};
+  data.tables[1] = {{"machine", "m"}};
+  data.tables[2] = {{"part", std::string(300, 'p')}};
   out->push_back(std::string(1, '\0') + stream_of(data));
   out->push_back("\x11" + stream_of(data, sample_configuration().encode()));
 }
@@ -272,8 +272,8 @@ void seed_snapshot_file(Seeds* out) {
   header.compacted_revision = 2;
   header.members = {{7, "node1", "a:1", true}, {9, "node2", "b:2", false}};
   test::MemoryData data;
-  data.spaces[0] = {{"a", "1"}, {"b", std::string(100, 'x')}};
-  data.spaces[1] = {{"machine", "m"}};
+  data.tables[0] = {{"a", "1"}, {"b", std::string(100, 'x')}};
+  data.tables[1] = {{"machine", "m"}};
   std::string file = wire::encode_snapshot_file_header(header);
   test::MemoryView view(std::make_shared<const test::MemoryData>(data));
   wire::SnapshotFrames frames(&view, wire::snapshot_file_chain(file));

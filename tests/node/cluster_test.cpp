@@ -338,7 +338,7 @@ TEST_CASE("abandoned uploads are swept") {
   CHECK(cluster.run_until([&] { return cluster[0].node().applied().open_uploads == 0; },
                           90 * kSecond));
   test::MemoryData data = cluster[0].store().data();
-  CHECK(data.spaces[kv::kSpaceParts].empty());
+  CHECK(data.tables[kv::kTableParts].empty());
 }
 
 }  // namespace

@@ -15,7 +15,7 @@ constexpr uint64_t kKeys = 10;
 kv::MachineRecord record_of(SimCluster& cluster, size_t node) {
   auto view = cluster[node].store().open_view();
   kv::MachineRecord record;
-  Status s = (*view)->get(kv::kSpaceSystem, kv::kMachineKey,
+  Status s = (*view)->get(kv::kTableSystem, kv::kMachineKey,
                           [&](Bytes bytes) { record = *kv::decode_machine(bytes); });
   REQUIRE(s.is_ok());
   return record;
@@ -103,7 +103,7 @@ TEST_CASE("the leader compacts old history automatically on every node") {
     CHECK(count_changes(cluster, i, 251) == 50);
     CHECK(value_at(cluster, i, "k9", 249) == "compacted");
     CHECK(value_at(cluster, i, "k9", 250) == "v249");
-    CHECK(cluster[i].store().data().spaces[kv::kSpaceChanges].size() == 50);
+    CHECK(cluster[i].store().data().tables[kv::kTableChanges].size() == 50);
   }
   // Idle: nothing more is proposed.
   const raft::Index last = cluster[0].raft().log().last().index;

@@ -12,9 +12,9 @@ uint64_t digest(const test::MemoryData& data) {
     sum = (sum ^ x) * 0x9e3779b97f4a7c15u;
     sum ^= sum >> 29;
   };
-  for (const auto& [space, pairs] : data.spaces) {
+  for (const auto& [table, pairs] : data.tables) {
     if (pairs.empty()) continue;
-    add(space);
+    add(table);
     for (const auto& [key, value] : pairs) {
       add(std::hash<std::string>()(key));
       add(std::hash<std::string>()(value));

@@ -318,8 +318,8 @@ bool LeaseClients::all_ended() {
       if (may_stay_.count(key) == 0) return false;
     }
     const auto data = node.store().share();
-    const auto system = data->spaces.find(kv::kSpaceSystem);
-    if (system == data->spaces.end()) continue;
+    const auto system = data->tables.find(kv::kTableSystem);
+    if (system == data->tables.end()) continue;
     const auto lease = system->second.lower_bound(kv::kLeasePrefix);
     if (lease != system->second.end() && Bytes(lease->first).starts_with("lease")) return false;
   }

@@ -21,8 +21,8 @@
 namespace kvstore::test {
 
 struct MemoryData {
-  using Space = std::map<std::string, std::string, std::less<>>;
-  std::map<uint32_t, Space> spaces;
+  using Table = std::map<std::string, std::string, std::less<>>;
+  std::map<uint32_t, Table> tables;
   kv::AppliedMark applied;
 
   void write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) {
@@ -33,7 +33,7 @@ struct MemoryData {
   }
 
   void write(const kv::WriteOp& op) {
-    MemoryData::Space& pairs = spaces[op.space];
+    MemoryData::Table& pairs = tables[op.table];
     switch (op.kind) {
       case kv::WriteOp::Kind::kPut:
         pairs.insert_or_assign(op.key, op.value);
@@ -49,9 +49,9 @@ struct MemoryData {
     }
   }
 
-  // Without spaces that hold nothing.
-  std::map<uint32_t, Space> contents() const {
-    auto copy = spaces;
+  // Without tables that hold nothing.
+  std::map<uint32_t, Table> contents() const {
+    auto copy = tables;
     std::erase_if(copy, [](const auto& entry) { return entry.second.empty(); });
     return copy;
   }
@@ -59,7 +59,7 @@ struct MemoryData {
 
 class MemoryCursor final : public kv::Cursor {
  public:
-  MemoryCursor(const MemoryData::Space* pairs, const kv::ScanOptions& options) : options_(options) {
+  MemoryCursor(const MemoryData::Table* pairs, const kv::ScanOptions& options) : options_(options) {
     const bool none = !options.upper.empty() && options.lower >= options.upper;
     begin_ = none ? pairs->end() : pairs->lower_bound(options.lower);
     end_ = none || options.upper.empty() ? pairs->end() : pairs->lower_bound(options.upper);
@@ -82,9 +82,9 @@ class MemoryCursor final : public kv::Cursor {
   }
 
  private:
-  using Iterator = MemoryData::Space::const_iterator;
+  using Iterator = MemoryData::Table::const_iterator;
   kv::ScanOptions options_;
-  const MemoryData::Space* pairs_;
+  const MemoryData::Table* pairs_;
   Iterator begin_, end_, next_, at_;
 };
 
@@ -94,8 +94,8 @@ class MemoryView final : public kv::View {
 
   Result<kv::AppliedMark> applied() override { return data_->applied; }
 
-  Status get(uint32_t space, Bytes key, const kv::GetSink& sink) override {
-    const MemoryData::Space& pairs = space_of(space);
+  Status get(uint32_t table, Bytes key, const kv::GetSink& sink) override {
+    const MemoryData::Table& pairs = table_of(table);
     auto it = pairs.find(key);
     if (it == pairs.end()) return Status(Code::kNotFound);
     sink(it->second);
@@ -103,7 +103,7 @@ class MemoryView final : public kv::View {
   }
 
   Status scan(const kv::ScanOptions& options, const kv::ScanSink& sink) override {
-    const MemoryData::Space& pairs = space_of(options.space);
+    const MemoryData::Table& pairs = table_of(options.table);
     if (!options.upper.empty() && options.lower >= options.upper) return Status();
     auto begin = pairs.lower_bound(options.lower);
     auto end = options.upper.empty() ? pairs.end() : pairs.lower_bound(options.upper);
@@ -121,14 +121,14 @@ class MemoryView final : public kv::View {
 
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override {
     return std::unique_ptr<kv::Cursor>(
-        std::make_unique<MemoryCursor>(&space_of(options.space), options));
+        std::make_unique<MemoryCursor>(&table_of(options.table), options));
   }
 
  private:
-  const MemoryData::Space& space_of(uint32_t space) const {
-    static const MemoryData::Space kNone;
-    auto it = data_->spaces.find(space);
-    return it == data_->spaces.end() ? kNone : it->second;
+  const MemoryData::Table& table_of(uint32_t table) const {
+    static const MemoryData::Table kNone;
+    auto it = data_->tables.find(table);
+    return it == data_->tables.end() ? kNone : it->second;
   }
 
   std::shared_ptr<const MemoryData> data_;
@@ -136,13 +136,13 @@ class MemoryView final : public kv::View {
 
 class MemoryStore final : public kv::Store {
  public:
-  Status get_many(uint32_t space, std::span<const Bytes> keys,
+  Status get_many(uint32_t table, std::span<const Bytes> keys,
                   const kv::GetManySink& sink) override {
     get_many_calls++;
-    auto pairs = data_->spaces.find(space);
+    auto pairs = data_->tables.find(table);
     for (size_t i = 0; i < keys.size(); i++) {
       bool found = false;
-      if (pairs != data_->spaces.end()) {
+      if (pairs != data_->tables.end()) {
         auto it = pairs->second.find(keys[i]);
         found = it != pairs->second.end();
         if (found) sink(i, true, it->second);

@@ -16,7 +16,7 @@ void Batch::raise_feature_level(uint32_t level) {
   KVS_ASSERT(level > feature_level_);
   feature_level_ = level;
   ops_.push_back(
-      {WriteOp::Kind::kPut, kSpaceSystem, std::string(kFeatureKey), encode_feature(level)});
+      {WriteOp::Kind::kPut, kTableSystem, std::string(kFeatureKey), encode_feature(level)});
 }
 
 void Batch::begin() {
@@ -41,7 +41,7 @@ Status Batch::fetch() {
   keys_.clear();
   for (const Slot& slot : slots_) keys_.push_back(slot.key);
   Status bad;
-  Status read = store_->get_many(kSpaceUser, keys_, [&](size_t i, bool found, Bytes bytes) {
+  Status read = store_->get_many(kTableUser, keys_, [&](size_t i, bool found, Bytes bytes) {
     if (!found || !bad.is_ok()) return;
     KVS_ASSERT(i < slots_.size());
     slots_[i].present = true;
@@ -88,7 +88,7 @@ Status Batch::load(uint32_t number) {
   KVS_ASSERT(slot.pristine);
   bool found = false;
   Status read =
-      store_->get_many(kSpaceUser, std::span(&slot.key, 1), [&](size_t, bool present, Bytes bytes) {
+      store_->get_many(kTableUser, std::span(&slot.key, 1), [&](size_t, bool present, Bytes bytes) {
         found = present;
         slot.stored.assign(bytes);
       });
@@ -126,12 +126,12 @@ Status Batch::flush() {
 Status Batch::write() {
   if (machine_ != written_machine_)
     ops_.push_back(
-        {WriteOp::Kind::kPut, kSpaceSystem, std::string(kMachineKey), encode_machine(machine_)});
+        {WriteOp::Kind::kPut, kTableSystem, std::string(kMachineKey), encode_machine(machine_)});
   // The write makes the view out of date, and an open view can keep an engine from reusing space.
   view_.reset();
   if (Status s = store_->write(ops_, done_); !s) return s;
   for (const WriteOp& op : ops_) {
-    if (op.kind == WriteOp::Kind::kPut && op.space == kSpaceUser) empty_ranges_.on_put(op.key);
+    if (op.kind == WriteOp::Kind::kPut && op.table == kTableUser) empty_ranges_.on_put(op.key);
   }
   ops_.clear();
   counted_ops_ = pending_bytes_ = 0;

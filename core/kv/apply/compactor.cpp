@@ -45,7 +45,7 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   MachineRecord& machine = batch_.machine();
   std::vector<WriteOp>& ops = batch_.ops();
   ScanOptions options;
-  options.space = kSpaceChanges;
+  options.table = kTableChanges;
   options.lower = change_key({machine.oldest_change, 0});
   options.upper = change_key({machine.compacted_revision + 1, 0});
   std::string end = options.upper;
@@ -73,7 +73,7 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   if (!scanned) return scanned;
   if (!bad.is_ok()) return bad;
   if (out->count != 0)
-    ops.push_back({WriteOp::Kind::kDeleteRange, kSpaceChanges, options.lower, std::move(end)});
+    ops.push_back({WriteOp::Kind::kDeleteRange, kTableChanges, options.lower, std::move(end)});
   machine.oldest_change = next_oldest;
   return Status();
 }
@@ -93,7 +93,7 @@ Status Compactor::forget(ChangePosition position, const Change& change) {
   }
   if (change.deleted)
     ops.push_back(
-        {WriteOp::Kind::kDelete, kSpaceDeletions, deletion_key(change.key, position.revision), {}});
+        {WriteOp::Kind::kDelete, kTableDeletions, deletion_key(change.key, position.revision), {}});
   uint64_t& history_bytes = batch_.machine().history_bytes;
   history_bytes -= std::min(history_bytes, change_cost(change.key, value_bytes));
   return Status();

@@ -60,7 +60,7 @@ Status LeaseRevoker::take_keys(uint64_t id, Chunk* chunk, bool* all) {
   auto view = batch_.view();
   if (!view) return view.status();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = lease_keys_begin(id);
   options.upper = lease_keys_end(id);
   options.keys_only = true;
@@ -84,7 +84,7 @@ Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Chunk* chunk)
   auto view = batch_.view();
   if (!view) return view.status();
   Result<uint32_t> slot = Status(Code::kCorrupt, "a key attached to a lease does not exist");
-  Status read = (*view)->get(kSpaceUser, key, [&](Bytes stored) {
+  Status read = (*view)->get(kTableUser, key, [&](Bytes stored) {
     slot = batch_.adopt(key, stored);
     chunk->bytes += key.size() + stored.size();
   });

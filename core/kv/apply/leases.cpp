@@ -26,11 +26,11 @@ Status too_many(uint64_t leases_max) {
 }
 
 WriteOp put(std::string key, std::string value) {
-  return {WriteOp::Kind::kPut, kSpaceSystem, std::move(key), std::move(value)};
+  return {WriteOp::Kind::kPut, kTableSystem, std::move(key), std::move(value)};
 }
 
 WriteOp erase(std::string key) {
-  return {WriteOp::Kind::kDelete, kSpaceSystem, std::move(key), {}};
+  return {WriteOp::Kind::kDelete, kTableSystem, std::move(key), {}};
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ Status Leases::load(View& view) {
   leases_.clear();
   roll_back();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = kLeasePrefix;
   options.upper = prefix_successor(kLeasePrefix);
   Status failed;
@@ -148,7 +148,7 @@ Status lease_not_found(uint64_t id) {
 
 Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = lease_keys_begin(id);
   options.upper = lease_keys_end(id);
   options.keys_only = true;

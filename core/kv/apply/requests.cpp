@@ -100,7 +100,7 @@ Status Requests::load(View& view) {
   kept_.clear();
   numbers_.clear();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = kRequestPrefix;
   options.upper = prefix_successor(kRequestPrefix);
   Status failed;
@@ -115,7 +115,7 @@ Status Requests::load(View& view) {
 
 Status Requests::load_dropped(View& view) {
   Result<uint64_t> revision = uint64_t{0};
-  const Status read = view.get(kSpaceSystem, kDroppedRequestsKey,
+  const Status read = view.get(kTableSystem, kDroppedRequestsKey,
                                [&](Bytes bytes) { revision = decode_dropped_requests(bytes); });
   if (!read && read.code() != Code::kNotFound) return read;
   if (revision) dropped_revision_ = *revision;
@@ -156,7 +156,7 @@ Status Requests::fetch() {
   const std::vector<Bytes> views(keys.begin(), keys.end());
   Status failed;
   const Status read =
-      store_.get_many(kSpaceSystem, views, [&](size_t i, bool present, Bytes bytes) {
+      store_.get_many(kTableSystem, views, [&](size_t i, bool present, Bytes bytes) {
         if (!failed.is_ok()) return;
         if (present) {
           take(numbers[i], bytes, &failed);
@@ -227,13 +227,13 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
   }
   if (dropped <= dropped_revision_ || feature_level < kRequestRevisionLevel) return;
   dropped_revision_ = dropped;
-  ops->push_back({WriteOp::Kind::kPut, kSpaceSystem, std::string(kDroppedRequestsKey),
+  ops->push_back({WriteOp::Kind::kPut, kTableSystem, std::string(kDroppedRequestsKey),
                   encode_dropped_requests(dropped_revision_)});
 }
 
 void Requests::remove_oldest(std::vector<WriteOp>* ops) {
   const Kept& oldest = kept_.front();
-  ops->push_back({WriteOp::Kind::kDelete, kSpaceSystem, request_key(first_), {}});
+  ops->push_back({WriteOp::Kind::kDelete, kTableSystem, request_key(first_), {}});
   const auto [from, to] = numbers_.equal_range(oldest.hash);
   numbers_.erase(std::find_if(from, to, [&](const auto& e) { return e.second == first_; }));
   if (auto found = found_.extract(first_)) found.mapped()->number = 0;
@@ -252,7 +252,7 @@ void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms
   Named& named = named_[name_of(request.principal, request.id)];
   named = {number, encode_request(record)};
   found_.emplace(number, &named);
-  ops->push_back({WriteOp::Kind::kPut, kSpaceSystem, request_key(number), named.stored});
+  ops->push_back({WriteOp::Kind::kPut, kTableSystem, request_key(number), named.stored});
 }
 
 }  // namespace kvstore::kv

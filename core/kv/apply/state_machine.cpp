@@ -21,12 +21,12 @@ namespace {
 Result<MachineRecord> load_machine(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
-      view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
+      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
   if (s.is_ok()) return record;
   if (s.code() != Code::kNotFound) return s;
   bool empty = true;
   ScanOptions options;
-  options.space = kSpaceUser;
+  options.table = kTableUser;
   options.keys_only = true;
   s = view.scan(options, [&](Bytes, Bytes) { return empty = false; });
   if (!s) return s;
@@ -145,7 +145,7 @@ Status StateMachine::Impl::decode(std::span<const LogEntry> entries) {
   return Status();
 }
 
-// Reads everything that the batch's single keys and first parts need, one store call per space.
+// Reads everything that the batch's single keys and first parts need, one store call per table.
 Status StateMachine::Impl::plan() {
   batch.begin();
   uploads.begin_batch();
@@ -173,7 +173,7 @@ Status StateMachine::Impl::look_up_parts() {
   std::vector<std::string> keys;
   for (uint64_t id : lookups) keys.push_back(part_key(id, 0));
   std::vector<Bytes> views(keys.begin(), keys.end());
-  return store->get_many(kSpaceParts, views, [this](size_t i, bool found, Bytes) {
+  return store->get_many(kTableParts, views, [this](size_t i, bool found, Bytes) {
     uploads.set_in_use(lookups[i], found);
   });
 }

@@ -100,7 +100,7 @@ bool TxnExecutor::compare_parts(Bytes value, const Record& record, int* order) {
     std::string key = part_key(record.upload_id, static_cast<uint32_t>(part));
     Bytes keys[] = {key};
     bool intact = false;
-    Status s = batch_.store().get_many(kSpaceParts, keys, [&](size_t, bool found, Bytes stored) {
+    Status s = batch_.store().get_many(kTableParts, keys, [&](size_t, bool found, Bytes stored) {
       intact = found && stored.size() == bytes;
       Bytes piece = value.substr(0, stored.size());
       *order = stored.compare(piece);
@@ -205,7 +205,7 @@ bool TxnExecutor::scan(KeyInterval interval, bool reverse, bool keys_only, const
   if (!view) return fail(view.status());
   KeyInterval empty = interval;
   bool found = false;
-  const ScanOptions options{kSpaceUser, interval.lower, interval.upper, reverse, keys_only};
+  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, keys_only};
   const Status scanned = (*view)->scan(options, [&](Bytes key, Bytes value) {
     if (!std::exchange(found, true)) {
       (reverse ? empty.lower : empty.upper) = key;

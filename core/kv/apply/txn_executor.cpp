@@ -189,7 +189,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
   slot.present = true;
   slot.record = record;
   batch_.ops().push_back(
-      {WriteOp::Kind::kPut, kSpaceUser, std::string(slot.key), encode_record(record)});
+      {WriteOp::Kind::kPut, kTableUser, std::string(slot.key), encode_record(record)});
   out->count = 1;
   changed_ = true;
   return true;
@@ -203,7 +203,7 @@ bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
   release(slot.record);
   leases_.detach(slot.key, slot.record, &batch_.ops());
   slot.present = false;
-  batch_.ops().push_back({WriteOp::Kind::kDelete, kSpaceUser, std::string(slot.key), {}});
+  batch_.ops().push_back({WriteOp::Kind::kDelete, kTableUser, std::string(slot.key), {}});
   out->count = 1;
   changed_ = true;
   return true;
@@ -235,7 +235,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   }
   // Start at the first existing key, so that the engine need not skip earlier tombstones.
   batch_.ops().push_back(
-      {WriteOp::Kind::kDeleteRange, kSpaceUser, std::move(first), interval.upper});
+      {WriteOp::Kind::kDeleteRange, kTableUser, std::move(first), interval.upper});
   deleted_.push_back(std::move(interval));
   changed_ = true;
   return true;
@@ -337,12 +337,12 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(
-      {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
+      {WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}), encode_change(change)});
   // A batch may replace many large values.  An assignment would keep the memory.
   std::string().swap(before);
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
   if (change.deleted)
-    ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),
+    ops.push_back({WriteOp::Kind::kPut, kTableDeletions, deletion_key(change.key, revision_),
                    encode_deletion(number)});
 }
 

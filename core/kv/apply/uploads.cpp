@@ -38,7 +38,7 @@ Status check_part(const UploadPart& part, const UploadRecord& upload) {
 Status Uploads::load(View& view) {
   open_.clear();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = kUploadPrefix;
   options.upper = prefix_successor(kUploadPrefix);
   Status failed;
@@ -88,10 +88,10 @@ Status Uploads::add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>
   upload.bytes += part->bytes.size();
   upload.last_time_ms = now_ms;
   open_[part->upload_id] = upload;
-  ops->push_back({WriteOp::Kind::kPut, kSpaceParts, part_key(part->upload_id, part->part),
+  ops->push_back({WriteOp::Kind::kPut, kTableParts, part_key(part->upload_id, part->part),
                   std::move(part->bytes)});
   ops->push_back(
-      {WriteOp::Kind::kPut, kSpaceSystem, upload_key(part->upload_id), encode_upload(upload)});
+      {WriteOp::Kind::kPut, kTableSystem, upload_key(part->upload_id), encode_upload(upload)});
   return Status();
 }
 
@@ -112,7 +112,7 @@ void Uploads::remove(uint64_t id, std::vector<WriteOp>* ops) {
 void Uploads::consume(uint64_t id, std::vector<WriteOp>* ops) {
   open_.erase(id);
   set_in_use(id, true);
-  ops->push_back({WriteOp::Kind::kDelete, kSpaceSystem, upload_key(id), {}});
+  ops->push_back({WriteOp::Kind::kDelete, kTableSystem, upload_key(id), {}});
 }
 
 void Uploads::sweep(uint64_t idle_before_ms, std::vector<WriteOp>* ops) {
@@ -124,7 +124,7 @@ void Uploads::sweep(uint64_t idle_before_ms, std::vector<WriteOp>* ops) {
 }
 
 void remove_parts(uint64_t id, std::vector<WriteOp>* ops) {
-  ops->push_back({WriteOp::Kind::kDeleteRange, kSpaceParts, parts_begin(id), parts_end(id)});
+  ops->push_back({WriteOp::Kind::kDeleteRange, kTableParts, parts_begin(id), parts_end(id)});
 }
 
 }  // namespace kvstore::kv

@@ -27,7 +27,7 @@ class Uploads {
   uint64_t oldest_ms() const;
 
   // An id whose parts belong to a value must not be reopened by a late duplicate of its first part,
-  // or a sweep would delete the value.  Ids that a batch may open are therefore looked up in space
+  // or a sweep would delete the value.  Ids that a batch may open are therefore looked up in table
   // 2 at its start.  set_in_use() records the results, and later changes within the batch.
   void begin_batch() { in_use_.clear(); }
   bool needs_lookup(const UploadPart& part) const {

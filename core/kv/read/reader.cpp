@@ -116,7 +116,7 @@ Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t en
       if (whole) sink(bytes.substr(offset - part_begin, end - offset));
     };
     Status s =
-        view.get(kSpaceParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
+        view.get(kTableParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
     if (s.code() == Code::kNotFound || !whole)
       return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
                                                 part, record.upload_id));
@@ -149,14 +149,14 @@ Result<uint64_t> read_revision(View& view) {
 Result<uint32_t> read_feature_level(View& view) {
   Result<uint32_t> level = kFeatureLevelMin;
   Status s =
-      view.get(kSpaceSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
+      view.get(kTableSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
   return s || s.code() == Code::kNotFound ? level : s;
 }
 
 Result<Revisions> read_revisions(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
-      view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
+      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
   if (!s && s.code() != Code::kNotFound) return s;
   if (!record) return record.status();
   return Revisions{record->revision, record->compacted_revision};
@@ -178,7 +178,7 @@ Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
     return VersionFinder(&view).find(
         key, at, [&](const Record& record) { sink(to_item(key, record, false)); });
   Status bad;
-  Status s = view.get(kSpaceUser, key, [&](Bytes bytes) {
+  Status s = view.get(kTableUser, key, [&](Bytes bytes) {
     auto record = decode_record_of(key, bytes);
     if (record)
       sink(to_item(key, *record, false));
@@ -195,7 +195,7 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   if (interval.empty()) return ScanResult();
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
   ScanOptions options;
-  options.space = kSpaceUser;
+  options.table = kTableUser;
   options.lower = std::move(interval.lower);
   options.upper = std::move(interval.upper);
   options.reverse = (flags & kOpReverse) != 0;
@@ -228,7 +228,7 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
       sink(record.value.substr(offset, end - offset));
   };
   Status s = at != 0 ? VersionFinder(&view).find(key, at, take)
-                     : view.get(kSpaceUser, key, [&](Bytes stored) {
+                     : view.get(kTableUser, key, [&](Bytes stored) {
                          auto record = decode_record_of(key, stored);
                          if (record)
                            take(*record);

@@ -28,10 +28,10 @@ Result<StateHash> hash_state(View& view, const std::function<bool()>& stop) {
   XXH3_state_t state;
   XXH3_64bits_reset(&state);
   bool stopped = false;
-  for (uint32_t space = 0; space < kSpaceCount && !stopped; ++space) {
-    XXH3_64bits_update(&state, &space, sizeof space);
+  for (uint32_t table = 0; table < kTableCount && !stopped; ++table) {
+    XXH3_64bits_update(&state, &table, sizeof table);
     ScanOptions all;
-    all.space = space;
+    all.table = table;
     Status scanned = view.scan(all, [&](Bytes key, Bytes value) {
       add(&state, key);
       add(&state, value);

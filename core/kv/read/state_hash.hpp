@@ -12,7 +12,7 @@ struct StateHash {
   uint64_t term = 0;
   uint64_t index = 0;  // the state as of this entry
   uint64_t revision = 0;
-  uint64_t pairs = 0;  // in all spaces
+  uint64_t pairs = 0;  // in all tables
   uint64_t hash = 0;   // XXH3-64 over every pair, length-prefixed, by space and key
 };
 

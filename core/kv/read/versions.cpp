@@ -16,7 +16,7 @@ class DeletedKeys {
  public:
   Status open(View& view, const KeyInterval& interval, bool reverse) {
     ScanOptions options;
-    options.space = kSpaceDeletions;
+    options.table = kTableDeletions;
     if (!interval.lower.empty()) options.lower = deletions_begin(interval.lower);
     if (!interval.upper.empty()) options.upper = deletions_begin(interval.upper);
     options.reverse = reverse_ = reverse;
@@ -71,7 +71,7 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
   bool settled = false;
   std::optional<ChangePosition> older;
   Status bad;
-  Status newest = view_.get(kSpaceUser, key, [&](Bytes bytes) {
+  Status newest = view_.get(kTableUser, key, [&](Bytes bytes) {
     read_bytes_ += key.size() + bytes.size();
     auto record = decode_record_of(key, bytes);
     if (!record) {
@@ -95,7 +95,7 @@ Status VersionFinder::find_older(Bytes key, const Record& newest, uint64_t at, V
 Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path) {
   if (deletions_ == nullptr) {
     ScanOptions options;
-    options.space = kSpaceDeletions;
+    options.table = kTableDeletions;
     auto cursor = view_.cursor(options);
     if (!cursor) return cursor.status();
     deletions_ = std::move(*cursor);
@@ -120,7 +120,7 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
     if (path != nullptr && (path->empty() || path->back() != from)) path->push_back(from);
     std::optional<ChangePosition> older;
     Status found;
-    Status read = view_.get(kSpaceChanges, change_key(from), [&](Bytes bytes) {
+    Status read = view_.get(kTableChanges, change_key(from), [&](Bytes bytes) {
       read_bytes_ += bytes.size();
       auto change = decode_change(bytes);
       auto before = change ? decode_record_of(key, change->before) : change.status();
@@ -180,7 +180,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
     return !deleted.at_end() && (reverse ? deleted.key() > key : deleted.key() < key);
   };
   Status bad;
-  ScanOptions options{kSpaceUser, interval.lower, interval.upper, reverse, false};
+  ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false};
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
     while (wanted && bad.is_ok() && comes_first(key)) bad = take(deleted.key(), nullptr);
     if (!wanted || !bad.is_ok()) return false;

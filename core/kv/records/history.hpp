@@ -14,7 +14,7 @@
 
 namespace kvstore::kv {
 
-// ---- space 3
+// ---- table 3
 
 // Orders by key, then by revision; deletions_begin(key) <= deletion_key(key, any) <
 // deletions_end(key), and nothing of another key lies between these two.
@@ -37,7 +37,7 @@ Result<DeletionKey> parse_deletion_key(Bytes bytes);
 std::string encode_deletion(uint32_t change);
 Result<uint32_t> decode_deletion(Bytes bytes);
 
-// ---- space 4
+// ---- table 4
 
 // A revision has one change per key, in the order in which the keys were first modified.
 std::string change_key(ChangePosition position);
@@ -48,7 +48,7 @@ struct Change {
   Bytes key;
   Bytes before;            // the encoded previous version; empty: the key did not exist
   bool has_after = false;  // the key exists after the revision
-  // The previous version was deleted, as also recorded in space 3.  The same transaction may have
+  // The previous version was deleted, as also recorded in table 3.  The same transaction may have
   // recreated the key.
   bool deleted = false;
 };

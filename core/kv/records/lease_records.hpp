@@ -1,4 +1,4 @@
-// Lease records in space 1.
+// Lease records in table 1.
 //
 // A key with a TTL has a private lease, which the put creates and the key's next change removes.
 // Expiry, failover and snapshots therefore deal only with leases.  Private lease ids are above all

@@ -1,4 +1,4 @@
-// The value of a user key in space 0: its revisions, and its data or a reference to its parts.
+// The value of a user key in table 0: its revisions, and its data or a reference to its parts.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The state machine's records in space 1, and the keys of parts in space 2.
+// The state machine's records in table 1, and the keys of parts in table 2.
 #pragma once
 
 #include <cstdint>
@@ -50,7 +50,7 @@ std::string upload_key(uint64_t upload_id);
 Result<uint64_t> parse_upload_key(Bytes key);
 
 std::string part_key(uint64_t upload_id, uint32_t part);
-// The bounds of an upload's parts in space 2; the upper one is empty for the largest id.
+// The bounds of an upload's parts in table 2; the upper one is empty for the largest id.
 std::string parts_begin(uint64_t upload_id);
 std::string parts_end(uint64_t upload_id);
 

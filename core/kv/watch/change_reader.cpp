@@ -26,7 +26,7 @@ class ChangeWalk {
 
   Result<ChangesResult> run(ChangePosition from, uint64_t revision) {
     ScanOptions scan;
-    scan.space = kSpaceChanges;
+    scan.table = kTableChanges;
     scan.lower = change_key(from);
     scan.upper = change_key({revision + 1, 0});
     auto opened = view_.cursor(scan);

@@ -160,7 +160,7 @@ Status WatchHub::run_live() {
   if (!revisions) return revisions.status();
   if (live_ <= revisions->compacted) cut_compacted(revisions->compacted);
   ScanOptions scan;
-  scan.space = kSpaceChanges;
+  scan.table = kTableChanges;
   scan.lower = change_key({live_, 0});
   scan.upper = change_key({revisions->current + 1, 0});
   auto cursor = (*view)->cursor(scan);

@@ -205,7 +205,7 @@ void restore_beside_everything(Context& c) {
     KIT_STATUS(KVS_OK, restore.commit({1, index}, "m"));
   }
   crew.finish();
-  KIT_CHECK(state.contents().spaces[0].size() == 50);
+  KIT_CHECK(state.contents().tables[0].size() == 50);
 }
 
 }  // namespace

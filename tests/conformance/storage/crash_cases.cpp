@@ -309,7 +309,7 @@ void crash_in_restore(Context& c) {
   next.applied = {9, 900};
   next.meta = "restored";
   for (uint64_t i = 0; i < 100; ++i)
-    next.spaces[i % 3]["r" + std::to_string(i)] = make_entry(1, i, 300).data;
+    next.tables[i % 3]["r" + std::to_string(i)] = make_entry(1, i, 300).data;
   const auto dirs = pictures(c, "picture", recorder, [&] {
     RestoreDriver restore(state.driver);
     restore.put(next);

@@ -87,8 +87,8 @@ void state_failure_latches(Context& c) {
     KIT_STATUS(plan.expected, state.driver.api().sync(state.driver.handle(), &durable, nullptr));
     state.driver.reopen();
     const StateModel found = state.driver.contents();
-    KIT_CHECK(found.spaces[0].at("a") == "1" && found.applied.index <= 2);
-    KIT_CHECK((found.applied.index == 2) == (found.spaces[0].count("b") == 1));
+    KIT_CHECK(found.tables[0].at("a") == "1" && found.applied.index <= 2);
+    KIT_CHECK((found.applied.index == 2) == (found.tables[0].count("b") == 1));
   }
 }
 
@@ -247,7 +247,7 @@ void restore_fault_loop(Context& c) {
       state.driver.reopen();
       const StateModel found = state.driver.contents();
       const bool is_new =
-          found.applied.index == 50 && found.spaces[0] == StateModel::Space{{"k", "v"}};
+          found.applied.index == 50 && found.tables[0] == StateModel::Space{{"k", "v"}};
       const bool is_old = difference(before, found).empty();
       KIT_CHECK_MSG(is_new || is_old,
                     "n=" + std::to_string(n) + ": neither the old nor the new state");
@@ -394,7 +394,7 @@ void state_damage(Context& c) {
       return true;
     }
     std::optional<std::string> wrong;
-    for (const auto& [key, value] : state.model.spaces[0]) {
+    for (const auto& [key, value] : state.model.tables[0]) {
       std::string got;
       const kvs_slice k = sdk::slice(key);
       read = found.api().view_get(view, 0, &k, sdk::append_to_string, &got, nullptr);

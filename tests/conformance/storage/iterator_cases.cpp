@@ -15,7 +15,7 @@ using namespace std::string_literals;
 // Returns the expected result of the scan.
 Pairs expected(const StateModel& model, const Scan& scan) {
   Pairs out;
-  for (const auto& [key, value] : model.spaces[scan.space]) {
+  for (const auto& [key, value] : model.tables[scan.table]) {
     if (key < scan.lower || (!scan.upper.empty() && key >= scan.upper)) continue;
     out.emplace_back(key, scan.keys_only ? "" : value);
   }
@@ -29,7 +29,7 @@ const std::vector<std::string> kSortedKeys = {""s,   "\0"s,   "a"s,    "a\0"s,  
 void fill(MirroredState& state) {
   std::vector<Op> ops;
   for (const std::string& key : kSortedKeys) ops.push_back(put(key, "value of " + key));
-  for (uint32_t space : {1u, 2u, 15u}) ops.push_back(put("neighbour", "x", space));
+  for (uint32_t table : {1u, 2u, 15u}) ops.push_back(put("neighbour", "x", table));
   state.write(std::move(ops));
 }
 
@@ -146,7 +146,7 @@ void slices_live_until_next_call(Context& c) {
   for (int i = 0; i < 50; ++i) state.write({put("new" + std::to_string(i), std::string(300, 'w'))});
   (void)view.scan({});
   KIT_CHECK(view.get("key5").has_value());
-  auto expected_pair = state.model.spaces[0].begin();
+  auto expected_pair = state.model.tables[0].begin();
   for (uint32_t i = 0; i < n; ++i, ++expected_pair) {
     KIT_CHECK(sdk::view(pairs[i].key) == expected_pair->first);
     KIT_CHECK(sdk::view(pairs[i].value) == expected_pair->second);
@@ -178,9 +178,9 @@ void refused_options(Context& c) {
   kvs_iter* iter = nullptr;
   kvs_iter_options options{};
   options.struct_size = sizeof options;
-  options.space = 16;
+  options.table = 16;
   KIT_STATUS(KVS_E_INVALID, state.api().iter_open(view.handle(), &options, &iter, nullptr));
-  options.space = 0;
+  options.table = 0;
   options.flags = 0x40000000u;
   KIT_STATUS(KVS_E_UNSUPPORTED, state.api().iter_open(view.handle(), &options, &iter, nullptr));
   KIT_CHECK_MSG(iter == nullptr, "a failed iter_open touched *out");
@@ -203,7 +203,7 @@ std::vector<Case> iterator_cases() {
        slices_live_until_next_call},
       {"iter-several-on-one-view", "Iterators of one view do not disturb each other.",
        Needs::kState, false, several_iterators},
-      {"iter-refused-options", "An unknown space or flag is refused.", Needs::kState, false,
+      {"iter-refused-options", "An unknown table or flag is refused.", Needs::kState, false,
        refused_options},
   };
 }

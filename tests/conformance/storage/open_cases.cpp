@@ -74,7 +74,7 @@ void create_keeps_data(Context& c) {
     MirroredState state(c);
     state.write({put("a", "1")}, true);
     state.driver.close();
-    KIT_CHECK(StateDriver(c).contents().spaces[0].at("a") == "1");
+    KIT_CHECK(StateDriver(c).contents().tables[0].at("a") == "1");
   }
 }
 
@@ -178,7 +178,7 @@ void read_only_changes_nothing(Context& c) {
       KIT_STATUS(KVS_E_INVALID, c.plugin->state()->restore_begin(state, &restore, nullptr));
       c.plugin->state()->close(state);
     }
-    KIT_CHECK(StateDriver(c).contents().spaces[0].size() == 1);
+    KIT_CHECK(StateDriver(c).contents().tables[0].size() == 1);
   }
 }
 

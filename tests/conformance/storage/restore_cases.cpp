@@ -21,10 +21,10 @@ StateModel other_content() {
   m.meta = "restored membership";
   for (int i = 0; i < 300; ++i) {
     const auto n = static_cast<uint64_t>(i);
-    m.spaces[n % 3]["restored" + std::to_string(i)] = make_entry(2, n, 50).data;
+    m.tables[n % 3]["restored" + std::to_string(i)] = make_entry(2, n, 50).data;
   }
-  m.spaces[0][""] = "empty key";
-  m.spaces[15]["\xFF"] = "";
+  m.tables[0][""] = "empty key";
+  m.tables[15]["\xFF"] = "";
   return m;
 }
 
@@ -90,9 +90,9 @@ void writes_while_staging(Context& c) {
   fill_old_state(state);
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
-  for (uint32_t space = 0; space < 16; ++space) {
-    restore.put(space, Pairs(next.spaces[space].begin(), next.spaces[space].end()));
-    state.write({put("during" + std::to_string(space), "x")}, space % 2 == 0);
+  for (uint32_t table = 0; table < 16; ++table) {
+    restore.put(table, Pairs(next.tables[table].begin(), next.tables[table].end()));
+    state.write({put("during" + std::to_string(table), "x")}, table % 2 == 0);
     state.check();
   }
   KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
@@ -121,7 +121,7 @@ void unordered_and_large(Context& c) {
     pairs.emplace_back("k" + std::to_string((i * 7919) % 3000), make_entry(3, i, 2000).data);
   }
   pairs.emplace_back("large", std::string(3u << 20, 'l'));
-  for (const auto& [key, value] : pairs) next.spaces[1][key] = value;
+  for (const auto& [key, value] : pairs) next.tables[1][key] = value;
   RestoreDriver restore(state.driver);
   for (size_t i = 0; i < pairs.size(); i += 100) {
     restore.put(
@@ -153,7 +153,7 @@ void views_survive_commit(Context& c) {
   KIT_CHECK_MSG(difference(old, view->contents()).empty(), "a restore changed an open view");
   const Pairs rest = iter->rest();
   first.insert(first.end(), rest.begin(), rest.end());
-  KIT_CHECK(first.size() == old.spaces[0].size());
+  KIT_CHECK(first.size() == old.tables[0].size());
   iter.reset();
   view.reset();
   state.check_after_reopen();

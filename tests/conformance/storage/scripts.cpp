@@ -54,16 +54,16 @@ std::string StateScript::key() {
 }
 
 Op StateScript::op() {
-  static const uint32_t kSpaces[] = {0, 0, 0, 1, 2, 15};
-  const uint32_t space = kSpaces[random_.below(6)];
+  static const uint32_t kTables[] = {0, 0, 0, 1, 2, 15};
+  const uint32_t table = kTables[random_.below(6)];
   const uint64_t dice = random_.below(100);
   if (dice < 70) {
     const size_t bytes = random_.chance(3) ? 30000 : random_.below(300);
-    return put(key(), make_entry(1, random_.below(1000), bytes, random_.below(1000)).data, space);
+    return put(key(), make_entry(1, random_.below(1000), bytes, random_.below(1000)).data, table);
   }
-  if (dice < 92) return del(key(), space);
+  if (dice < 92) return del(key(), table);
   const std::string begin = key();
-  return del_range(begin, random_.chance(10) ? "" : key(), space);
+  return del_range(begin, random_.chance(10) ? "" : key(), table);
 }
 
 Batch StateScript::next() {
@@ -84,7 +84,7 @@ StateModel StateScript::next_restore() {
   const uint64_t count = random_.below(200);
   for (uint64_t i = 0; i < count; ++i) {
     const Op o = op();
-    if (o.kind == KVS_KV_PUT) next.spaces[o.space][o.key] = o.value;
+    if (o.kind == KVS_KV_PUT) next.tables[o.table][o.key] = o.value;
   }
   model_ = next;
   return next;

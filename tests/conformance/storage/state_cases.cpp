@@ -90,8 +90,8 @@ void delete_range_bounds(Context& c) {
   MirroredState state(c);
   auto fill = [&] {
     std::vector<Op> ops;
-    for (uint32_t space : {0u, 1u, 15u}) {
-      for (const std::string& key : awkward_keys()) ops.push_back(put(key, "v", space));
+    for (uint32_t table : {0u, 1u, 15u}) {
+      for (const std::string& key : awkward_keys()) ops.push_back(put(key, "v", table));
     }
     state.write(std::move(ops));
   };
@@ -132,10 +132,10 @@ void delete_range_of_many(Context& c) {
   state.check_after_reopen();
 }
 
-void spaces_are_separate(Context& c) {
+void tables_are_separate(Context& c) {
   MirroredState state(c);
-  for (uint32_t space = 0; space < 16; ++space) {
-    state.write({put("same", std::to_string(space), space), put("\xFF\xFF", "edge", space)});
+  for (uint32_t table = 0; table < 16; ++table) {
+    state.write({put("same", std::to_string(table), table), put("\xFF\xFF", "edge", table)});
   }
   state.write({del_range("", "", 7), del("same", 3)});
   state.check_after_reopen();
@@ -273,8 +273,8 @@ std::vector<Case> state_cases() {
        delete_range_bounds},
       {"state-delete-range-of-many", "A range of many thousand keys is deleted atomically.",
        Needs::kState, false, delete_range_of_many},
-      {"state-spaces-are-separate", "The sixteen spaces do not see each other; a 17th is INVALID.",
-       Needs::kState, false, spaces_are_separate},
+      {"state-tables-are-separate", "The sixteen tables do not see each other; a 17th is INVALID.",
+       Needs::kState, false, tables_are_separate},
       {"state-unknown-kind-is-refused", "An unknown operation is UNSUPPORTED and changes nothing.",
        Needs::kState, false, unknown_kind_is_refused},
       {"state-applied-rules", "The mark never decreases, may stay the same, and keeps its blob.",

@@ -44,10 +44,10 @@ ViewDriver::ViewDriver(const kvs_state_api& api, kvs_state* state) : api_(api) {
   KIT_CHECK_MSG(status == KVS_OK, "view_open: " + status_name(status) + " " + err.message);
 }
 
-std::optional<std::string> ViewDriver::get(const std::string& key, uint32_t space) {
+std::optional<std::string> ViewDriver::get(const std::string& key, uint32_t table) {
   std::string value;
   const kvs_slice k = sdk::slice(key);
-  const kvs_status status = api_.view_get(view_, space, &k, sdk::append_to_string, &value, nullptr);
+  const kvs_status status = api_.view_get(view_, table, &k, sdk::append_to_string, &value, nullptr);
   if (status == KVS_E_NOT_FOUND) return std::nullopt;
   KIT_STATUS(KVS_OK, status);
   return value;
@@ -61,9 +61,9 @@ StateModel ViewDriver::contents() {
   StateModel found;
   KIT_STATUS(KVS_OK,
              api_.view_applied(view_, &found.applied, sdk::append_to_string, &found.meta, nullptr));
-  for (uint32_t space = 0; space < 16; ++space) {
+  for (uint32_t table = 0; table < 16; ++table) {
     Scan forward;
-    forward.space = space;
+    forward.table = table;
     const Pairs pairs = scan(forward);
     Scan backward = forward;
     backward.reverse = true;
@@ -75,10 +75,10 @@ StateModel ViewDriver::contents() {
     for (const auto& [key, value] : pairs) {
       KIT_CHECK_MSG(previous == nullptr || *previous < key, "keys are not in byte order");
       previous = &key;
-      found.spaces[space].emplace(key, value);
+      found.tables[table].emplace(key, value);
     }
     for (size_t i = 0; i < pairs.size(); i += 1 + pairs.size() / 50) {
-      KIT_CHECK_MSG(get(pairs[i].first, space) == pairs[i].second, "walk and get differ");
+      KIT_CHECK_MSG(get(pairs[i].first, table) == pairs[i].second, "walk and get differ");
     }
   }
   return found;
@@ -92,7 +92,7 @@ IterDriver::IterDriver(const kvs_state_api& api, kvs_view* view, const Scan& sca
   options.struct_size = sizeof options;
   options.flags =
       flag_if(scan.reverse, KVS_ITER_REVERSE) | flag_if(scan.keys_only, KVS_ITER_KEYS_ONLY);
-  options.space = scan.space;
+  options.table = scan.table;
   options.lower = sdk::slice(scan.lower);
   options.upper = sdk::slice(scan.upper);
   kvs_error err = sdk::make_error();
@@ -166,7 +166,7 @@ void StateDriver::reopen() {
 kvs_status StateDriver::write(const Batch& batch, std::string* message) {
   std::vector<kvs_kv_op> ops;
   for (const Op& op : batch.ops) {
-    ops.push_back({op.kind, op.space, sdk::slice(op.key), sdk::slice(op.value)});
+    ops.push_back({op.kind, op.table, sdk::slice(op.key), sdk::slice(op.value)});
   }
   kvs_applied applied{};
   applied.struct_size = sizeof applied;
@@ -197,12 +197,12 @@ StateModel StateDriver::contents() {
 }
 
 std::vector<std::optional<std::string>> StateDriver::get_many(const std::vector<std::string>& keys,
-                                                              uint32_t space) {
+                                                              uint32_t table) {
   std::vector<kvs_slice> slices;
   for (const std::string& key : keys) slices.push_back(sdk::slice(key));
   std::vector<std::optional<std::string>> out;
   KIT_STATUS(KVS_OK,
-             api_->get_many(state_, space, slices.data(), static_cast<uint32_t>(slices.size()),
+             api_->get_many(state_, table, slices.data(), static_cast<uint32_t>(slices.size()),
                             collect_found, &out, nullptr));
   KIT_CHECK(out.size() == keys.size());
   return out;
@@ -225,19 +225,19 @@ void RestoreDriver::abort() {
   restore_ = nullptr;
 }
 
-void RestoreDriver::put(uint32_t space, const Pairs& pairs) {
+void RestoreDriver::put(uint32_t table, const Pairs& pairs) {
   std::vector<kvs_pair> out;
   for (const auto& [key, value] : pairs) out.push_back({sdk::slice(key), sdk::slice(value)});
   kvs_error err = sdk::make_error();
   const kvs_status status =
-      api_.restore_put(restore_, space, out.data(), static_cast<uint32_t>(out.size()), &err);
+      api_.restore_put(restore_, table, out.data(), static_cast<uint32_t>(out.size()), &err);
   KIT_CHECK_MSG(status == KVS_OK, "restore_put: " + status_name(status) + " " + err.message);
 }
 
 void RestoreDriver::put(const StateModel& content) {
-  for (uint32_t space = 0; space < 16; ++space) {
-    const auto& pairs = content.spaces[space];
-    if (!pairs.empty()) put(space, Pairs(pairs.begin(), pairs.end()));
+  for (uint32_t table = 0; table < 16; ++table) {
+    const auto& pairs = content.tables[table];
+    if (!pairs.empty()) put(table, Pairs(pairs.begin(), pairs.end()));
   }
 }
 

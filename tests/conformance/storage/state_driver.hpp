@@ -19,7 +19,7 @@ kvs_status open_state(const PluginFile& plugin, const std::string& dir, const st
 using Pairs = std::vector<std::pair<std::string, std::string>>;
 
 struct Scan {
-  uint32_t space = 0;
+  uint32_t table = 0;
   std::string lower;
   std::string upper;
   bool reverse = false;
@@ -37,7 +37,7 @@ class ViewDriver {
   ~ViewDriver() { api_.view_close(view_); }
 
   kvs_view* handle() { return view_; }
-  std::optional<std::string> get(const std::string& key, uint32_t space = 0);
+  std::optional<std::string> get(const std::string& key, uint32_t table = 0);
   Pairs scan(const Scan& scan);
   // Returns all pairs. Fails the case if forward scans, reverse scans and gets disagree.
   StateModel contents();
@@ -85,7 +85,7 @@ class StateDriver {
   kvs_log_id sync();
   StateModel contents();
   std::vector<std::optional<std::string>> get_many(const std::vector<std::string>& keys,
-                                                   uint32_t space = 0);
+                                                   uint32_t table = 0);
 
  private:
   Context& context_;
@@ -103,7 +103,7 @@ class RestoreDriver {
   ~RestoreDriver();
 
   void put(const StateModel& content);
-  void put(uint32_t space, const Pairs& pairs);
+  void put(uint32_t table, const Pairs& pairs);
   kvs_status commit(kvs_log_id at, const std::string& meta);
   void abort();
 

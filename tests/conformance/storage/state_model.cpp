@@ -4,14 +4,14 @@ namespace kvstore::conformance {
 
 void StateModel::apply(const Batch& batch) {
   for (const Op& op : batch.ops) {
-    Space& space = spaces.at(op.space);
+    Table& table = tables.at(op.table);
     if (op.kind == KVS_KV_PUT) {
-      space[op.key] = op.value;
+      table[op.key] = op.value;
     } else if (op.kind == KVS_KV_DELETE) {
-      space.erase(op.key);
+      table.erase(op.key);
     } else {
-      auto it = space.lower_bound(op.key);
-      while (it != space.end() && (op.value.empty() || it->first < op.value)) it = space.erase(it);
+      auto it = table.lower_bound(op.key);
+      while (it != table.end() && (op.value.empty() || it->first < op.value)) it = table.erase(it);
     }
   }
   applied = batch.at;
@@ -24,11 +24,11 @@ std::string difference(const StateModel& expected, const StateModel& found) {
            std::to_string(found.applied.index);
   }
   if (expected.meta != found.meta) return "the meta blob differs";
-  for (size_t i = 0; i < expected.spaces.size(); ++i) {
-    const auto& a = expected.spaces[i];
-    const auto& b = found.spaces[i];
+  for (size_t i = 0; i < expected.tables.size(); ++i) {
+    const auto& a = expected.tables[i];
+    const auto& b = found.tables[i];
     if (a == b) continue;
-    std::string where = "space " + std::to_string(i) + ": expected " + std::to_string(a.size()) +
+    std::string where = "table " + std::to_string(i) + ": expected " + std::to_string(a.size()) +
                         " pairs, found " + std::to_string(b.size());
     for (const auto& [key, value] : a) {
       auto it = b.find(key);

@@ -15,18 +15,18 @@ namespace kvstore::conformance {
 
 struct Op {
   uint32_t kind = KVS_KV_PUT;
-  uint32_t space = 0;
+  uint32_t table = 0;
   std::string key;
   std::string value;
 };
-inline Op put(std::string key, std::string value, uint32_t space = 0) {
-  return {KVS_KV_PUT, space, std::move(key), std::move(value)};
+inline Op put(std::string key, std::string value, uint32_t table = 0) {
+  return {KVS_KV_PUT, table, std::move(key), std::move(value)};
 }
-inline Op del(std::string key, uint32_t space = 0) {
-  return {KVS_KV_DELETE, space, std::move(key), ""};
+inline Op del(std::string key, uint32_t table = 0) {
+  return {KVS_KV_DELETE, table, std::move(key), ""};
 }
-inline Op del_range(std::string begin, std::string end, uint32_t space = 0) {
-  return {KVS_KV_DELETE_RANGE, space, std::move(begin), std::move(end)};
+inline Op del_range(std::string begin, std::string end, uint32_t table = 0) {
+  return {KVS_KV_DELETE_RANGE, table, std::move(begin), std::move(end)};
 }
 
 // One write.
@@ -38,8 +38,8 @@ struct Batch {
 };
 
 struct StateModel {
-  using Space = std::map<std::string, std::string>;  // std::string compares as unsigned bytes
-  std::array<Space, 16> spaces;
+  using Table = std::map<std::string, std::string>;  // std::string compares as unsigned bytes
+  std::array<Table, 16> tables;
   kvs_log_id applied{};
   std::string meta;
 

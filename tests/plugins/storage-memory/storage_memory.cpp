@@ -164,7 +164,7 @@ const kvs_log_api kLogTable = {
 // ---- kvstore.state/1
 
 struct Data {
-  std::array<std::map<std::string, std::string, std::less<>>, sdk::kSpaceCount> spaces;
+  std::array<std::map<std::string, std::string, std::less<>>, sdk::kTableCount> tables;
   kvs_log_id applied{};
   std::string meta;
 
@@ -190,17 +190,17 @@ struct State {
     data->set_applied(sdk::copy_options(b.applied));
   }
   void apply(const kvs_kv_op& op) {
-    auto& space = data->spaces[op.space];
+    auto& table = data->tables[op.table];
     const std::string key(sdk::view(op.key));
     const std::string_view value = sdk::view(op.value);
     if (op.kind == KVS_KV_PUT) {
-      space[key] = value;
+      table[key] = value;
     } else if (op.kind == KVS_KV_DELETE) {
-      space.erase(key);
+      table.erase(key);
     } else {
-      auto begin = space.lower_bound(key);
-      auto end = value.empty() ? space.end() : space.lower_bound(value);
-      if (value.empty() || key < value) space.erase(begin, end);
+      auto begin = table.lower_bound(key);
+      auto end = value.empty() ? table.end() : table.lower_bound(value);
+      if (value.empty() || key < value) table.erase(begin, end);
     }
   }
 
@@ -228,10 +228,10 @@ struct View {
 
 struct Iter {
   Iter(const View& v, const kvs_iter_options& o)
-      : space(v.data->spaces[o.space]),
+      : table(v.data->tables[o.table]),
         flags(o.flags),
-        lower(space.lower_bound(sdk::view(o.lower))),
-        upper(o.upper.len == 0 ? space.end() : space.lower_bound(sdk::view(o.upper))) {
+        lower(table.lower_bound(sdk::view(o.lower))),
+        upper(o.upper.len == 0 ? table.end() : table.lower_bound(sdk::view(o.upper))) {
     if (o.upper.len > 0 && sdk::view(o.upper) <= sdk::view(o.lower)) upper = lower;
     at = reverse() ? upper : lower;
   }
@@ -240,14 +240,14 @@ struct Iter {
   // `at` is the next pair, in reverse the one after it.
   void seek(std::string_view key) {
     if (reverse()) {
-      auto it = space.upper_bound(key);
-      const bool beyond = upper != space.end() && key >= upper->first;
-      const bool below = it == space.begin() || (lower != space.end() && key < lower->first);
+      auto it = table.upper_bound(key);
+      const bool beyond = upper != table.end() && key >= upper->first;
+      const bool below = it == table.begin() || (lower != table.end() && key < lower->first);
       at = beyond ? upper : below || lower == upper ? lower : it;
     } else {
-      auto it = space.lower_bound(key);
-      const bool below = lower != space.end() && key < lower->first;
-      const bool beyond = upper != space.end() && key >= upper->first;
+      auto it = table.lower_bound(key);
+      const bool below = lower != table.end() && key < lower->first;
+      const bool beyond = upper != table.end() && key >= upper->first;
       at = below || lower == upper ? lower : beyond ? upper : it;
     }
   }
@@ -269,7 +269,7 @@ struct Iter {
     return KVS_OK;
   }
 
-  const std::map<std::string, std::string, std::less<>>& space;
+  const std::map<std::string, std::string, std::less<>>& table;
   const uint32_t flags;
   std::map<std::string, std::string, std::less<>>::const_iterator lower, upper, at;
   sdk::PairBuffer pairs;
@@ -306,12 +306,12 @@ kvs_status state_sync(kvs_state* s, kvs_log_id* durable, kvs_error* err) noexcep
   });
 }
 
-kvs_status state_get_many(kvs_state* s, uint32_t space, const kvs_slice* keys, uint32_t n,
+kvs_status state_get_many(kvs_state* s, uint32_t table, const kvs_slice* keys, uint32_t n,
                           kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
   return sdk::guard(err, [&]() -> kvs_status {
-    sdk::check_space(space);
+    sdk::check_table(table);
     std::lock_guard lock(self(s).mutex);
-    const auto& map = self(s).data->spaces[space];
+    const auto& map = self(s).data->tables[table];
     for (uint32_t i = 0; i < n; ++i) {
       auto it = map.find(sdk::view(keys[i]));
       const kvs_slice value = it == map.end() ? kvs_slice{nullptr, 0} : sdk::slice(it->second);
@@ -331,11 +331,11 @@ kvs_status view_applied(kvs_view* v, kvs_log_id* at, kvs_slice_sink meta, void* 
   });
 }
 
-kvs_status view_get(kvs_view* v, uint32_t space, const kvs_slice* key, kvs_slice_sink sink,
+kvs_status view_get(kvs_view* v, uint32_t table, const kvs_slice* key, kvs_slice_sink sink,
                     void* ctx, kvs_error* err) noexcept {
   return sdk::guard(err, [&]() -> kvs_status {
-    sdk::check_space(space);
-    const auto& map = self(v).data->spaces[space];
+    sdk::check_table(table);
+    const auto& map = self(v).data->tables[table];
     auto it = map.find(sdk::view(*key));
     if (it == map.end()) return KVS_E_NOT_FOUND;
     const kvs_slice value = sdk::slice(it->second);
@@ -352,12 +352,12 @@ kvs_status iter_open(kvs_view* v, const kvs_iter_options* opt, kvs_iter** out,
   });
 }
 
-kvs_status restore_put(kvs_restore* r, uint32_t space, const kvs_pair* pairs, uint32_t n,
+kvs_status restore_put(kvs_restore* r, uint32_t table, const kvs_pair* pairs, uint32_t n,
                        kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
-    sdk::check_space(space);
+    sdk::check_table(table);
     for (uint32_t i = 0; i < n; ++i) {
-      self(r).data->spaces[space][std::string(sdk::view(pairs[i].key))] = sdk::view(pairs[i].value);
+      self(r).data->tables[table][std::string(sdk::view(pairs[i].key))] = sdk::view(pairs[i].value);
     }
   });
 }

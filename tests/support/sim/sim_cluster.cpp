@@ -147,7 +147,7 @@ bool SimCluster::converged() {
 }
 
 bool SimCluster::states_agree() {
-  std::map<uint64_t, std::map<uint32_t, test::MemoryData::Space>> by_index;
+  std::map<uint64_t, std::map<uint32_t, test::MemoryData::Table>> by_index;
   for (const auto& node : nodes_) {
     if (!node->running()) continue;
     test::MemoryData data = node->store().data();

@@ -114,7 +114,7 @@ void SimNode::on_stream(raft::NodeId from, const std::string& header_bytes,
   test::MemoryData data;
   wire::SnapshotReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& p : pairs) {
-      data.spaces[p.space].emplace(std::string(p.key), std::string(p.value));
+      data.tables[p.table].emplace(std::string(p.key), std::string(p.value));
     }
     return Status::ok();
   });

@@ -53,8 +53,8 @@ std::string snapshot_bytes(uint32_t feature_level = wire::kVersionMax) {
   header.compacted_revision = 12;
   header.members = {{5, "node2", "b:2", true}, {6, "node3", "c:3", false}};
   test::MemoryData data;
-  data.spaces[0] = {{"a", "1"}, {"b", "2"}, {"c", std::string(700'000, 'x')}};
-  data.spaces[1] = {{std::string(kv::kFeatureKey), kv::encode_feature(feature_level)},
+  data.tables[0] = {{"a", "1"}, {"b", "2"}, {"c", std::string(700'000, 'x')}};
+  data.tables[1] = {{std::string(kv::kFeatureKey), kv::encode_feature(feature_level)},
                     {"machine", "m"}};
   test::MemoryView view(std::make_shared<const test::MemoryData>(data));
   std::string file = wire::encode_snapshot_file_header(header);

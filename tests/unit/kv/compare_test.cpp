@@ -133,7 +133,7 @@ TEST_CASE("a missing part of a compared value stops the machine") {
   Machine m;
   m.apply(std::vector<Command>{upload_part(9, 0, 50), txn({put_upload("big", 9, 50)})});
   MemoryData data = m.store.data();
-  data.spaces[kSpaceParts].clear();
+  data.tables[kTableParts].clear();
   m.store.replace(data);
   std::vector<CommandResult> results;
   Status s = m.try_apply({txn({compare_value(Cmp::kEq, key_range("big"), "x")}, {})}, &results);

@@ -16,12 +16,12 @@ class ScanNotes final : public Store {
  public:
   std::vector<std::string> begins;
 
-  Status get_many(uint32_t space, std::span<const Bytes> keys, const GetManySink& sink) override {
-    return store_.get_many(space, keys, sink);
+  Status get_many(uint32_t table, std::span<const Bytes> keys, const GetManySink& sink) override {
+    return store_.get_many(table, keys, sink);
   }
   Status write(std::span<const WriteOp> ops, const AppliedMark& applied) override {
     for (const WriteOp& op : ops) {
-      if (op.space == kSpaceUser && op.kind == WriteOp::Kind::kDeleteRange)
+      if (op.table == kTableUser && op.kind == WriteOp::Kind::kDeleteRange)
         begins.push_back(op.key);
     }
     return store_.write(ops, applied);
@@ -35,11 +35,11 @@ class ScanNotes final : public Store {
    public:
     Noting(ScanNotes* notes, std::unique_ptr<View> view) : notes_(notes), view_(std::move(view)) {}
     Result<AppliedMark> applied() override { return view_->applied(); }
-    Status get(uint32_t space, Bytes key, const GetSink& sink) override {
-      return view_->get(space, key, sink);
+    Status get(uint32_t table, Bytes key, const GetSink& sink) override {
+      return view_->get(table, key, sink);
     }
     Status scan(const ScanOptions& options, const ScanSink& sink) override {
-      if (options.space == kSpaceUser)
+      if (options.table == kTableUser)
         notes_->begins.push_back(options.reverse ? options.upper : options.lower);
       return view_->scan(options, sink);
     }

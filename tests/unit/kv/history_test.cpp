@@ -133,14 +133,14 @@ TEST_CASE("every change is stored, and a deletion of a key also under the key") 
   Machine m;
   m.apply({put("a", "1")});
   m.apply({put("a", "2")});
-  CHECK(m.space_size(kSpaceChanges) == 2);
-  CHECK(m.space_size(kSpaceDeletions) == 0);
+  CHECK(m.table_size(kTableChanges) == 2);
+  CHECK(m.table_size(kTableDeletions) == 0);
   m.apply({del("a")});
-  CHECK(m.space_size(kSpaceDeletions) == 1);
-  CHECK(m.space_size(kSpaceUser) == 0);
+  CHECK(m.table_size(kTableDeletions) == 1);
+  CHECK(m.table_size(kTableUser) == 0);
   m.apply({put("a", "4")});
-  CHECK(m.space_size(kSpaceChanges) == 4);
-  CHECK(m.space_size(kSpaceDeletions) == 1);
+  CHECK(m.table_size(kTableChanges) == 4);
+  CHECK(m.table_size(kTableDeletions) == 1);
   CHECK(value_at(m, "a", 1) == "1");
   CHECK(value_at(m, "a", 2) == "2");
   CHECK(value_at(m, "a", 3) == "not_found");
@@ -166,8 +166,8 @@ TEST_CASE("a key that is created and deleted within a transaction leaves nothing
   Machine m;
   CommandResult r = m.apply({put("a", "1"), del("a")});
   CHECK(r.revision == 1);
-  CHECK(m.space_size(kSpaceChanges) == 0);
-  CHECK(m.space_size(kSpaceDeletions) == 0);
+  CHECK(m.table_size(kTableChanges) == 0);
+  CHECK(m.table_size(kTableDeletions) == 0);
   CHECK(m.machine->progress().history_bytes == 0);
 }
 
@@ -194,9 +194,9 @@ TEST_CASE("every version of a key is found with few reads") {
    public:
     explicit CountingView(std::unique_ptr<View> view) : view_(std::move(view)) {}
     Result<AppliedMark> applied() override { return view_->applied(); }
-    Status get(uint32_t space, Bytes key, const GetSink& sink) override {
-      reads += space == kSpaceChanges ? 1 : 0;
-      return view_->get(space, key, sink);
+    Status get(uint32_t table, Bytes key, const GetSink& sink) override {
+      reads += table == kTableChanges ? 1 : 0;
+      return view_->get(table, key, sink);
     }
     Status scan(const ScanOptions& options, const ScanSink& sink) override {
       return view_->scan(options, sink);
@@ -395,13 +395,13 @@ TEST_CASE("a transaction above the bound of changed keys is refused entirely") {
   CHECK(
       r.message ==
       "the transaction would change more than 10000 keys: use a limit to delete a range in steps");
-  CHECK(m.space_size(kSpaceUser) == kTxnChangesMax + 1);
+  CHECK(m.table_size(kTableUser) == kTxnChangesMax + 1);
   Op limited = del(all());
   limited.limit = kTxnChangesMax;
   r = m.apply({limited});
   CHECK(r.code == Code::kOk);
   CHECK(r.ops[0].count == kTxnChangesMax);
-  CHECK(m.space_size(kSpaceUser) == 1);
+  CHECK(m.table_size(kTableUser) == 1);
 }
 
 TEST_CASE("a deleted range with too many bytes is refused entirely") {
@@ -412,7 +412,7 @@ TEST_CASE("a deleted range with too many bytes is refused entirely") {
   CommandResult r = m.apply({del(all())});
   CHECK(r.code == Code::kInvalid);
   CHECK(r.message.find("67108864 bytes") != std::string::npos);
-  CHECK(m.space_size(kSpaceUser) == keys);
+  CHECK(m.table_size(kTableUser) == keys);
   m.apply({del("k0")});
   CHECK(m.apply({del(all())}).code == Code::kOk);
 }
@@ -494,8 +494,8 @@ TEST_CASE("a compaction removes what was superseded up to its revision") {
   CHECK(resolve_revision(*read_revisions(**view), 2).status().message() ==
         "revision 2 is compacted: the oldest is 3");
   m.apply(Compact{4, 100});
-  CHECK(m.space_size(kSpaceDeletions) == 0);
-  CHECK(m.space_size(kSpaceChanges) == 0);
+  CHECK(m.table_size(kTableDeletions) == 0);
+  CHECK(m.table_size(kTableChanges) == 0);
   CHECK(m.machine->progress().history_bytes == 0);
   CHECK(value_at(m, "a", 4) == "4");
   m.reopen();
@@ -511,13 +511,13 @@ TEST_CASE("a compaction removes a bounded number of changes at a time") {
   CHECK(r.ops[0].more);
   CHECK(m.machine->compacted_revision() == 4);
   CHECK(m.machine->progress().oldest_change == 2);
-  CHECK(m.space_size(kSpaceChanges) == 7);
+  CHECK(m.table_size(kTableChanges) == 7);
   CHECK(value_at(m, "a", 3) == "compacted");
   r = m.apply(Compact{1, 100});  // an older revision continues with what is left
   CHECK(r.ops[0].count == 5);
   CHECK_FALSE(r.ops[0].more);
   CHECK(m.machine->compacted_revision() == 4);
-  CHECK(m.space_size(kSpaceChanges) == 2);
+  CHECK(m.table_size(kTableChanges) == 2);
   r = m.apply(Compact{4, 100});
   CHECK(r.ops[0].count == 0);
 }
@@ -539,7 +539,7 @@ TEST_CASE("a compaction outside its bounds changes nothing") {
   CHECK(m.apply(Compact{1, 0}).code == Code::kInvalid);
   CHECK(m.apply(Compact{1, kCompactChangesMax + 1}).code == Code::kInvalid);
   CHECK(m.machine->compacted_revision() == 0);
-  CHECK(m.space_size(kSpaceChanges) == 1);
+  CHECK(m.table_size(kTableChanges) == 1);
 }
 
 TEST_CASE("a compaction in a batch sees the entries before it") {
@@ -569,8 +569,8 @@ TEST_CASE("a revision bump discards all earlier history") {
   CHECK(m.apply(BumpRevision{kBumpRevisionMax + 1}).code == Code::kInvalid);
   CHECK(m.machine->revision() == 1001);
   m.apply(Compact{1001, 100});  // what lies before is removed
-  CHECK(m.space_size(kSpaceDeletions) == 0);
-  CHECK(m.space_size(kSpaceChanges) == 0);
+  CHECK(m.table_size(kTableDeletions) == 0);
+  CHECK(m.table_size(kTableChanges) == 0);
   CHECK(m.apply(BumpRevision{1001}).code == Code::kOk);  // repeated
   CHECK(m.apply(BumpRevision{kBumpRevisionMax}).code == Code::kOk);
   Op timed = put("a", "4");

@@ -163,7 +163,7 @@ struct Machine {
   Item item(const std::string& key) {
     auto view = store.open_view();
     Item found;
-    Status s = (*view)->get(kSpaceUser, key, [&](Bytes bytes) {
+    Status s = (*view)->get(kTableUser, key, [&](Bytes bytes) {
       auto record = decode_record(bytes);
       REQUIRE(record.is_ok());
       found = {key,
@@ -180,12 +180,12 @@ struct Machine {
   }
   bool has(const std::string& key) { return !item(key).key.empty(); }
 
-  size_t space_size(uint32_t space) { return store.data().spaces[space].size(); }
+  size_t table_size(uint32_t table) { return store.data().tables[table].size(); }
   // Parts that the upload has in the store.
   size_t stored_parts(uint64_t id) {
     size_t count = 0;
     MemoryData data = store.data();
-    for (const auto& [key, value] : data.spaces[kSpaceParts]) {
+    for (const auto& [key, value] : data.tables[kTableParts]) {
       if (key.starts_with(parts_begin(id))) count++;
     }
     return count;

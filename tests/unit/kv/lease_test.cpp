@@ -1,6 +1,6 @@
 // Goal: ending a lease deletes its keys through the ordinary history, at the right generation and
 // in bounded pieces; a TTL belongs to one value of one key; a rejected command changes nothing.
-// Method: one case per rule; the records in the system space are counted after each step.
+// Method: one case per rule; the records in the system table are counted after each step.
 #include "kv/apply/leases.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/watch/change_reader.hpp"
@@ -13,7 +13,7 @@ constexpr uint64_t kTtlMs = 5000;
 
 // Counts the stored lease records and key index entries.
 size_t lease_pairs(Machine& m) {
-  return m.space_size(kSpaceSystem) - 1;  // beside the machine record
+  return m.table_size(kTableSystem) - 1;  // beside the machine record
 }
 
 // The generation of the newest entry's grant.
@@ -53,7 +53,7 @@ TEST_CASE("ending a lease deletes its keys in one revision and keeps their histo
   CHECK(m.has("c"));
   CHECK(lease_pairs(m) == 0);
   CHECK(past_value(m, "a", 1) == "1");
-  CHECK(m.space_size(kSpaceChanges) == 5);
+  CHECK(m.table_size(kTableChanges) == 5);
   CHECK(m.apply(LeaseEnd{{{7, 0}}}).code == Code::kNotFound);
 }
 
@@ -211,7 +211,7 @@ TEST_CASE("many keys are deleted in chunks, and no key can join an ending lease"
   r = m.apply(end);
   CHECK(r.ops[0].count == 301);
   CHECK_FALSE(r.ops[0].more);
-  CHECK(m.space_size(kSpaceUser) == 0);
+  CHECK(m.table_size(kTableUser) == 0);
   CHECK(lease_pairs(m) == 0);
 }
 

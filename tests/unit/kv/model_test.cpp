@@ -32,7 +32,7 @@ std::vector<CommandResult> run(Machine& m, std::span<const LogEntry> rest, size_
 void check_leases(Machine& m, const Model& model, std::map<uint64_t, LeaseChange>* reported) {
   const MemoryData data = m.store.data();
   size_t stored = 0, indexed = 0, leased = 0;
-  for (const auto& [key, value] : data.spaces.at(kSpaceSystem)) {
+  for (const auto& [key, value] : data.tables.at(kTableSystem)) {
     indexed += key.starts_with("leasekey/") ? 1 : 0;
     if (!key.starts_with(kLeasePrefix)) continue;
     stored++;
@@ -43,7 +43,7 @@ void check_leases(Machine& m, const Model& model, std::map<uint64_t, LeaseChange
   for (const auto& [key, value] : model.values) {
     if (value.lease == 0) continue;
     leased++;
-    CHECK(data.spaces.at(kSpaceSystem).count(lease_index_key(value.lease, key)) == 1);
+    CHECK(data.tables.at(kTableSystem).count(lease_index_key(value.lease, key)) == 1);
   }
   CHECK(stored == model.leases.size());
   CHECK(indexed == leased);
@@ -63,7 +63,7 @@ void check_leases(Machine& m, const Model& model, std::map<uint64_t, LeaseChange
 void check_content(Machine& m, const Model& model) {
   MemoryData data = m.store.data();
   size_t parts = 0;
-  CHECK(data.spaces[kSpaceUser].size() == model.values.size());
+  CHECK(data.tables[kTableUser].size() == model.values.size());
   for (const auto& [key, value] : model.values) {
     Item item = m.item(key);
     CHECK(item.version == value.version);
@@ -71,7 +71,7 @@ void check_content(Machine& m, const Model& model) {
     CHECK(item.mod_revision == value.mod_revision);
     std::string bytes = item.value;
     for (uint32_t i = 0; value.upload_id != 0 && bytes.size() < value.bytes().size(); i++, parts++)
-      bytes += data.spaces[kSpaceParts][part_key(value.upload_id, i)];
+      bytes += data.tables[kTableParts][part_key(value.upload_id, i)];
     CHECK((bytes == value.bytes()));
   }
   uint64_t cost = 0;
@@ -82,22 +82,22 @@ void check_content(Machine& m, const Model& model) {
     if (change.before && change.before->upload_id != 0)
       parts += part_count(change.before->bytes().size());
   }
-  CHECK(data.spaces[kSpaceChanges].size() == model.changes.size());
-  CHECK(data.spaces[kSpaceDeletions].size() == deletions);
+  CHECK(data.tables[kTableChanges].size() == model.changes.size());
+  CHECK(data.tables[kTableDeletions].size() == deletions);
   CHECK(m.machine->progress().history_bytes == cost);
   CHECK(m.machine->compacted_revision() == model.compacted);
   uint64_t oldest = 0;
   for (const auto& [id, upload] : model.uploads) {
     for (uint32_t i = 0; i < upload.parts.size(); i++, parts++)
-      CHECK((data.spaces[kSpaceParts][part_key(id, i)] == upload.parts[i]));
+      CHECK((data.tables[kTableParts][part_key(id, i)] == upload.parts[i]));
     if (oldest == 0 || upload.last_time_ms < oldest) oldest = upload.last_time_ms;
   }
-  CHECK(data.spaces[kSpaceParts].size() == parts);
+  CHECK(data.tables[kTableParts].size() == parts);
   CHECK(m.machine->progress().open_uploads == model.uploads.size());
   CHECK(m.machine->progress().oldest_upload_ms == oldest);
   CHECK(m.machine->revision() == model.revision);
   CHECK(m.machine->progress().request_records == model.requests.size());
-  const auto& system = data.spaces[kSpaceSystem];
+  const auto& system = data.tables[kTableSystem];
   CHECK(static_cast<size_t>(std::count_if(system.begin(), system.end(), [](const auto& pair) {
           return pair.first.starts_with(kRequestPrefix);
         })) == model.requests.size());

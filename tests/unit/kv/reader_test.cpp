@@ -250,23 +250,23 @@ TEST_CASE("a missing or truncated part is CORRUPT") {
   MemoryData good = m.store.data();
   auto status_with = [&](auto damage) {
     MemoryData data = good;
-    damage(data.spaces[kSpaceParts]);
+    damage(data.tables[kTableParts]);
     m.store.replace(data);
     return download(m, "big", 0, UINT64_MAX).status;
   };
-  using Space = MemoryData::Space;
-  CHECK(status_with([](Space& s) { s.erase(part_key(3, 1)); }).message() ==
+  using Table = MemoryData::Table;
+  CHECK(status_with([](Table& s) { s.erase(part_key(3, 1)); }).message() ==
         "part 1 of upload 0000000000000003 is missing or truncated");
-  CHECK(status_with([](Space& s) { s[part_key(3, 0)].pop_back(); }).code() == Code::kCorrupt);
-  CHECK(status_with([](Space& s) { s[part_key(3, 1)] += "x"; }).code() == Code::kCorrupt);
-  CHECK(status_with([](Space&) {}).is_ok());
+  CHECK(status_with([](Table& s) { s[part_key(3, 0)].pop_back(); }).code() == Code::kCorrupt);
+  CHECK(status_with([](Table& s) { s[part_key(3, 1)] += "x"; }).code() == Code::kCorrupt);
+  CHECK(status_with([](Table&) {}).is_ok());
 }
 
 TEST_CASE("a damaged record is CORRUPT for every reader") {
   Machine m;
   m.apply({put("a", "1")});
   MemoryData data = m.store.data();
-  data.spaces[kSpaceUser]["a"] = "junk";
+  data.tables[kTableUser]["a"] = "junk";
   m.store.replace(data);
   auto view = m.store.open_view();
   auto take = [](const ItemView&) { return true; };

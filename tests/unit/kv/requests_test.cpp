@@ -32,7 +32,7 @@ CommandResult replay_of(CommandResult first) {
 size_t count_prefix(Machine& m, Bytes prefix) {
   MemoryData data = m.store.data();
   return static_cast<size_t>(
-      std::count_if(data.spaces[kSpaceSystem].begin(), data.spaces[kSpaceSystem].end(),
+      std::count_if(data.tables[kTableSystem].begin(), data.tables[kTableSystem].end(),
                     [&](const auto& pair) { return pair.first.starts_with(prefix); }));
 }
 
@@ -186,7 +186,7 @@ TEST_CASE("large results are kept without values, or without items, and say so")
   CHECK(again.ops[0].count == 2);
   CHECK(again.ops.size() == 2);
   const MemoryData data = m.store.data();
-  for (const auto& [stored_key, record] : data.spaces.at(kSpaceSystem)) {
+  for (const auto& [stored_key, record] : data.tables.at(kTableSystem)) {
     if (stored_key.starts_with(kRequestPrefix)) CHECK(record.size() < kRequestResultBytesMax + 64);
   }
 }
@@ -323,8 +323,8 @@ TEST_CASE("damaged records of requests stop the machine") {
     Machine m({.records_max = 3, .keep_ms = 1000});
     for (const char* id : {"id", "id2", "id3"}) m.apply(put_once(id, "k", "v"));
     MemoryData data = m.store.data();
-    data.spaces[kSpaceSystem].erase(request_key(number));
-    if (!value.empty()) data.spaces[kSpaceSystem][request_key(number)] = value;
+    data.tables[kTableSystem].erase(request_key(number));
+    if (!value.empty()) data.tables[kTableSystem][request_key(number)] = value;
     m.store.replace(data);
     if (Status s = m.machine->reload(); !s) return s.code();
     std::vector<CommandResult> results;

@@ -12,14 +12,14 @@ namespace {
 using test::MemoryStore;
 
 struct Pair {
-  uint32_t space;
+  uint32_t table;
   std::string key;
   std::string value;
 };
 
 void write(MemoryStore* store, const std::vector<Pair>& pairs, uint64_t index) {
   std::vector<WriteOp> ops;
-  for (const Pair& p : pairs) ops.push_back({WriteOp::Kind::kPut, p.space, p.key, p.value});
+  for (const Pair& p : pairs) ops.push_back({WriteOp::Kind::kPut, p.table, p.key, p.value});
   REQUIRE(store->write(ops, {3, index, {}}).is_ok());
 }
 
@@ -55,7 +55,7 @@ TEST_CASE("any difference changes the hash") {
   CHECK(base != hash_of({{0, "a", "bc"}, {0, "d", ""}}).hash);  // the border of key and value
   CHECK(base != hash_of({{0, "ab", "cd"}}).hash);
   CHECK(base != hash_of({{0, "ab", "c"}}).hash);
-  CHECK(base != hash_of({{0, "ab", "c"}, {2, "d", ""}}).hash);  // the space
+  CHECK(base != hash_of({{0, "ab", "c"}, {2, "d", ""}}).hash);  // the table
   CHECK(base != hash_of({{0, "ab", "C"}, {0, "d", ""}}).hash);
 }
 

@@ -152,7 +152,7 @@ TEST_CASE("a damaged record is CORRUPT and names the key") {
   Machine m;
   m.apply({put("a\n", "1")});
   MemoryData data = m.store.data();
-  data.spaces[kSpaceUser]["a\n"][0] = 9;
+  data.tables[kTableUser]["a\n"][0] = 9;
   m.store.replace(data);
   for (const Op& op : {put("a\n", "2"), get(all()), del(prefix("a"))}) {
     m.reopen();
@@ -171,29 +171,29 @@ TEST_CASE("a store without its machine record, or with a damaged one, is not ope
   MemoryData good = m.store.data();
   auto open_with = [&](auto damage) {
     MemoryData data = good;
-    damage(data.spaces[kSpaceSystem]);
+    damage(data.tables[kTableSystem]);
     m.store.replace(data);
     return StateMachine::open(&m.store, wire::kVersionMax).status();
   };
-  using Space = MemoryData::Space;
-  CHECK(open_with([](Space& s) { s.erase("machine"); }).message() ==
+  using Table = MemoryData::Table;
+  CHECK(open_with([](Table& s) { s.erase("machine"); }).message() ==
         "the store has keys but no record of its revision");
-  CHECK(open_with([](Space& s) { s["machine"].push_back('x'); }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["machine"][0] = 99; }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["machine"][0] = 2; }).code() == Code::kIncompatible);
+  CHECK(open_with([](Table& s) { s["machine"].push_back('x'); }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["machine"][0] = 99; }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["machine"][0] = 2; }).code() == Code::kIncompatible);
   // The older version stored feature level 2, and that record is read first.
-  CHECK(open_with([](Space& s) {
+  CHECK(open_with([](Table& s) {
           s["machine"][0] = 2;
           s["feature"] = encode_feature(2);
         })
             .message()
             .starts_with("the data was written by an older version of kvstore"));
-  CHECK(open_with([](Space& s) { s[upload_key(4)].pop_back(); }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["upload/abc"] = s[upload_key(4)]; }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) {
+  CHECK(open_with([](Table& s) { s[upload_key(4)].pop_back(); }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["upload/abc"] = s[upload_key(4)]; }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) {
           s[upload_key(4)] = encode_upload({5, 2, 1});
         }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space&) {}).is_ok());
+  CHECK(open_with([](Table&) {}).is_ok());
 }
 
 TEST_CASE("the feature level rises for later commands, and is stored") {
@@ -221,13 +221,13 @@ TEST_CASE("a version that is too old stops at a higher feature level and does no
                                  ", but this version of kvstore supports at most " + supported +
                                  ": install a newer version");
   MemoryData data = m.store.data();
-  data.spaces[kSpaceSystem]["feature"] = encode_feature(above);
+  data.tables[kTableSystem]["feature"] = encode_feature(above);
   m.store.replace(data);
   const Status refused = StateMachine::open(&m.store, wire::kVersionMax).status();
   CHECK(refused.code() == Code::kIncompatible);
   CHECK(refused.message().starts_with("the data has feature level " + std::to_string(above)));
   CHECK(StateMachine::open(&m.store, above).is_ok());
-  data.spaces[kSpaceSystem]["feature"] = encode_feature(wire::kVersionMin);
+  data.tables[kTableSystem]["feature"] = encode_feature(wire::kVersionMin);
   m.store.replace(data);
   CHECK(StateMachine::open(&m.store, wire::kVersionMax).status().code() == Code::kCorrupt);
 }

@@ -1,6 +1,6 @@
 // Goal: large values are stored as parts that are invisible until their transaction, stay as long
 // as a revision that shows them, and leave nothing behind when they are abandoned or forgotten.
-// Method: one case per rule; the store's spaces are counted after each step.
+// Method: one case per rule; the store's tables are counted after each step.
 #include "kv_testing.hpp"
 
 namespace kvstore::kv::test::upload_test {
@@ -16,7 +16,7 @@ void upload(Machine& m, uint64_t id) {
 
 // What remains in the store besides user keys and the machine record.
 size_t leftovers(Machine& m) {
-  return m.space_size(kSpaceParts) + m.space_size(kSpaceSystem) - 1;
+  return m.table_size(kTableParts) + m.table_size(kTableSystem) - 1;
 }
 
 }  // namespace
@@ -28,7 +28,7 @@ TEST_CASE("parts are stored and counted but invisible") {
   CHECK(m.machine->progress().open_uploads == 1);
   CHECK(m.machine->progress().oldest_upload_ms == 1000);
   CHECK(m.stored_parts(5) == 2);
-  CHECK(m.space_size(kSpaceUser) == 0);
+  CHECK(m.table_size(kTableUser) == 0);
 }
 
 TEST_CASE("a transaction turns an upload into a value") {

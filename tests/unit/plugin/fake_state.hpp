@@ -65,14 +65,14 @@ inline kvs_status fake_state_write(kvs_state*, const kvs_kv_batch* b, kvs_error*
   auto& pairs = s.now.pairs;
   for (uint64_t i = 0; i < b->op_count; ++i) {
     const kvs_kv_op& op = b->ops[i];
-    FakeKey key{op.space, text(op.key)};
+    FakeKey key{op.table, text(op.key)};
     if (op.kind == KVS_KV_PUT) {
       pairs[key] = text(op.value);
     } else if (op.kind == KVS_KV_DELETE) {
       pairs.erase(key);
     } else {
-      auto end = op.value.len == 0 ? pairs.lower_bound({op.space + 1, ""})
-                                   : pairs.lower_bound({op.space, text(op.value)});
+      auto end = op.value.len == 0 ? pairs.lower_bound({op.table + 1, ""})
+                                   : pairs.lower_bound({op.table, text(op.value)});
       pairs.erase(pairs.lower_bound(key), end);
     }
   }
@@ -81,12 +81,12 @@ inline kvs_status fake_state_write(kvs_state*, const kvs_kv_batch* b, kvs_error*
   return KVS_OK;
 }
 
-inline kvs_status fake_get_many(kvs_state*, uint32_t space, const kvs_slice* keys, uint32_t n,
+inline kvs_status fake_get_many(kvs_state*, uint32_t table, const kvs_slice* keys, uint32_t n,
                                 kvs_found_sink sink, void* ctx, kvs_error*) noexcept {
   FakeState& s = *g_fake_state;
   for (uint32_t i = 0; i < n; ++i) {
     if (i == s.skip_found) continue;
-    auto it = s.now.pairs.find({space, text(keys[i])});
+    auto it = s.now.pairs.find({table, text(keys[i])});
     kvs_slice value{};
     if (it != s.now.pairs.end()) value = bytes(it->second);
     kvs_status status = sink(ctx, i, it != s.now.pairs.end() ? 1 : 0, &value);
@@ -105,10 +105,10 @@ inline kvs_status fake_view_applied(kvs_view* v, kvs_log_id* at, kvs_slice_sink 
   return meta(ctx, &s);
 }
 
-inline kvs_status fake_view_get(kvs_view* v, uint32_t space, const kvs_slice* key,
+inline kvs_status fake_view_get(kvs_view* v, uint32_t table, const kvs_slice* key,
                                 kvs_slice_sink sink, void* ctx, kvs_error*) noexcept {
   FakeView& view = *reinterpret_cast<FakeView*>(v);
-  auto it = view.contents.pairs.find({space, text(*key)});
+  auto it = view.contents.pairs.find({table, text(*key)});
   if (it == view.contents.pairs.end()) return KVS_E_NOT_FOUND;
   kvs_slice value = bytes(it->second);
   for (int i = 0; i < g_fake_state->value_calls; ++i) {
@@ -125,7 +125,7 @@ inline kvs_status fake_iter_open(kvs_view* v, const kvs_iter_options* o, kvs_ite
   iter->reverse = (o->flags & KVS_ITER_REVERSE) != 0;
   iter->keys_only = (o->flags & KVS_ITER_KEYS_ONLY) != 0;
   for (const auto& [key, value] : view.contents.pairs) {
-    if (key.first != o->space || key.second < text(o->lower)) continue;
+    if (key.first != o->table || key.second < text(o->lower)) continue;
     if (o->upper.len > 0 && key.second >= text(o->upper)) continue;
     iter->pairs.insert(iter->reverse ? iter->pairs.begin() : iter->pairs.end(),
                        {key.second, iter->keys_only ? "" : value});
@@ -169,10 +169,10 @@ inline void fake_restore_functions(kvs_state_api& t) {
     *out = reinterpret_cast<kvs_restore*>(new FakeContents);
     return KVS_OK;
   };
-  t.restore_put = [](kvs_restore* r, uint32_t space, const kvs_pair* pairs, uint32_t n,
+  t.restore_put = [](kvs_restore* r, uint32_t table, const kvs_pair* pairs, uint32_t n,
                      kvs_error*) noexcept -> kvs_status {
     for (uint32_t i = 0; i < n; ++i) {
-      reinterpret_cast<FakeContents*>(r)->pairs[{space, text(pairs[i].key)}] = text(pairs[i].value);
+      reinterpret_cast<FakeContents*>(r)->pairs[{table, text(pairs[i].key)}] = text(pairs[i].value);
     }
     return KVS_OK;
   };

@@ -23,13 +23,13 @@ using test::FakeState;
 
 namespace {
 
-kv::WriteOp put(const std::string& key, const std::string& value, uint32_t space = 0) {
-  return {kv::WriteOp::Kind::kPut, space, key, value};
+kv::WriteOp put(const std::string& key, const std::string& value, uint32_t table = 0) {
+  return {kv::WriteOp::Kind::kPut, table, key, value};
 }
 
-Result<std::string> get(kv::View& view, uint32_t space, Bytes key) {
+Result<std::string> get(kv::View& view, uint32_t table, Bytes key) {
   std::string value;
-  Status status = view.get(space, key, [&](Bytes bytes) { value = bytes; });
+  Status status = view.get(table, key, [&](Bytes bytes) { value = bytes; });
   if (!status.is_ok()) return status;
   return value;
 }
@@ -244,11 +244,11 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by an iterator become kInternal 
 TEST_CASE_FIXTURE(Fixture, "misuse of a state by the host aborts") {
   StateStore store = open().value();
   fill(store);
-  std::vector<kv::WriteOp> bad_space{put("k", "v", 16)};
+  std::vector<kv::WriteOp> bad_table{put("k", "v", 16)};
   std::vector<kv::WriteOp> bad_kind{{kv::WriteOp::Kind{9}, 0, {}, {}}};
   CHECK(aborts([&] { (void)store.write({}, {1, 2, ""}); }));
   CHECK(aborts([&] { (void)store.write({}, {0, 4, ""}); }));
-  CHECK(aborts([&] { (void)store.write(bad_space, {1, 4, ""}); }));
+  CHECK(aborts([&] { (void)store.write(bad_table, {1, 4, ""}); }));
   CHECK(aborts([&] { (void)store.write(bad_kind, {1, 4, ""}); }));
   CHECK(aborts([&] {
     auto view = store.open_view().value();

@@ -24,7 +24,7 @@ struct File {
 void read_into(const std::string& bytes, File* out) {
   MemoryData data;
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
-    for (const auto& pair : pairs) data.spaces[pair.space].emplace(pair.key, pair.value);
+    for (const auto& pair : pairs) data.tables[pair.table].emplace(pair.key, pair.value);
     return Status();
   });
   out->status = reader.feed(bytes);

@@ -16,7 +16,7 @@ namespace {
 
 using kvstore::test::MemoryData;
 using kvstore::test::MemoryStore;
-using Spaces = std::map<uint32_t, MemoryData::Space>;
+using Tables = std::map<uint32_t, MemoryData::Table>;
 
 SnapshotFileHeader sample() {
   SnapshotFileHeader h;
@@ -31,19 +31,19 @@ SnapshotFileHeader sample() {
   return h;
 }
 
-Spaces data() {
-  Spaces spaces;
-  spaces[kv::kSpaceUser] = {{"a", "1"}, {"b", ""}, {"c", std::string(300'000, 'x')}};
-  spaces[kv::kSpaceSystem] = {{"machine", "m"}};
-  spaces[kv::kSpaceDeletions] = {{"old", "o"}};
-  return spaces;
+Tables data() {
+  Tables tables;
+  tables[kv::kTableUser] = {{"a", "1"}, {"b", ""}, {"c", std::string(300'000, 'x')}};
+  tables[kv::kTableSystem] = {{"machine", "m"}};
+  tables[kv::kTableDeletions] = {{"old", "o"}};
+  return tables;
 }
 
 // The file in the pieces in which it is made: the header, the start of the stream, its frames.
-std::vector<std::string> pieces_of(const SnapshotFileHeader& header, const Spaces& spaces) {
+std::vector<std::string> pieces_of(const SnapshotFileHeader& header, const Tables& tables) {
   MemoryStore store;
   MemoryData content;
-  content.spaces = spaces;
+  content.tables = tables;
   store.replace(content);
   auto view = store.open_view();
   std::vector<std::string> pieces{encode_snapshot_file_header(header)};
@@ -69,7 +69,7 @@ std::string joined(const std::vector<std::string>& pieces) {
 
 struct Read {
   Status status;
-  Spaces spaces;
+  Tables tables;
   std::optional<SnapshotFileHeader> header;
   uint64_t keys = 0, pairs = 0, bytes = 0;
 };
@@ -78,7 +78,7 @@ Read read(Bytes file, size_t piece) {
   Read out;
   SnapshotFileReader reader([&](std::span<const SnapshotPair> pairs) {
     for (const SnapshotPair& pair : pairs)
-      out.spaces[pair.space].emplace(std::string(pair.key), std::string(pair.value));
+      out.tables[pair.table].emplace(std::string(pair.key), std::string(pair.value));
     return Status();
   });
   while (!file.empty() && out.status.is_ok()) {
@@ -108,7 +108,7 @@ TEST_CASE("a file carries its header and every pair, fed in pieces of any size")
     const Read got = read(file, piece);
     REQUIRE_MESSAGE(got.status.is_ok(), got.status.to_string());
     CHECK((got.header == sample()));
-    CHECK((got.spaces == data()));
+    CHECK((got.tables == data()));
     CHECK(got.keys == 3);
     CHECK(got.pairs == 5);
     CHECK(got.bytes == file.size());
@@ -127,8 +127,8 @@ TEST_CASE("a file cut at any frame's boundary, or anywhere in a small one, is re
 }
 
 TEST_CASE("no truncated, extended or damaged file passes") {
-  Spaces small = data();
-  small[kv::kSpaceUser].erase("c");
+  Tables small = data();
+  small[kv::kTableUser].erase("c");
   for (const std::string& bad : mutations(joined(pieces_of(sample(), small)))) {
     const Code code = read(bad, bad.size() + 1).status.code();
     // A flipped bit in the format's number makes it another format.

@@ -17,12 +17,12 @@ namespace {
 
 using kvstore::test::MemoryData;
 using kvstore::test::MemoryStore;
-using Spaces = std::map<uint32_t, MemoryData::Space>;
+using Tables = std::map<uint32_t, MemoryData::Table>;
 
-std::vector<std::string> write_chunks(const Spaces& spaces) {
+std::vector<std::string> write_chunks(const Tables& tables) {
   MemoryStore store;
   MemoryData data;
-  data.spaces = spaces;
+  data.tables = tables;
   store.replace(data);
   auto view = store.open_view();
   std::vector<std::string> chunks;
@@ -34,15 +34,15 @@ std::vector<std::string> write_chunks(const Spaces& spaces) {
   return chunks;
 }
 
-std::string write(const Spaces& spaces) {
+std::string write(const Tables& tables) {
   std::string stream;
-  for (const std::string& chunk : write_chunks(spaces)) stream += chunk;
+  for (const std::string& chunk : write_chunks(tables)) stream += chunk;
   return stream;
 }
 
 struct Received {
   Status status;
-  Spaces spaces;
+  Tables tables;
   uint64_t pairs = 0;
   uint64_t bytes = 0;
 };
@@ -53,7 +53,7 @@ Received read(Bytes stream, size_t piece) {
   SnapshotReader reader([&r](std::span<const SnapshotPair> pairs) {
     CHECK_FALSE(pairs.empty());
     for (const SnapshotPair& pair : pairs)
-      r.spaces[pair.space].emplace(std::string(pair.key), std::string(pair.value));
+      r.tables[pair.table].emplace(std::string(pair.key), std::string(pair.value));
     return Status();
   });
   while (!stream.empty() && r.status.is_ok()) {
@@ -66,20 +66,20 @@ Received read(Bytes stream, size_t piece) {
   return r;
 }
 
-Spaces small() {
-  Spaces spaces;
-  spaces[0] = {{"", "empty key"}, {"a", ""}, {std::string("a\0", 2), "1"}, {"\xff", "2"}};
-  spaces[1] = {{"machine", "m"}};
-  spaces[2] = {{std::string("\0\0", 2), "part"}};
-  return spaces;
+Tables small() {
+  Tables tables;
+  tables[0] = {{"", "empty key"}, {"a", ""}, {std::string("a\0", 2), "1"}, {"\xff", "2"}};
+  tables[1] = {{"machine", "m"}};
+  tables[2] = {{std::string("\0\0", 2), "part"}};
+  return tables;
 }
 
-Spaces large() {
-  Spaces spaces = small();
+Tables large() {
+  Tables tables = small();
   for (int i = 0; i < 3000; i++)
-    spaces[0]["key" + std::to_string(i)] = std::string(static_cast<size_t>(i) % 700, 'v');
-  for (char c : {'a', 'b', 'c'}) spaces[2][std::string(1, c)] = std::string(kv::kPartBytes, c);
-  return spaces;
+    tables[0]["key" + std::to_string(i)] = std::string(static_cast<size_t>(i) % 700, 'v');
+  for (char c : {'a', 'b', 'c'}) tables[2][std::string(1, c)] = std::string(kv::kPartBytes, c);
+  return tables;
 }
 
 // A stream made frame by frame, with valid checksums.
@@ -95,10 +95,10 @@ class Forger {
     e.raw(body);
     return *this;
   }
-  Forger& chunk(uint8_t space, std::initializer_list<Bytes> keys) {
+  Forger& chunk(uint8_t table, std::initializer_list<Bytes> keys) {
     std::string body;
     Encoder e(&body);
-    e.varint(space);
+    e.varint(table);
     for (Bytes key : keys) {
       e.bytes(key);
       e.bytes("");
@@ -138,30 +138,30 @@ SnapshotHeader sample_header() {
 
 }  // namespace
 
-TEST_CASE("a stream carries every pair of every space, in pieces of any size") {
+TEST_CASE("a stream carries every pair of every table, in pieces of any size") {
   std::string stream = write(small());
   for (size_t piece : {size_t{1}, size_t{2}, size_t{7}, size_t{13}, stream.size()}) {
     CAPTURE(piece);
     Received r = read(stream, piece);
     REQUIRE_MESSAGE(r.status.is_ok(), r.status.to_string());
-    CHECK(r.spaces == small());
+    CHECK(r.tables == small());
     CHECK(r.pairs == 6);
     CHECK(r.bytes == 29);
   }
 }
 
 TEST_CASE("large stores are split into bounded chunks") {
-  Spaces spaces = large();
+  Tables tables = large();
   size_t largest_pair = kv::kPartBytes + 1 + kPairOverheadMax;
   std::string stream;
-  for (const std::string& chunk : write_chunks(spaces)) {
+  for (const std::string& chunk : write_chunks(tables)) {
     CHECK(chunk.size() <= std::max(kSnapshotChunkBytes, largest_pair) + kFrameHeadBytes);
     stream += chunk;
   }
   for (size_t piece : {size_t{1000}, size_t{kSnapshotChunkBytes}, stream.size()}) {
     Received r = read(stream, piece);
     REQUIRE_MESSAGE(r.status.is_ok(), r.status.to_string());
-    CHECK((r.spaces == spaces));
+    CHECK((r.tables == tables));
   }
 }
 
@@ -169,7 +169,7 @@ TEST_CASE("an empty store is a stream too") {
   Received r = read(write({}), 3);
   CHECK(r.status.is_ok());
   CHECK(r.pairs == 0);
-  CHECK(r.spaces.empty());
+  CHECK(r.tables.empty());
 }
 
 TEST_CASE("no truncated, extended or damaged stream passes") {
@@ -181,7 +181,7 @@ TEST_CASE("no truncated, extended or damaged stream passes") {
 
 TEST_CASE("missing, repeated and swapped chunks do not pass") {
   std::vector<std::string> chunks = write_chunks(small());
-  REQUIRE(chunks.size() == 5);  // start, one per space, trailer
+  REQUIRE(chunks.size() == 5);  // start, one per table, trailer
   auto stream = [&chunks](std::initializer_list<size_t> order) {
     std::string out;
     for (size_t i : order) out += chunks[i];
@@ -199,14 +199,14 @@ TEST_CASE("missing, repeated and swapped chunks do not pass") {
 TEST_CASE("invalid content with valid checksums is rejected") {
   CHECK(Forger().chunk(0, {"a", "b"}).chunk(2, {"a"}).trailer(3, 3).accepted());
   CHECK(Forger().chunk(0, {"b", "a"}).refusal() ==
-        "snapshot: pairs of space 0 are not in ascending order");
+        "snapshot: pairs of table 0 are not in ascending order");
   CHECK(Forger().chunk(0, {"a", "a"}).refusal() ==
-        "snapshot: pairs of space 0 are not in ascending order");
+        "snapshot: pairs of table 0 are not in ascending order");
   CHECK(Forger().chunk(0, {"b"}).chunk(0, {"b"}).refusal() ==
-        "snapshot: pairs of space 0 are not in ascending order");
+        "snapshot: pairs of table 0 are not in ascending order");
   CHECK(Forger().chunk(1, {"a"}).chunk(0, {"b"}).refusal() ==
-        "snapshot: pairs of space 0 are not in ascending order");
-  CHECK(Forger().chunk(5, {"a"}).refusal() == "snapshot: space 5 is unknown");
+        "snapshot: pairs of table 0 are not in ascending order");
+  CHECK(Forger().chunk(5, {"a"}).refusal() == "snapshot: table 5 is unknown");
   CHECK(Forger().chunk(0, {}).refusal() == "snapshot: malformed chunk");
   CHECK(Forger().frame(kChunkFrame, "").refusal() == "snapshot: malformed chunk");
   CHECK(Forger().frame(kChunkFrame, std::string("\0\5a", 3)).refusal() ==
@@ -258,7 +258,7 @@ TEST_CASE("errors are sticky") {
 TEST_CASE("the writer stops at its sink's error and refuses a pair above the bound") {
   MemoryStore store;
   MemoryData data;
-  data.spaces = small();
+  data.tables = small();
   store.replace(data);
   int calls = 0;
   auto view = store.open_view();
@@ -266,7 +266,7 @@ TEST_CASE("the writer stops at its sink's error and refuses a pair above the bou
       **view, [&calls](Bytes) { return ++calls == 2 ? Status(Code::kCancelled) : Status(); });
   CHECK(s.code() == Code::kCancelled);
   CHECK(calls == 2);
-  data.spaces[0]["k"] = std::string(kSnapshotPairBytesMax, 'x');
+  data.tables[0]["k"] = std::string(kSnapshotPairBytesMax, 'x');
   store.replace(data);
   view = store.open_view();
   s = write_snapshot(**view, [](Bytes) { return Status(); });
@@ -274,18 +274,18 @@ TEST_CASE("the writer stops at its sink's error and refuses a pair above the bou
 }
 
 TEST_CASE("the longest key with the largest inline value fits a snapshot") {
-  Spaces spaces;
-  spaces[0][std::string(kv::kKeyBytesMax, 'k')] = std::string(kv::kPartBytes + 64, 'v');
-  spaces[kv::kSpaceDeletions][kv::deletion_key(std::string(kv::kKeyBytesMax, '\0'), UINT64_MAX)] =
+  Tables tables;
+  tables[0][std::string(kv::kKeyBytesMax, 'k')] = std::string(kv::kPartBytes + 64, 'v');
+  tables[kv::kTableDeletions][kv::deletion_key(std::string(kv::kKeyBytesMax, '\0'), UINT64_MAX)] =
       kv::encode_deletion(UINT32_MAX);
   kv::Change change;
-  change.key = spaces[0].begin()->first;
-  change.before = spaces[0].begin()->second;
+  change.key = tables[0].begin()->first;
+  change.before = tables[0].begin()->second;
   change.deleted = true;
-  spaces[kv::kSpaceChanges][kv::change_key({UINT64_MAX, 0})] = kv::encode_change(change);
-  Received r = read(write(spaces), 4096);
+  tables[kv::kTableChanges][kv::change_key({UINT64_MAX, 0})] = kv::encode_change(change);
+  Received r = read(write(tables), 4096);
   CHECK(r.status.is_ok());
-  CHECK((r.spaces == spaces));
+  CHECK((r.tables == tables));
 }
 
 TEST_CASE("a snapshot header survives the wire, damage is refused") {

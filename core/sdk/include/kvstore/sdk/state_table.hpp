@@ -71,9 +71,9 @@ struct StateTable {
     return self(s).latch()->write(err, [&] { *durable = self(s).sync(); });
   }
 
-  static kvs_status state_get_many(kvs_state* s, uint32_t space, const kvs_slice* keys, uint32_t n,
+  static kvs_status state_get_many(kvs_state* s, uint32_t table, const kvs_slice* keys, uint32_t n,
                                    kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
-    return self(s).latch()->read(err, [&] { return self(s).get_many(space, keys, n, sink, ctx); });
+    return self(s).latch()->read(err, [&] { return self(s).get_many(table, keys, n, sink, ctx); });
   }
 
   static kvs_status view_open(kvs_state* s, kvs_view** out, kvs_error* err) noexcept {
@@ -88,10 +88,10 @@ struct StateTable {
     return self(v).latch().read(err, [&] { return self(v).applied(at, meta, ctx); });
   }
 
-  static kvs_status view_get(kvs_view* v, uint32_t space, const kvs_slice* key, kvs_slice_sink sink,
+  static kvs_status view_get(kvs_view* v, uint32_t table, const kvs_slice* key, kvs_slice_sink sink,
                              void* ctx, kvs_error* err) noexcept {
     return self(v).latch().read(err,
-                                [&] { return self(v).get(space, sdk::view(*key), sink, ctx); });
+                                [&] { return self(v).get(table, sdk::view(*key), sink, ctx); });
   }
 
   static kvs_status iter_open(kvs_view* v, const kvs_iter_options* opt, kvs_iter** out,
@@ -122,9 +122,9 @@ struct StateTable {
     });
   }
 
-  static kvs_status restore_put(kvs_restore* r, uint32_t space, const kvs_pair* pairs, uint32_t n,
+  static kvs_status restore_put(kvs_restore* r, uint32_t table, const kvs_pair* pairs, uint32_t n,
                                 kvs_error* err) noexcept {
-    return guard(err, [&] { self(r).put(space, pairs, n); });
+    return guard(err, [&] { self(r).put(table, pairs, n); });
   }
 
   static kvs_status restore_commit(kvs_restore* r, const kvs_applied* applied,

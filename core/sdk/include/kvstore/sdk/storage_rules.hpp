@@ -11,7 +11,7 @@
 
 namespace kvstore::sdk {
 
-constexpr uint32_t kSpaceCount = 16;
+constexpr uint32_t kTableCount = 16;
 
 inline void require(bool condition, const char* message) {
   if (!condition) throw Error(KVS_E_INVALID, message);
@@ -100,8 +100,8 @@ inline void check_applied(const kvs_applied* applied, const kvs_log_id& stored) 
   if (KVS_COVERS(applied, meta)) check_slice(applied->meta);
 }
 
-inline void check_space(uint32_t space) {
-  require(space < kSpaceCount, "space must be less than 16");
+inline void check_table(uint32_t table) {
+  require(table < kTableCount, "table must be less than 16");
 }
 
 // Checks everything about a batch that does not need the stored data.
@@ -114,7 +114,7 @@ inline void check_kv_batch(const kvs_kv_batch& b, const kvs_log_id& stored) {
     if (op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
       throw Error(KVS_E_UNSUPPORTED, "unknown operation kind " + std::to_string(op.kind));
     }
-    check_space(op.space);
+    check_table(op.table);
     check_slice(op.key);
     check_slice(op.value);
   }
@@ -122,7 +122,7 @@ inline void check_kv_batch(const kvs_kv_batch& b, const kvs_log_id& stored) {
 
 inline void check_iter_options(const kvs_iter_options& o) {
   check_flags(o.flags, KVS_ITER_REVERSE | KVS_ITER_KEYS_ONLY, "unknown iterator flag");
-  check_space(o.space);
+  check_table(o.table);
   check_slice(o.lower);
   check_slice(o.upper);
 }
