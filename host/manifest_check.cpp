@@ -92,7 +92,7 @@ constexpr Slot kStateSlots[] = {
 constexpr Slot kTransportSlots[] = {
     KVS_SLOT(kvs_transport_api, open),          KVS_SLOT(kvs_transport_api, start),
     KVS_SLOT(kvs_transport_api, stop),          KVS_SLOT(kvs_transport_api, close),
-    KVS_SLOT(kvs_transport_api, get_extension), KVS_SLOT(kvs_transport_api, set_hello),
+    KVS_SLOT(kvs_transport_api, get_extension), KVS_SLOT(kvs_transport_api, set_handshake),
     KVS_SLOT(kvs_transport_api, bound_address), KVS_SLOT(kvs_transport_api, stats),
     KVS_SLOT(kvs_transport_api, peer_set),      KVS_SLOT(kvs_transport_api, peer_remove),
     KVS_SLOT(kvs_transport_api, send),          KVS_SLOT(kvs_transport_api, stream_open),

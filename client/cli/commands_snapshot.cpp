@@ -18,7 +18,7 @@
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {

@@ -12,7 +12,7 @@ raft::NodeId provisional_id(const std::string& address) {
   return {hash | (uint64_t{1} << 63)};
 }
 
-bool claims_us(const Identity& self, const wire::Hello& remote) {
+bool claims_us(const Identity& self, const wire::Handshake& remote) {
   if (!self.joined() || remote.cluster == wire::ClusterId{} || remote.cluster == self.cluster) {
     return false;
   }
@@ -21,7 +21,7 @@ bool claims_us(const Identity& self, const wire::Hello& remote) {
   const auto& hashes = remote.member_hashes;
   return std::find(hashes.begin(), hashes.end(), own) != hashes.end() ||
          std::any_of(remote.members.begin(), remote.members.end(),
-                     [&](const wire::HelloMember& m) { return m.address == self.raft_address; });
+                     [&](const wire::HandshakeMember& m) { return m.address == self.raft_address; });
 }
 
 namespace {
@@ -38,7 +38,7 @@ Status check_versions(const std::string& old_name, uint32_t old_max, const std::
 
 }  // namespace
 
-Status validate_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
+Status validate_handshake(const Identity& self, const Membership& membership, const wire::Handshake& remote,
                       raft::NodeId dialed, const MembershipPolicy& policy) {
   if (remote.node == 0 || is_provisional({remote.node})) {
     return {Code::kInvalid, "the handshake contains no valid node id"};
@@ -97,23 +97,23 @@ Status validate_hello(const Identity& self, const Membership& membership, const 
   return Status::ok();
 }
 
-wire::Hello make_hello(const Identity& self, const Membership& membership) {
-  wire::Hello hello;
-  hello.cluster = self.cluster;
-  hello.version_min = self.version_min;
-  hello.version_max = self.version_max;
-  hello.node = self.id.value;
-  hello.name = self.name;
-  hello.raft_address = self.raft_address;
-  hello.api_addresses = self.api_addresses;
-  hello.plugins = self.plugins;
-  hello.empty = self.empty;
-  hello.initial_members = self.initial_members;
+wire::Handshake make_handshake(const Identity& self, const Membership& membership) {
+  wire::Handshake handshake;
+  handshake.cluster = self.cluster;
+  handshake.version_min = self.version_min;
+  handshake.version_max = self.version_max;
+  handshake.node = self.id.value;
+  handshake.name = self.name;
+  handshake.raft_address = self.raft_address;
+  handshake.api_addresses = self.api_addresses;
+  handshake.plugins = self.plugins;
+  handshake.empty = self.empty;
+  handshake.initial_members = self.initial_members;
   for (const MemberInfo& m : membership.members()) {
-    hello.members.push_back({m.id.value, m.name, m.address});
-    hello.member_hashes.push_back(provisional_id(m.address).value);
+    handshake.members.push_back({m.id.value, m.name, m.address});
+    handshake.member_hashes.push_back(provisional_id(m.address).value);
   }
-  return hello;
+  return handshake;
 }
 
 }  // namespace kvstore::node

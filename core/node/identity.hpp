@@ -8,7 +8,7 @@
 #include "base/status.hpp"
 #include "node/membership_policy.hpp"
 #include "wire/frame.hpp"
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 
 namespace kvstore::node {
 
@@ -23,7 +23,7 @@ struct Identity {
   // Feature levels: that of the cluster, and the highest that this node supports.
   uint32_t version_min = wire::kVersionMin;
   uint32_t version_max = wire::kVersionMax;
-  // See wire::Hello.
+  // See wire::Handshake.
   bool empty = false;
   uint64_t initial_members = 0;
 
@@ -47,13 +47,13 @@ inline bool is_provisional(raft::NodeId id) {
 // * NOT_FOUND: it is not admitted yet.
 // * INVALID: its id is invalid or equal to this node's.
 // * END: this node dialed itself.
-Status validate_hello(const Identity& self, const Membership& membership, const wire::Hello& remote,
+Status validate_handshake(const Identity& self, const Membership& membership, const wire::Handshake& remote,
                       raft::NodeId dialed, const MembershipPolicy& policy = {});
 
 // Returns true if `remote` belongs to another cluster that lists this node's address as a member.
 // Names are not compared, because names such as node1 occur in many clusters.
-bool claims_us(const Identity& self, const wire::Hello& remote);
+bool claims_us(const Identity& self, const wire::Handshake& remote);
 
-wire::Hello make_hello(const Identity& self, const Membership& membership);
+wire::Handshake make_handshake(const Identity& self, const Membership& membership);
 
 }  // namespace kvstore::node

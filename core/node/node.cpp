@@ -129,11 +129,11 @@ void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   dialer_.on_rejected(why, dialed, by_peer);
 }
 
-void Node::on_hello(const wire::Hello& hello, raft::NodeId dialed) {
-  peers_.on_hello(hello, dialed, ctx_.now_ms());
-  auto_membership_.bind_joining_node(hello, level_.required());
-  if (ctx_.membership().find({hello.node}) == nullptr) dialer_.refresh();
-  if (raft::NodeId{hello.node} == raft().leader()) view_.publish();
+void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
+  peers_.on_handshake(handshake, dialed, ctx_.now_ms());
+  auto_membership_.bind_joining_node(handshake, level_.required());
+  if (ctx_.membership().find({handshake.node}) == nullptr) dialer_.refresh();
+  if (raft::NodeId{handshake.node} == raft().leader()) view_.publish();
 }
 
 void Node::set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses) {

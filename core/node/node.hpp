@@ -75,10 +75,10 @@ class Node {
   void on_peer_writable(raft::NodeId peer, Lane lane);
   // Either side rejected the handshake. `dialed` is the id that this node dialled.
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
-  // A handshake passed validate_hello(). `dialed` is kNoNode for an incoming connection.
-  void on_hello(const wire::Hello& hello, raft::NodeId dialed = raft::kNoNode);
+  // A handshake passed validate_handshake(). `dialed` is kNoNode for an incoming connection.
+  void on_handshake(const wire::Handshake& handshake, raft::NodeId dialed = raft::kNoNode);
   // A handshake arrived for which claims_us() is true.
-  void on_foreign_hello(const wire::Hello& hello) { claim_.on_hello(hello); }
+  void on_foreign_handshake(const wire::Handshake& handshake) { claim_.on_handshake(handshake); }
 
   // ---- storage
   void on_persisted(uint64_t sequence);

@@ -7,7 +7,7 @@
 #include "kv/store.hpp"
 #include "node/identity.hpp"
 #include "raft/types.hpp"
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
 #include "wire/snapshot_stream.hpp"
 

@@ -207,19 +207,19 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   t.host_events->on_peer(t.host_events->ctx, e);
 }
 
-kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer, kvs_error* err) noexcept {
+kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer, kvs_error* err) noexcept {
   CheckedTransport& t = transport_of(ctx);
-  if (!event_is_legal(t, "on_hello")) return KVS_E_CLOSED;
+  if (!event_is_legal(t, "on_handshake")) return KVS_E_CLOSED;
   if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1) {
-    return t.contract.plugin_bug(err, "on_hello", "called with malformed arguments");
+    return t.contract.plugin_bug(err, "on_handshake", "called with malformed arguments");
   }
-  if (h->remote.len > kHelloBytesMax) {
-    return t.contract.plugin_bug(err, "on_hello", "delivered a handshake above 4 KiB");
+  if (h->remote.len > kHandshakeBytesMax) {
+    return t.contract.plugin_bug(err, "on_handshake", "delivered a handshake above 4 KiB");
   }
   if (h->incoming == 0 && (h->dialed == 0 || *peer != h->dialed)) {
-    return t.contract.plugin_bug(err, "on_hello", "does not say which peer was dialled");
+    return t.contract.plugin_bug(err, "on_handshake", "does not say which peer was dialled");
   }
-  kvs_status status = t.host_events->on_hello(t.host_events->ctx, h, peer, err);
+  kvs_status status = t.host_events->on_handshake(t.host_events->ctx, h, peer, err);
   if (status == KVS_OK) KVS_ASSERT(*peer != 0 && (h->incoming == 1 || *peer == h->dialed));
   return status;
 }
@@ -265,7 +265,7 @@ kvs_transport_events make_events(CheckedTransport* transport) {
   events.ctx = transport;
   events.on_messages = on_messages;
   events.on_peer = on_peer;
-  events.on_hello = on_hello;
+  events.on_handshake = on_handshake;
   events.on_stream = on_stream;
   return events;
 }

@@ -71,10 +71,10 @@ const void* get_extension(kvs_transport* handle, const char* id) noexcept {
   return t.table->get_extension(t.inner, id);
 }
 
-kvs_status set_hello(kvs_transport* handle, const kvs_slice* hello) noexcept {
+kvs_status set_handshake(kvs_transport* handle, const kvs_slice* handshake) noexcept {
   CheckedTransport& t = *self(handle);
-  KVS_ASSERT(valid_slice(hello) && hello->len <= kHelloBytesMax);
-  return t.contract.check_status("set_hello", t.table->set_hello(t.inner, hello), nullptr);
+  KVS_ASSERT(valid_slice(handshake) && handshake->len <= kHandshakeBytesMax);
+  return t.contract.check_status("set_handshake", t.table->set_handshake(t.inner, handshake), nullptr);
 }
 
 kvs_status bound_address(kvs_transport* handle, kvs_slice_sink sink, void* ctx) noexcept {
@@ -152,7 +152,7 @@ kvs_status stream_open(kvs_transport* handle, kvs_node_id to, const kvs_slice* h
                        uint64_t total_bytes, uint32_t timeout_ms, kvs_tx_stream** out,
                        kvs_error* err) noexcept {
   CheckedTransport& t = *self(handle);
-  KVS_ASSERT(to != 0 && valid_slice(header) && header->len <= kHelloBytesMax && out != nullptr);
+  KVS_ASSERT(to != 0 && valid_slice(header) && header->len <= kHandshakeBytesMax && out != nullptr);
   auto stream = std::make_unique<CheckedTxStream>();
   stream->transport = &t;
   stream->inner = nullptr;
@@ -196,7 +196,7 @@ constexpr kvs_transport_api make_table() {
   t.stop = stop;
   t.close = close;
   t.get_extension = get_extension;
-  t.set_hello = set_hello;
+  t.set_handshake = set_handshake;
   t.bound_address = bound_address;
   t.stats = stats;
   t.peer_set = peer_set;
@@ -218,7 +218,7 @@ kvs_status open_checked(const kvs_transport_api** table, const kvs_host* host,
                         const kvs_transport_options& options, const Contract& contract,
                         kvs_transport** out, kvs_error* err) {
   using namespace checked_transport;
-  KVS_ASSERT(options.events != nullptr && options.hello.len <= kHelloBytesMax);
+  KVS_ASSERT(options.events != nullptr && options.handshake.len <= kHandshakeBytesMax);
   auto t = std::make_unique<CheckedTransport>(*table, contract);
   t->host_events = options.events;
   t->message_bytes_max = options.message_bytes_max;

@@ -14,7 +14,7 @@
 
 namespace kvstore::plugin::checked_transport {
 
-inline constexpr uint64_t kHelloBytesMax = 4096;
+inline constexpr uint64_t kHandshakeBytesMax = 4096;
 inline constexpr uint64_t kChunkBytesMax = (1 << 20) + (64 << 10);
 
 struct CheckedTransport;

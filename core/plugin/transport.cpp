@@ -42,8 +42,8 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   static_cast<TransportHandle*>(ctx)->events->on_peer(*e);
 }
 
-kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer, kvs_error* err) noexcept {
-  Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_hello(*h);
+kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer, kvs_error* err) noexcept {
+  Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_handshake(*h);
   if (!id) return fill_error(err, id.status());
   *peer = *id;
   return KVS_OK;
@@ -77,7 +77,7 @@ kvs_transport_events make_events(TransportHandle* handle) {
   events.ctx = handle;
   events.on_messages = on_messages;
   events.on_peer = on_peer;
-  events.on_hello = on_hello;
+  events.on_handshake = on_handshake;
   events.on_stream = on_stream;
   return events;
 }
@@ -161,7 +161,7 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
 
   kvs_transport_options raw{};
   raw.struct_size = sizeof raw;
-  raw.hello = to_slice(options.hello);
+  raw.handshake = to_slice(options.handshake);
   raw.listen_address = to_slice(options.listen_address);
   raw.config_json = to_slice(options.config_json);
   raw.lane_queue_bytes_max = options.lane_queue_bytes_max;
@@ -198,11 +198,11 @@ void Transport::close() {
   handle_.reset();
 }
 
-Status Transport::set_hello(Bytes hello) {
+Status Transport::set_handshake(Bytes handshake) {
   KVS_ASSERT(is_open());
-  kvs_slice raw = to_slice(hello);
-  return CallError().status(handle_->table->set_hello(handle_->transport, &raw),
-                            "transport.set_hello");
+  kvs_slice raw = to_slice(handshake);
+  return CallError().status(handle_->table->set_handshake(handle_->transport, &raw),
+                            "transport.set_handshake");
 }
 
 Result<std::string> Transport::bound_address() const {

@@ -49,15 +49,15 @@ class TransportEvents {
   // The event's slices are borrowed.
   virtual void on_peer(const kvs_peer_event& event) = 0;
   // Validates a handshake. For an incoming connection, returns the id under which its messages are
-  // reported. For a dialled connection, must return hello.dialed. An error closes the connection,
+  // reported. For a dialled connection, must return handshake.dialed. An error closes the connection,
   // and its message is sent to the other side.
-  virtual Result<kvs_node_id> on_hello(const kvs_hello& hello) = 0;
+  virtual Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) = 0;
   // Returns a receiver for an incoming stream, or an error to reject it.
   virtual Result<std::unique_ptr<RxStream>> on_stream(const kvs_stream_info& info) = 0;
 };
 
 struct TransportOptions {
-  std::string hello;  // our handshake; opaque to the plugin, <= 4 KiB
+  std::string handshake;  // our handshake; opaque to the plugin, <= 4 KiB
   std::string listen_address;
   std::string config_json;
   uint64_t lane_queue_bytes_max = 0;
@@ -111,7 +111,7 @@ class Transport {
   void close();
 
   // Sets the handshake for future connections.
-  Status set_hello(Bytes hello);
+  Status set_handshake(Bytes handshake);
   // Returns the actual address after start(). Useful if the configured port was 0.
   Result<std::string> bound_address() const;
   // Returns statistics per peer and lane as a JSON object.

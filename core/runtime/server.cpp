@@ -223,10 +223,10 @@ Status Server::Impl::check_engines(const IdentityFile& known) const {
 Status Server::Impl::open_transport() {
   identity.raft_address =
       options.advertise_address.empty() ? options.bind_address : options.advertise_address;
-  Result<std::string> hello = wire::encode_hello(make_hello(identity, {}));
-  if (!hello) return hello.status();
+  Result<std::string> handshake = wire::encode_handshake(make_handshake(identity, {}));
+  if (!handshake) return handshake.status();
   plugin::TransportOptions o;
-  o.hello = *hello;
+  o.handshake = *handshake;
   o.listen_address = options.bind_address;
   o.config_json = options.transport.config_json;
   o.lane_queue_bytes_max = options.lane_queue_bytes_max;

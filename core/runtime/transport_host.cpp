@@ -15,8 +15,8 @@ void TransportHost::set_identity(const Identity& identity, const Membership& mem
     membership_ = membership;
   }
   if (transport_ == nullptr) return;
-  Result<std::string> encoded = wire::encode_hello(make_hello(identity, membership));
-  Status set = encoded ? transport_->set_hello(*encoded) : encoded.status();
+  Result<std::string> encoded = wire::encode_handshake(make_handshake(identity, membership));
+  Status set = encoded ? transport_->set_handshake(*encoded) : encoded.status();
   if (!set) KVS_LOG(kError, "transport", "cannot update the handshake: {}", set.to_string());
 }
 
@@ -108,7 +108,7 @@ void TransportHost::on_peer(const kvs_peer_event& event) {
 }
 
 // Detects two processes with the same node id, which means that a data directory was copied.
-Status TransportHost::check_duplicate_node(const wire::Hello& remote) const {
+Status TransportHost::check_duplicate_node(const wire::Handshake& remote) const {
   const std::string reached = sessions_.address_of(remote.node);
   if (reached.empty() || reached == remote.raft_address) return Status::ok();
   return {Code::kConflict,
@@ -119,7 +119,7 @@ Status TransportHost::check_duplicate_node(const wire::Hello& remote) const {
 
 // CONFLICT when a node with another name responds at the address of an admitted node.
 Status TransportHost::check_admitted_name(const Membership& membership, raft::NodeId dialed,
-                                          const wire::Hello& remote) {
+                                          const wire::Handshake& remote) {
   for (const Admission& admission : membership.admissions()) {
     if (provisional_id(admission.address) != dialed || admission.name == remote.name) continue;
     return {Code::kConflict, fmt::format("the node at {} is called '{}', not '{}'",
@@ -128,8 +128,8 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
   return Status::ok();
 }
 
-Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
-  Result<wire::Hello> remote = wire::decode_hello(plugin::to_bytes(hello.remote));
+Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) {
+  Result<wire::Handshake> remote = wire::decode_handshake(plugin::to_bytes(handshake.remote));
   if (!remote) return remote.status();
   Identity identity;
   Membership membership;
@@ -140,22 +140,22 @@ Result<kvs_node_id> TransportHost::on_hello(const kvs_hello& hello) {
     membership = membership_;
     node = node_;
   }
-  if (node == nullptr && hello.incoming != 0) return Status(Code::kBusy, "this node is starting");
-  raft::NodeId dialed{hello.dialed};
+  if (node == nullptr && handshake.incoming != 0) return Status(Code::kBusy, "this node is starting");
+  raft::NodeId dialed{handshake.dialed};
   Status status = check_admitted_name(membership, dialed, *remote);
   if (status) {
-    status = validate_hello(identity, membership, *remote,
+    status = validate_handshake(identity, membership, *remote,
                             is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
-    post_to_node([hello_copy = *remote](Node& n) { n.on_foreign_hello(hello_copy); });
+    post_to_node([handshake_copy = *remote](Node& n) { n.on_foreign_handshake(handshake_copy); });
   }
-  if (status && hello.incoming != 0) status = check_duplicate_node(*remote);
+  if (status && handshake.incoming != 0) status = check_duplicate_node(*remote);
   if (!status) return status;
-  if (hello.incoming == 0) sessions_.set_address(hello.dialed, remote->raft_address);
-  kvs_node_id peer = hello.incoming != 0 ? kvs_node_id{remote->node} : hello.dialed;
+  if (handshake.incoming == 0) sessions_.set_address(handshake.dialed, remote->raft_address);
+  kvs_node_id peer = handshake.incoming != 0 ? kvs_node_id{remote->node} : handshake.dialed;
   post_to_node(
-      [hello_copy = std::move(*remote), dialed](Node& n) { n.on_hello(hello_copy, dialed); });
+      [handshake_copy = std::move(*remote), dialed](Node& n) { n.on_handshake(handshake_copy, dialed); });
   return peer;
 }
 

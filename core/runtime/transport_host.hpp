@@ -42,13 +42,13 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   // ---- TransportEvents
   void on_messages(std::span<plugin::RxMessage> messages) override;
   void on_peer(const kvs_peer_event& event) override;
-  Result<kvs_node_id> on_hello(const kvs_hello& hello) override;
+  Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override;
   Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override;
 
  private:
-  Status check_duplicate_node(const wire::Hello& remote) const;
+  Status check_duplicate_node(const wire::Handshake& remote) const;
   static Status check_admitted_name(const Membership& membership, raft::NodeId dialed,
-                                    const wire::Hello& remote);
+                                    const wire::Handshake& remote);
   void post_to_node(std::function<void(Node&)> event);
 
   const MembershipPolicy policy_;

@@ -92,11 +92,11 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
   }
   if (!interrupt.attach(channel)) throw sdk::Error(KVS_E_CANCELLED, remote + ": cancelled");
 
-  deadline_ns = std::min(deadline_ns, context.deadline_in(context.settings.hello_timeout_ms));
-  wire::Hello ours;
+  deadline_ns = std::min(deadline_ns, context.deadline_in(context.settings.handshake_timeout_ms));
+  wire::Handshake ours;
   ours.protocol = kProtocolVersion;
   ours.kind = kind;
-  ours.hello = context.hello();
+  ours.handshake = context.handshake();
   wire::Answer answer;
   try {
     channel->call(deadline_ns, [&](wire::PeerLinkClient& c) { c.hello(answer, ours); });
@@ -109,13 +109,13 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
     throw sdk::Error(e.code(), remote + ": no response to the handshake: " + e.what());
   }
   if (answer.status != KVS_OK) {
-    context.counters.hellos_refused++;
+    context.counters.handshakes_refused++;
     throw Refused(checked_status(answer.status), answer.message.substr(0, kReasonBytesMax));
   }
   try {
-    context.judge(false, id, answer.hello, remote);
+    context.judge(false, id, answer.handshake, remote);
   } catch (Refused& why) {
-    context.counters.hellos_refused++;
+    context.counters.handshakes_refused++;
     send_refusal(*channel, deadline_ns, why);
     why.event_kind = KVS_PEER_REJECTED_HERE;
     throw;

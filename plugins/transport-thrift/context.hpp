@@ -62,7 +62,7 @@ struct Counters {
   std::atomic<uint64_t> messages_dropped{0};    // accepted, then dropped with their session
   std::atomic<uint64_t> sends_refused{0};       // BUSY
   std::atomic<uint64_t> sessions{0};            // sessions started
-  std::atomic<uint64_t> hellos_refused{0};      // on either side
+  std::atomic<uint64_t> handshakes_refused{0};      // on either side
   std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, handshake timeout, limit
 };
 
@@ -72,16 +72,16 @@ class Context {
       : host(raw_host),
         settings(Settings::read(options)),
         events(sdk::copy_options(options.events)),
-        hello_(checked(options.hello)) {}
+        handshake_(checked(options.handshake)) {}
 
-  std::string hello() const {
+  std::string handshake() const {
     std::lock_guard lock(mutex_);
-    return hello_;
+    return handshake_;
   }
-  void set_hello(const kvs_slice& hello) {
-    std::string next = checked(hello);
+  void set_handshake(const kvs_slice& handshake) {
+    std::string next = checked(handshake);
     std::lock_guard lock(mutex_);
-    hello_ = std::move(next);
+    handshake_ = std::move(next);
   }
 
   uint64_t deadline_in(uint64_t ms) const noexcept { return host.now_ns() + ms * 1'000'000; }
@@ -96,11 +96,11 @@ class Context {
   // message.
   kvs_node_id judge(bool incoming, kvs_node_id dialed, const std::string& remote,
                     const std::string& remote_address) {
-    if (remote.size() > kHelloBytesMax) {
+    if (remote.size() > kHandshakeBytesMax) {
       throw Refused(KVS_E_INVALID,
-                    "the handshake is larger than " + std::to_string(kHelloBytesMax) + " bytes");
+                    "the handshake is larger than " + std::to_string(kHandshakeBytesMax) + " bytes");
     }
-    kvs_hello h{};
+    kvs_handshake h{};
     h.struct_size = sizeof h;
     h.incoming = incoming ? 1 : 0;
     h.dialed = dialed;
@@ -108,11 +108,11 @@ class Context {
     h.remote_address = sdk::slice(remote_address);
     kvs_node_id peer = dialed;
     kvs_error err = sdk::make_error();
-    kvs_status s = events.on_hello(events.ctx, &h, &peer, &err);
+    kvs_status s = events.on_handshake(events.ctx, &h, &peer, &err);
     if (s != KVS_OK) throw Refused(s, err.message[0] != '\0' ? err.message : "refused by the host");
     if (peer == 0 || (!incoming && peer != dialed)) {
       host.log(KVS_LEVEL_HOST_BUG,
-               "on_hello accepted a connection but returned a missing or wrong peer id");
+               "on_handshake accepted a connection but returned a missing or wrong peer id");
       throw Refused(KVS_E_INTERNAL, "the host accepted the handshake without identifying the peer");
     }
     return peer;
@@ -126,12 +126,12 @@ class Context {
   std::atomic<uint32_t> incoming_streams{0};
 
  private:
-  static std::string checked(const kvs_slice& hello) {
-    if (hello.len > kHelloBytesMax) {
-      throw sdk::Error(KVS_E_INVALID, "hello: " + std::to_string(hello.len) +
-                                          " bytes, the limit is " + std::to_string(kHelloBytesMax));
+  static std::string checked(const kvs_slice& handshake) {
+    if (handshake.len > kHandshakeBytesMax) {
+      throw sdk::Error(KVS_E_INVALID, "handshake: " + std::to_string(handshake.len) +
+                                          " bytes, the limit is " + std::to_string(kHandshakeBytesMax));
     }
-    return std::string(sdk::view(hello));
+    return std::string(sdk::view(handshake));
   }
 
   bool should_warn(const std::string& reason) {
@@ -148,7 +148,7 @@ class Context {
   }
 
   mutable std::mutex mutex_;
-  std::string hello_;
+  std::string handshake_;
   uint64_t last_complaint_ns_ = 0;
   std::map<std::string, uint64_t> complaints_;  // when each reason was logged last
 };

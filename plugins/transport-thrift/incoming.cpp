@@ -12,7 +12,7 @@ namespace {
 
 using apache::thrift::protocol::TProtocol;
 
-constexpr uint32_t kHelloFrameMax = 16 << 10;  // limits allocations before the handshake
+constexpr uint32_t kHandshakeFrameMax = 16 << 10;  // limits allocations before the handshake
 
 void set(wire::Answer& answer, kvs_status status, const std::string& message) {
   answer.status = status;
@@ -44,8 +44,8 @@ class Dispatcher : public wire::PeerLinkProcessor {
 Incoming::Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_handshake)
     : context_(context),
       on_handshake_(std::move(on_handshake)),
-      transport_(std::make_shared<FrameTransport>(fd, context.host, kHelloFrameMax)),
-      protocol_(std::make_shared<Protocol>(transport_, kHelloFrameMax, kHelloFrameMax, true, true)),
+      transport_(std::make_shared<FrameTransport>(fd, context.host, kHandshakeFrameMax)),
+      protocol_(std::make_shared<Protocol>(transport_, kHandshakeFrameMax, kHandshakeFrameMax, true, true)),
       remote_(remote_text(fd)) {
   tune(fd, context.settings.dead_peer_timeout_ms);
 }
@@ -70,11 +70,11 @@ void Incoming::run() {
 
 void Incoming::serve() {
   Dispatcher dispatcher(*this);
-  const uint64_t hello_deadline = context_.deadline_in(context_.settings.hello_timeout_ms);
+  const uint64_t handshake_deadline = context_.deadline_in(context_.settings.handshake_timeout_ms);
   while (!ending_) {
     bool stranger = peer() == 0;
     bool stream = !stranger && kind_ == kStreamKind;
-    transport_->set_deadline(stranger ? hello_deadline
+    transport_->set_deadline(stranger ? handshake_deadline
                              : stream
                                  ? context_.deadline_in(context_.settings.stream_idle_timeout_ms)
                                  : 0);
@@ -108,18 +108,18 @@ bool Incoming::handle_deliver(TProtocol& in) {
   return true;
 }
 
-void Incoming::hello(wire::Answer& answer, const wire::Hello& theirs) {
+void Incoming::hello(wire::Answer& answer, const wire::Handshake& theirs) {
   try {
     greet(answer, theirs);
   } catch (const sdk::Error& why) {
-    context_.counters.hellos_refused++;
+    context_.counters.handshakes_refused++;
     context_.complain("handshake from " + remote_ + " refused", why.what());
     set(answer, why.code(), why.what());
     ending_ = true;
   }
 }
 
-void Incoming::greet(wire::Answer& answer, const wire::Hello& theirs) {
+void Incoming::greet(wire::Answer& answer, const wire::Handshake& theirs) {
   if (theirs.protocol != kProtocolVersion) {
     throw Refused(KVS_E_INCOMPATIBLE,
                   "the connecting node uses version " + std::to_string(theirs.protocol) +
@@ -129,11 +129,11 @@ void Incoming::greet(wire::Answer& answer, const wire::Hello& theirs) {
   if (theirs.kind != kStreamKind && (theirs.kind < 0 || theirs.kind >= KVS_LANE_COUNT)) {
     throw Refused(KVS_E_INVALID, "invalid lane " + std::to_string(theirs.kind));
   }
-  kvs_node_id peer = context_.judge(true, 0, theirs.hello, remote_);
+  kvs_node_id peer = context_.judge(true, 0, theirs.handshake, remote_);
   kind_ = theirs.kind;
   peer_.store(peer, std::memory_order_release);
   answer.status = KVS_OK;
-  answer.hello = context_.hello();
+  answer.handshake = context_.handshake();
   uint32_t frame_bytes_max = context_.settings.frame_bytes_max();
   transport_->set_frame_bytes_max(frame_bytes_max);
   protocol_->setStringSizeLimit(static_cast<int32_t>(frame_bytes_max));

@@ -35,7 +35,7 @@ class Incoming : public wire::PeerLinkNull {
   bool expects(const std::string& call) const;
 
   // wire::PeerLinkIf
-  void hello(wire::Answer& answer, const wire::Hello& theirs) override;
+  void hello(wire::Answer& answer, const wire::Handshake& theirs) override;
   void refuse(const int32_t status, const std::string& message) override;
   void streamOpen(wire::Answer& answer, const std::string& header, const int64_t total) override;
   void streamChunk(wire::Answer& answer, const std::string& data) override;
@@ -44,7 +44,7 @@ class Incoming : public wire::PeerLinkNull {
 
  private:
   void serve();
-  void greet(wire::Answer& answer, const wire::Hello& theirs);
+  void greet(wire::Answer& answer, const wire::Handshake& theirs);
   void open_stream(wire::Answer& answer, const std::string& header, uint64_t total);
   void end_stream(kvs_status why);
 

@@ -149,7 +149,7 @@ Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
   const Settings& s = context_.settings;
   Channels channels;
   for (int32_t lane = 0; lane < KVS_LANE_COUNT; ++lane) {
-    const uint64_t deadline = context_.deadline_in(s.connect_timeout_ms + s.hello_timeout_ms);
+    const uint64_t deadline = context_.deadline_in(s.connect_timeout_ms + s.handshake_timeout_ms);
     channels.push_back(dial(context_, interrupt_, id_, at, lane, deadline));
   }
   return channels;

@@ -2,21 +2,21 @@
 // calls. The accepting side responds only to `hello` and the stream calls. See README.md.
 namespace cpp kvstore.transport_thrift.wire
 
-struct Hello {
+struct Handshake {
   1: i32 protocol  // version of this file's protocol: kProtocolVersion
   2: i32 kind      // a lane (0 control, 1 log, 2 client), or 255 for one bulk stream
-  3: binary hello  // the host's opaque handshake data, at most 4 KiB
+  3: binary handshake  // the host's opaque handshake data, at most 4 KiB
 }
 
 struct Answer {
   1: i32 status      // kvs_status: 0 or a negative number
   2: string message  // the reason, if status is not 0
-  3: binary hello    // in response to `hello`: the accepting host's handshake data
+  3: binary handshake    // in response to `hello`: the accepting host's handshake data
 }
 
 service PeerLink {
   // The handshake, and the first call on every connection. On failure, the accepting side closes.
-  Answer hello(1: Hello hello)
+  Answer hello(1: Handshake handshake)
   // The connecting host rejected the handshake response, and closes the connection.
   oneway void refuse(1: i32 status, 2: string message)
 

@@ -33,7 +33,7 @@ struct kvs_tx_stream {
 namespace {
 
 bool complete(const kvs_transport_events* e) {
-  return e != nullptr && KVS_HAS(e, on_messages) && KVS_HAS(e, on_peer) && KVS_HAS(e, on_hello) &&
+  return e != nullptr && KVS_HAS(e, on_messages) && KVS_HAS(e, on_peer) && KVS_HAS(e, on_handshake) &&
          KVS_HAS(e, on_stream);
 }
 
@@ -62,8 +62,8 @@ const void* transport_get_extension(kvs_transport*, const char*) noexcept {
   return nullptr;
 }
 
-kvs_status transport_set_hello(kvs_transport* t, const kvs_slice* hello) noexcept {
-  return sdk::guard(nullptr, [&] { t->impl.context().set_hello(*hello); });
+kvs_status transport_set_handshake(kvs_transport* t, const kvs_slice* handshake) noexcept {
+  return sdk::guard(nullptr, [&] { t->impl.context().set_handshake(*handshake); });
 }
 
 kvs_status give(const std::string& text, kvs_slice_sink sink, void* ctx) {
@@ -132,7 +132,7 @@ const kvs_transport_api kApi = {
     transport_stop,
     transport_close,
     transport_get_extension,
-    transport_set_hello,
+    transport_set_handshake,
     transport_bound_address,
     transport_stats,
     transport_peer_set,

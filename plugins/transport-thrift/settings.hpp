@@ -9,7 +9,7 @@
 
 namespace kvstore::transport_thrift {
 
-inline constexpr uint32_t kHelloBytesMax = 4096;
+inline constexpr uint32_t kHandshakeBytesMax = 4096;
 inline constexpr uint32_t kStreamHeaderBytesMax = 4096;
 inline constexpr uint32_t kBatchBytesLimit = 4 << 20;     // largest batch_bytes_max on any node
 inline constexpr uint64_t kMessageBytesLimit = 1u << 30;  // largest message_bytes_max of the host
@@ -28,7 +28,7 @@ struct Settings {
 
   uint32_t batch_bytes_max = 1 << 20;
   uint32_t connect_timeout_ms = 1000;
-  uint32_t hello_timeout_ms = 2000;
+  uint32_t handshake_timeout_ms = 2000;
   uint32_t dead_peer_timeout_ms = 5000;
   uint32_t backoff_min_ms = 50;
   uint32_t backoff_max_ms = 1000;

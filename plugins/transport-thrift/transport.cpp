@@ -165,7 +165,7 @@ std::string Transport::stats() const {
                         {"messages_dropped", c.messages_dropped.load()},
                         {"sends_refused", c.sends_refused.load()},
                         {"sessions", c.sessions.load()},
-                        {"hellos_refused", c.hellos_refused.load()},
+                        {"handshakes_refused", c.handshakes_refused.load()},
                         {"incoming_connections_closed", c.connections_closed.load()},
                         {"incoming_connections", server_.connections()},
                         {"incoming_streams", context_.incoming_streams.load()},

@@ -65,7 +65,7 @@ function(fuzz_test target mutations)
 endfunction()
 
 # A second each in the release build, or less.
-foreach(target raft_message peer_message hello snapshot_header snapshot_stream snapshot_file command command_result record
+foreach(target raft_message peer_message handshake snapshot_header snapshot_stream snapshot_file command command_result record
         system_record membership host_address percent query base64 cursor etag idempotency_key scalar put_body
         json_text txn_document batch_document http_head leveldb_record transport_address client_text client_duration)
   fuzz_test(${target} 20000)

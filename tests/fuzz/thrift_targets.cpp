@@ -28,9 +28,9 @@ kvs_transport_events events_to(Heard* heard) {
   kvs_transport_events events{};
   events.struct_size = sizeof events;
   events.ctx = heard;
-  events.on_hello = [](void*, const kvs_hello* hello, kvs_node_id* peer,
+  events.on_handshake = [](void*, const kvs_handshake* handshake, kvs_node_id* peer,
                        kvs_error*) noexcept -> kvs_status {
-    if (hello->remote.len < 2) return KVS_E_INVALID;
+    if (handshake->remote.len < 2) return KVS_E_INVALID;
     *peer = 9;
     return KVS_OK;
   };
@@ -74,7 +74,7 @@ void run_thrift_connection(Bytes input) {
   options.lane_queue_bytes_max = 1 << 20;
   options.message_bytes_max = kMessageBytesMax;
   options.events = &events;
-  options.hello = sdk::slice(Bytes("our hello"));
+  options.handshake = sdk::slice(Bytes("our hello"));
   Context context(test::quiet_host(), options);
   const auto [server, client] = local_pair();
   send_all(client, input);
@@ -97,11 +97,11 @@ class Caller {
         client_(std::make_shared<TBinaryProtocol>(std::make_shared<TFramedTransport>(memory_))) {}
 
   Caller& hello(int32_t kind) {
-    wire::Hello hello;
-    hello.protocol = kProtocolVersion;
-    hello.kind = kind;
-    hello.hello = "their hello";
-    client_.send_hello(hello);
+    wire::Handshake handshake;
+    handshake.protocol = kProtocolVersion;
+    handshake.kind = kind;
+    handshake.handshake = "their hello";
+    client_.send_hello(handshake);
     return *this;
   }
   wire::PeerLinkClient& calls() { return client_; }

@@ -6,7 +6,7 @@
 #include "node/membership.hpp"
 #include "target.hpp"
 #include "wire/frame.hpp"
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 #include "wire/peer_codec.hpp"
 #include "wire/raft_codec.hpp"
 #include "wire/snapshot_file.hpp"
@@ -114,30 +114,30 @@ void seed_peer_message(Seeds* out) {
 
 // ---- handshake
 
-void run_hello(Bytes input) {
-  const auto hello = wire::decode_hello(input);
-  if (!hello) return assert_says_why(hello.status());
-  KVS_ASSERT(input.size() <= wire::kHelloBytesMax);
-  const auto again = wire::encode_hello(*hello);
+void run_handshake(Bytes input) {
+  const auto handshake = wire::decode_handshake(input);
+  if (!handshake) return assert_says_why(handshake.status());
+  KVS_ASSERT(input.size() <= wire::kHandshakeBytesMax);
+  const auto again = wire::encode_handshake(*handshake);
   KVS_ASSERT(again.is_ok());
   // Re-encoding drops the extensions of newer versions and keeps all known fields.
   KVS_ASSERT(again->size() <= input.size());
-  KVS_ASSERT(*wire::decode_hello(*again) == *hello);
+  KVS_ASSERT(*wire::decode_handshake(*again) == *handshake);
 }
 
-void seed_hello(Seeds* out) {
-  wire::Hello hello;
-  hello.node = 5;
-  hello.name = "node5";
-  hello.raft_address = "10.0.0.5:7001";
-  hello.version_min = wire::kVersionMin;
-  hello.version_max = wire::kVersionMax;
-  out->push_back(*wire::encode_hello(hello));
-  hello.cluster.fill(0xab);
-  hello.api_addresses = {{"api-http", "10.0.0.5:8081"}};
-  hello.plugins = {"log=storage-leveldb/1", "transport=transport-thrift/1"};
-  hello.members = {{5, "node5", "10.0.0.5:7001"}, {6, "node6", "10.0.0.6:7001"}};
-  out->push_back(*wire::encode_hello(hello));
+void seed_handshake(Seeds* out) {
+  wire::Handshake handshake;
+  handshake.node = 5;
+  handshake.name = "node5";
+  handshake.raft_address = "10.0.0.5:7001";
+  handshake.version_min = wire::kVersionMin;
+  handshake.version_max = wire::kVersionMax;
+  out->push_back(*wire::encode_handshake(handshake));
+  handshake.cluster.fill(0xab);
+  handshake.api_addresses = {{"api-http", "10.0.0.5:8081"}};
+  handshake.plugins = {"log=storage-leveldb/1", "transport=transport-thrift/1"};
+  handshake.members = {{5, "node5", "10.0.0.5:7001"}, {6, "node6", "10.0.0.6:7001"}};
+  out->push_back(*wire::encode_handshake(handshake));
 }
 
 // ---- snapshots
@@ -287,7 +287,7 @@ void seed_snapshot_file(Seeds* out) {
 constexpr Target kWireTargets[] = {
     {"raft_message", run_raft_message, seed_raft_message},
     {"peer_message", run_peer_message, seed_peer_message},
-    {"hello", run_hello, seed_hello},
+    {"handshake", run_handshake, seed_handshake},
     {"snapshot_header", run_snapshot_header, seed_snapshot_header},
     {"snapshot_stream", run_snapshot_stream, seed_snapshot_stream},
     {"snapshot_file", run_snapshot_file, seed_snapshot_file},

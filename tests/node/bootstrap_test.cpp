@@ -25,11 +25,11 @@ struct Fixture {
   Contact& answer(const std::string& name, const std::string& address) {
     Contact& contact = at(address);
     contact = {};
-    contact.hello.node = provisional_id(name).value >> 1;
-    contact.hello.name = name;
-    contact.hello.raft_address = address;
-    contact.hello.empty = true;
-    contact.hello.initial_members = Bootstrap("", false, kList, {}).list_hash();
+    contact.handshake.node = provisional_id(name).value >> 1;
+    contact.handshake.name = name;
+    contact.handshake.raft_address = address;
+    contact.handshake.empty = true;
+    contact.handshake.initial_members = Bootstrap("", false, kList, {}).list_hash();
     contact.heard = ++heard;
     contact.heard_ms = now_ms;
     contact.connected = true;
@@ -109,26 +109,26 @@ TEST_CASE_FIXTURE(Fixture, "the others wait for the first one, and name who is m
 TEST_CASE_FIXTURE(Fixture, "every obstacle is reported") {
   answer_all();
   SUBCASE("data") {
-    at("h3:1").hello.empty = false;
+    at("h3:1").handshake.empty = false;
     CHECK(obstacle() == "n3 at h3:1 already has data");
   }
   SUBCASE("a cluster") {
-    at("h3:1").hello.cluster.fill(7);
+    at("h3:1").handshake.cluster.fill(7);
     CHECK(obstacle().starts_with("n3 at h3:1 belongs to cluster 07070707-"));
   }
   SUBCASE("another list") {
-    at("h2:1").hello.initial_members ^= 1;
+    at("h2:1").handshake.initial_members ^= 1;
     CHECK(obstacle() ==
           "n2 at h2:1 has different initial_members, or lists them in a different order");
   }
   SUBCASE("an older version, which does not say whether it has data") {
-    at("h2:1").hello.empty = false;
-    at("h2:1").hello.initial_members = 0;
+    at("h2:1").handshake.empty = false;
+    at("h2:1").handshake.initial_members = 0;
     CHECK(obstacle() ==
           "n2 at h2:1 has different initial_members, or lists them in a different order");
   }
   SUBCASE("another name") {
-    at("h2:1").hello.name = "n9";
+    at("h2:1").handshake.name = "n9";
     CHECK(obstacle() == "n2 at h2:1 is 'n9'");
   }
   SUBCASE("a refusal") {
@@ -157,10 +157,10 @@ TEST_CASE_FIXTURE(Fixture, "a node alone creates its cluster once every peer has
   Bootstrap alone("n1", true, {}, {});
   CHECK(decide(alone).voters == std::vector<MemberInfo>{{{1}, "n1", "h1:1"}});
   Bootstrap bootstrap("n1", true, {}, {"h2:1", "h3:1"});
-  answer("n2", "h2:1").hello.initial_members = 0;
+  answer("n2", "h2:1").handshake.initial_members = 0;
   CHECK(decide(bootstrap).waiting ==
         "cannot create the cluster until all nodes in peers are ready: h3:1 does not respond");
-  answer("n3", "h3:1").hello.cluster.fill(7);
+  answer("n3", "h3:1").handshake.cluster.fill(7);
   CHECK(decide(bootstrap).voters.empty());
   for (int round = 0; round < 2; ++round) {
     CHECK(decide(bootstrap).voters.empty());
@@ -178,8 +178,8 @@ TEST_CASE_FIXTURE(Fixture,
     Bootstrap::Decision decision;
     for (int round = 0; round < 3; ++round) {
       Contact& contact = answer("n2", "h2:1");
-      contact.hello.initial_members = announced;
-      contact.hello.node = id;
+      contact.handshake.initial_members = announced;
+      contact.handshake.node = id;
       contact.called_ms = now_ms - called_ms_ago;
       decision = decide(bootstrap);
     }
@@ -217,9 +217,9 @@ TEST_CASE_FIXTURE(Fixture, "unlisted peers must respond and have no cluster") {
   };
   CHECK(voters() == 0);
   CHECK(decide(bootstrap).waiting.ends_with("h4:1 does not respond"));
-  answer("n4", "h4:1").hello.cluster.fill(7);
+  answer("n4", "h4:1").handshake.cluster.fill(7);
   CHECK(voters() == 0);
-  answer("n4", "h4:1").hello.initial_members = 0;
+  answer("n4", "h4:1").handshake.initial_members = 0;
   CHECK(voters() == 3);
 }
 

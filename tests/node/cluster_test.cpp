@@ -91,12 +91,12 @@ TEST_CASE("status lists every member's plugins and tolerates any bytes in peer m
   REQUIRE(cluster.form(3));
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
   node::Node& node = cluster[follower].node();
-  wire::Hello hello;
-  hello.node = cluster[leader].node().identity().id.value;
-  hello.name = cluster[leader].name();
-  hello.api_addresses = {{"http", "\xff:1"}};
-  hello.plugins = {"state=storage-\xff/1.0/2", "nonsense", "log=storage-leveldb/1.2"};
-  node.on_hello(hello);
+  wire::Handshake handshake;
+  handshake.node = cluster[leader].node().identity().id.value;
+  handshake.name = cluster[leader].name();
+  handshake.api_addresses = {{"http", "\xff:1"}};
+  handshake.plugins = {"state=storage-\xff/1.0/2", "nonsense", "log=storage-leveldb/1.2"};
+  node.on_handshake(handshake);
   ControlCallPtr status = cluster.control(follower, "cluster.status", "{}");
   REQUIRE(cluster.wait(status) == Code::kOk);
   const nlohmann::json json = json_of(status);
@@ -109,9 +109,9 @@ TEST_CASE("status lists every member's plugins and tolerates any bytes in peer m
   CHECK(plugins[1]["id"] == "storage-leveldb");
   CHECK(json["members"][follower]["plugins"].is_array());
   // A node of another cluster, and one that refuses this node.
-  hello.cluster = {1};
-  hello.name = "\xff";
-  node.on_foreign_hello(hello);
+  handshake.cluster = {1};
+  handshake.name = "\xff";
+  node.on_foreign_handshake(handshake);
   node.on_rejected({Code::kConflict, "because of \xff"});
   ControlCallPtr health = cluster.control(follower, "health", "{}");
   CHECK(cluster.wait(health) == Code::kUnreachable);

@@ -449,7 +449,7 @@ TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving")
   CHECK(cluster[1].cluster() == cluster[0].cluster());
   CHECK(cluster.wait(cluster.put(0, "k", "v")) == Code::kOk);
   // Split brain: another cluster lists our address as a member, so the node stops serving.
-  wire::Hello twin;
+  wire::Handshake twin;
   twin.cluster = other;
   twin.node = 99;
   twin.name = "twin";
@@ -511,7 +511,7 @@ TEST_CASE("a leader that another cluster claims transfers leadership") {
   SimCluster cluster(30);
   REQUIRE(cluster.form(3));
   size_t leader = *cluster.leader();
-  wire::Hello twin;
+  wire::Handshake twin;
   twin.cluster.fill(7);
   twin.node = 99;
   twin.name = "twin";

@@ -83,16 +83,16 @@ TEST_CASE_FIXTURE(MemberFixture,
                   "AutoMembership: binds only admitted nodes that support the level") {
   lead();
   AutoMembership automatic(ctx, manager);
-  const auto binds = [&](const wire::Hello& hello) {
-    automatic.bind_joining_node(hello, wire::kVersionMax);
+  const auto binds = [&](const wire::Handshake& handshake) {
+    automatic.bind_joining_node(handshake, wire::kVersionMax);
     commit_change();
-    return ctx.membership().find({hello.node}) != nullptr;
+    return ctx.membership().find({handshake.node}) != nullptr;
   };
-  CHECK_FALSE(binds(hello_of(3)));
+  CHECK_FALSE(binds(handshake_of(3)));
   changes.add(call(R"({"node_id":"n3","address":"h3:1"})"));
   commit_change();
-  CHECK_FALSE(binds(hello_of(3, wire::kVersionMin)));
-  CHECK(binds(hello_of(3)));
+  CHECK_FALSE(binds(handshake_of(3, wire::kVersionMin)));
+  CHECK(binds(handshake_of(3)));
 }
 
 TEST_CASE_FIXTURE(PartFixture, "VoterCheck: waits for silent voters and then rejects the change") {
@@ -119,12 +119,12 @@ TEST_CASE_FIXTURE(PartFixture, "LeadershipTransfer: only a voter can be the targ
 TEST_CASE_FIXTURE(PartFixture, "ForeignClaim: needs a cluster that can still serve and expires") {
   lead();
   ForeignClaim claim(ctx);
-  wire::Hello hello = hello_of(9);
-  hello.members = {{8, "n8", "h1:1"}};
-  claim.on_hello(hello);
+  wire::Handshake handshake = handshake_of(9);
+  handshake.members = {{8, "n8", "h1:1"}};
+  claim.on_handshake(handshake);
   CHECK_FALSE(claim.active());
-  hello.members.push_back({9, "n9", "h9:1"});
-  claim.on_hello(hello);
+  handshake.members.push_back({9, "n9", "h9:1"});
+  claim.on_handshake(handshake);
   claim.expire(advance(ForeignClaim::kDurationMs - 1));
   CHECK(claim.active());
   claim.expire(advance(1));
@@ -135,10 +135,10 @@ TEST_CASE_FIXTURE(MemberFixture, "LevelRaiser: proposes once when every member i
   lead();
   LevelRaiser raiser(ctx, peers, proposer, view);
   peers.set_connected(kN2, true);
-  peers.on_hello(hello_of(2, wire::kVersionMin), kN2, ports.time_ms);
+  peers.on_handshake(handshake_of(2, wire::kVersionMin), kN2, ports.time_ms);
   raiser.maybe_raise();
   CHECK(uncommitted() == 0);
-  peers.on_hello(hello_of(2), kN2, ports.time_ms);
+  peers.on_handshake(handshake_of(2), kN2, ports.time_ms);
   raiser.maybe_raise();
   raiser.maybe_raise();
   CHECK(uncommitted() == 1);

@@ -160,13 +160,13 @@ struct PartFixture {
     message.term = {1};
     return message;
   }
-  static wire::Hello hello_of(uint64_t node, uint32_t version_max = wire::kVersionMax) {
-    wire::Hello hello;
-    hello.node = node;
-    hello.name = fmt::format("n{}", node);
-    hello.raft_address = fmt::format("h{}:1", node);
-    hello.version_max = version_max;
-    return hello;
+  static wire::Handshake handshake_of(uint64_t node, uint32_t version_max = wire::kVersionMax) {
+    wire::Handshake handshake;
+    handshake.node = node;
+    handshake.name = fmt::format("n{}", node);
+    handshake.raft_address = fmt::format("h{}:1", node);
+    handshake.version_max = version_max;
+    return handshake;
   }
   static Context make_context(FakePorts* fakes) {
     Options options;

@@ -48,12 +48,12 @@ TEST_CASE("only a node's own handshake shows that an address leads to itself") {
     directory.on_rejected(contact, refusal, true);
     return directory.contacts().at(contact).is_self;
   };
-  const wire::Hello hello = make_hello(self, {});
-  CHECK(is_self(validate_hello(self, {}, hello, raft::kNoNode)));
+  const wire::Handshake handshake = make_handshake(self, {});
+  CHECK(is_self(validate_handshake(self, {}, handshake, raft::kNoNode)));
   CHECK_FALSE(is_self({Code::kInvalid, "a:1 is an HTTP port"}));
   Identity copy = self;
   copy.raft_address = "a:1";
-  CHECK_FALSE(is_self(validate_hello(copy, {}, hello, raft::kNoNode)));
+  CHECK_FALSE(is_self(validate_handshake(copy, {}, handshake, raft::kNoNode)));
 }
 
 TEST_CASE("an incoming connection from a contact is recorded") {
@@ -61,11 +61,11 @@ TEST_CASE("an incoming connection from a contact is recorded") {
   PeerDirectory directory(&transport);
   const raft::NodeId contact = provisional_id("a:1");
   directory.dial({{contact, "a:1"}});
-  wire::Hello hello;
-  hello.node = 7;
-  directory.on_hello(hello, contact, 1'000);
+  wire::Handshake handshake;
+  handshake.node = 7;
+  directory.on_handshake(handshake, contact, 1'000);
   CHECK(directory.contacts().at(contact).called_ms == 0);
-  directory.on_hello(hello, raft::kNoNode, 2'000);
+  directory.on_handshake(handshake, raft::kNoNode, 2'000);
   CHECK(directory.contacts().at(contact).called_ms == 2'000);
 }
 

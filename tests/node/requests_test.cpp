@@ -100,7 +100,7 @@ TEST_CASE_FIXTURE(PartFixture, "HeldCalls: only a call with a deadline error exp
 
 TEST_CASE_FIXTURE(PartFixture, "LevelCheck: the error names the member to upgrade") {
   lead();
-  peers.on_hello(hello_of(2, wire::kVersionMin), kN2, ports.time_ms);
+  peers.on_handshake(handshake_of(2, wire::kVersionMin), kN2, ports.time_ms);
   CHECK(level.check_level(wire::kVersionMin).is_ok());
   CHECK(level.check_level(wire::kVersionMax).message().ends_with("upgrade n2"));
 }

@@ -10,22 +10,22 @@ constexpr uint64_t kRemovalTimeoutMs = 10'000;
 
 }  // namespace
 
-void AutoMembership::bind_joining_node(const wire::Hello& hello, uint32_t level) {
-  const raft::NodeId id{hello.node};
+void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_t level) {
+  const raft::NodeId id{handshake.node};
   if (!ctx_.leads() || ctx_.membership().is_removed(id) || ctx_.membership().find(id) != nullptr)
     return;
-  if (hello.version_max < level) return;
-  const Admission* admission = ctx_.membership().find_admission(hello.name);
-  const MemberInfo* old = ctx_.membership().find_name(hello.name);
+  if (handshake.version_max < level) return;
+  const Admission* admission = ctx_.membership().find_admission(handshake.name);
+  const MemberInfo* old = ctx_.membership().find_name(handshake.name);
   const MembershipPolicy& policy = ctx_.options().membership;
   if (old != nullptr) {
-    if (policy.replace_ms == 0 || !hello.empty || silent_.silent_ms(old->id) < policy.replace_ms)
+    if (policy.replace_ms == 0 || !handshake.empty || silent_.silent_ms(old->id) < policy.replace_ms)
       return;
-  } else if (admission == nullptr && !policy.admits(hello.name)) {
+  } else if (admission == nullptr && !policy.admits(handshake.name)) {
     return;
   }
   const bool admitted = admission != nullptr;
-  const MemberInfo member{id, hello.name, admitted ? admission->address : hello.raft_address};
+  const MemberInfo member{id, handshake.name, admitted ? admission->address : handshake.raft_address};
   const raft::NodeId replaced = old != nullptr ? old->id : raft::kNoNode;
   const raft::Member* before = ctx_.raft().configuration().find(replaced);
   const bool auto_promote = admitted            ? !admission->learner

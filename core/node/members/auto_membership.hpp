@@ -15,7 +15,7 @@ class AutoMembership {
   // Adds a node as a learner once a handshake has shown its id. The node must support `level`. It
   // must be admitted, match `membership.admit`, or be an empty replacement for a long-silent
   // member.
-  void bind_joining_node(const wire::Hello& hello, uint32_t level);
+  void bind_joining_node(const wire::Handshake& handshake, uint32_t level);
   // Call on each tick. Removes one voter that has been silent for too long.
   void remove_silent(uint64_t now_ms);
 

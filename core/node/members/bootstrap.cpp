@@ -47,25 +47,25 @@ Bootstrap::Bootstrap(const std::string& name, bool alone,
 // Returns why this contact blocks the bootstrap, or "" if it is ready.
 std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Contact& contact,
                                   uint64_t now_ms) const {
-  const wire::Hello& hello = contact.hello;
-  if (hello.cluster != wire::ClusterId{}) {
-    return "belongs to cluster " + cluster_id_text(hello.cluster);
+  const wire::Handshake& handshake = contact.handshake;
+  if (handshake.cluster != wire::ClusterId{}) {
+    return "belongs to cluster " + cluster_id_text(handshake.cluster);
   }
   if (is_peer) {
     // When nodes wait for each other, the lowest id goes first. A node that never connected to this
     // one does not list it as a peer, so it is not waiting for it.
     const bool calls = contact.called_ms != 0 && now_ms - contact.called_ms < kCallMs;
-    const bool waits_for_this = role_ == Role::kCreatesAlone && hello.node > self.id.value && calls;
-    const bool goes_first = hello.initial_members == kAtOnce ||
-                            (hello.initial_members == kAfterPeers && !waits_for_this);
+    const bool waits_for_this = role_ == Role::kCreatesAlone && handshake.node > self.id.value && calls;
+    const bool goes_first = handshake.initial_members == kAtOnce ||
+                            (handshake.initial_members == kAfterPeers && !waits_for_this);
     return goes_first ? "was also started with --bootstrap and creates its own cluster: use the "
                         "flag on one node only"
                       : "";
   }
-  if (hello.initial_members != list_hash_) {
+  if (handshake.initial_members != list_hash_) {
     return "has different initial_members, or lists them in a different order";
   }
-  return hello.empty ? "" : "already has data";
+  return handshake.empty ? "" : "already has data";
 }
 
 std::string Bootstrap::problem_at(const Identity& self, const ListedNode& node,
@@ -74,9 +74,9 @@ std::string Bootstrap::problem_at(const Identity& self, const ListedNode& node,
   if (contact == contacts.end()) return "does not respond";
   const Contact& there = contact->second;
   if (!there.refusal.empty()) return "rejects this node: " + there.refusal;
-  if (there.hello.node == 0 || (!there.connected && now_ms - there.heard_ms >= kAnswerMs))
+  if (there.handshake.node == 0 || (!there.connected && now_ms - there.heard_ms >= kAnswerMs))
     return "does not respond";
-  if (!node.name.empty() && there.hello.name != node.name) return "is '" + there.hello.name + "'";
+  if (!node.name.empty() && there.handshake.name != node.name) return "is '" + there.handshake.name + "'";
   return problem_of(self, node.name.empty(), there, now_ms);
 }
 
@@ -106,7 +106,7 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
     oldest = std::min(oldest, contact.heard);
     newest = std::max(newest, contact.heard);
     if (!node.name.empty() && role_ == Role::kCreates)
-      voters.push_back({{contact.hello.node}, node.name, node.address});
+      voters.push_back({{contact.handshake.node}, node.name, node.address});
   }
   if (!problems.empty() || role_ == Role::kFollows) {
     complete_ = 0;

@@ -27,7 +27,7 @@ struct ListedNode {
 
 // The latest handshake response from an address.
 struct Contact {
-  wire::Hello hello;      // node 0: no response yet
+  wire::Handshake handshake;      // node 0: no response yet
   uint64_t heard = 0;     // sequence number of the response, across all nodes
   uint64_t heard_ms = 0;  // time of the response
   bool connected = false;

@@ -42,11 +42,11 @@ void Dialer::refresh() {
   dial_listed(&wanted);
   // Respond to any node of our cluster, even if our configuration does not list it yet. A joining
   // node knows no members until it receives its first entries.
-  peers_.each([&](const wire::Hello& hello) {
-    raft::NodeId id{hello.node};
-    bool ours = ctx_.identity().joined() && hello.cluster == ctx_.identity().cluster;
+  peers_.each([&](const wire::Handshake& handshake) {
+    raft::NodeId id{handshake.node};
+    bool ours = ctx_.identity().joined() && handshake.cluster == ctx_.identity().cluster;
     if (ours && ctx_.membership().find(id) == nullptr && !ctx_.membership().is_removed(id)) {
-      wanted.emplace(id, hello.raft_address);
+      wanted.emplace(id, handshake.raft_address);
     }
   });
   const bool dialed = peers_.dial(wanted);
@@ -61,12 +61,12 @@ void Dialer::dial_listed(std::map<raft::NodeId, std::string>* wanted) const {
   for (const ListedNode& node : ctx_.options().initial_members) {
     if (node.name != ctx_.identity().name) addresses.insert(node.address);
   }
-  peers_.each([&](const wire::Hello& hello) {
-    if (member && ctx_.membership().find({hello.node}) != nullptr)
-      addresses.insert(hello.raft_address);
+  peers_.each([&](const wire::Handshake& handshake) {
+    if (member && ctx_.membership().find({handshake.node}) != nullptr)
+      addresses.insert(handshake.raft_address);
     // The leader may not be listed, but the listed nodes know it.
-    if (ctx_.identity().joined() || hello.cluster == wire::ClusterId{}) return;
-    for (const wire::HelloMember& m : hello.members) addresses.insert(m.address);
+    if (ctx_.identity().joined() || handshake.cluster == wire::ClusterId{}) return;
+    for (const wire::HandshakeMember& m : handshake.members) addresses.insert(m.address);
   });
   addresses.erase(ctx_.identity().raft_address);
   for (const MemberInfo& m : ctx_.membership().members()) {
@@ -121,7 +121,7 @@ void Dialer::redial_admitted(uint64_t now_ms) {
 std::vector<ControlPtr> Dialer::search_members(uint64_t now_ms) {
   // Runs on each tick, because a configuration change invalidates earlier results.
   for (const auto& [id, contact] : peers_.contacts()) {
-    const MemberInfo* member = ctx_.membership().find({contact.hello.node});
+    const MemberInfo* member = ctx_.membership().find({contact.handshake.node});
     if (!searching_ || !contact.connected || member == nullptr) continue;
     const std::string at = peers_.dialed_address(id);
     if (at.empty() || peers_.is_connected(member->id) || at == peers_.address_of(*member)) continue;
@@ -150,7 +150,7 @@ std::vector<ControlPtr> Dialer::report_moves() const {
   std::vector<ControlPtr> reports;
   for (const MemberInfo& m : ctx_.membership().members()) {
     if (!peers_.was_found_elsewhere(m) || !peers_.is_connected(m.id)) continue;
-    const std::string& announced = peers_.find(m.id)->hello.raft_address;
+    const std::string& announced = peers_.find(m.id)->handshake.raft_address;
     if (announced == m.address || (!ctx_.leads() && m.id != ctx_.raft().leader())) continue;
     auto report = std::make_unique<Control>();
     report->verb = "cluster.moved";

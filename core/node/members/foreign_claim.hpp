@@ -17,14 +17,14 @@ class ForeignClaim {
 
   // Activates the claim for kDurationMs. It is ignored if members of this cluster hold most of the
   // other cluster's addresses, because that cluster can never serve again.
-  void on_hello(const wire::Hello& hello);
+  void on_handshake(const wire::Handshake& handshake);
   void expire(uint64_t now_ms);
 
   bool active() const { return !problem_.empty(); }
   const std::string& problem() const { return problem_; }  // includes the remedy
 
  private:
-  bool has_replaced(const wire::Hello& hello) const;
+  bool has_replaced(const wire::Handshake& handshake) const;
 
   const Context& ctx_;
 

@@ -100,10 +100,10 @@ bool Formation::accept_cluster(const wire::ClusterId& cluster) {
 
 bool Formation::accept_cluster_of(raft::NodeId from) {
   const PeerInfo* peer = peers_.find(from);
-  if (peer == nullptr || peer->hello.node != from.value) return false;
+  if (peer == nullptr || peer->handshake.node != from.value) return false;
   // A peer that had no cluster at the time of its handshake can only have joined ours.
-  if (peer->hello.cluster == wire::ClusterId{}) return ctx_.identity().joined();
-  return accept_cluster(peer->hello.cluster);
+  if (peer->handshake.cluster == wire::ClusterId{}) return ctx_.identity().joined();
+  return accept_cluster(peer->handshake.cluster);
 }
 
 bool Formation::adopt(const wire::ClusterId& cluster) {

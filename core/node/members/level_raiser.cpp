@@ -46,8 +46,8 @@ uint32_t LevelRaiser::supported_by_all() const {
   for (const MemberInfo& member : ctx_.membership().members()) {
     if (member.id == ctx_.identity().id) continue;
     const PeerInfo* peer = peers_.find(member.id);
-    if (peer != nullptr && peer->connected && peer->hello.node == member.id.value) {
-      level = std::min(level, peer->hello.version_max);
+    if (peer != nullptr && peer->connected && peer->handshake.node == member.id.value) {
+      level = std::min(level, peer->handshake.version_max);
     } else if (!is_new) {
       return ctx_.applied().feature_level;
     }

@@ -4,19 +4,19 @@
 
 namespace kvstore::node {
 
-void PeerDirectory::on_hello(const wire::Hello& hello, raft::NodeId dialed, uint64_t now_ms) {
-  peers_[{hello.node}].hello = hello;
+void PeerDirectory::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed, uint64_t now_ms) {
+  peers_[{handshake.node}].handshake = handshake;
   if (!dialed) {
     for (auto& [id, contact] : contacts_)
-      if (contact.hello.node == hello.node) contact.called_ms = now_ms;
+      if (contact.handshake.node == handshake.node) contact.called_ms = now_ms;
   }
   const auto it = dialed_.find(dialed);
   if (it == dialed_.end()) return;
-  it->second.found = {hello.node};
+  it->second.found = {handshake.node};
   it->second.refused = Status::ok();
   if (!is_provisional(dialed)) return;
   Contact& contact = contacts_[dialed];
-  contact.hello = hello;
+  contact.handshake = handshake;
   contact.heard = ++answers_;
   contact.heard_ms = now_ms;
   contact.refusal.clear();
@@ -31,7 +31,7 @@ void PeerDirectory::on_rejected(raft::NodeId dialed, const Status& why, bool by_
   it->second.by_peer = by_peer;
   if (!is_provisional(dialed)) return;
   contacts_[dialed].refusal = why.message();
-  contacts_[dialed].is_self = why.code() == Code::kEnd;  // see validate_hello
+  contacts_[dialed].is_self = why.code() == Code::kEnd;  // see validate_handshake
 }
 
 const Dialed* PeerDirectory::dialed(raft::NodeId id) const {
@@ -75,7 +75,7 @@ const PeerInfo* PeerDirectory::find(raft::NodeId id) const {
 }
 
 bool PeerDirectory::forget(const std::string& name) {
-  return std::erase_if(peers_, [&](const auto& p) { return p.second.hello.name == name; }) != 0;
+  return std::erase_if(peers_, [&](const auto& p) { return p.second.handshake.name == name; }) != 0;
 }
 
 void PeerDirectory::hang_up(raft::NodeId id) {

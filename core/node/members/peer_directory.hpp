@@ -24,7 +24,7 @@ struct Dialed {
 };
 
 struct PeerInfo {
-  wire::Hello hello;       // the latest handshake
+  wire::Handshake handshake;       // the latest handshake
   bool connected = false;  // our outgoing connection is open
   uint64_t heard_ms = 0;   // when it last connected or sent a message
 };
@@ -34,7 +34,7 @@ class PeerDirectory {
   explicit PeerDirectory(TransportPort* transport) : transport_(transport) {}
 
   // `dialed` is the id that this node dialled, or kNoNode for an incoming connection.
-  void on_hello(const wire::Hello& hello, raft::NodeId dialed, uint64_t now_ms);
+  void on_handshake(const wire::Handshake& handshake, raft::NodeId dialed, uint64_t now_ms);
   void on_rejected(raft::NodeId dialed, const Status& why, bool by_peer);
   void set_connected(raft::NodeId id, bool connected);
   void on_heard(raft::NodeId id, uint64_t now_ms) { peers_[id].heard_ms = now_ms; }
@@ -67,7 +67,7 @@ class PeerDirectory {
 
   template <typename Fn>
   void each(Fn fn) const {
-    for (const auto& [id, peer] : peers_) fn(peer.hello);
+    for (const auto& [id, peer] : peers_) fn(peer.handshake);
   }
 
   // Forgets the handshakes of all nodes with this name. Returns true if there were any.

@@ -31,7 +31,7 @@ void ViewPublisher::publish() {
   if (view.leader == ctx_.identity().id) {
     view.leader_api_addresses = ctx_.identity().api_addresses;
   } else if (const PeerInfo* peer = peers_.find(view.leader)) {
-    view.leader_api_addresses = peer->hello.api_addresses;
+    view.leader_api_addresses = peer->handshake.api_addresses;
   }
   ctx_.ports().observer->on_view(view);
 }

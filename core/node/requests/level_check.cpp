@@ -14,9 +14,9 @@ Status LevelCheck::check_level(uint32_t level) const {
   for (const MemberInfo& member : ctx_.membership().members()) {
     if (member.id == ctx_.identity().id) continue;
     const PeerInfo* peer = peers_.find(member.id);
-    if (peer == nullptr || peer->hello.node != member.id.value) {
+    if (peer == nullptr || peer->handshake.node != member.id.value) {
       unknown.push_back(member.name);
-    } else if (peer->hello.version_max < level) {
+    } else if (peer->handshake.version_max < level) {
       old.push_back(member.name);
     }
   }

@@ -103,15 +103,15 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
   raft::NodeId leader = ctx_.raft().leader();
   out["leader"] = nullptr;
   const PeerInfo* peer = peers_.find(leader);
-  const wire::Hello hello = leader && peer != nullptr ? peer->hello : wire::Hello();
+  const wire::Handshake handshake = leader && peer != nullptr ? peer->handshake : wire::Handshake();
   // A joining node knows its leader before it knows any member.
   const MemberInfo* member = ctx_.membership().find(leader);
-  if (member != nullptr || hello.node != 0) {
+  if (member != nullptr || handshake.node != 0) {
     const auto& apis =
-        leader == ctx_.identity().id ? ctx_.identity().api_addresses : hello.api_addresses;
-    out["leader"] = {{"node_id", member != nullptr ? member->name : hello.name},
+        leader == ctx_.identity().id ? ctx_.identity().api_addresses : handshake.api_addresses;
+    out["leader"] = {{"node_id", member != nullptr ? member->name : handshake.name},
                      {"id", id_text(leader)},
-                     {"address", member != nullptr ? member->address : hello.raft_address}};
+                     {"address", member != nullptr ? member->address : handshake.raft_address}};
     if (!apis.empty()) out["leader"]["api_address"] = apis.front().second;
   }
   out["term"] = ctx_.raft().term().value;
@@ -133,7 +133,7 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
       entry["feature_level_max"] = version_max;
     };
     describe(ctx_.identity().id, ctx_.identity().plugins, ctx_.identity().version_max);
-    peers_.each([&](const wire::Hello& other) {
+    peers_.each([&](const wire::Handshake& other) {
       describe({other.node}, other.plugins, other.version_max);
     });
   }

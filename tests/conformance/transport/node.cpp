@@ -39,8 +39,8 @@ void host_fatal(const kvs_host*, kvs_status, const char* msg) noexcept {
   std::abort();
 }
 
-kvs_node_id id_in(const std::string& hello) {
-  return hello.starts_with("id=") ? std::strtoull(hello.c_str() + 3, nullptr, 10) : 0;
+kvs_node_id id_in(const std::string& handshake) {
+  return handshake.starts_with("id=") ? std::strtoull(handshake.c_str() + 3, nullptr, 10) : 0;
 }
 
 constexpr kvs_node_id kProvisionalBit = 1ull << 63;
@@ -60,7 +60,7 @@ const kvs_host* test_host() {
   return &host;
 }
 
-std::string hello_of(kvs_node_id id) {
+std::string handshake_of(kvs_node_id id) {
   return "id=" + std::to_string(id);
 }
 
@@ -90,11 +90,11 @@ void Outbox::release(void* owner) noexcept {
 }
 
 Node::Node(NodeOptions options, bool start) : options_(std::move(options)) {
-  events_table_ = {sizeof events_table_, 0, this, on_messages, on_peer, on_hello, on_stream};
-  std::string hello = hello_of(options_.id);
+  events_table_ = {sizeof events_table_, 0, this, on_messages, on_peer, on_handshake, on_stream};
+  std::string handshake = handshake_of(options_.id);
   kvs_transport_options o{};
   o.struct_size = sizeof o;
-  o.hello = sdk::slice(hello);
+  o.handshake = sdk::slice(handshake);
   o.listen_address = sdk::slice(options_.listen);
   o.config_json = sdk::slice(options_.config);
   o.lane_queue_bytes_max = options_.lane_queue_bytes_max;
@@ -145,9 +145,9 @@ void Node::set_peer(kvs_node_id id, const std::string& address) {
   REQUIRE_MESSAGE(s == KVS_OK, err.message);
 }
 
-void Node::set_hello(const std::string& hello) {
-  kvs_slice s = sdk::slice(hello);
-  REQUIRE(api().set_hello(transport_, &s) == KVS_OK);
+void Node::set_handshake(const std::string& handshake) {
+  kvs_slice s = sdk::slice(handshake);
+  REQUIRE(api().set_handshake(transport_, &s) == KVS_OK);
 }
 
 kvs_status Node::remove_peer(kvs_node_id id) {
@@ -260,7 +260,7 @@ void Node::on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   self.changed_.notify_all();
 }
 
-kvs_status Node::on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer,
+kvs_status Node::on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                           kvs_error* err) noexcept {
   auto& self = *static_cast<Node*>(ctx);
   self.note_late();

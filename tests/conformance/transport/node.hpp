@@ -33,7 +33,7 @@ struct Event {
 struct Greeting {
   bool incoming;
   kvs_node_id dialed;
-  kvs_node_id peer_before;  // what *peer held when on_hello was called
+  kvs_node_id peer_before;  // what *peer held when on_handshake was called
   std::string remote;
   std::string remote_address;
 };
@@ -94,7 +94,7 @@ class Node {
   std::string address() const;
   void set_peer(kvs_node_id id, const std::string& address);
   void set_peer(const Node& other) { set_peer(other.id(), other.address()); }
-  void set_hello(const std::string& hello);
+  void set_handshake(const std::string& handshake);
   kvs_status remove_peer(kvs_node_id id);
   void stop();
 
@@ -117,7 +117,7 @@ class Node {
   uint64_t late_callbacks() const { return late_.load(); }
 
   // Behaviour hooks.  Set before start, or while nothing can call them.
-  std::function<kvs_status(const kvs_hello&, std::string* why)> judge;
+  std::function<kvs_status(const kvs_handshake&, std::string* why)> judge;
   std::function<kvs_status(Received&)> accept_stream;
   bool keep_messages = true;
   // A closed gate blocks on_messages of that lane.
@@ -127,7 +127,7 @@ class Node {
  private:
   static void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept;
   static void on_peer(void* ctx, const kvs_peer_event* e) noexcept;
-  static kvs_status on_hello(void* ctx, const kvs_hello* h, kvs_node_id* peer,
+  static kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                              kvs_error* err) noexcept;
   static kvs_status on_stream(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) noexcept;
   void note_late() {
@@ -152,7 +152,7 @@ class Node {
 };
 
 // The handshake of a node as these tests write it.
-std::string hello_of(kvs_node_id id);
+std::string handshake_of(kvs_node_id id);
 
 // Two nodes, 1 and 2, that know each other and are connected both ways.
 struct Pair {

@@ -47,36 +47,36 @@ class Endpoint::Visit {
   bool admitted_;
 };
 
-Endpoint::Endpoint(const kvs_transport_events& events, std::string hello)
-    : events_(events), hello_(std::move(hello)) {}
+Endpoint::Endpoint(const kvs_transport_events& events, std::string handshake)
+    : events_(events), handshake_(std::move(handshake)) {}
 
 bool Endpoint::closed() const {
   std::lock_guard lock(mutex_);
   return closed_;
 }
 
-std::string Endpoint::hello() const {
+std::string Endpoint::handshake() const {
   std::lock_guard lock(mutex_);
-  return hello_;
+  return handshake_;
 }
 
-void Endpoint::set_hello(std::string hello) {
+void Endpoint::set_handshake(std::string handshake) {
   std::lock_guard lock(mutex_);
-  hello_ = std::move(hello);
+  handshake_ = std::move(handshake);
 }
 
-kvs_status Endpoint::greet(const std::string& remote_hello, std::string* hello_out,
+kvs_status Endpoint::greet(const std::string& remote_handshake, std::string* handshake_out,
                            kvs_node_id* seen_as, kvs_error* err) {
   Visit visit(*this);
   if (!visit) return KVS_E_UNREACHABLE;
-  kvs_hello h{};
+  kvs_handshake h{};
   h.struct_size = sizeof h;
   h.incoming = 1;
-  h.remote = sdk::slice(remote_hello);
+  h.remote = sdk::slice(remote_handshake);
   h.remote_address = sdk::slice("loopback");
-  kvs_status s = events_.on_hello(events_.ctx, &h, seen_as, err);
+  kvs_status s = events_.on_handshake(events_.ctx, &h, seen_as, err);
   if (s == KVS_OK && *seen_as == 0) s = sdk::fail(err, KVS_E_INTERNAL, "the host named no peer");
-  if (s == KVS_OK) *hello_out = hello();
+  if (s == KVS_OK) *handshake_out = handshake();
   return s;
 }
 

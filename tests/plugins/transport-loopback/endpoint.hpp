@@ -20,15 +20,15 @@ namespace kvstore::loopback {
 // for the last one. This guarantees that no event follows stop.
 class Endpoint {
  public:
-  Endpoint(const kvs_transport_events& events, std::string hello);
+  Endpoint(const kvs_transport_events& events, std::string handshake);
 
   const std::string& address() const { return address_; }
   bool closed() const;
-  std::string hello() const;
-  void set_hello(std::string hello);
+  std::string handshake() const;
+  void set_handshake(std::string handshake);
 
   // Called by the threads of other instances; UNREACHABLE once closed.
-  kvs_status greet(const std::string& remote_hello, std::string* hello, kvs_node_id* seen_as,
+  kvs_status greet(const std::string& remote_handshake, std::string* handshake, kvs_node_id* seen_as,
                    kvs_error* err);
   bool deliver(kvs_node_id from, uint32_t lane, std::vector<std::string> messages);
 
@@ -58,7 +58,7 @@ class Endpoint {
   std::string address_;
   mutable std::mutex mutex_;
   std::condition_variable left_;
-  std::string hello_;
+  std::string handshake_;
   uint32_t inside_ = 0;
   bool closed_ = false;
   std::list<std::shared_ptr<Receiver>> receivers_;

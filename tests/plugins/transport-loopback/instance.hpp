@@ -13,7 +13,7 @@
 
 namespace kvstore::loopback {
 
-inline constexpr size_t kHelloBytesMax = 4096;
+inline constexpr size_t kHandshakeBytesMax = 4096;
 
 struct Shared {
   sdk::Host host;

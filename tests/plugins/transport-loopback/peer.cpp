@@ -92,18 +92,18 @@ void Peer::run_link() {
 bool Peer::greet(const std::shared_ptr<Endpoint>& remote) {
   std::string theirs;
   kvs_error err = sdk::make_error();
-  kvs_status s = remote->greet(shared_.self->hello(), &theirs, &seen_as_, &err);
+  kvs_status s = remote->greet(shared_.self->handshake(), &theirs, &seen_as_, &err);
   if (s == KVS_E_UNREACHABLE && err.message[0] == '\0') return false;  // it is just closing
   const uint32_t kind = s == KVS_OK ? KVS_PEER_REJECTED_HERE : KVS_PEER_REJECTED;
   if (s == KVS_OK) {
     std::string address = remote->address();
     kvs_node_id peer = id_;
-    kvs_hello h{};
+    kvs_handshake h{};
     h.struct_size = sizeof h;
     h.dialed = id_;
     h.remote = sdk::slice(theirs);
     h.remote_address = sdk::slice(address);
-    s = shared_.events.on_hello(shared_.events.ctx, &h, &peer, &err);
+    s = shared_.events.on_handshake(shared_.events.ctx, &h, &peer, &err);
     if (s == KVS_OK && peer != id_)
       s = sdk::fail(&err, KVS_E_INTERNAL, "the host changed the peer");
   }

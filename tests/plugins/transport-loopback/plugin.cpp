@@ -14,7 +14,7 @@
 
 namespace sdk = kvstore::sdk;
 using kvstore::loopback::Endpoint;
-using kvstore::loopback::kHelloBytesMax;
+using kvstore::loopback::kHandshakeBytesMax;
 using kvstore::loopback::Peer;
 using kvstore::loopback::Shared;
 using kvstore::loopback::TxStream;
@@ -49,9 +49,9 @@ struct kvs_transport {
 
 namespace {
 
-std::string checked_hello(const kvs_slice& hello) {
-  if (hello.len > kHelloBytesMax) throw sdk::Error(KVS_E_INVALID, "hello: larger than 4 KiB");
-  return std::string(sdk::view(hello));
+std::string checked_handshake(const kvs_slice& handshake) {
+  if (handshake.len > kHandshakeBytesMax) throw sdk::Error(KVS_E_INVALID, "handshake: larger than 4 KiB");
+  return std::string(sdk::view(handshake));
 }
 
 kvs_status open_transport(const kvs_host* host, const kvs_transport_options* opt,
@@ -64,7 +64,7 @@ kvs_status open_transport(const kvs_host* host, const kvs_transport_options* opt
     t->shared.events = sdk::copy_options(options.events);
     t->shared.lane_queue_bytes_max = options.lane_queue_bytes_max;
     t->shared.message_bytes_max = options.message_bytes_max;
-    t->shared.self = std::make_shared<Endpoint>(t->shared.events, checked_hello(options.hello));
+    t->shared.self = std::make_shared<Endpoint>(t->shared.events, checked_handshake(options.handshake));
     t->listen_address = sdk::view(options.listen_address);
     *out = t.release();
   });
@@ -108,8 +108,8 @@ const void* get_extension(kvs_transport*, const char*) noexcept {
   return nullptr;
 }
 
-kvs_status set_hello(kvs_transport* t, const kvs_slice* hello) noexcept {
-  return sdk::guard(nullptr, [&] { t->shared.self->set_hello(checked_hello(*hello)); });
+kvs_status set_handshake(kvs_transport* t, const kvs_slice* handshake) noexcept {
+  return sdk::guard(nullptr, [&] { t->shared.self->set_handshake(checked_handshake(*handshake)); });
 }
 
 kvs_status bound_address(kvs_transport* t, kvs_slice_sink sink, void* ctx) noexcept {
@@ -175,7 +175,7 @@ kvs_status stream_open(kvs_transport* t, kvs_node_id to, const kvs_slice* header
                        uint64_t total_bytes, uint32_t timeout_ms, kvs_tx_stream** out,
                        kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
-    if (header->len > kHelloBytesMax) return sdk::fail(err, KVS_E_INVALID, "header: above 4 KiB");
+    if (header->len > kHandshakeBytesMax) return sdk::fail(err, KVS_E_INVALID, "header: above 4 KiB");
     std::shared_ptr<Peer> peer = t->find(to);
     std::shared_ptr<Endpoint> remote = peer == nullptr ? nullptr : Endpoint::find(peer->address());
     if (remote == nullptr) return sdk::fail(err, KVS_E_UNREACHABLE, "nobody listens there");
@@ -217,7 +217,7 @@ const kvs_transport_api kApi = {
     stop,
     close_transport,
     get_extension,
-    set_hello,
+    set_handshake,
     bound_address,
     stats,
     peer_set,

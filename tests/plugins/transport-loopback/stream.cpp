@@ -73,15 +73,15 @@ kvs_status TxStream::open(kvs_node_id to, std::string header, uint64_t total, ui
       [this, to, header = std::move(header), total] {
         std::string theirs;
         kvs_node_id seen_as = 0;
-        kvs_status s = remote_->greet(shared_.self->hello(), &theirs, &seen_as, nullptr);
+        kvs_status s = remote_->greet(shared_.self->handshake(), &theirs, &seen_as, nullptr);
         if (s != KVS_OK) return s;
         kvs_node_id peer = to;
-        kvs_hello h{};
+        kvs_handshake h{};
         h.struct_size = sizeof h;
         h.dialed = to;
         h.remote = sdk::slice(theirs);
         h.remote_address = sdk::slice(remote_->address());
-        s = shared_.events.on_hello(shared_.events.ctx, &h, &peer, nullptr);
+        s = shared_.events.on_handshake(shared_.events.ctx, &h, &peer, nullptr);
         return s != KVS_OK ? s : remote_->stream_open(seen_as, header, total, &receiver_);
       },
       timeout_ms, err);

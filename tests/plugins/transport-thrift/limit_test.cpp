@@ -45,7 +45,7 @@ void pause_ms(int ms) {
 }  // namespace
 
 TEST_CASE("the handshake timeout does not apply after the handshake") {
-  const std::string config = R"({"hello_timeout_ms": 30, "connect_timeout_ms": 30})";
+  const std::string config = R"({"handshake_timeout_ms": 30, "connect_timeout_ms": 30})";
   Node a(with(1, config)), b(with(2, config));
   a.set_peer(b);
   REQUIRE(a.connected(2));

@@ -29,7 +29,7 @@ TEST_CASE("a lookup slower than the connect timeout still reaches the peer") {
   FakeNames names;
   names.set("slow.test", {"127.0.0.1"});
   names.delay(milliseconds(600));
-  Node a({.id = 1, .config = R"({"connect_timeout_ms": 100, "hello_timeout_ms": 400})"});
+  Node a({.id = 1, .config = R"({"connect_timeout_ms": 100, "handshake_timeout_ms": 400})"});
   Node b({.id = 2});
   a.set_peer(2, "slow.test:" + port_of(b));
   CHECK(a.connected(2));
@@ -52,7 +52,7 @@ TEST_CASE("a hung lookup blocks neither an address change nor stop") {
 TEST_CASE("another service at the first address of a name is skipped") {
   FakeNames names;
   names.set("two.test", {"127.0.0.2", "127.0.0.1"});
-  Node a({.id = 1, .config = R"({"hello_timeout_ms": 200})"}), b({.id = 2});
+  Node a({.id = 1, .config = R"({"handshake_timeout_ms": 200})"}), b({.id = 2});
   const auto port = static_cast<uint16_t>(std::stoi(port_of(b)));
   // Accepts connections and never responds.
   const transport_thrift::Listener silent = transport_thrift::listen_on({"127.0.0.2", port});
@@ -76,8 +76,8 @@ TEST_CASE("a name that also leads to the node itself reports the refusal of the 
   names.set("all.test", {"127.0.0.1", "127.0.0.2"});
   Node a({.id = 1});
   Node b({.id = 2, .listen = "127.0.0.2:" + port_of(a)});
-  a.judge = [](const kvs_hello&, std::string*) { return KVS_E_END; };
-  b.judge = [](const kvs_hello&, std::string*) { return KVS_E_CONFLICT; };
+  a.judge = [](const kvs_handshake&, std::string*) { return KVS_E_END; };
+  b.judge = [](const kvs_handshake&, std::string*) { return KVS_E_CONFLICT; };
   a.set_peer(2, "all.test:" + port_of(a));
   REQUIRE(a.wait([&] { return !a.events(KVS_PEER_REJECTED).empty(); }));
   CHECK(a.events(KVS_PEER_REJECTED).front().why == KVS_E_CONFLICT);

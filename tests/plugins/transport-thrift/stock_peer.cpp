@@ -48,11 +48,11 @@ StockClient::StockClient(const std::string& address) {
   client_ = std::make_unique<wire::PeerLinkClient>(std::make_shared<TBinaryProtocol>(framed));
 }
 
-wire::Answer StockClient::hello(int32_t kind, const std::string& hello, int32_t protocol) {
-  wire::Hello h;
+wire::Answer StockClient::hello(int32_t kind, const std::string& handshake, int32_t protocol) {
+  wire::Handshake h;
   h.protocol = protocol;
   h.kind = kind;
-  h.hello = hello;
+  h.handshake = handshake;
   wire::Answer answer;
   client_->hello(answer, h);
   return answer;
@@ -65,10 +65,10 @@ bool StockClient::closed_by_other_side() {
 class StockServer::Handler : public wire::PeerLinkNull {
  public:
   explicit Handler(StockServer& server) : server_(server) {}
-  void hello(wire::Answer& answer, const wire::Hello&) override {
+  void hello(wire::Answer& answer, const wire::Handshake&) override {
     answer.status = server_.verdict.load();
     answer.message = "verdict";
-    answer.hello = "id=2";
+    answer.handshake = "id=2";
   }
   void deliver(const std::string& batch) override {
     std::lock_guard lock(server_.mutex_);

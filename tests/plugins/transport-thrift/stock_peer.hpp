@@ -25,7 +25,7 @@ class StockClient {
  public:
   explicit StockClient(const std::string& address);
   transport_thrift::wire::PeerLinkClient& call() { return *client_; }
-  transport_thrift::wire::Answer hello(int32_t kind, const std::string& hello = "id=7",
+  transport_thrift::wire::Answer hello(int32_t kind, const std::string& handshake = "id=7",
                                        int32_t protocol = kProtocol);
   // Waits until the other side has closed; false after a minute.
   bool closed_by_other_side();

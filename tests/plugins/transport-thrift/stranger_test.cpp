@@ -80,8 +80,8 @@ TEST_CASE("an HTTP server answers at a peer's address: the refusal names the mis
 }
 
 TEST_CASE("an invalid frame, Thrift message or handshake closes the connection") {
-  Node node(with(R"({"hello_timeout_ms": 200})"));
-  const std::string hello_like = std::string("\x80\x01\x00\x01\x00\x00\x00\x05hello", 13);
+  Node node(with(R"({"handshake_timeout_ms": 200})"));
+  const std::string handshake_like = std::string("\x80\x01\x00\x01\x00\x00\x00\x05hello", 13);
   std::vector<std::string> nonsense = {
       "GET / HTTP/1.1\r\n\r\n",
       framed(0xffffffff, "negative"),
@@ -89,10 +89,10 @@ TEST_CASE("an invalid frame, Thrift message or handshake closes the connection")
       framed(16 * 1024 + 1, "more than a stranger may send"),
       framed(0, ""),
       framed(4, "abcd"),
-      framed(13, hello_like),
+      framed(13, handshake_like),
       // A string that claims 2 GB inside a small frame.
       framed(17, std::string("\x80\x01\x00\x01\x7f\xff\xff\xff", 8) + "hello\0\0\0\0"),
-      framed(40, hello_like + std::string(27, '\x0c')),
+      framed(40, handshake_like + std::string(27, '\x0c')),
   };
   for (const std::string& bytes : nonsense) {
     CAPTURE(bytes);
@@ -154,7 +154,7 @@ TEST_CASE("malformed batches close only their connection and deliver nothing") {
 }
 
 TEST_CASE("without a handshake in time the connection is closed, even when bytes keep trickling") {
-  Node node(with(R"({"hello_timeout_ms": 100})"));
+  Node node(with(R"({"handshake_timeout_ms": 100})"));
   RawClient silent(node.address());
   CHECK(silent.send("\x01"));
   CHECK(silent.closed_by_other_side());
@@ -194,7 +194,7 @@ TEST_CASE("the connections of a cluster of 64 members fit the defaults") {
 }
 
 TEST_CASE("many silent connections do not lock peers out") {
-  Node node(with(R"({"incoming_connections_max": 8, "hello_timeout_ms": 60000})"));
+  Node node(with(R"({"incoming_connections_max": 8, "handshake_timeout_ms": 60000})"));
   StockClient before(node.address());
   REQUIRE(before.hello(KVS_LANE_LOG).status == KVS_OK);
   std::vector<std::unique_ptr<RawClient>> crowd;

@@ -14,7 +14,7 @@ TEST_CASE("a stock Thrift client's deliver arrives, message by message") {
   StockClient client(node.address());
   auto answer = client.hello(KVS_LANE_LOG);
   CHECK(answer.status == KVS_OK);
-  CHECK(answer.hello == "id=1");
+  CHECK(answer.handshake == "id=1");
   std::vector<std::string> messages = {"one", "", std::string(100'000, 'x'),
                                        std::string("\0\1", 2)};
   client.call().deliver(batch_of(messages));

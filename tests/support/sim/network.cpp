@@ -74,7 +74,7 @@ void Network::hang_up(Endpoint* endpoint, raft::NodeId id) {
 void Network::throw_out(Endpoint* endpoint, raft::NodeId id) {
   std::vector<Key> closed;
   for (const auto& [key, link] : links_) {
-    if (link.to == endpoint && link.from->hello().node == id.value) closed.push_back(key);
+    if (link.to == endpoint && link.from->handshake().node == id.value) closed.push_back(key);
   }
   for (const Key& key : closed) break_link(key);
 }
@@ -128,13 +128,13 @@ void Network::attempt(const Key& key) {
 }
 
 Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed) {
-  auto pass = [](const wire::Hello& hello) {
-    Result<std::string> bytes = wire::encode_hello(hello);
+  auto pass = [](const wire::Handshake& handshake) {
+    Result<std::string> bytes = wire::encode_handshake(handshake);
     KVS_ASSERT(bytes.is_ok());
-    return wire::decode_hello(*bytes);
+    return wire::decode_handshake(*bytes);
   };
-  Result<wire::Hello> ours = pass(from->hello());
-  Result<wire::Hello> theirs = pass(to->hello());
+  Result<wire::Handshake> ours = pass(from->handshake());
+  Result<wire::Handshake> theirs = pass(to->handshake());
   if (!ours) return ours.status();
   if (!theirs) return theirs.status();
   Status accepted = to->meet(*ours, raft::kNoNode);
@@ -212,7 +212,7 @@ void Network::deliver(const Key& key, uint64_t session, size_t lane, const Share
     ++counts_.too_large;
     return break_link(key);
   }
-  if (!lost) to->on_message({from->hello().node}, payload);
+  if (!lost) to->on_message({from->handshake().node}, payload);
 }
 
 void Network::deliver_once_more(const Key& key, uint64_t session, size_t lane,
@@ -270,7 +270,7 @@ void Network::stream(Endpoint* from, raft::NodeId to, std::string header, std::s
       world_->after(faults.stream_patience_us,
                     [answer] { answer->give(Status(Code::kTimeout, "not installed in time")); });
     }
-    link->to->on_stream({link->from->hello().node}, header, bytes, [this, answer](Status status) {
+    link->to->on_stream({link->from->handshake().node}, header, bytes, [this, answer](Status status) {
       world_->after(delay(), [answer, status] { answer->give(status); });
     });
   });

@@ -22,11 +22,11 @@ class Endpoint {
  public:
   virtual ~Endpoint() = default;
   virtual const std::string& address() const = 0;
-  virtual wire::Hello hello() const = 0;
+  virtual wire::Handshake handshake() const = 0;
   // The largest message that it sends and accepts; a larger message ends the connection.
   virtual uint64_t message_bytes_max() const = 0;
   // Checks the other side's handshake; `dialed` is kNoNode for an incoming connection.
-  virtual Status meet(const wire::Hello& remote, raft::NodeId dialed) = 0;
+  virtual Status meet(const wire::Handshake& remote, raft::NodeId dialed) = 0;
   virtual void on_message(raft::NodeId from, SharedBytes payload) = 0;
   virtual void on_connected(raft::NodeId peer) = 0;
   virtual void on_disconnected(raft::NodeId peer) = 0;

@@ -31,18 +31,18 @@ void SimNode::remove_peer(raft::NodeId id) {
   network_->throw_out(this, id);
 }
 
-wire::Hello SimNode::hello() const {
-  return node::make_hello(view_.identity, view_.membership);
+wire::Handshake SimNode::handshake() const {
+  return node::make_handshake(view_.identity, view_.membership);
 }
 
-Status SimNode::meet(const wire::Hello& remote, raft::NodeId dialed) {
-  Status judged = node::validate_hello(view_.identity, view_.membership, remote,
+Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
+  Status judged = node::validate_handshake(view_.identity, view_.membership, remote,
                                        node::is_provisional(dialed) ? raft::kNoNode : dialed,
                                        config.options.membership);
   if (node::claims_us(view_.identity, remote)) {
-    enter_later(0, [remote](node::Node& n) { n.on_foreign_hello(remote); });
+    enter_later(0, [remote](node::Node& n) { n.on_foreign_handshake(remote); });
   }
-  if (judged) enter_later(0, [remote, dialed](node::Node& n) { n.on_hello(remote, dialed); });
+  if (judged) enter_later(0, [remote, dialed](node::Node& n) { n.on_handshake(remote, dialed); });
   return judged;
 }
 

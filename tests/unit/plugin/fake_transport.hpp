@@ -15,7 +15,7 @@ struct FakeTransport {
   const kvs_transport_events* events = nullptr;
   bool open = false;
   bool started = false;
-  std::string hello;
+  std::string handshake;
   std::string peer_address;
   kvs_node_id removed = 0;
   std::vector<kvs_tx_message> taken;  // accepted, not yet released
@@ -95,7 +95,7 @@ inline kvs_transport_api fake_transport_table() {
               kvs_error*) noexcept -> kvs_status {
     g_fake_transport->open = true;
     g_fake_transport->events = o->events;
-    g_fake_transport->hello.assign(reinterpret_cast<const char*>(o->hello.data), o->hello.len);
+    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(o->handshake.data), o->handshake.len);
     *out = reinterpret_cast<kvs_transport*>(g_fake_transport);
     return KVS_OK;
   };
@@ -109,8 +109,8 @@ inline kvs_transport_api fake_transport_table() {
   };
   t.close = [](kvs_transport*) noexcept { g_fake_transport->open = false; };
   t.get_extension = [](kvs_transport*, const char*) noexcept -> const void* { return nullptr; };
-  t.set_hello = [](kvs_transport*, const kvs_slice* hello) noexcept -> kvs_status {
-    g_fake_transport->hello.assign(reinterpret_cast<const char*>(hello->data), hello->len);
+  t.set_handshake = [](kvs_transport*, const kvs_slice* handshake) noexcept -> kvs_status {
+    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(handshake->data), handshake->len);
     return KVS_OK;
   };
   t.bound_address = [](kvs_transport*, kvs_slice_sink sink, void* ctx) noexcept -> kvs_status {

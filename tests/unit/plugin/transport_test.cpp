@@ -41,9 +41,9 @@ struct Events : plugin::TransportEvents {
     for (plugin::RxMessage& m : messages) received.push_back(std::move(m));
   }
   void on_peer(const kvs_peer_event& event) override { peers.push_back(event.kind); }
-  Result<kvs_node_id> on_hello(const kvs_hello& hello) override {
-    if (hello.remote.len == 0) return Status(Code::kIncompatible, "an empty hello");
-    return answer != 0 ? answer : hello.dialed;
+  Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override {
+    if (handshake.remote.len == 0) return Status(Code::kIncompatible, "an empty handshake");
+    return answer != 0 ? answer : handshake.dialed;
   }
   Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override {
     if (info.total_bytes > 100) return Status(Code::kNoSpace, "too large");
@@ -120,9 +120,9 @@ TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the p
     CAPTURE(checked);
     fake = FakeTransport();
     Transport t = started(checked);
-    CHECK(fake.hello == "hi");
-    CHECK(t.set_hello("ho"));
-    CHECK(fake.hello == "ho");
+    CHECK(fake.handshake == "hi");
+    CHECK(t.set_handshake("ho"));
+    CHECK(fake.handshake == "ho");
     CHECK(t.bound_address().value() == "h:1");
     CHECK(t.stats().value() == "{}");
     CHECK(t.peer_set(2, "h:2"));
@@ -205,17 +205,17 @@ TEST_CASE_FIXTURE(Fixture,
     peer_event(KVS_PEER_CONNECTED, 2);
     CHECK(events.peers == std::vector<uint32_t>{1, 2, 1});
 
-    kvs_hello hello{};
-    hello.struct_size = sizeof hello;
-    hello.incoming = 1;
+    kvs_handshake handshake{};
+    handshake.struct_size = sizeof handshake;
+    handshake.incoming = 1;
     kvs_node_id peer = 0;
     kvs_error err{};
     err.struct_size = sizeof err;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, &err) == KVS_E_INCOMPATIBLE);
-    CHECK(std::string(err.message) == "an empty hello");
-    hello.remote = plugin::to_slice("x");
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) == KVS_E_INCOMPATIBLE);
+    CHECK(std::string(err.message) == "an empty handshake");
+    handshake.remote = plugin::to_slice("x");
     events.answer = 77;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, &err) == KVS_OK);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) == KVS_OK);
     CHECK(peer == 77);
 
     kvs_rx_stream rx{};
@@ -320,14 +320,14 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
   }
   SUBCASE("handshake") {
     REQUIRE(t.start());
-    kvs_hello hello{};
-    hello.dialed = 3;
+    kvs_handshake handshake{};
+    handshake.dialed = 3;
     kvs_node_id peer = 4;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, nullptr) == KVS_E_INTERNAL);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) == KVS_E_INTERNAL);
     CHECK(reported("which peer was dialled"));
     std::string large(4097, 'x');
-    hello.remote = plugin::to_slice(large);
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, nullptr) == KVS_E_INTERNAL);
+    handshake.remote = plugin::to_slice(large);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) == KVS_E_INTERNAL);
     CHECK(reported("above 4 KiB"));
   }
   SUBCASE("a stream after its end") {

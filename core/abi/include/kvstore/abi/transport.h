@@ -11,7 +11,7 @@
  * end-to-end back-pressure and limits memory use to one chunk.
  *
  * The host decides which peers may connect.  Each side begins a connection with an opaque handshake
- * message, which the other host checks in on_hello.  A transport therefore needs no notion of
+ * message, which the other host checks in on_handshake.  A transport therefore needs no notion of
  * identity.
  *
  * Every function is mandatory. */
@@ -48,7 +48,7 @@ typedef struct kvs_tx_message {
 
 /* FROZEN.  A complete received message.  Owns: the payload moves to the host. */
 typedef struct kvs_rx_message {
-  kvs_node_id from; /* the id set by on_hello */
+  kvs_node_id from; /* the id set by on_handshake */
   uint32_t lane;
   uint32_t flags;
   kvs_buf payload;
@@ -59,7 +59,7 @@ enum {
   KVS_PEER_DISCONNECTED = 2, /* in-flight messages may be lost; reconnects automatically */
   KVS_PEER_WRITABLE = 3,     /* once after send() returned BUSY, when the lane has space */
   KVS_PEER_REJECTED = 4,     /* the other side rejected the handshake; retried later */
-  KVS_PEER_REJECTED_HERE = 5 /* this host's on_hello rejected the handshake; retried later */
+  KVS_PEER_REJECTED_HERE = 5 /* this host's on_handshake rejected the handshake; retried later */
 };
 typedef struct kvs_peer_event {
   uint32_t struct_size;
@@ -93,14 +93,14 @@ typedef struct kvs_rx_stream {
   void (*abort)(void* ctx, kvs_status why) KVS_NOEXCEPT;
 } kvs_rx_stream;
 
-/* A received handshake, passed to on_hello. */
-typedef struct kvs_hello {
+/* A received handshake, passed to on_handshake. */
+typedef struct kvs_handshake {
   uint32_t struct_size;
   uint32_t incoming;        /* 1: the other side dialled, 0: this one did */
   kvs_node_id dialed;       /* the peer that this side dialled; 0 when incoming */
   kvs_slice remote;         /* the other side's handshake, at most 4 KiB */
   kvs_slice remote_address; /* for error messages */
-} kvs_hello;
+} kvs_handshake;
 
 /* The host's callbacks.
  * Threads: [plugin-threads], concurrent with each other, only between start() and the return of
@@ -125,7 +125,7 @@ typedef struct kvs_transport_events {
    * and the host that dialled receives it in a REJECTED or REJECTED_HERE event.
    * If the host knows only an address, it dials a provisional id (top bit set) to exchange
    * handshakes, then replaces that peer with the real id. */
-  kvs_status (*on_hello)(void* ctx, const kvs_hello* h, kvs_node_id* peer,
+  kvs_status (*on_handshake)(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                          kvs_error* err) KVS_NOEXCEPT;
 
   /* Accepts an incoming stream by filling *out, or refuses it with a status that goes to the
@@ -137,7 +137,7 @@ typedef struct kvs_transport_events {
 typedef struct kvs_transport_options {
   uint32_t struct_size;
   uint32_t flags;
-  kvs_slice hello;               /* this node's handshake; opaque, at most 4 KiB */
+  kvs_slice handshake;               /* this node's handshake; opaque, at most 4 KiB */
   kvs_slice listen_address;      /* "host:port"; port 0: any free port */
   kvs_slice config_json;         /* the plugin's "options", as in storage.h */
   uint64_t lane_queue_bytes_max; /* limit of unsent bytes per peer and lane; BUSY beyond it */
@@ -183,7 +183,7 @@ typedef struct kvs_transport_api {
 
   /* Replaces this node's handshake for new connections.  Existing connections stay open.
    * Threads: [any-thread]. */
-  kvs_status (*set_hello)(kvs_transport* t, const kvs_slice* hello) KVS_NOEXCEPT;
+  kvs_status (*set_handshake)(kvs_transport* t, const kvs_slice* handshake) KVS_NOEXCEPT;
 
   /* Calls `sink` once with the bound address, after start().  Threads: [any-thread]. */
   kvs_status (*bound_address)(kvs_transport* t, kvs_slice_sink sink, void* ctx) KVS_NOEXCEPT;

@@ -4,7 +4,7 @@
 
 #include "node/identity.hpp"
 
-namespace kvstore::node::hello_test {
+namespace kvstore::node::handshake_test {
 namespace {
 
 wire::ClusterId cluster_of(uint8_t byte) {
@@ -16,7 +16,7 @@ wire::ClusterId cluster_of(uint8_t byte) {
 struct Fixture {
   Identity self{cluster_of(1), {11}, "n1", "h1:1", {{"http", "h1:80"}}, {"log=x/1"}};
   Membership membership = Membership::decode(Membership::bootstrap({{11}, "n1", "h1:1"})).value();
-  wire::Hello remote;
+  wire::Handshake remote;
 
   Fixture() {
     CHECK(membership.admit({"n2", "h2:1", false}).is_ok());
@@ -30,7 +30,7 @@ struct Fixture {
   }
 
   Status judge(raft::NodeId dialed = raft::kNoNode) {
-    return validate_hello(self, membership, remote, dialed);
+    return validate_handshake(self, membership, remote, dialed);
   }
 };
 
@@ -129,7 +129,7 @@ TEST_CASE("the largest cluster claims each of its addresses, however long they a
   }
   const Identity sender{cluster_of(2),          {1},        "n1000", "h1000:1",
                         {{"http", "h1000:80"}}, {"log=x/1"}};
-  const wire::Hello received = *wire::decode_hello(*wire::encode_hello(make_hello(sender, large)));
+  const wire::Handshake received = *wire::decode_handshake(*wire::encode_handshake(make_handshake(sender, large)));
   CHECK(received.members.size() < large.members().size());
   Identity self{cluster_of(1), {11}, "n1", "", {}, {}};
   for (const MemberInfo& member : large.members()) {
@@ -158,15 +158,15 @@ TEST_CASE_FIXTURE(Fixture, "a foreign cluster claims us by address only") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "a handshake carries the node's identity and known members") {
-  wire::Hello hello = make_hello(self, membership);
-  CHECK(hello.cluster == self.cluster);
-  CHECK(hello.node == 11);
-  CHECK(hello.api_addresses == self.api_addresses);
-  CHECK(hello.plugins == self.plugins);
-  CHECK(hello.members == std::vector<wire::HelloMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
-  Result<std::string> bytes = wire::encode_hello(hello);
+  wire::Handshake handshake = make_handshake(self, membership);
+  CHECK(handshake.cluster == self.cluster);
+  CHECK(handshake.node == 11);
+  CHECK(handshake.api_addresses == self.api_addresses);
+  CHECK(handshake.plugins == self.plugins);
+  CHECK(handshake.members == std::vector<wire::HandshakeMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
+  Result<std::string> bytes = wire::encode_handshake(handshake);
   REQUIRE(bytes.is_ok());
-  CHECK(wire::decode_hello(*bytes).value() == hello);
+  CHECK(wire::decode_handshake(*bytes).value() == handshake);
 }
 
 TEST_CASE("provisional ids are stable and distinct from real ones") {
@@ -177,4 +177,4 @@ TEST_CASE("provisional ids are stable and distinct from real ones") {
 }
 
 }  // namespace
-}  // namespace kvstore::node::hello_test
+}  // namespace kvstore::node::handshake_test

@@ -16,14 +16,14 @@ namespace kvstore::wire {
 using ClusterId = std::array<uint8_t, 16>;  // a UUID; all zero until the node joins a cluster
 std::string cluster_id_text(const ClusterId& id);
 
-struct HelloMember {
+struct HandshakeMember {
   uint64_t id = 0;
   std::string name;
   std::string address;
-  bool operator==(const HelloMember&) const = default;
+  bool operator==(const HandshakeMember&) const = default;
 };
 
-struct Hello {
+struct Handshake {
   ClusterId cluster{};
   uint64_t node = 0;
   std::string name;
@@ -34,24 +34,24 @@ struct Hello {
   uint32_t version_min = kVersionMin;
   uint32_t version_max = kVersionMax;
   std::vector<std::string> plugins;  // "role=id/version"
-  // The members known to the sender, truncated to fit kHelloBytesMax.
-  std::vector<HelloMember> members;
+  // The members known to the sender, truncated to fit kHandshakeBytesMax.
+  std::vector<HandshakeMember> members;
   // A hash of each member's address.  Never truncated.
   std::vector<uint64_t> member_hashes;
   // Whether the sender has neither log entries nor state, and a hash of its `initial_members` (0:
   // none).  Older versions omit both.
   bool empty = false;
   uint64_t initial_members = 0;
-  bool operator==(const Hello&) const = default;
+  bool operator==(const Handshake&) const = default;
 };
 
-inline constexpr size_t kHelloBytesMax = 4096;
+inline constexpr size_t kHandshakeBytesMax = 4096;
 
-// Encodes at most kHelloBytesMax bytes, dropping trailing members and plugins when needed.  INVALID
+// Encodes at most kHandshakeBytesMax bytes, dropping trailing members and plugins when needed.  INVALID
 // when it cannot fit.
-Result<std::string> encode_hello(const Hello& hello);
+Result<std::string> encode_handshake(const Handshake& handshake);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
 // overlap those of this build.
-Result<Hello> decode_hello(Bytes bytes);
+Result<Handshake> decode_handshake(Bytes bytes);
 
 }  // namespace kvstore::wire

@@ -2,7 +2,7 @@
 // versions.
 // Method: round trips, cutting to the size limit, damage, and forged handshakes with valid
 // checksums.
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 
 #include <doctest/doctest.h>
 
@@ -11,11 +11,11 @@
 #include "wire/checked_frame.hpp"
 #include "wire/frame.hpp"
 
-namespace kvstore::wire::test::hello_test {
+namespace kvstore::wire::test::handshake_test {
 namespace {
 
-Hello sample() {
-  Hello h;
+Handshake sample() {
+  Handshake h;
   h.cluster.fill(0xab);
   h.node = uint64_t{1} << 62;
   h.name = "node1";
@@ -28,16 +28,16 @@ Hello sample() {
   return h;
 }
 
-Hello with_versions(uint32_t min, uint32_t max) {
-  Hello h = sample();
+Handshake with_versions(uint32_t min, uint32_t max) {
+  Handshake h = sample();
   h.version_min = min;
   h.version_max = max;
   return h;
 }
 
 template <typename Change>
-std::string forged(const Hello& hello, Change change) {
-  std::string bytes = *encode_hello(hello);
+std::string forged(const Handshake& handshake, Change change) {
+  std::string bytes = *encode_handshake(handshake);
   bytes.resize(bytes.size() - sizeof(uint32_t));
   change(bytes);
   append_checksum(&bytes);
@@ -47,26 +47,26 @@ std::string forged(const Hello& hello, Change change) {
 }  // namespace
 
 TEST_CASE("a handshake survives the wire") {
-  auto decoded = decode_hello(*encode_hello(sample()));
+  auto decoded = decode_handshake(*encode_handshake(sample()));
   REQUIRE_MESSAGE(decoded.is_ok(), decoded.status().to_string());
   CHECK(*decoded == sample());
 }
 
 TEST_CASE("members are dropped first, then plugins, when a handshake gets too large") {
-  Hello h = sample();
+  Handshake h = sample();
   for (uint64_t i = 0; i < 200; i++) h.members.push_back({i, "name", std::string(60, 'a')});
-  auto bytes = encode_hello(h);
+  auto bytes = encode_handshake(h);
   REQUIRE(bytes.is_ok());
-  CHECK(bytes->size() <= kHelloBytesMax);
-  CHECK(bytes->size() > kHelloBytesMax - 100);
-  auto decoded = decode_hello(*bytes);
+  CHECK(bytes->size() <= kHandshakeBytesMax);
+  CHECK(bytes->size() > kHandshakeBytesMax - 100);
+  auto decoded = decode_handshake(*bytes);
   REQUIRE(decoded.is_ok());
   CHECK(decoded->plugins == h.plugins);
   CHECK(decoded->members.size() > 40);
   CHECK(std::equal(decoded->members.begin(), decoded->members.end(), h.members.begin()));
 
   h.plugins.assign(100, std::string(60, 'p'));
-  decoded = decode_hello(*encode_hello(h));
+  decoded = decode_handshake(*encode_handshake(h));
   REQUIRE(decoded.is_ok());
   CHECK(decoded->members.empty());
   CHECK(decoded->plugins.size() > 40);
@@ -74,29 +74,29 @@ TEST_CASE("members are dropped first, then plugins, when a handshake gets too la
 }
 
 TEST_CASE("names that cannot fit are INVALID") {
-  Hello h = sample();
-  h.name.assign(kHelloBytesMax, 'n');
-  auto bytes = encode_hello(h);
+  Handshake h = sample();
+  h.name.assign(kHandshakeBytesMax, 'n');
+  auto bytes = encode_handshake(h);
   CHECK(bytes.status().code() == Code::kInvalid);
 }
 
 TEST_CASE("no damaged handshake is accepted") {
-  for (const std::string& bad : mutations(*encode_hello(sample())))
-    CHECK(decode_hello(bad).status().code() == Code::kCorrupt);
+  for (const std::string& bad : mutations(*encode_handshake(sample())))
+    CHECK(decode_handshake(bad).status().code() == Code::kCorrupt);
 }
 
 TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
-  Status s = decode_hello(*encode_hello(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
+  Status s = decode_handshake(*encode_handshake(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
   CHECK(s.message() == "handshake: the peer has feature levels 5..7, this node has 3..4");
-  CHECK(decode_hello(*encode_hello(with_versions(0, 0))).status().code() == Code::kIncompatible);
-  CHECK(decode_hello(*encode_hello(with_versions(1, 7))).is_ok());
-  CHECK(decode_hello(*encode_hello(with_versions(2, 1))).status().code() == Code::kCorrupt);
+  CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() == Code::kIncompatible);
+  CHECK(decode_handshake(*encode_handshake(with_versions(1, 7))).is_ok());
+  CHECK(decode_handshake(*encode_handshake(with_versions(2, 1))).status().code() == Code::kCorrupt);
 }
 
 TEST_CASE("an incompatible version is told even when the rest has another layout") {
   std::string bytes = forged(with_versions(8, 9), [](std::string& b) { b.resize(12); });
-  CHECK(decode_hello(bytes).status().code() == Code::kIncompatible);
+  CHECK(decode_handshake(bytes).status().code() == Code::kIncompatible);
 }
 
 TEST_CASE("trailing fields of a newer version are skipped") {
@@ -104,27 +104,27 @@ TEST_CASE("trailing fields of a newer version are skipped") {
     b.pop_back();  // the empty extension
     Encoder(&b).bytes("something new");
   });
-  auto decoded = decode_hello(bytes);
+  auto decoded = decode_handshake(bytes);
   REQUIRE(decoded.is_ok());
   CHECK(*decoded == with_versions(3, 4));
 }
 
 TEST_CASE("handshake errors name the problem") {
   auto message = [](const std::string& bytes) {
-    Status s = decode_hello(bytes).status();
+    Status s = decode_handshake(bytes).status();
     CHECK(s.code() == Code::kCorrupt);
     return s.message();
   };
-  CHECK(message(std::string(kHelloBytesMax + 1, 'x')) == "handshake: too large");
+  CHECK(message(std::string(kHandshakeBytesMax + 1, 'x')) == "handshake: too large");
   CHECK(message(forged(sample(), [](std::string& b) { b[0] = 'X'; })) ==
         "handshake: not a kvstore node");
   CHECK(message(forged(sample(), [](std::string& b) { b += 'x'; })) == "handshake: trailing bytes");
   CHECK(message(forged(sample(), [](std::string& b) { b.resize(40); })) ==
         "handshake: malformed or truncated");
   CHECK(message(forged(sample(), [](std::string& b) { b.resize(10); })) == "handshake: truncated");
-  Hello nobody = sample();
+  Handshake nobody = sample();
   nobody.node = 0;
-  CHECK(message(*encode_hello(nobody)) == "handshake: node id 0");
+  CHECK(message(*encode_handshake(nobody)) == "handshake: node id 0");
 }
 
-}  // namespace kvstore::wire::test::hello_test
+}  // namespace kvstore::wire::test::handshake_test

@@ -5,7 +5,7 @@
 
 #include "node.hpp"
 
-namespace kvstore::conformance::hello_test {
+namespace kvstore::conformance::handshake_test {
 
 TEST_CASE("both hosts see the other side's handshake and how the connection was opened") {
   Pair pair;
@@ -13,7 +13,7 @@ TEST_CASE("both hosts see the other side's handshake and how the connection was 
     bool incoming = false;
     bool dialed = false;
     for (const Greeting& g : node.greetings()) {
-      CHECK(g.remote == hello_of(other));
+      CHECK(g.remote == handshake_of(other));
       CHECK(!g.remote_address.empty());
       CHECK(g.dialed == (g.incoming ? 0 : other));
       if (!g.incoming) CHECK(g.peer_before == other);
@@ -32,7 +32,7 @@ TEST_CASE(
     "message") {
   Node b({.id = 2}, false);
   std::atomic<bool> welcome{false};
-  b.judge = [&](const kvs_hello& h, std::string* why) -> kvs_status {
+  b.judge = [&](const kvs_handshake& h, std::string* why) -> kvs_status {
     if (h.incoming == 0 || welcome.load()) return KVS_OK;
     *why = "node 1 belongs to another cluster";
     return KVS_E_INCOMPATIBLE;
@@ -63,7 +63,7 @@ TEST_CASE(
 TEST_CASE("the dialling host refuses: it gets the event itself, and nothing is sent") {
   Node b({.id = 2});
   Node a({.id = 1}, false);
-  a.judge = [](const kvs_hello& h, std::string* why) -> kvs_status {
+  a.judge = [](const kvs_handshake& h, std::string* why) -> kvs_status {
     *why = "wire version 9 is too new";
     return h.incoming != 0 ? KVS_OK : KVS_E_INCOMPATIBLE;
   };
@@ -86,7 +86,7 @@ TEST_CASE("a different node at the address is rejected and named") {
 TEST_CASE("a different refusal is a new event") {
   Node b({.id = 2}, false);
   std::atomic<int> reason{1};
-  b.judge = [&](const kvs_hello&, std::string* why) -> kvs_status {
+  b.judge = [&](const kvs_handshake&, std::string* why) -> kvs_status {
     *why = "reason " + std::to_string(reason.load());
     return KVS_E_CONFLICT;
   };
@@ -98,9 +98,9 @@ TEST_CASE("a different refusal is a new event") {
   CHECK(a.wait([&] { return a.events(KVS_PEER_REJECTED).back().message == "reason 2"; }));
 }
 
-TEST_CASE("set_hello applies to later connections") {
+TEST_CASE("set_handshake applies to later connections") {
   Node b({.id = 2}), a({.id = 1});
-  a.set_hello("id=41");
+  a.set_handshake("id=41");
   a.set_peer(b);
   CHECK(a.connected(2));
   CHECK(a.send(2, KVS_LANE_LOG, "x") == KVS_OK);
@@ -109,16 +109,16 @@ TEST_CASE("set_hello applies to later connections") {
 
 TEST_CASE("handshakes are opaque bytes of up to 4 KiB") {
   Node b({.id = 2}), a({.id = 1});
-  std::string hello = hello_of(1) + std::string(1, '\0') + std::string(4000, '\xff');
-  hello.resize(4096, 'z');
-  a.set_hello(hello);
+  std::string handshake = handshake_of(1) + std::string(1, '\0') + std::string(4000, '\xff');
+  handshake.resize(4096, 'z');
+  a.set_handshake(handshake);
   a.set_peer(b);
   CHECK(a.connected(2));
-  CHECK(b.greetings().front().remote == hello);
-  kvs_slice too_large{reinterpret_cast<const uint8_t*>(hello.data()), 4097};
-  hello.push_back('!');
-  too_large.data = reinterpret_cast<const uint8_t*>(hello.data());
-  CHECK(api().set_hello(a.raw(), &too_large) == KVS_E_INVALID);
+  CHECK(b.greetings().front().remote == handshake);
+  kvs_slice too_large{reinterpret_cast<const uint8_t*>(handshake.data()), 4097};
+  handshake.push_back('!');
+  too_large.data = reinterpret_cast<const uint8_t*>(handshake.data());
+  CHECK(api().set_handshake(a.raw(), &too_large) == KVS_E_INVALID);
 }
 
 TEST_CASE("a provisional peer learns who answers, and is replaced by the real one") {
@@ -127,7 +127,7 @@ TEST_CASE("a provisional peer learns who answers, and is replaced by the real on
   a.set_peer(provisional, b.address());
   CHECK(a.wait([&] { return !a.greetings().empty(); }));
   CHECK(a.greetings().front().dialed == provisional);
-  CHECK(a.greetings().front().remote == hello_of(2));
+  CHECK(a.greetings().front().remote == handshake_of(2));
   CHECK(a.remove_peer(provisional) == KVS_OK);
   a.set_peer(b);
   CHECK(a.connected(2));
@@ -135,4 +135,4 @@ TEST_CASE("a provisional peer learns who answers, and is replaced by the real on
   CHECK(b.wait([&] { return b.received_count(1, KVS_LANE_CONTROL) == 1; }));
 }
 
-}  // namespace kvstore::conformance::hello_test
+}  // namespace kvstore::conformance::handshake_test
