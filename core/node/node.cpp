@@ -198,7 +198,7 @@ void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId
   }
   const raft::SnapshotMeta meta = staged.meta;
   if (!snapshots_.begin_install(std::move(staged), std::move(decided))) return;
-  carry_out();  // earlier committed entries must reach the apply thread first
+  process_output();  // earlier committed entries must reach the apply thread first
   ctx_.ports().snapshot->install(std::move(snapshot), meta);
 }
 
@@ -225,13 +225,13 @@ void Node::flush() {
     manager_.pump(raft(), ctx_.membership(), ctx_.now_ms(),
                   [this](raft::Event event) { ctx_.step(std::move(event)); });
     transfer_.settle();
-    if (!carry_out()) break;
+    if (!process_output()) break;
   }
   if (!failed()) view_.publish_if_settled();
 }
 
 // Passes the pending Raft output to the ports. Returns false if it was empty.
-bool Node::carry_out() {
+bool Node::process_output() {
   if (failed()) return false;
   raft::Output out = std::exchange(ctx_.output(), {});
   if (out.damage) {

@@ -131,7 +131,7 @@ class Node {
 
  private:
   std::vector<Verb> verbs();
-  bool carry_out();
+  bool process_output();
   void record_applied(const AppliedReport& report);
   void on_role_changed();
   void on_configuration_changed();

@@ -71,12 +71,12 @@ class ReaderPool {
     }
   }
 
-  // Blocks new leases, and waits up to `patience` for existing ones to end.  Returns true if all
+  // Blocks new leases, and waits up to `wait_timeout` for existing ones to end.  Returns true if all
   // have ended.  The caller must call resume() in either case.
-  bool pause(std::chrono::milliseconds patience) {
+  bool pause(std::chrono::milliseconds wait_timeout) {
     std::unique_lock lock(mutex_);
     paused_ = true;
-    return changed_.wait_for(lock, patience, [this] { return taken_ == 0; });
+    return changed_.wait_for(lock, wait_timeout, [this] { return taken_ == 0; });
   }
   void resume() {
     std::lock_guard lock(mutex_);

@@ -113,7 +113,7 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
     throw Refused(checked_status(answer.status), answer.message.substr(0, kReasonBytesMax));
   }
   try {
-    context.judge(false, id, answer.handshake, remote);
+    context.validate_handshake(false, id, answer.handshake, remote);
   } catch (Refused& why) {
     context.counters.handshakes_refused++;
     send_refusal(*channel, deadline_ns, why);

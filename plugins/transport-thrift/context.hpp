@@ -94,7 +94,7 @@ class Context {
 
   // Has the host validate a handshake, and returns the peer's id. Throws Refused with the host's
   // message.
-  kvs_node_id judge(bool incoming, kvs_node_id dialed, const std::string& remote,
+  kvs_node_id validate_handshake(bool incoming, kvs_node_id dialed, const std::string& remote,
                     const std::string& remote_address) {
     if (remote.size() > kHandshakeBytesMax) {
       throw Refused(KVS_E_INVALID,

@@ -72,14 +72,14 @@ void Incoming::serve() {
   Dispatcher dispatcher(*this);
   const uint64_t handshake_deadline = context_.deadline_in(context_.settings.handshake_timeout_ms);
   while (!ending_) {
-    bool stranger = peer() == 0;
-    bool stream = !stranger && kind_ == kStreamKind;
-    transport_->set_deadline(stranger ? handshake_deadline
+    bool unidentified = peer() == 0;
+    bool stream = !unidentified && kind_ == kStreamKind;
+    transport_->set_deadline(unidentified ? handshake_deadline
                              : stream
                                  ? context_.deadline_in(context_.settings.stream_idle_timeout_ms)
                                  : 0);
     if (!transport_->next_frame()) return;
-    if (!stranger) transport_->set_deadline(0);  // host callbacks have no time limit
+    if (!unidentified) transport_->set_deadline(0);  // host callbacks have no time limit
     if (!dispatcher.process(protocol_, protocol_, nullptr)) {
       throw sdk::Error(KVS_E_INVALID, "unexpected call");
     }
@@ -129,7 +129,7 @@ void Incoming::greet(wire::Answer& answer, const wire::Handshake& theirs) {
   if (theirs.kind != kStreamKind && (theirs.kind < 0 || theirs.kind >= KVS_LANE_COUNT)) {
     throw Refused(KVS_E_INVALID, "invalid lane " + std::to_string(theirs.kind));
   }
-  kvs_node_id peer = context_.judge(true, 0, theirs.handshake, remote_);
+  kvs_node_id peer = context_.validate_handshake(true, 0, theirs.handshake, remote_);
   kind_ = theirs.kind;
   peer_.store(peer, std::memory_order_release);
   answer.status = KVS_OK;

@@ -82,7 +82,7 @@ foreach(case
     a-slow-name-server slow-clients-keep-nobody-out-leveldb slow-clients-keep-nobody-out-sqlite
     a-log-that-is-not-read-blocks-no-node sighup-reads-the-configuration-again no-other-user-can-read-the-data
     idle-connections-leave-descriptors-for-storage-leveldb idle-connections-leave-descriptors-for-storage-sqlite
-    two-thousand-hostile-http-connections answers-that-nobody-reads strangers-on-the-raft-port)
+    two-thousand-hostile-http-connections answers-that-nobody-reads unknown-peers-on-the-raft-port)
   add_test(NAME cluster.${case} COMMAND cluster_test --test-case=${case})
   set_tests_properties(cluster.${case} PROPERTIES
     LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster SKIP_RETURN_CODE 77

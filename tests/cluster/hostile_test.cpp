@@ -149,8 +149,8 @@ TEST_CASE("answers-that-nobody-reads") {
   CHECK(during < before + (size_t{200 * 3 + 64} << 20));
 }
 
-TEST_CASE("strangers-on-the-raft-port") {
-  Cluster cluster("strangers");
+TEST_CASE("unknown-peers-on-the-raft-port") {
+  Cluster cluster("unknown-peers");
   cluster.boot(3);
   Node& leader = cluster.leader();
   const auto port = static_cast<uint16_t>(

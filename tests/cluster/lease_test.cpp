@@ -48,7 +48,7 @@ bool exists(client::Client& client, const std::string& key) {
 // Polls until all are gone; none may be gone before its time.
 void watch(client::Client& client, std::vector<Timed>* keys) {
   const auto begin = Clock::now();
-  for (size_t left = keys->size(); left > 0 && since(begin) < kPatience;) {
+  for (size_t left = keys->size(); left > 0 && since(begin) < kWaitTimeout;) {
     for (Timed& timed : *keys) {
       if (timed.gone || exists(client, timed.key)) continue;
       timed.gone = since(timed.sent);

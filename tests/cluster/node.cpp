@@ -192,7 +192,7 @@ bool Node::is_running() {
 }
 
 int Node::wait_exit() {
-  if (!poll_until(kPatience, [&] { return !is_running(); })) {
+  if (!poll_until(kWaitTimeout, [&] { return !is_running(); })) {
     kill();
     FAIL(name_ << " does not end:\n" << log());
   }

@@ -47,7 +47,7 @@ TEST_CASE("a-log-that-is-not-read-blocks-no-node") {
   node.set_flags({"--bootstrap", "--log-level", "trace"});
   const FullPipe log(node.log_file());
   node.start();
-  REQUIRE(poll_until(kPatience, [&] { return node.http("GET", "/readyz").status == 200; }));
+  REQUIRE(poll_until(kWaitTimeout, [&] { return node.http("GET", "/readyz").status == 200; }));
   for (int i = 0; i < 100; ++i) CHECK(node.http("PUT", "/api/v1/kv/k", "v").status == 200);
   CHECK(node.stop() == 0);
 }

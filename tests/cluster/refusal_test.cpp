@@ -64,7 +64,7 @@ TEST_CASE("wrong-requests") {
 TEST_CASE("a-node-of-another-cluster") {
   Cluster cluster("foreign");
   cluster.boot(2);
-  Node& foreign = cluster.make_node("default", "stranger");
+  Node& foreign = cluster.make_node("default", "unknown");
   foreign.set_flags({"--bootstrap"});
   foreign.start();
   cluster.wait_healthy(foreign);

@@ -79,7 +79,7 @@ void check_slow_clients(const std::string& engine) {
   cluster.wait_until("the uploads",
                      [&] { return gauge(node, "kvstore_engine_uploads_open") == 64; });
   const std::string value = pattern(3 * kMiB, 2);
-  auto client = node.client(kPatience);
+  auto client = node.client(kWaitTimeout);
   CHECK(client.put("quick", value));
   CHECK(cluster.get(node, "quick") == value);
 }

@@ -21,8 +21,8 @@ const char* const kUnderWay = "kvstore_http_requests_open{api=\"api-http\",class
 class Waiter {
  public:
   explicit Waiter(const Node& node) : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
-    const timeval patience{120, 0};
-    ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    const timeval wait_timeout{120, 0};
+    ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &wait_timeout, sizeof wait_timeout);
     sockaddr_in address{};
     address.sin_family = AF_INET;
     address.sin_port = htons(node.http_port());

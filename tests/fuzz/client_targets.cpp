@@ -22,7 +22,7 @@ namespace {
 
 // ---- responses
 
-void judge(const client::HttpResponse& response) {
+void check_response(const client::HttpResponse& response) {
   for (const bool is_write : {false, true}) {
     const client::ErrorResponse refusal = client::read_error_response(response, is_write);
     KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
@@ -47,7 +47,7 @@ void run_client_answer(Bytes input) {
     response.headers.emplace_back(line.substr(0, colon), line.substr(colon + 1));
   }
   response.body = input;
-  judge(response);
+  check_response(response);
   if (const auto page = client::parse_page(response.body)) {
     KVS_ASSERT(page->items.size() <= input.size());
   }
@@ -301,7 +301,7 @@ void run_client_http(Bytes input) {
     KVS_ASSERT(exchange.end != client::ExchangeEnd::kTimedOut);
     if (exchange.end == client::ExchangeEnd::kResponded) {
       KVS_ASSERT(exchange.response.body.size() <= input.size());
-      if (exchange.response.status != 200) judge(exchange.response);
+      if (exchange.response.status != 200) check_response(exchange.response);
     }
   }
   server.join();

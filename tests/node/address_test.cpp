@@ -52,21 +52,21 @@ TEST_CASE("a member keeps its address until it answers at the new one") {
                    "advertises the address");
   CHECK(stands());
   // An empty node, and one of another cluster.
-  const size_t stranger = cluster.add_node();
-  cluster[stranger].start();
-  check_no_contact(cluster, add(cluster, third, name, cluster[stranger].address()),
+  const size_t foreign_node = cluster.add_node();
+  cluster[foreign_node].start();
+  check_no_contact(cluster, add(cluster, third, name, cluster[foreign_node].address()),
                    "is not admitted");
-  cluster.crash(stranger);
+  cluster.crash(foreign_node);
   wire::ClusterId other{};
   other.fill(7);
-  cluster[stranger].bootstrap(other);
-  cluster[stranger].start();
-  check_no_contact(cluster, add(cluster, third, name, cluster[stranger].address()),
+  cluster[foreign_node].bootstrap(other);
+  cluster[foreign_node].start();
+  check_no_contact(cluster, add(cluster, third, name, cluster[foreign_node].address()),
                    "belongs to cluster");
   CHECK(stands());
   // As a new member it stays pending, and the response says why.
   const ControlCallPtr pending =
-      add(cluster, third, cluster[stranger].name(), cluster[stranger].address());
+      add(cluster, third, cluster[foreign_node].name(), cluster[foreign_node].address());
   REQUIRE(cluster.wait(pending) == Code::kOk);
   CHECK(json_of(pending)["state"] == "pending");
   CHECK(json_of(pending)["blocked"] == true);

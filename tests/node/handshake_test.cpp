@@ -29,93 +29,93 @@ struct Fixture {
     remote.raft_address = "h2:1";
   }
 
-  Status judge(raft::NodeId dialed = raft::kNoNode) {
+  Status validate_remote(raft::NodeId dialed = raft::kNoNode) {
     return validate_handshake(self, membership, remote, dialed);
   }
 };
 
 TEST_CASE_FIXTURE(Fixture, "members are accepted, dialled or incoming") {
-  CHECK(judge().is_ok());
-  CHECK(judge({12}).is_ok());
+  CHECK(validate_remote().is_ok());
+  CHECK(validate_remote({12}).is_ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "impossible ids are invalid") {
   remote.node = 0;
-  CHECK(judge().code() == Code::kInvalid);
+  CHECK(validate_remote().code() == Code::kInvalid);
   remote.node = provisional_id("h2:1").value;
-  CHECK(judge().code() == Code::kInvalid);
+  CHECK(validate_remote().code() == Code::kInvalid);
   remote.node = 11;
-  CHECK(judge().code() == Code::kInvalid);
-  CHECK(judge().message().find("copied") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kInvalid);
+  CHECK(validate_remote().message().find("copied") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "reaching a node other than the dialled one is a conflict") {
   remote.node = 13;
-  CHECK(judge({12}).code() == Code::kConflict);
+  CHECK(validate_remote({12}).code() == Code::kConflict);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a version that is too old for the other's cluster is told to upgrade") {
   self.version_min = 2;
   remote.version_max = 1;
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message() ==
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message() ==
         "the cluster of 'n1' has feature level 2, but 'n2' supports at most 1: install a newer "
         "version on 'n2'");
   self.version_min = self.version_max = 1;
   remote.version_min = remote.version_max = 2;
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message() ==
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message() ==
         "the cluster of 'n2' has feature level 2, but 'n1' supports at most 1: install a newer "
         "version on 'n1'");
   self.version_max = 2;
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "another cluster is incompatible, both named") {
   remote.cluster = cluster_of(2);
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message().find(cluster_id_text(cluster_of(1))) != std::string::npos);
-  CHECK(judge().message().find(cluster_id_text(cluster_of(2))) != std::string::npos);
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message().find(cluster_id_text(cluster_of(1))) != std::string::npos);
+  CHECK(validate_remote().message().find(cluster_id_text(cluster_of(2))) != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a removed id is rejected, with or without a cluster") {
   remote.node = 99;
-  CHECK(judge().code() == Code::kClosed);
+  CHECK(validate_remote().code() == Code::kClosed);
   remote.cluster = {};
-  CHECK(judge().code() == Code::kClosed);
+  CHECK(validate_remote().code() == Code::kClosed);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a bound name with another id is a wiped or duplicate node") {
   remote.cluster = {};
   remote.node = 13;
-  CHECK(judge().code() == Code::kConflict);
-  CHECK(judge().message().find("remove 'n2' and add it again") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kConflict);
+  CHECK(validate_remote().message().find("remove 'n2' and add it again") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "admitted names may connect, others wait") {
   remote.cluster = {};
   remote.node = 13;
   remote.name = "n3";
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
   remote.name = "n4";
-  CHECK(judge().code() == Code::kNotFound);
-  CHECK(judge().message().find("not admitted") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kNotFound);
+  CHECK(validate_remote().message().find("not admitted") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "members of our cluster that we do not know yet are accepted") {
   remote.node = 13;
   remote.name = "n4";
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "a node without a cluster talks to any") {
   self.cluster = {};
   membership = {};
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
   remote.cluster = cluster_of(2);
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
   remote.cluster = {};
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().is_ok());
 }
 
 TEST_CASE("the largest cluster claims each of its addresses, however long they are") {

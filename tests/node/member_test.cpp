@@ -94,7 +94,7 @@ TEST_CASE("one snapshot is enough when its install outlasts the sender's timeout
     }
   };
   write(200);
-  cluster.network.faults.stream_patience_us = 200 * kMs;
+  cluster.network.faults.stream_timeout_us = 200 * kMs;
   cluster[behind].disk_faults.state_stalled_until_us = cluster.world.now_us() + 5 * kSecond;
   cluster[behind].start();
   write(1'000);
@@ -434,16 +434,16 @@ TEST_CASE("an uncommitted removal does not lock the member out") {
 TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving") {
   SimCluster cluster(28);
   REQUIRE(cluster.form(2));
-  size_t stranger = cluster.add_node();
+  size_t foreign_node = cluster.add_node();
   wire::ClusterId other{};
   other.fill(7);
-  cluster[stranger].config.options.peers = {cluster[0].address()};
-  cluster[stranger].bootstrap(other);
-  cluster[stranger].start();
-  REQUIRE(cluster.run_until([&] { return cluster[stranger].raft().leader_ready(); }));
+  cluster[foreign_node].config.options.peers = {cluster[0].address()};
+  cluster[foreign_node].bootstrap(other);
+  cluster[foreign_node].start();
+  REQUIRE(cluster.run_until([&] { return cluster[foreign_node].raft().leader_ready(); }));
   // The foreign cluster admits n2, which belongs to ours: n2 refuses to become its member.
   ControlCallPtr added = cluster.control(
-      stranger, "cluster.add", R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":2000})");
+      foreign_node, "cluster.add", R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":2000})");
   REQUIRE(cluster.wait(added) == Code::kOk);
   CHECK(json_of(added)["state"] == "pending");
   CHECK(cluster[1].cluster() == cluster[0].cluster());

@@ -31,7 +31,7 @@ class Run {
       cluster_.run_for(cluster_.world.between(kMs, 150 * kMs));
     }
     heal();
-    return judge();
+    return verify_history();
   }
 
  private:
@@ -126,7 +126,7 @@ class Run {
     return true;
   }
 
-  size_t judge() {
+  size_t verify_history() {
     REQUIRE(cluster_.states_agree());
     size_t done = 0;
     for (const WritePtr& write : writes_) {

@@ -33,9 +33,9 @@ void Checker::violated(const std::string& invariant, const std::string& what) {
   cluster_->world.stop();
 }
 
-Sight Checker::see(size_t i) const {
+ObservedState Checker::see(size_t i) const {
   SimNode& node = (*cluster_)[i];
-  Sight now;
+  ObservedState now;
   now.running = node.running();
   now.life = node.life();
   if (!now.running) return now;
@@ -59,16 +59,16 @@ std::optional<raft::Entry> Checker::entry(size_t node, raft::Index index) const 
 
 void Checker::look() {
   if (failed()) return;
-  while (sights_.size() < cluster_->size()) {
-    sights_.emplace_back();
+  while (observed_states_.size() < cluster_->size()) {
+    observed_states_.emplace_back();
     before_.emplace_back();
     now_.emplace_back();
-    (*cluster_)[sights_.size() - 1].probe = this;
+    (*cluster_)[observed_states_.size() - 1].probe = this;
   }
-  for (size_t i = 0; i < sights_.size() && !failed(); ++i) {
-    const Sight now = see(i);
-    if (now == sights_[i]) continue;
-    const Sight before = std::exchange(sights_[i], now);
+  for (size_t i = 0; i < observed_states_.size() && !failed(); ++i) {
+    const ObservedState now = see(i);
+    if (now == observed_states_[i]) continue;
+    const ObservedState before = std::exchange(observed_states_[i], now);
     if (now.running) {
       before_[i] = std::exchange(now_[i], (*cluster_)[i].raft().configuration());
       note_commits(i, before, now);
@@ -81,7 +81,7 @@ void Checker::look() {
 }
 
 // The first node to report an entry as committed defines its content.
-void Checker::note_commits(size_t i, const Sight& before, const Sight& now) {
+void Checker::note_commits(size_t i, const ObservedState& before, const ObservedState& now) {
   const uint64_t from = before.same_life(now) ? before.commit.value : now.base.index.value;
   for (uint64_t index = from + 1; index <= now.commit.value; ++index) {
     std::optional<raft::Entry> found = entry(i, {index});

@@ -16,7 +16,7 @@
 namespace kvstore::sim {
 
 // The observable state of one node between two steps.
-struct Sight {
+struct ObservedState {
   bool running = false;
   uint64_t life = 0;
   raft::Term term;
@@ -27,10 +27,10 @@ struct Sight {
   raft::Index durable;
   raft::LogId base;
   raft::LogId last;
-  bool same_life(const Sight& other) const {
+  bool same_life(const ObservedState& other) const {
     return running && other.running && life == other.life;
   }
-  bool operator==(const Sight&) const = default;
+  bool operator==(const ObservedState&) const = default;
 };
 
 // The cluster's canonical history. Each fact is recorded from the first node that reports it.
@@ -65,7 +65,7 @@ class Invariant {
   virtual ~Invariant() = default;
   virtual const char* name() const = 0;
   // Called when a node's observable state changes.
-  virtual void on_change(Checker&, size_t /*node*/, const Sight& /*before*/, const Sight& /*now*/) {
+  virtual void on_change(Checker&, size_t /*node*/, const ObservedState& /*before*/, const ObservedState& /*now*/) {
   }
   virtual void on_send(Checker&, SimNode&, const raft::Message&) {}
   virtual void on_applied(Checker&, SimNode&, const raft::Entry&, const kv::CommandResult&) {}
@@ -99,7 +99,7 @@ class Checker final : public Probe {
   SimCluster& cluster() { return *cluster_; }
   Coverage& coverage() { return *coverage_; }
   Ledger& ledger() { return ledger_; }
-  const Sight& sight(size_t node) const { return sights_[node]; }
+  const ObservedState& observed_state(size_t node) const { return observed_states_[node]; }
   // The configuration of the node before its last change, and now.
   const raft::Configuration& configuration_before(size_t node) const { return before_[node]; }
   // Entry `index` of the node's log as it would be read; none below its base.
@@ -122,14 +122,14 @@ class Checker final : public Probe {
   }
 
  private:
-  Sight see(size_t node) const;
-  void note_commits(size_t node, const Sight& before, const Sight& now);
+  ObservedState see(size_t node) const;
+  void note_commits(size_t node, const ObservedState& before, const ObservedState& now);
 
   SimCluster* cluster_;
   Coverage* coverage_;
   Ledger ledger_;
   std::vector<std::unique_ptr<Invariant>> invariants_;
-  std::vector<Sight> sights_;
+  std::vector<ObservedState> observed_states_;
   std::vector<raft::Configuration> before_;
   std::vector<raft::Configuration> now_;
   std::string invariant_;

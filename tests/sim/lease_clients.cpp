@@ -261,14 +261,14 @@ void LeaseClients::keep(Watched* watched, uint64_t sent_us, uint64_t ttl_ms) {
     fastest_percent_ = std::max(fastest_percent_, (*cluster_)[i].config.clock_percent);
   const uint64_t safe_us = ttl_ms * kMs * 100 / fastest_percent_;
   watched->safe_until_us = std::max(watched->safe_until_us, sent_us + safe_us);
-  judge(*watched);
+  check_watched(*watched);
 }
 
 void LeaseClients::forget(const LifePtr& life) {
   std::erase(watched_, life->watched);
 }
 
-void LeaseClients::judge(const Watched& watched) {
+void LeaseClients::check_watched(const Watched& watched) {
   // Allow for millisecond rounding on a clock that runs at a different speed.
   if (watched.gone_us == 0 || watched.gone_us + 2 * kMs >= watched.safe_until_us) return;
   checker_->violated("leases live", fmt::format("{} vanished {} us before its time", watched.key,
@@ -300,7 +300,7 @@ void LeaseClients::look_at(SimNode& node) {
     if (node.local_revision(watched->key) != 0) continue;
     watched->gone_us = now_us;
     checker_->coverage().count(Fault::kLeaseEnded);
-    judge(*watched);
+    check_watched(*watched);
   }
   std::erase_if(watched_, [now_us](const auto& watched) {
     return watched->gone_us != 0 && watched->gone_us + kSecond < now_us;

@@ -70,7 +70,7 @@ class LeaseClients {
 
   void keep(Watched* watched, uint64_t sent_us, uint64_t ttl_ms);
   void forget(const LifePtr& life);
-  void judge(const Watched& watched);
+  void check_watched(const Watched& watched);
   void require_end(const Watched& watched);
   void look_at(SimNode& node);
 

@@ -48,7 +48,7 @@ class Runner {
     set_up();
     disturb();
     if (!checker_.failed()) live();
-    if (!checker_.failed()) judge();
+    if (!checker_.failed()) verify_run();
     finish();
     return std::move(result_);
   }
@@ -196,7 +196,7 @@ class Runner {
     return text;
   }
 
-  void judge() {
+  void verify_run() {
     if (!cluster_.states_agree()) return fail("deterministic state", "at the end: " + standing());
     const history::CheckResult checked = history::check(clients_.history());
     if (checked.verdict == history::Verdict::kGaveUp)

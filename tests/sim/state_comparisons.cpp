@@ -17,7 +17,7 @@ bool says(const ControlCall& call, const char* words) {
 void StateComparisons::act() {
   std::erase_if(calls_, [this](const ControlCallPtr& call) {
     if (!call->outcome) return false;
-    judge(*call);
+    check_comparison(*call);
     return true;
   });
   const size_t node = cluster_->world.below(cluster_->size());
@@ -31,7 +31,7 @@ void StateComparisons::require_agreement() {
     ControlCallPtr call = cluster_->control(leads.value_or(0), kVerb, "{}");
     cluster_->wait(call);
     if (!call->outcome) break;
-    judge(*call);
+    check_comparison(*call);
     const bool alone = says(*call, R"("agree":null)");
     if (says(*call, R"("complete":true)") && (alone || says(*call, R"("agree":true)"))) return;
     cluster_->run_for(kSecond);
@@ -39,7 +39,7 @@ void StateComparisons::require_agreement() {
   checker_->violated("liveness: the states are compared", "no complete answer");
 }
 
-void StateComparisons::judge(const ControlCall& call) {
+void StateComparisons::check_comparison(const ControlCall& call) {
   if (says(call, R"("agree":true)")) coverage_->count(Fault::kStatesCompared);
   if (says(call, R"("agree":false)"))
     checker_->violated("deterministic state", "admin.hash: " + call.outcome->json);

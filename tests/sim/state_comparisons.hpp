@@ -20,7 +20,7 @@ class StateComparisons {
   void require_agreement();
 
  private:
-  void judge(const ControlCall& call);
+  void check_comparison(const ControlCall& call);
 
   SimCluster* cluster_;
   Checker* checker_;

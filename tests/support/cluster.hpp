@@ -39,7 +39,7 @@ using Flags = std::vector<std::string>;
 // Polls until `done` is true; false when it was not within `limit`.
 bool poll_until(std::chrono::milliseconds limit, const std::function<bool()>& done);
 
-inline constexpr std::chrono::milliseconds kPatience{60'000};
+inline constexpr std::chrono::milliseconds kWaitTimeout{60'000};
 
 // Whether an assertion of the running case has failed so far.
 bool test_failed();
@@ -166,7 +166,7 @@ class Cluster {
   void admit(Node& node);
 
   void wait_until(const std::string& what, const std::function<bool()>& done,
-                  std::chrono::milliseconds limit = kPatience);
+                  std::chrono::milliseconds limit = kWaitTimeout);
   // Waits for a node that reports being the leader and returns it.
   Node& leader();
   void wait_for_leader() { (void)leader(); }

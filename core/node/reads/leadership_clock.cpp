@@ -11,21 +11,21 @@ constexpr size_t kRoundsMax = 256;
 
 }  // namespace
 
-void LeadershipClock::look(const LeadershipState& sight, uint64_t now_ms) {
-  if (!sight.leads || sight.term != term_) {
+void LeadershipClock::look(const LeadershipState& leadership, uint64_t now_ms) {
+  if (!leadership.leads || leadership.term != term_) {
     rounds_.clear();
     confirmed_.reset();
     until_ms_ = 0;
-    term_ = sight.term;
+    term_ = leadership.term;
   }
-  if (!sight.leads) return;
-  if ((rounds_.empty() || rounds_.back().round < sight.read_round) && rounds_.size() < kRoundsMax)
-    rounds_.push_back({sight.read_round, now_ms, sight.commit, sight.ready});
-  until_ms_ = end_of(sight.lease);
-  if (const Round* round = begun(sight.confirmed_round); round != nullptr && round->ready)
+  if (!leadership.leads) return;
+  if ((rounds_.empty() || rounds_.back().round < leadership.read_round) && rounds_.size() < kRoundsMax)
+    rounds_.push_back({leadership.read_round, now_ms, leadership.commit, leadership.ready});
+  until_ms_ = end_of(leadership.lease);
+  if (const Round* round = begun(leadership.confirmed_round); round != nullptr && round->ready)
     confirmed_ = {round->begin_ms, round->commit};
   const uint64_t done =
-      std::min(sight.lease.round == 0 ? UINT64_MAX : sight.lease.round, sight.confirmed_round);
+      std::min(leadership.lease.round == 0 ? UINT64_MAX : leadership.lease.round, leadership.confirmed_round);
   while (rounds_.size() > 1 && rounds_[1].round <= done) rounds_.pop_front();
 }
 

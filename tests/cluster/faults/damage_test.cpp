@@ -23,12 +23,12 @@ using std::chrono::seconds;
 using Data = std::map<std::string, std::string>;
 
 // A three-node cluster with some data. The last node will be damaged.
-struct Patient {
+struct DamageFixture {
   Cluster cluster;
   Data data;
   int rounds = 0;
 
-  Patient(const std::string& name, const std::string& engine) : cluster(name) {
+  DamageFixture(const std::string& name, const std::string& engine) : cluster(name) {
     for (int i = 0; i < 3; ++i) {
       Node& node = cluster.make_node(engine);
       node.set("state_sync.interval_ms=200");
@@ -83,22 +83,22 @@ End outcome_of(Node& node) {
 }
 
 // Rebuilds the node as an operator would: remove it, empty its directory, add it again.
-void rebuild(Patient& patient) {
-  Node& node = patient.node();
-  const auto removed = patient.cluster.client().remove_member(node.name(), false);
+void rebuild(DamageFixture& fixture) {
+  Node& node = fixture.node();
+  const auto removed = fixture.cluster.client().remove_member(node.name(), false);
   REQUIRE_MESSAGE(removed, removed.error().message);
   node.kill();
   node.wipe();
-  node.set_flags({"--peers", patient.cluster[0].raft_address()});
+  node.set_flags({"--peers", fixture.cluster[0].raft_address()});
   node.start();
-  patient.cluster.admit(node);
-  patient.cluster.wait_caught_up({&node});
+  fixture.cluster.admit(node);
+  fixture.cluster.wait_caught_up({&node});
 }
 
 // Stopped by SIGKILL, it has write-ahead files of both stores.
-void keep_copy(Patient& patient) {
-  patient.node().kill();
-  copy_tree(patient.node().data_dir(), patient.aside());
+void keep_copy(DamageFixture& fixture) {
+  fixture.node().kill();
+  copy_tree(fixture.node().data_dir(), fixture.aside());
 }
 
 // With numbers left out: "state/leveldb-#/#.ldb".
@@ -115,9 +115,9 @@ std::string kind_of(const fs::path& file) {
 }
 
 // The files of the copy, one of each kind.
-std::map<std::string, fs::path> victims(Patient& patient) {
+std::map<std::string, fs::path> victims(DamageFixture& fixture) {
   std::map<std::string, fs::path> out;
-  for (const fs::path& file : files_below(patient.aside())) {
+  for (const fs::path& file : files_below(fixture.aside())) {
     const std::string kind = kind_of(file);
     if (!kind.ends_with("LOCK") && !kind.ends_with("-shm")) out[kind] = file;
   }
@@ -125,8 +125,8 @@ std::map<std::string, fs::path> victims(Patient& patient) {
 }
 
 // Damage may be detected only on a read, and the node then exits. It never returns wrong data.
-void read_everything(Patient& patient) {
-  Node& node = patient.node();
+void read_everything(DamageFixture& fixture) {
+  Node& node = fixture.node();
   auto client = node.client(seconds(20));
   Data found;
   client::ListOptions options;
@@ -137,29 +137,29 @@ void read_everything(Patient& patient) {
     return true;
   });
   const auto large = client.get("large");
-  if (listed) CHECK((found == patient.data));
+  if (listed) CHECK((found == fixture.data));
   if (large) CHECK((large->item.value == pattern(1'200'000, 5)));
   if (!large) CHECK(large.error().kind != client::ErrorKind::kNotFound);
   if (!listed || !large) CHECK(node.wait_exit() > 0);
 }
 
-End damage_one(Patient& patient, Damage damage, const fs::path& file) {
-  Node& node = patient.node();
+End damage_one(DamageFixture& fixture, Damage damage, const fs::path& file) {
+  Node& node = fixture.node();
   const std::string what = name_of(damage) + " " + file.string();
   CAPTURE(what);
-  copy_tree(patient.aside(), node.data_dir());
+  copy_tree(fixture.aside(), node.data_dir());
   inflict(damage, node.data_dir() / file);
-  patient.put("k/round", std::to_string(patient.rounds++));
+  fixture.put("k/round", std::to_string(fixture.rounds++));
   const size_t said_before = node.log().size();
   node.start();
   const End end = outcome_of(node);
-  patient.put("k/after", std::to_string(patient.rounds));
+  fixture.put("k/after", std::to_string(fixture.rounds));
   if (end == End::kLimbo) {
     // It must not answer with what it cannot trust.
     CHECK_FALSE(node.client(seconds(1)).get("k/1"));
     node.kill();
   }
-  if (end == End::kWorks) read_everything(patient);
+  if (end == End::kWorks) read_everything(fixture);
   const std::string said = node.log().substr(said_before);
   CAPTURE(said);
   if (!node.is_running() && end != End::kLimbo) {
@@ -167,33 +167,33 @@ End damage_one(Patient& patient, Damage damage, const fs::path& file) {
     CHECK(node.last_exit() > 0);
     CHECK(contains(said, node.data_dir().string()));
   }
-  patient.check_others();
+  fixture.check_others();
   // A node that took part may have acknowledged what the copy does not have.
   if (contains(said, "ready api=")) {
-    rebuild(patient);
-    keep_copy(patient);
+    rebuild(fixture);
+    keep_copy(fixture);
   }
   return end;
 }
 
 void damage_every_kind(const std::string& engine) {
-  Patient patient("damage-" + engine, engine);
-  patient.cluster.wait_caught_up({&patient.node()});
-  keep_copy(patient);
+  DamageFixture fixture("damage-" + engine, engine);
+  fixture.cluster.wait_caught_up({&fixture.node()});
+  keep_copy(fixture);
   // The short run damages each kind of file in two ways and uses every way at least once.
   const bool all = std::getenv("KVS_DAMAGE_ALL") != nullptr;
   const size_t ways = std::size(kAllDamage), turns = all ? ways : 2;
   std::map<End, int> outcomes;
   size_t way = 0, done = 0;
-  for (const auto& [kind, first] : victims(patient)) {
+  for (const auto& [kind, first] : victims(fixture)) {
     for (size_t n = 0; n < turns; ++n, ++way) {
-      const auto now = victims(patient);
+      const auto now = victims(fixture);
       const auto file = now.find(kind);
       if (file == now.end()) continue;  // a rebuilt node may have one kind less
       // LevelDB itself does not notice that its list of tables was cut.
       const bool cut_list = n == 0 && contains(kind, "MANIFEST");
       const Damage damage = cut_list ? Damage::kTruncate : kAllDamage[way % ways];
-      ++outcomes[damage_one(patient, damage, file->second)];
+      ++outcomes[damage_one(fixture, damage, file->second)];
       ++done;
     }
     if (!all) ++way;
@@ -212,26 +212,26 @@ TEST_CASE("damaged-files-sqlite") {
 }
 
 void rebuild_under_load(const std::string& engine) {
-  Patient patient("rebuild-" + engine, engine);
-  Node& node = patient.node();
-  Load load(patient.cluster, "load/", 2);
-  patient.cluster.wait_until("writes", [&] { return load.acknowledged_count() > 100; });
+  DamageFixture fixture("rebuild-" + engine, engine);
+  Node& node = fixture.node();
+  Load load(fixture.cluster, "load/", 2);
+  fixture.cluster.wait_until("writes", [&] { return load.acknowledged_count() > 100; });
   node.kill();
   for (const fs::path& file : files_below(node.data_dir())) {
     inflict(Damage::kGarbage, node.data_dir() / file);
   }
   node.start();
   CHECK(node.wait_exit() > 0);
-  rebuild(patient);
+  rebuild(fixture);
   load.stop();
-  patient.check_all();
+  fixture.check_all();
   for (size_t i = 0; i < 3; ++i) {
-    load.verify(patient.cluster.read_all(patient.cluster[i], "load/"));
+    load.verify(fixture.cluster.read_all(fixture.cluster[i], "load/"));
   }
   // The rebuilt node can form a quorum with one peer without losing data.
-  patient.cluster[0].kill();
-  patient.put("k/without-the-first", "v");
-  patient.check_all();
+  fixture.cluster[0].kill();
+  fixture.put("k/without-the-first", "v");
+  fixture.check_all();
 }
 
 TEST_CASE("rebuild-a-damaged-node-leveldb") {
@@ -243,9 +243,9 @@ TEST_CASE("rebuild-a-damaged-node-sqlite") {
 
 // Files left by an interrupted snapshot install are never used as the state.
 void leftovers(const std::string& engine) {
-  Patient patient("leftovers-" + engine, engine);
-  Node& node = patient.node();
-  patient.cluster.wait_caught_up({&node});
+  DamageFixture fixture("leftovers-" + engine, engine);
+  Node& node = fixture.node();
+  fixture.cluster.wait_caught_up({&node});
   node.kill();
   const fs::path state = node.data_dir() / "state";
   fs::path current;
@@ -258,8 +258,8 @@ void leftovers(const std::string& engine) {
   copy_tree(current, next);
   for (const fs::path& file : files_below(next)) inflict(Damage::kGarbage, next / file);
   node.start();
-  patient.cluster.wait_caught_up({&node});
-  patient.check_all();
+  fixture.cluster.wait_caught_up({&node});
+  fixture.check_all();
   CHECK_FALSE(fs::exists(next));
 }
 
@@ -273,55 +273,55 @@ TEST_CASE("leftovers-of-a-snapshot-sqlite") {
 // An old disk image is restored, so the node lacks entries that it acknowledged. It must not count
 // towards commits or elections as if it had them.
 TEST_CASE("an-old-copy-of-a-data-directory") {
-  Patient patient("old-copy", "default");
-  Node& node = patient.node();
-  patient.cluster.wait_caught_up({&node});
+  DamageFixture fixture("old-copy", "default");
+  Node& node = fixture.node();
+  fixture.cluster.wait_caught_up({&node});
   node.stop();
-  copy_tree(node.data_dir(), patient.aside());
+  copy_tree(node.data_dir(), fixture.aside());
   node.start();
-  patient.cluster.wait_caught_up({&node});
+  fixture.cluster.wait_caught_up({&node});
   // Acknowledged by this node and one other only.
-  Node& leader = patient.cluster.leader();
+  Node& leader = fixture.cluster.leader();
   if (&leader == &node) {
-    const auto moved = patient.cluster.client().transfer_leader("node1");
+    const auto moved = fixture.cluster.client().transfer_leader("node1");
     REQUIRE_MESSAGE(moved, moved.error().message);
   }
-  for (int i = 0; i < 40; ++i) patient.put("k/later/" + std::to_string(i), "v");
-  patient.cluster.wait_caught_up({&node});
+  for (int i = 0; i < 40; ++i) fixture.put("k/later/" + std::to_string(i), "v");
+  fixture.cluster.wait_caught_up({&node});
   node.kill();
-  copy_tree(patient.aside(), node.data_dir());
+  copy_tree(fixture.aside(), node.data_dir());
   node.start();
-  patient.cluster.wait_until("the report", [&] {
-    const auto status = patient.cluster.leader().client(seconds(1)).status();
+  fixture.cluster.wait_until("the report", [&] {
+    const auto status = fixture.cluster.leader().client(seconds(1)).status();
     if (!status) return false;
     for (const auto& member : status->members) {
       if (member.node_id == node.name() && member.state == "reverted") return true;
     }
     return false;
   });
-  patient.put("k/goes-on", "v");
-  CHECK((patient.cluster.read_all(patient.cluster[0], "k/") == patient.data));
-  CHECK((patient.cluster.read_all(patient.cluster[1], "k/") == patient.data));
+  fixture.put("k/goes-on", "v");
+  CHECK((fixture.cluster.read_all(fixture.cluster[0], "k/") == fixture.data));
+  CHECK((fixture.cluster.read_all(fixture.cluster[1], "k/") == fixture.data));
   // Rebuilt, it counts again.
-  rebuild(patient);
-  patient.check_all();
+  rebuild(fixture);
+  fixture.check_all();
 }
 
 // The leader that knew what the node had acknowledged is down when the old copy starts.  The third
 // member has persisted that knowledge and does not count the node in elections.
 TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
-  Patient patient("old-copy-alone", "default");
-  Cluster& cluster = patient.cluster;
-  Node& node = patient.node();
+  DamageFixture fixture("old-copy-alone", "default");
+  Cluster& cluster = fixture.cluster;
+  Node& node = fixture.node();
   Node& third = cluster[1];
   cluster.wait_caught_up({&node});
   node.stop();
-  copy_tree(node.data_dir(), patient.aside());
+  copy_tree(node.data_dir(), fixture.aside());
   node.start();
   cluster.wait_caught_up({&node});
   const auto moved = cluster.client().transfer_leader("node1");
   REQUIRE_MESSAGE(moved, moved.error().message);
-  for (int i = 0; i < 40; ++i) patient.put("k/later/" + std::to_string(i), "v");
+  for (int i = 0; i < 40; ++i) fixture.put("k/later/" + std::to_string(i), "v");
   cluster.wait_caught_up({&node, &third});
   const auto status = cluster[0].client().status();
   REQUIRE(status);
@@ -333,7 +333,7 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
     return first != std::string::npos && text.find(index, first + 1) != std::string::npos;
   });
   for (Node* each : {&cluster[0], &third, &node}) each->kill();
-  copy_tree(patient.aside(), node.data_dir());
+  copy_tree(fixture.aside(), node.data_dir());
   third.start();
   node.start();
   cluster.wait_until("the third member notices", [&] {
@@ -341,8 +341,8 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   });
   CHECK(third.http("GET", "/readyz").status == 503);
   cluster[0].start();
-  patient.put("k/goes-on", "v");
-  patient.check_others();
+  fixture.put("k/goes-on", "v");
+  fixture.check_others();
   const auto members = cluster.leader().client().status();
   REQUIRE(members);
   CHECK(members->members[2].state == "reverted");
@@ -350,15 +350,15 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   const auto added = cluster.leader().client().add_member(node.name(), node.raft_address(), false);
   REQUIRE(!added);
   CHECK(added.error().code == "no_contact");
-  rebuild(patient);
-  patient.check_all();
+  rebuild(fixture);
+  fixture.check_all();
 }
 
 // A majority comes back with old disks and continues from there.  The third node has committed what
 // the others do not know: it must not serve beside them.
 void contradicted(const std::string& engine) {
-  Patient patient("contradicted-" + engine, engine);
-  Cluster& cluster = patient.cluster;
+  DamageFixture fixture("contradicted-" + engine, engine);
+  Cluster& cluster = fixture.cluster;
   const auto copy_of = [&](size_t i) { return cluster.dir() / ("aside" + std::to_string(i)); };
   cluster.wait_caught_up({&cluster[0], &cluster[1], &cluster[2]});
   for (size_t i = 0; i < 3; ++i) cluster[i].kill();
@@ -375,8 +375,8 @@ void contradicted(const std::string& engine) {
     for (size_t i = 0; i < 2; ++i) cluster[i].start();
     for (size_t i = 0; i < 2; ++i) cluster.wait_healthy(cluster[i]);
   }
-  for (int i = 0; i < 20; ++i) patient.put("k/" + std::to_string(i), "new");
-  Node& node = patient.node();
+  for (int i = 0; i < 20; ++i) fixture.put("k/" + std::to_string(i), "new");
+  Node& node = fixture.node();
   for (const char* words : {"is committed here, but the leader", "was found damaged"}) {
     const size_t said_before = node.log().size();
     node.start();
@@ -385,9 +385,9 @@ void contradicted(const std::string& engine) {
     CHECK(contains(said, words));
     CHECK(contains(said, "remove it from the cluster"));
   }
-  patient.check_others();
-  rebuild(patient);
-  patient.check_all();
+  fixture.check_others();
+  rebuild(fixture);
+  fixture.check_all();
 }
 
 TEST_CASE("a-node-that-the-others-contradict-ends-leveldb") {

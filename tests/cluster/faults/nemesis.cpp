@@ -316,7 +316,7 @@ void Nemesis::mend() {
     // A node must exit after a disk failure.
     if (failures_of(i) == failures_[i]) continue;
     CAPTURE(cluster_.node(i).name());
-    const bool ended = poll_until(kPatience, [&] { return !cluster_.node(i).is_running(); });
+    const bool ended = poll_until(kWaitTimeout, [&] { return !cluster_.node(i).is_running(); });
     CHECK(ended);
     failures_[i] = failures_of(i);
   }

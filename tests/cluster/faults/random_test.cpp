@@ -75,11 +75,11 @@ void print_summary(const Workload& workload, const Nemesis& nemesis) {
 }
 
 // Heals everything, reads everything through every node, checks the history.
-void judge(FaultCluster& faults, Workload& workload) {
+void verify_history(FaultCluster& faults, Workload& workload) {
   const uint64_t before = workload.acknowledged_writes();
   faults.settle();
   const bool served =
-      poll_until(kPatience, [&] { return workload.acknowledged_writes() > before + 50; });
+      poll_until(kWaitTimeout, [&] { return workload.acknowledged_writes() > before + 50; });
   CHECK(served);
   workload.stop();
   for (size_t i = 0; i < faults.size(); ++i) {
@@ -88,7 +88,7 @@ void judge(FaultCluster& faults, Workload& workload) {
   }
   const auto verdict = workload.check();
   CHECK_MESSAGE(verdict, verdict.report);
-  std::cout << "judged: " << verdict.operations << " operations on " << verdict.groups
+  std::cout << "verified: " << verdict.operations << " operations on " << verdict.groups
             << " registers, every acknowledged entry read through " << faults.size()
             << " nodes: " << (test_failed() ? "VIOLATIONS (above)" : "no violation, nothing lost")
             << "\nhistory: " << workload.file().string() << (test_failed() ? "" : " (removed)")
@@ -118,7 +118,7 @@ void run_each_once(const std::string& name, const std::vector<std::string>& want
     CHECK(nemesis.injected().count(fault) == 1);
   }
   nemesis.restore_members();
-  judge(faults, workload);
+  verify_history(faults, workload);
   print_summary(workload, nemesis);
 }
 
@@ -187,7 +187,7 @@ TEST_CASE("rolling-restart-and-change-of-engines") {
     cluster.wait_caught_up({&node});
     wait_for_writes();
   }
-  judge(faults, workload);
+  verify_history(faults, workload);
   print_longest("longest time without an acknowledged write", workload, {});
 }
 
@@ -206,13 +206,13 @@ TEST_CASE("faults-at-random") {
   Nemesis nemesis(faults, workload,
                   {.seed = seed, .faults = split(given("KVS_SOAK_FAULTS", "")), .diary = &diary});
   nemesis.run_for(time);
-  judge(faults, workload);
+  verify_history(faults, workload);
   std::cout << "seed " << seed << ", " << time.count() << " s\n";
   print_summary(workload, nemesis);
 }
 
 // KVS_HISTORY: checks a stored history again.
-TEST_CASE("judge-a-stored-history") {
+TEST_CASE("check-a-stored-history") {
   const std::string file = given("KVS_HISTORY", "");
   if (file.empty()) {
     note_skipped("no history is given in KVS_HISTORY");

@@ -36,7 +36,7 @@ void put_through(FaultCluster& faults, size_t node, const std::string& key,
                  const std::string& value) {
   auto client = faults.node(node).client(seconds(15));
   const bool done =
-      poll_until(kPatience, [&] { return static_cast<bool>(client.put(key, value)); });
+      poll_until(kWaitTimeout, [&] { return static_cast<bool>(client.put(key, value)); });
   CHECK_MESSAGE(done, "no put through " << faults.node(node).name());
 }
 
@@ -244,7 +244,7 @@ TEST_CASE("a-woken-leader-answers-nothing-old") {
     std::this_thread::sleep_for(milliseconds(100));
     faults.node(old).resume();
     for (auto& thread : waiting) thread.join();
-    poll_until(kPatience, [&] { return fresh >= 12; });
+    poll_until(kWaitTimeout, [&] { return fresh >= 12; });
     stopping = true;
     for (auto& thread : readers) thread.join();
     CHECK(stale == 0);

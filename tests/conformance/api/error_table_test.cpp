@@ -190,9 +190,9 @@ class Producers {
     answers.push_back(raw(f_, get + "Expect: more\r\n\r\n"));
     answers.push_back(raw(f_, "GET /livez HTTP/2.0\r\nHost: localhost\r\n\r\n"));
     answers.push_back(raw(f_, get + "X: " + std::string(40000, 'x') + "\r\n\r\n"));
-    ApiFixture impatient(R"({"header_timeout_ms": 50})");
-    answers.push_back(raw(impatient, "GET /livez HTTP/1.1\r\nHost"));
-    HttpClient broken(impatient.port);
+    ApiFixture short_timeouts(R"({"header_timeout_ms": 50})");
+    answers.push_back(raw(short_timeouts, "GET /livez HTTP/1.1\r\nHost"));
+    HttpClient broken(short_timeouts.port);
     broken.send("PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nab");
     broken.shut_sending();
     answers.push_back(broken.receive());

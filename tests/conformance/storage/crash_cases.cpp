@@ -117,7 +117,7 @@ void log_kill_9(Context& c) {
     std::filesystem::create_directory(dir);
     const Acked acked = run_and_kill(c, "log", dir, seed, 1 + random.below(120));
     LogDriver log(c, dir + "/log", 0);
-    const std::string wrong = judge_log(seed, true, acked.done, acked.synced, log.contents());
+    const std::string wrong = verify_recovered_log(seed, true, acked.done, acked.synced, log.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
     // The recovered log accepts further writes.
     LogStep step;
@@ -136,7 +136,7 @@ void state_kill_9(Context& c) {
     const Acked acked = run_and_kill(c, "state", dir, seed, 1 + random.below(120));
     StateDriver state(c, dir + "/state", 0);
     const StateModel found = state.contents();
-    const std::string wrong = judge_state(seed, acked.done, acked.synced, found);
+    const std::string wrong = verify_recovered_state(seed, acked.done, acked.synced, found);
     KIT_CHECK_MSG(wrong.empty(), wrong);
     KIT_STATUS(KVS_OK,
                state.write({{put("on", "it goes")}, {1000, found.applied.index + 1}, "", true}));

@@ -75,7 +75,7 @@ void log_power_cut(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.power_image(dir);
     LogDriver found(c, dir, 0);
-    const std::string wrong = judge_log(c.seed, true, done, synced, found.contents());
+    const std::string wrong = verify_recovered_log(c.seed, true, done, synced, found.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
   }
 }
@@ -99,7 +99,7 @@ void state_power_cut(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.power_image(dir);
     StateDriver found(c, dir, 0);
-    const std::string wrong = judge_state(c.seed, done, synced, found.contents());
+    const std::string wrong = verify_recovered_state(c.seed, done, synced, found.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
   }
 }
@@ -118,7 +118,7 @@ void state_power_cut_unsynced(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.power_image(dir);
     StateDriver found(c, dir, 0);
-    const std::string wrong = judge_state(c.seed, state.model.applied.index, 0, found.contents());
+    const std::string wrong = verify_recovered_state(c.seed, state.model.applied.index, 0, found.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
   }
 }
@@ -140,7 +140,7 @@ void log_torn_pages(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.torn_image(dir, c.seed + image);
     LogDriver found(c, dir, 0);
-    const std::string wrong = judge_log(c.seed, true, done, synced, found.contents());
+    const std::string wrong = verify_recovered_log(c.seed, true, done, synced, found.contents());
     KIT_CHECK_MSG(wrong.empty(), dir + ": " + wrong);
   }
 }
@@ -162,7 +162,7 @@ void state_torn_pages(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.torn_image(dir, c.seed + image);
     StateDriver found(c, dir, 0);
-    const std::string wrong = judge_state(c.seed, done, synced, found.contents());
+    const std::string wrong = verify_recovered_state(c.seed, done, synced, found.contents());
     KIT_CHECK_MSG(wrong.empty(), dir + ": " + wrong);
   }
 }
@@ -214,7 +214,7 @@ void state_found_is_synced(Context& c, Found how) {
   KIT_CHECK(found.sync().index == done);
   recorder.power_image(c.sub("after"));
   StateDriver after(c, c.sub("after"), 0);
-  const std::string wrong = judge_state(c.seed, done, done, after.contents());
+  const std::string wrong = verify_recovered_state(c.seed, done, done, after.contents());
   KIT_CHECK_MSG(wrong.empty(), wrong);
 }
 

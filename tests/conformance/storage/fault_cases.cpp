@@ -185,7 +185,7 @@ void log_fault_loop(Context& c) {
         log.close();
       }
       LogDriver log(c, "log", 0);
-      const std::string wrong = judge_log(c.seed + n, true, done, synced, log.contents());
+      const std::string wrong = verify_recovered_log(c.seed + n, true, done, synced, log.contents());
       KIT_CHECK_MSG(wrong.empty(), "n=" + std::to_string(n) + ": " + wrong);
     }
   }
@@ -211,7 +211,7 @@ void state_fault_loop(Context& c) {
         state.close();
       }
       StateDriver state(c, "state", 0);
-      const std::string wrong = judge_state(c.seed + n, done, synced, state.contents());
+      const std::string wrong = verify_recovered_state(c.seed + n, done, synced, state.contents());
       KIT_CHECK_MSG(wrong.empty(), "n=" + std::to_string(n) + ": " + wrong);
     }
   }
@@ -288,8 +288,8 @@ uint64_t used_bytes(const std::string& path) {
 }
 
 // Damages the large files of `dir` at many offsets, one at a time.
-template <typename Judge>
-void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
+template <typename Detector>
+void damage_everywhere(Context& c, const std::string& dir, Detector&& detects_damage) {
   Random random(c.seed);
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
@@ -309,7 +309,7 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
       } else {
         damage(path, random.below(size - 16), random);
       }
-      if (judge(copy)) ++detected;
+      if (detects_damage(copy)) ++detected;
     }
   }
   KIT_CHECK_MSG(detected > 0, "no damage was ever noticed");

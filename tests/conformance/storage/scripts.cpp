@@ -90,7 +90,7 @@ StateModel StateScript::next_restore() {
   return next;
 }
 
-std::string judge_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
+std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
                       const LogModel& found) {
   LogScript script(seed, with_resets);
   uint64_t oldest_base = 0;  // compactions since the last reset may be lost
@@ -115,7 +115,7 @@ std::string judge_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t s
          std::to_string(done + 1) + "; against the last: " + last_difference;
 }
 
-std::string judge_state(uint64_t seed, uint64_t done, uint64_t synced, const StateModel& found) {
+std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced, const StateModel& found) {
   const uint64_t index = found.applied.index;  // one per write
   if (index < synced || index > done + 1) {
     return "the mark is " + std::to_string(index) + ", allowed is " + std::to_string(synced) +

@@ -32,7 +32,7 @@ TEST_CASE(
     "message") {
   Node b({.id = 2}, false);
   std::atomic<bool> welcome{false};
-  b.judge = [&](const kvs_handshake& h, std::string* why) -> kvs_status {
+  b.validator = [&](const kvs_handshake& h, std::string* why) -> kvs_status {
     if (h.incoming == 0 || welcome.load()) return KVS_OK;
     *why = "node 1 belongs to another cluster";
     return KVS_E_INCOMPATIBLE;
@@ -63,7 +63,7 @@ TEST_CASE(
 TEST_CASE("the dialling host refuses: it gets the event itself, and nothing is sent") {
   Node b({.id = 2});
   Node a({.id = 1}, false);
-  a.judge = [](const kvs_handshake& h, std::string* why) -> kvs_status {
+  a.validator = [](const kvs_handshake& h, std::string* why) -> kvs_status {
     *why = "wire version 9 is too new";
     return h.incoming != 0 ? KVS_OK : KVS_E_INCOMPATIBLE;
   };
@@ -86,7 +86,7 @@ TEST_CASE("a different node at the address is rejected and named") {
 TEST_CASE("a different refusal is a new event") {
   Node b({.id = 2}, false);
   std::atomic<int> reason{1};
-  b.judge = [&](const kvs_handshake&, std::string* why) -> kvs_status {
+  b.validator = [&](const kvs_handshake&, std::string* why) -> kvs_status {
     *why = "reason " + std::to_string(reason.load());
     return KVS_E_CONFLICT;
   };

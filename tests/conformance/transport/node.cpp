@@ -15,7 +15,7 @@ namespace kvstore::conformance {
 
 namespace {
 
-constexpr auto kPatience = std::chrono::seconds(60);
+constexpr auto kWaitTimeout = std::chrono::seconds(60);
 
 void host_log(const kvs_host*, int32_t level, const char*, uint32_t, const char* msg,
               size_t len) noexcept {
@@ -155,7 +155,7 @@ kvs_status Node::remove_peer(kvs_node_id id) {
 }
 
 bool Node::wait(const std::function<bool()>& condition) {
-  auto deadline = std::chrono::steady_clock::now() + kPatience;
+  auto deadline = std::chrono::steady_clock::now() + kWaitTimeout;
   for (;;) {
     if (condition()) return true;
     std::unique_lock lock(mutex_);
@@ -272,7 +272,7 @@ kvs_status Node::on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* pe
     self.changed_.notify_all();
   }
   std::string why = "not welcome";
-  kvs_status s = self.judge ? self.judge(*h, &why) : KVS_OK;
+  kvs_status s = self.validator ? self.validator(*h, &why) : KVS_OK;
   if (s != KVS_OK) return sdk::fail(err, s, why);
   if (h->incoming != 0) {
     *peer = id_in(remote);

@@ -117,7 +117,7 @@ class Node {
   uint64_t late_callbacks() const { return late_.load(); }
 
   // Behaviour hooks.  Set before start, or while nothing can call them.
-  std::function<kvs_status(const kvs_handshake&, std::string* why)> judge;
+  std::function<kvs_status(const kvs_handshake&, std::string* why)> validator;
   std::function<kvs_status(Received&)> accept_stream;
   bool keep_messages = true;
   // A closed gate blocks on_messages of that lane.

@@ -26,7 +26,7 @@ uint64_t fill(Node& from, kvs_node_id to, uint32_t lane) {
     kvs_status s = from.send(to, lane, message);
     if (s == KVS_E_BUSY) return taken;
     REQUIRE(s == KVS_OK);
-    REQUIRE(taken < 100'000);  // 1.6 GB: no bound in sight
+    REQUIRE(taken < 100'000);  // 1.6 GB: effectively unbounded
   }
 }
 

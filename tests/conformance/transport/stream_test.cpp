@@ -246,7 +246,7 @@ TEST_CASE("a header of 4 KiB passes, a larger one is INVALID") {
 TEST_CASE("a refused handshake refuses the stream") {
   Node a({.id = 1});
   Node b({.id = 2}, false);
-  b.judge = [](const kvs_handshake&, std::string*) -> kvs_status { return KVS_E_INCOMPATIBLE; };
+  b.validator = [](const kvs_handshake&, std::string*) -> kvs_status { return KVS_E_INCOMPATIBLE; };
   b.start();
   a.set_peer(b);
   kvs_tx_stream* st = nullptr;

@@ -76,8 +76,8 @@ TEST_CASE("a name that also leads to the node itself reports the refusal of the 
   names.set("all.test", {"127.0.0.1", "127.0.0.2"});
   Node a({.id = 1});
   Node b({.id = 2, .listen = "127.0.0.2:" + port_of(a)});
-  a.judge = [](const kvs_handshake&, std::string*) { return KVS_E_END; };
-  b.judge = [](const kvs_handshake&, std::string*) { return KVS_E_CONFLICT; };
+  a.validator = [](const kvs_handshake&, std::string*) { return KVS_E_END; };
+  b.validator = [](const kvs_handshake&, std::string*) { return KVS_E_CONFLICT; };
   a.set_peer(2, "all.test:" + port_of(a));
   REQUIRE(a.wait([&] { return !a.events(KVS_PEER_REJECTED).empty(); }));
   CHECK(a.events(KVS_PEER_REJECTED).front().why == KVS_E_CONFLICT);

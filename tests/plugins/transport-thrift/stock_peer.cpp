@@ -16,12 +16,12 @@ namespace wire = transport_thrift::wire;
 
 namespace {
 
-constexpr int kPatienceMs = 60'000;
+constexpr int kPollTimeoutMs = 60'000;
 
 bool wait_for_end(int fd) {
   for (;;) {
     pollfd polled{fd, POLLIN, 0};
-    if (poll(&polled, 1, kPatienceMs) <= 0) return false;
+    if (poll(&polled, 1, kPollTimeoutMs) <= 0) return false;
     char buffer[4096];
     if (::recv(fd, buffer, sizeof buffer, 0) <= 0) return true;
   }

@@ -74,7 +74,7 @@ class Searcher {
   }
   // Whether `task` can be next in this state, which it changes.
   bool apply(size_t task, State* state) const;
-  std::optional<bool> judge_expects(size_t task, State* state) const;
+  std::optional<bool> evaluate_expects(size_t task, State* state) const;
   bool see(const Action& get, Cell* cell) const;
   // Whether it would change something in some state.
   bool would_write(size_t task) const {
@@ -141,7 +141,7 @@ Searcher::Searcher(const std::vector<Task>& tasks, uint64_t steps_max)
 
 // Whether all expectations hold; nothing when the task cannot be next at all.  An expectation on a
 // value whose version is not known yet tells the version when it held.
-std::optional<bool> Searcher::judge_expects(size_t t, State* state) const {
+std::optional<bool> Searcher::evaluate_expects(size_t t, State* state) const {
   const Task& task = tasks_[t];
   const bool must_hold = !task.answered || task.operation->held;
   bool held = true;
@@ -177,7 +177,7 @@ bool Searcher::see(const Action& get, Cell* cell) const {
 
 bool Searcher::apply(size_t t, State* state) const {
   const Task& task = tasks_[t];
-  const std::optional<bool> held = judge_expects(t, state);
+  const std::optional<bool> held = evaluate_expects(t, state);
   if (!held) return false;
   if (task.answered) {
     for (const Action& action : actions_[t]) {
@@ -336,7 +336,7 @@ std::set<std::string> keys_with_blind_answers(const std::vector<const Operation*
 }
 
 // The first observation of a value: the earliest return, and the version that was shown with it.
-struct Sighting {
+struct ValueObservation {
   uint64_t return_us = kNever;
   uint64_t version = 0;
 };
@@ -349,15 +349,15 @@ SearchResult search(const std::vector<Task>& tasks, uint64_t steps_max) {
 
 std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
   std::map<KeyValue, size_t> puts;
-  std::map<KeyValue, Sighting> seen;
+  std::map<KeyValue, ValueObservation> seen;
   for (const Operation* op : operations) {
     for (const Step& step : op->steps) {
       if (step.kind == Step::Kind::kPut && op->outcome != Outcome::kNotDone)
         ++puts[{step.key, step.value}];
       if (step.kind != Step::Kind::kGet || op->outcome != Outcome::kOk || !step.exists) continue;
-      Sighting& sighting = seen[{step.key, step.value}];
-      sighting.return_us = std::min(sighting.return_us, op->return_us);
-      sighting.version = std::max(sighting.version, step.version);
+      ValueObservation& observation = seen[{step.key, step.value}];
+      observation.return_us = std::min(observation.return_us, op->return_us);
+      observation.version = std::max(observation.version, step.version);
     }
   }
   const std::set<std::string> blind = keys_with_blind_answers(operations);
@@ -376,15 +376,15 @@ std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
     Task task{op, op->call_us, ok ? op->return_us : kNever, !ok, ok, {}};
     for (const Step& step : op->steps) {
       uint64_t version = step.kind == Step::Kind::kPut ? step.version : 0;
-      auto sighting = seen.find({step.key, step.value});
-      const bool sighted = !ok && step.kind == Step::Kind::kPut && sighting != seen.end() &&
+      auto observation = seen.find({step.key, step.value});
+      const bool was_observed = !ok && step.kind == Step::Kind::kPut && observation != seen.end() &&
                            puts[{step.key, step.value}] == 1;
-      if (sighted) {
+      if (was_observed) {
         task.optional = false;
         // A value that was seen before its put was called is a violation, not a put in the past.
         task.return_us =
-            std::max(task.call_us, std::min(task.return_us, sighting->second.return_us));
-        version = sighting->second.version;
+            std::max(task.call_us, std::min(task.return_us, observation->second.return_us));
+        version = observation->second.version;
       }
       task.versions.push_back(version);
     }

@@ -266,8 +266,8 @@ void Network::stream(Endpoint* from, raft::NodeId to, std::string header, std::s
       answer->give(Status(Code::kUnreachable, "the connection was lost"));
       return;
     }
-    if (faults.stream_patience_us != 0) {
-      world_->after(faults.stream_patience_us,
+    if (faults.stream_timeout_us != 0) {
+      world_->after(faults.stream_timeout_us,
                     [answer] { answer->give(Status(Code::kTimeout, "not installed in time")); });
     }
     link->to->on_stream({link->from->handshake().node}, header, bytes, [this, answer](Status status) {

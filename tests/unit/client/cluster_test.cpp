@@ -21,13 +21,13 @@ const std::string kOurs = "11111111-1111-4111-8111-111111111111";
 const std::string kOther = "22222222-2222-4222-8222-222222222222";
 
 // `changes` counts the requests that were carried out.
-ScriptedServer::Handler member_of(const std::string& cluster, int* carried_out,
+ScriptedServer::Handler member_of(const std::string& cluster, int* executed,
                                   const bool* is_down = nullptr) {
   return [=](const SeenRequest& request) {
     if (is_down != nullptr && *is_down) return Reply{200, "", {}, Reply::Action::kDrop};
     const auto wanted = request.headers.find("x-kvstore-cluster");
     const bool refused = wanted != request.headers.end() && wanted->second != cluster;
-    if (!refused) ++*carried_out;
+    if (!refused) ++*executed;
     Reply reply = refused ? error_reply(421, "wrong_cluster", false, "no")
                           : json_reply(200, R"({"key":"k","value":"dg=="})");
     reply.headers["X-Kvstore-Cluster"] = cluster;

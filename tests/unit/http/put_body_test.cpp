@@ -76,7 +76,7 @@ Outcome expected(const std::string& text) {
   return outcome;
 }
 
-void judge(const std::string& text) {
+void check_parse(const std::string& text) {
   CAPTURE(text);
   const Outcome whole = parse(text, text.size() + 1);
   CHECK(whole == expected(text));
@@ -151,20 +151,20 @@ TEST_CASE("documents") {
            "{\"text\":\"\xF4\x90\x80\x80\"}",
            "{\"text\":\"a\nb\"}",
        }) {
-    judge(text);
+    check_parse(text);
   }
 }
 
 TEST_CASE("bounds: a long key and a long field name") {
-  judge("{\"key\":\"" + std::string(64, 'k') + "\",\"value\":\"\"}");
-  judge("{\"key\":\"" + std::string(65, 'k') + "\",\"value\":\"\"}");
-  judge("{\"" + std::string(1000, 'n') + "\":\"\",\"value\":\"\"}");
+  check_parse("{\"key\":\"" + std::string(64, 'k') + "\",\"value\":\"\"}");
+  check_parse("{\"key\":\"" + std::string(65, 'k') + "\",\"value\":\"\"}");
+  check_parse("{\"" + std::string(1000, 'n') + "\":\"\",\"value\":\"\"}");
 }
 
-void judge_mutations(const std::string& valid) {
+void check_mutations(const std::string& valid) {
   std::mt19937 random(7);
   const std::string bytes = "{}[]\":,\\u0aZ= \n\x80\x01/+";
-  judge(valid);
+  check_parse(valid);
   for (int i = 0; i < 20'000; ++i) {
     std::string text = valid;
     for (uint32_t n = 1 + random() % 2; n > 0; --n) {
@@ -181,13 +181,13 @@ void judge_mutations(const std::string& valid) {
           break;
       }
     }
-    judge(text);
+    check_parse(text);
   }
 }
 
 TEST_CASE("mutations of valid documents") {
-  judge_mutations(R"({"key": "my\u006bey", "value": "SGVsbG8s\/IFdvcmxkIQ=="})");
-  judge_mutations("{\"text\": \"plain\\u006b \xC3\xA9 \xF0\x9F\x98\x80\"}");
+  check_mutations(R"({"key": "my\u006bey", "value": "SGVsbG8s\/IFdvcmxkIQ=="})");
+  check_mutations("{\"text\": \"plain\\u006b \xC3\xA9 \xF0\x9F\x98\x80\"}");
 }
 
 TEST_CASE("errors name the problem and the position") {

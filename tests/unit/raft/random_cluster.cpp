@@ -100,10 +100,10 @@ void RandomCluster::step(SimNode& node, Event event) {
   std::map<NodeId, const DurableLog*> logs;
   for (const auto& [id, other] : nodes_) logs[id] = &other.disk.durable();
   checker_.check_node(*node.raft, before, logs);
-  carry_out(node, out);
+  process_output(node, out);
 }
 
-void RandomCluster::carry_out(SimNode& node, Output& out) {
+void RandomCluster::process_output(SimNode& node, Output& out) {
   const NodeId id = node.options.id;
   for (LogWrite& write : out.log_writes) node.disk.write(std::move(write));
   if (!node.disk.idle()) schedule_persist(node);
@@ -208,7 +208,7 @@ void RandomCluster::stage_snapshot(NodeId from, NodeId to, Term term, const Appl
   if (!out.snapshot_decision) throw Violation("no decision about a snapshot");
   checker_.check_output(*node.raft, node.disk.durable(), out);
   const SnapshotDecision decision = *out.snapshot_decision;
-  carry_out(node, out);
+  process_output(node, out);
   if (decision != SnapshotDecision::kInstall)
     return report_snapshot(from, to, decision == SnapshotDecision::kAlreadyHave, state.at);
   node.installing = true;

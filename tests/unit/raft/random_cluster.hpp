@@ -74,7 +74,7 @@ class RandomCluster {
   void start(SimNode& node);
   void schedule_tick(NodeId id);
   void step(SimNode& node, Event event);
-  void carry_out(SimNode& node, Output& out);
+  void process_output(SimNode& node, Output& out);
   void send(Message message);
   void arrive(const Message& message);
   void schedule_persist(SimNode& node);

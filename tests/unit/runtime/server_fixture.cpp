@@ -50,19 +50,19 @@ const kvs_api_api* FakeApi::table() {
     t.struct_size = sizeof t;
     t.open = [](const kvs_host*, const kvs_api_options* o, kvs_api** out,
                 kvs_error*) noexcept -> kvs_status {
-      auto* front = new FakeFrontEnd{text(o->listen_address)};
+      auto* frontend = new FakeFrontEnd{text(o->listen_address)};
       std::lock_guard lock(g_mutex);
-      g_engines[front->listen] = o->engine;
-      *out = reinterpret_cast<kvs_api*>(front);
+      g_engines[frontend->listen] = o->engine;
+      *out = reinterpret_cast<kvs_api*>(frontend);
       return KVS_OK;
     };
     t.start = [](kvs_api*, kvs_error*) noexcept -> kvs_status { return KVS_OK; };
     t.stop = [](kvs_api*) noexcept {};
     t.close = [](kvs_api* a) noexcept {
-      auto* front = reinterpret_cast<FakeFrontEnd*>(a);
+      auto* frontend = reinterpret_cast<FakeFrontEnd*>(a);
       std::lock_guard lock(g_mutex);
-      g_engines.erase(front->listen);
-      delete front;
+      g_engines.erase(frontend->listen);
+      delete frontend;
     };
     t.bound_address = [](kvs_api* a, kvs_slice_sink sink, void* ctx) noexcept -> kvs_status {
       kvs_slice slice = plugin::to_slice(reinterpret_cast<FakeFrontEnd*>(a)->listen);

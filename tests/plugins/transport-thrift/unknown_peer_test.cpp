@@ -12,7 +12,7 @@
 #include "node.hpp"
 #include "stock_peer.hpp"
 
-namespace kvstore::transport_thrift_test::stranger_test {
+namespace kvstore::transport_thrift_test::unknown_peer_test {
 
 using conformance::Node;
 using conformance::NodeOptions;
@@ -86,7 +86,7 @@ TEST_CASE("an invalid frame, Thrift message or handshake closes the connection")
       "GET / HTTP/1.1\r\n\r\n",
       framed(0xffffffff, "negative"),
       framed(0x7fffffff, "two gigabytes"),
-      framed(16 * 1024 + 1, "more than a stranger may send"),
+      framed(16 * 1024 + 1, "more than an unknown peer may send"),
       framed(0, ""),
       framed(4, "abcd"),
       framed(13, handshake_like),
@@ -210,4 +210,4 @@ TEST_CASE("many silent connections do not lock peers out") {
   CHECK(node.wait([&] { return node.received_count(7, KVS_LANE_LOG) == 1; }));
 }
 
-}  // namespace kvstore::transport_thrift_test::stranger_test
+}  // namespace kvstore::transport_thrift_test::unknown_peer_test
