@@ -111,7 +111,7 @@ kvs_status State::get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kv
   std::string value;
   for (uint32_t i = 0; i < n; ++i) {
     const bool found =
-        current_->db().get(table_key(space, sdk::view(keys[i]), &scratch_), nullptr, &value);
+        current_->db().get(table_key(table, sdk::view(keys[i]), &scratch_), nullptr, &value);
     const kvs_slice slice = found ? sdk::slice(value) : kvs_slice{nullptr, 0};
     const kvs_status status = sink(ctx, i, found ? 1 : 0, &slice);
     if (status != KVS_OK) return status;
@@ -186,7 +186,7 @@ kvs_status View::applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx) {
 
 kvs_status View::get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx) {
   sdk::check_table(table);
-  if (!generation_->db().get(table_key(space, key, &key_), &*snapshot_, &value_)) {
+  if (!generation_->db().get(table_key(table, key, &key_), &*snapshot_, &value_)) {
     return KVS_E_NOT_FOUND;
   }
   const kvs_slice slice = sdk::slice(value_);
@@ -221,7 +221,7 @@ void Iter::position(const std::string& target, bool inclusive) {
 
 void Iter::seek(std::string_view key) {
   std::string target;
-  table_key(space_, key, &target);
+  table_key(table_, key, &target);
   if (reverse_) {
     const bool beyond = target >= upper_;
     position(beyond ? upper_ : target, !beyond);
@@ -258,7 +258,7 @@ kvs_status Iter::next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t*
 void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   sdk::check_table(table);
   for (uint32_t i = 0; i < n; ++i) {
-    batch_.put(to_leveldb(table_key(space, sdk::view(pairs[i].key), &key_)),
+    batch_.put(to_leveldb(table_key(table, sdk::view(pairs[i].key), &key_)),
                to_leveldb(sdk::view(pairs[i].value)));
     if (batch_.bytes() < BatchBuilder::kChunkBytes) continue;
     next_->db().write(&batch_, false);
@@ -276,7 +276,7 @@ void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
 
 void Restore::commit(const kvs_applied& applied) {
   sdk::check_slice(applied.meta);
-  table_.release();
+  commit_space_.release();
   state_.commit(next_, applied);
 }
 

@@ -122,7 +122,7 @@ class Iter {
 class Restore {
  public:
   explicit Restore(State& state)
-      : state_(state), next_(state.new_generation()), table_(next_->dir()) {}
+      : state_(state), next_(state.new_generation()), commit_space_(next_->dir()) {}
 
   void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
   void commit(const kvs_applied& applied);
@@ -131,7 +131,7 @@ class Restore {
  private:
   State& state_;
   std::shared_ptr<Generation> next_;
-  sdk::CommitSpace table_;
+  sdk::CommitSpace commit_space_;
   WriteBatch batch_;
   std::string key_;
 };

@@ -18,6 +18,7 @@ constexpr uint64_t kShrinkPages = 1024;
 // Maximum time to wait for open views before a truncating checkpoint.  New views block meanwhile.
 constexpr std::chrono::milliseconds kCheckpointWait{50};
 
+// The column "space" holds the table number of the state interface.
 // Table kv holds the pairs, each with a checksum.  Table meta has three rows: 1 is the applied mark
 // (term, index), 2 the core's blob, and 3 a counter that gives a sync something to write.
 constexpr const char* kSchema = R"sql(

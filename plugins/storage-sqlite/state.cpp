@@ -202,7 +202,7 @@ void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
 
 void Restore::commit(const kvs_applied& applied) {
   sdk::check_slice(applied.meta);
-  table_.release();
+  commit_space_.release();
   state_.commit(staged_, std::move(dir_), applied);
 }
 

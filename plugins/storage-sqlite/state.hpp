@@ -113,7 +113,7 @@ class Restore {
   explicit Restore(State& state)
       : state_(state),
         dir_(state.new_generation()),
-        table_(dir_),
+        commit_space_(dir_),
         staged_(dir_.path(), state.options()) {}
 
   void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
@@ -123,7 +123,7 @@ class Restore {
  private:
   State& state_;
   sdk::GenerationDir dir_;
-  sdk::CommitSpace table_;
+  sdk::CommitSpace commit_space_;
   StagedGeneration staged_;
 };
 

@@ -247,7 +247,7 @@ void restore_fault_loop(Context& c) {
       state.driver.reopen();
       const StateModel found = state.driver.contents();
       const bool is_new =
-          found.applied.index == 50 && found.tables[0] == StateModel::Space{{"k", "v"}};
+          found.applied.index == 50 && found.tables[0] == StateModel::Table{{"k", "v"}};
       const bool is_old = difference(before, found).empty();
       KIT_CHECK_MSG(is_new || is_old,
                     "n=" + std::to_string(n) + ": neither the old nor the new state");

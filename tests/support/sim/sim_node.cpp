@@ -504,7 +504,7 @@ void SimNode::hash_state() {
 // The state is replaced durably; the log follows later, and a crash may come in between.
 void SimNode::run_install(Install* install) {
   if (config.bug == StorageBug::kMergeSnapshot) {
-    for (auto& [space, pairs] : store_->data().spaces) install->data.spaces[space].merge(pairs);
+    for (auto& [table, pairs] : store_->data().tables) install->data.tables[table].merge(pairs);
   }
   durable_ = std::move(install->data);
   unsynced_.clear();
