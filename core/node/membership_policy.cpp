@@ -12,7 +12,7 @@ bool MembershipPolicy::admits(const std::string& name) const {
   });
 }
 
-void SilentMembers::look(const std::vector<raft::PeerStatus>& peers, uint64_t now_ms) {
+void SilentMembers::observe(const std::vector<raft::PeerStatus>& peers, uint64_t now_ms) {
   const uint64_t passed_ms = std::min(now_ms - looked_ms_, step_ms_max_);
   looked_ms_ = now_ms;
   std::map<raft::NodeId, uint64_t> silent_ms;

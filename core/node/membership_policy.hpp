@@ -29,12 +29,12 @@ class SilentMembers {
   // Automatic removal never leaves fewer voters than this.
   static constexpr size_t kVotersMin = 3;
 
-  // Counts at most `step_ms_max` between two calls of look().
+  // Counts at most `step_ms_max` between two calls of observe().
   explicit SilentMembers(uint64_t step_ms_max) : step_ms_max_(step_ms_max) {}
 
   // Call on each tick. `peers` is empty unless this node is the leader.
-  void look(const std::vector<raft::PeerStatus>& peers, uint64_t now_ms);
-  // As of the last call of look().
+  void observe(const std::vector<raft::PeerStatus>& peers, uint64_t now_ms);
+  // As of the last call of observe().
   uint64_t silent_ms(raft::NodeId id) const;
 
   // Returns a voter that has been silent for too long, if enough others remain; otherwise kNoNode.

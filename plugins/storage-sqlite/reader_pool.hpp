@@ -36,7 +36,7 @@ class ReaderPool {
     }
     Lease& operator=(Lease&&) = delete;
     ~Lease() {
-      if (pool_ != nullptr) pool_->give_back(std::move(reader_));
+      if (pool_ != nullptr) pool_->return_reader(std::move(reader_));
     }
     Reader* operator->() { return reader_.get(); }
     Reader& operator*() { return *reader_; }
@@ -66,7 +66,7 @@ class ReaderPool {
     try {
       return Lease(*this, make_());
     } catch (...) {
-      give_back(nullptr);
+      return_reader(nullptr);
       throw;
     }
   }
@@ -90,7 +90,7 @@ class ReaderPool {
   }
 
  private:
-  void give_back(std::unique_ptr<Reader> reader) {
+  void return_reader(std::unique_ptr<Reader> reader) {
     std::lock_guard lock(mutex_);
     --taken_;
     if (reader != nullptr && idle_.size() < idle_max_) idle_.push_back(std::move(reader));

@@ -110,7 +110,7 @@ bool Incoming::handle_deliver(TProtocol& in) {
 
 void Incoming::hello(wire::Answer& answer, const wire::Handshake& theirs) {
   try {
-    greet(answer, theirs);
+    accept_handshake(answer, theirs);
   } catch (const sdk::Error& why) {
     context_.counters.handshakes_refused++;
     context_.complain("handshake from " + remote_ + " refused", why.what());
@@ -119,7 +119,7 @@ void Incoming::hello(wire::Answer& answer, const wire::Handshake& theirs) {
   }
 }
 
-void Incoming::greet(wire::Answer& answer, const wire::Handshake& theirs) {
+void Incoming::accept_handshake(wire::Answer& answer, const wire::Handshake& theirs) {
   if (theirs.protocol != kProtocolVersion) {
     throw Refused(KVS_E_INCOMPATIBLE,
                   "the connecting node uses version " + std::to_string(theirs.protocol) +

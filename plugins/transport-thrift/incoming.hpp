@@ -44,7 +44,7 @@ class Incoming : public wire::PeerLinkNull {
 
  private:
   void serve();
-  void greet(wire::Answer& answer, const wire::Handshake& theirs);
+  void accept_handshake(wire::Answer& answer, const wire::Handshake& theirs);
   void open_stream(wire::Answer& answer, const std::string& header, uint64_t total);
   void end_stream(kvs_status why);
 

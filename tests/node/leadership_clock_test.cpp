@@ -22,25 +22,25 @@ LeadershipState leadership(uint64_t round, uint64_t lease_round, uint64_t confir
 
 TEST_CASE("the lease begins with its round, however late the responses come, and is shortened") {
   LeadershipClock clock(10);
-  clock.look(leadership(1, 0), 1'000);
+  clock.observe(leadership(1, 0), 1'000);
   CHECK(clock.until_ms() == 0);
-  clock.look(leadership(2, 0), 1'100);
-  clock.look(leadership(2, 1), 1'400);
+  clock.observe(leadership(2, 0), 1'100);
+  clock.observe(leadership(2, 1), 1'400);
   CHECK(clock.until_ms() == 1'000 + 540);
-  clock.look(leadership(2, 2), 1'500);
+  clock.observe(leadership(2, 2), 1'500);
   CHECK(clock.until_ms() == 1'100 + 540);
 }
 
 TEST_CASE("the lease ends with leadership, with the term and when Raft revokes it") {
   for (int way = 0; way < 3; ++way) {
     LeadershipClock clock(10);
-    clock.look(leadership(1, 1), 1'000);
+    clock.observe(leadership(1, 1), 1'000);
     REQUIRE(clock.until_ms() == 1'540);
     LeadershipState next = leadership(1, 1);
     if (way == 0) next.leads = false;
     if (way == 1) next.term = {4}, next.lease.round = 0;
     if (way == 2) next.lease.round = 0;
-    clock.look(next, 1'001);
+    clock.observe(next, 1'001);
     CHECK(clock.until_ms() == 0);
   }
 }
@@ -49,35 +49,35 @@ TEST_CASE("a single voter's lease has no end") {
   LeadershipClock clock(10);
   LeadershipState s = leadership(1, 1);
   s.lease.promise_ms = UINT64_MAX;
-  clock.look(s, 1'000);
+  clock.observe(s, 1'000);
   CHECK(clock.until_ms() == UINT64_MAX);
 }
 
 TEST_CASE("a confirmed round gives a time of certain leadership and its commit index") {
   LeadershipClock clock(10);
-  clock.look(leadership(1, 0, 0), 1'000);
+  clock.observe(leadership(1, 0, 0), 1'000);
   CHECK_FALSE(clock.confirmed());
-  clock.look(leadership(2, 0, 1), 1'100);
+  clock.observe(leadership(2, 0, 1), 1'100);
   REQUIRE(clock.confirmed());
   CHECK(clock.confirmed()->at_ms == 1'000);
   CHECK(clock.confirmed()->commit == raft::Index{10});
   LeadershipState early = leadership(1, 0, 0);
   early.term = {5};
   early.ready = false;  // its commit index may be old
-  clock.look(early, 2'000);
+  clock.observe(early, 2'000);
   early.confirmed_round = 1;
   early.ready = true;
-  clock.look(early, 2'050);
+  clock.observe(early, 2'050);
   CHECK_FALSE(clock.confirmed());
 }
 
 TEST_CASE("the number of tracked unanswered rounds is bounded") {
   LeadershipClock clock(10);
-  for (uint64_t round = 1; round <= 10'000; ++round) clock.look(leadership(round, 0), 1'000 + round);
-  clock.look(leadership(10'000, 9'999, 9'999), 20'000);
+  for (uint64_t round = 1; round <= 10'000; ++round) clock.observe(leadership(round, 0), 1'000 + round);
+  clock.observe(leadership(10'000, 9'999, 9'999), 20'000);
   CHECK(clock.until_ms() <= 1'000 + 256 + 540);  // of an older round, which is the safe side
-  clock.look(leadership(10'001, 9'999, 9'999), 30'000);
-  clock.look(leadership(10'001, 10'001, 10'001), 30'001);
+  clock.observe(leadership(10'001, 9'999, 9'999), 30'000);
+  clock.observe(leadership(10'001, 10'001, 10'001), 30'001);
   CHECK(clock.until_ms() == 30'540);
 }
 

@@ -26,21 +26,21 @@ TEST_CASE("a silent voter is removed after the timeout if three others remain") 
   std::vector<raft::PeerStatus> peers(3);
   for (uint64_t i = 0; i < 3; ++i) peers[i].id = {i + 2};
   SilentMembers silent(500);
-  silent.look(peers, 5'000);  // a new leader counts from its own beginning
-  silent.look(peers, 5'400);
+  silent.observe(peers, 5'000);  // a new leader counts from its own beginning
+  silent.observe(peers, 5'400);
   CHECK(silent.silent_ms({2}) == 400);
   peers[0].recently_active = peers[1].recently_active = true;
-  silent.look(peers, 5'800);
-  silent.look(peers, 5'999);
+  silent.observe(peers, 5'800);
+  silent.observe(peers, 5'999);
   CHECK_FALSE(silent.to_remove(configuration, policy));
-  silent.look(peers, 6'000);
+  silent.observe(peers, 6'000);
   CHECK(silent.to_remove(configuration, policy) == raft::NodeId{4});
   configuration.remove({3});
   CHECK_FALSE(silent.to_remove(configuration, policy));
   configuration.set({.id = {3}, .voter = true});
   policy.remove_silent_ms = 0;
   CHECK_FALSE(silent.to_remove(configuration, policy));
-  silent.look({}, 7'000);  // another node leads
+  silent.observe({}, 7'000);  // another node leads
   CHECK(silent.silent_ms({4}) == 0);
 }
 
@@ -49,9 +49,9 @@ TEST_CASE("time during which the leader was suspended does not count as peer sil
   peers[0].id = {2};
   peers[0].recently_active = true;
   SilentMembers silent(500);
-  silent.look(peers, 5'000);
+  silent.observe(peers, 5'000);
   peers[0].recently_active = false;
-  silent.look(peers, 3'600'000);
+  silent.observe(peers, 3'600'000);
   CHECK(silent.silent_ms({2}) == 500);
 }
 

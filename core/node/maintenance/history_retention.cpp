@@ -10,7 +10,7 @@ namespace {
 constexpr uint64_t kChangesDefault = 1'000;
 constexpr uint64_t kBacklogRevisions = 10'000;
 // A compaction of only a few revisions waits this long for more to accumulate.
-constexpr uint64_t kRetryTimeoutMs = 10'000;
+constexpr uint64_t kBatchDelayMs = 10'000;
 
 // Returns approximately n * part / whole, rounded up.
 uint64_t share(uint64_t n, uint64_t part, uint64_t whole) {
@@ -75,7 +75,7 @@ std::optional<kv::Compact> HistoryRetention::due(uint64_t leader_time_ms) {
   if (target <= state_.compacted_revision) return std::nullopt;
   const bool worth_it = by_bytes > state_.compacted_revision ||
                         target - state_.compacted_revision > limits_.keep_revisions / 16;
-  if (!worth_it && now_ms < last_ms_ + kRetryTimeoutMs) return std::nullopt;
+  if (!worth_it && now_ms < last_ms_ + kBatchDelayMs) return std::nullopt;
   last_ms_ = now_ms;
   compact.revision = target;
   return compact;

@@ -56,7 +56,7 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
 }
 
 void AutoMembership::remove_silent(uint64_t now_ms) {
-  silent_.look(ctx_.raft().peers(), now_ms);
+  silent_.observe(ctx_.raft().peers(), now_ms);
   const raft::NodeId id = silent_.to_remove(ctx_.raft().configuration(), ctx_.options().membership);
   if (!id || removes_silent_) return;
   removes_silent_ = true;

@@ -11,7 +11,7 @@ constexpr size_t kRoundsMax = 256;
 
 }  // namespace
 
-void LeadershipClock::look(const LeadershipState& leadership, uint64_t now_ms) {
+void LeadershipClock::observe(const LeadershipState& leadership, uint64_t now_ms) {
   if (!leadership.leads || leadership.term != term_) {
     rounds_.clear();
     confirmed_.reset();

@@ -30,7 +30,7 @@ class LeadershipClock {
   explicit LeadershipClock(uint64_t drift_percent) : drift_percent_(drift_percent) {}
 
   // Call after every step, before its messages are sent.
-  void look(const LeadershipState& leadership, uint64_t now_ms);
+  void observe(const LeadershipState& leadership, uint64_t now_ms);
 
   // No other node can be leader before this time; 0: unknown.
   uint64_t until_ms() const { return until_ms_; }

@@ -72,14 +72,14 @@ void ReadTable::ask(uint64_t token, uint64_t now_ms) {
 
 void ReadTable::on_result(const raft::ReadResult& result, raft::Term term) {
   if (result.code != Code::kOk) {
-    auto question = asked_.extract(result.token);
-    if (question.empty()) return;
-    for (ReadPtr& read : question.mapped().reads) unasked_.push_back(std::move(read));
+    auto pending = asked_.extract(result.token);
+    if (pending.empty()) return;
+    for (ReadPtr& read : pending.mapped().reads) unasked_.push_back(std::move(read));
     return;
   }
   while (!asked_.empty() && asked_.begin()->first <= result.token) {
-    auto question = asked_.extract(asked_.begin());
-    for (ReadPtr& read : question.mapped().reads)
+    auto pending = asked_.extract(asked_.begin());
+    for (ReadPtr& read : pending.mapped().reads)
       add_confirmed(std::move(read), result.index, term);
   }
 }
@@ -98,10 +98,10 @@ void ReadTable::on_applied(raft::Index applied, raft::Term term, uint64_t revisi
 }
 
 void ReadTable::tick(uint64_t now_ms, uint64_t retry_ms, const std::string& no_leader) {
-  std::erase_if(asked_, [](const auto& question) { return question.second.reads.empty(); });
-  for (auto& [token, question] : asked_) {
-    if (question.at_ms + retry_ms > now_ms) continue;
-    question.at_ms = now_ms;
+  std::erase_if(asked_, [](const auto& pending) { return pending.second.reads.empty(); });
+  for (auto& [token, pending] : asked_) {
+    if (pending.at_ms + retry_ms > now_ms) continue;
+    pending.at_ms = now_ms;
     ask_again_ = true;
   }
   expire(&unasked_, now_ms, kSelf, Code::kUnreachable,

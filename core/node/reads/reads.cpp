@@ -84,7 +84,7 @@ void Reads::publish_local_reads() {
     state.commit = ctx_.raft().commit_index();
     state.lease = ctx_.raft().lease();
   }
-  lease_.look(state, ctx_.now_ms());
+  lease_.observe(state, ctx_.now_ms());
   if (lease_.confirmed())
     freshness_.on_known(lease_.confirmed()->at_ms, lease_.confirmed()->commit);
   freshness_.on_applied(ctx_.applied().index);

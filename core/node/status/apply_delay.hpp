@@ -11,7 +11,7 @@ namespace kvstore::node {
 class ApplyDelay {
  public:
   // Call on each tick.
-  void look(raft::Index committed, raft::Index applied, uint64_t now_ms) {
+  void observe(raft::Index committed, raft::Index applied, uint64_t now_ms) {
     while (!marks_.empty() && marks_.front().committed <= applied) marks_.pop_front();
     if (committed <= applied || (!marks_.empty() && marks_.back().committed == committed)) return;
     // Marks get coarser as the delay grows, which keeps their number small.

@@ -134,7 +134,7 @@ std::string Health::missing_quorum() const {
 }
 
 void Health::tick(uint64_t now_ms, const std::string& no_leader) {
-  apply_delay_.look(ctx_.raft().commit_index(), ctx_.applied().index, now_ms);
+  apply_delay_.observe(ctx_.raft().commit_index(), ctx_.applied().index, now_ms);
   log_missing_leader(no_leader, now_ms);
 }
 

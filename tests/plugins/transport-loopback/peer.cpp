@@ -82,17 +82,17 @@ void Peer::run_link() {
     std::string address = address_;
     lock.unlock();
     std::shared_ptr<Endpoint> remote = Endpoint::find(address);
-    if (remote != nullptr && greet(remote)) serve(remote);
+    if (remote != nullptr && exchange_handshakes(remote)) serve(remote);
     lock.lock();
     changed_.wait_for(lock, kRetry, [this] { return closed_ || redial_; });
   }
 }
 
 // The remote host validates our handshake, then our host validates the remote one.
-bool Peer::greet(const std::shared_ptr<Endpoint>& remote) {
+bool Peer::exchange_handshakes(const std::shared_ptr<Endpoint>& remote) {
   std::string theirs;
   kvs_error err = sdk::make_error();
-  kvs_status s = remote->greet(shared_.self->handshake(), &theirs, &seen_as_, &err);
+  kvs_status s = remote->accept_handshake(shared_.self->handshake(), &theirs, &seen_as_, &err);
   if (s == KVS_E_UNREACHABLE && err.message[0] == '\0') return false;  // it is just closing
   const uint32_t kind = s == KVS_OK ? KVS_PEER_REJECTED_HERE : KVS_PEER_REJECTED;
   if (s == KVS_OK) {

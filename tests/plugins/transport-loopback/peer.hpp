@@ -39,7 +39,7 @@ class Peer {
 
   void run_link();
   void run_lane(uint32_t number);
-  bool greet(const std::shared_ptr<Endpoint>& remote);
+  bool exchange_handshakes(const std::shared_ptr<Endpoint>& remote);
   void serve(const std::shared_ptr<Endpoint>& remote);
   void emit(uint32_t kind, uint64_t session, kvs_status why, uint32_t lane,
             const std::string& message);
