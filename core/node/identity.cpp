@@ -20,8 +20,9 @@ bool claims_us(const Identity& self, const wire::Handshake& remote) {
   const uint64_t own = provisional_id(self.raft_address).value;
   const auto& hashes = remote.member_hashes;
   return std::find(hashes.begin(), hashes.end(), own) != hashes.end() ||
-         std::any_of(remote.members.begin(), remote.members.end(),
-                     [&](const wire::HandshakeMember& m) { return m.address == self.raft_address; });
+         std::any_of(
+             remote.members.begin(), remote.members.end(),
+             [&](const wire::HandshakeMember& m) { return m.address == self.raft_address; });
 }
 
 namespace {
@@ -38,8 +39,9 @@ Status check_versions(const std::string& old_name, uint32_t old_max, const std::
 
 }  // namespace
 
-Status validate_handshake(const Identity& self, const Membership& membership, const wire::Handshake& remote,
-                      raft::NodeId dialed, const MembershipPolicy& policy) {
+Status validate_handshake(const Identity& self, const Membership& membership,
+                          const wire::Handshake& remote, raft::NodeId dialed,
+                          const MembershipPolicy& policy) {
   if (remote.node == 0 || is_provisional({remote.node})) {
     return {Code::kInvalid, "the handshake contains no valid node id"};
   }

@@ -47,8 +47,9 @@ inline bool is_provisional(raft::NodeId id) {
 // * NOT_FOUND: it is not admitted yet.
 // * INVALID: its id is invalid or equal to this node's.
 // * END: this node dialed itself.
-Status validate_handshake(const Identity& self, const Membership& membership, const wire::Handshake& remote,
-                      raft::NodeId dialed, const MembershipPolicy& policy = {});
+Status validate_handshake(const Identity& self, const Membership& membership,
+                          const wire::Handshake& remote, raft::NodeId dialed,
+                          const MembershipPolicy& policy = {});
 
 // Returns true if `remote` belongs to another cluster that lists this node's address as a member.
 // Names are not compared, because names such as node1 occur in many clusters.

@@ -207,7 +207,8 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   t.host_events->on_peer(t.host_events->ctx, e);
 }
 
-kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer, kvs_error* err) noexcept {
+kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
+                        kvs_error* err) noexcept {
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_handshake")) return KVS_E_CLOSED;
   if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1) {

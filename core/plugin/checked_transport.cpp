@@ -74,7 +74,8 @@ const void* get_extension(kvs_transport* handle, const char* id) noexcept {
 kvs_status set_handshake(kvs_transport* handle, const kvs_slice* handshake) noexcept {
   CheckedTransport& t = *self(handle);
   KVS_ASSERT(valid_slice(handshake) && handshake->len <= kHandshakeBytesMax);
-  return t.contract.check_status("set_handshake", t.table->set_handshake(t.inner, handshake), nullptr);
+  return t.contract.check_status("set_handshake", t.table->set_handshake(t.inner, handshake),
+                                 nullptr);
 }
 
 kvs_status bound_address(kvs_transport* handle, kvs_slice_sink sink, void* ctx) noexcept {

@@ -42,7 +42,8 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
   static_cast<TransportHandle*>(ctx)->events->on_peer(*e);
 }
 
-kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer, kvs_error* err) noexcept {
+kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
+                        kvs_error* err) noexcept {
   Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_handshake(*h);
   if (!id) return fill_error(err, id.status());
   *peer = *id;

@@ -49,8 +49,8 @@ class TransportEvents {
   // The event's slices are borrowed.
   virtual void on_peer(const kvs_peer_event& event) = 0;
   // Validates a handshake. For an incoming connection, returns the id under which its messages are
-  // reported. For a dialled connection, must return handshake.dialed. An error closes the connection,
-  // and its message is sent to the other side.
+  // reported. For a dialled connection, must return handshake.dialed. An error closes the
+  // connection, and its message is sent to the other side.
   virtual Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) = 0;
   // Returns a receiver for an incoming stream, or an error to reject it.
   virtual Result<std::unique_ptr<RxStream>> on_stream(const kvs_stream_info& info) = 0;

@@ -140,12 +140,13 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
     membership = membership_;
     node = node_;
   }
-  if (node == nullptr && handshake.incoming != 0) return Status(Code::kBusy, "this node is starting");
+  if (node == nullptr && handshake.incoming != 0)
+    return Status(Code::kBusy, "this node is starting");
   raft::NodeId dialed{handshake.dialed};
   Status status = check_admitted_name(membership, dialed, *remote);
   if (status) {
     status = validate_handshake(identity, membership, *remote,
-                            is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
+                                is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
     post_to_node([handshake_copy = *remote](Node& n) { n.on_foreign_handshake(handshake_copy); });
@@ -154,8 +155,9 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   if (!status) return status;
   if (handshake.incoming == 0) sessions_.set_address(handshake.dialed, remote->raft_address);
   kvs_node_id peer = handshake.incoming != 0 ? kvs_node_id{remote->node} : handshake.dialed;
-  post_to_node(
-      [handshake_copy = std::move(*remote), dialed](Node& n) { n.on_handshake(handshake_copy, dialed); });
+  post_to_node([handshake_copy = std::move(*remote), dialed](Node& n) {
+    n.on_handshake(handshake_copy, dialed);
+  });
   return peer;
 }
 

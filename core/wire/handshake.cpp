@@ -133,7 +133,8 @@ Result<Handshake> decode_handshake(Bytes bytes) {
   auto content = checked_content(bytes, "handshake");
   if (!content) return content.status();
   Decoder d(*content);
-  if (d.raw(kHandshakeMagic.size()) != kHandshakeMagic) return corrupt_handshake("not a kvstore node");
+  if (d.raw(kHandshakeMagic.size()) != kHandshakeMagic)
+    return corrupt_handshake("not a kvstore node");
   Handshake handshake;
   handshake.version_min = d.u32();
   handshake.version_max = d.u32();

@@ -47,8 +47,8 @@ struct Handshake {
 
 inline constexpr size_t kHandshakeBytesMax = 4096;
 
-// Encodes at most kHandshakeBytesMax bytes, dropping trailing members and plugins when needed.  INVALID
-// when it cannot fit.
+// Encodes at most kHandshakeBytesMax bytes, dropping trailing members and plugins when needed.
+// INVALID when it cannot fit.
 Result<std::string> encode_handshake(const Handshake& handshake);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
 // overlap those of this build.

@@ -71,8 +71,8 @@ class ReaderPool {
     }
   }
 
-  // Blocks new leases, and waits up to `wait_timeout` for existing ones to end.  Returns true if all
-  // have ended.  The caller must call resume() in either case.
+  // Blocks new leases, and waits up to `wait_timeout` for existing ones to end.  Returns true if
+  // all have ended.  The caller must call resume() in either case.
   bool pause(std::chrono::milliseconds wait_timeout) {
     std::unique_lock lock(mutex_);
     paused_ = true;

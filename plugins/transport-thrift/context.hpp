@@ -62,7 +62,7 @@ struct Counters {
   std::atomic<uint64_t> messages_dropped{0};    // accepted, then dropped with their session
   std::atomic<uint64_t> sends_refused{0};       // BUSY
   std::atomic<uint64_t> sessions{0};            // sessions started
-  std::atomic<uint64_t> handshakes_refused{0};      // on either side
+  std::atomic<uint64_t> handshakes_refused{0};  // on either side
   std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, handshake timeout, limit
 };
 
@@ -95,10 +95,10 @@ class Context {
   // Has the host validate a handshake, and returns the peer's id. Throws Refused with the host's
   // message.
   kvs_node_id validate_handshake(bool incoming, kvs_node_id dialed, const std::string& remote,
-                    const std::string& remote_address) {
+                                 const std::string& remote_address) {
     if (remote.size() > kHandshakeBytesMax) {
-      throw Refused(KVS_E_INVALID,
-                    "the handshake is larger than " + std::to_string(kHandshakeBytesMax) + " bytes");
+      throw Refused(KVS_E_INVALID, "the handshake is larger than " +
+                                       std::to_string(kHandshakeBytesMax) + " bytes");
     }
     kvs_handshake h{};
     h.struct_size = sizeof h;
@@ -129,7 +129,8 @@ class Context {
   static std::string checked(const kvs_slice& handshake) {
     if (handshake.len > kHandshakeBytesMax) {
       throw sdk::Error(KVS_E_INVALID, "handshake: " + std::to_string(handshake.len) +
-                                          " bytes, the limit is " + std::to_string(kHandshakeBytesMax));
+                                          " bytes, the limit is " +
+                                          std::to_string(kHandshakeBytesMax));
     }
     return std::string(sdk::view(handshake));
   }

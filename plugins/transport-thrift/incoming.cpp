@@ -45,7 +45,8 @@ Incoming::Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on
     : context_(context),
       on_handshake_(std::move(on_handshake)),
       transport_(std::make_shared<FrameTransport>(fd, context.host, kHandshakeFrameMax)),
-      protocol_(std::make_shared<Protocol>(transport_, kHandshakeFrameMax, kHandshakeFrameMax, true, true)),
+      protocol_(std::make_shared<Protocol>(transport_, kHandshakeFrameMax, kHandshakeFrameMax, true,
+                                           true)),
       remote_(remote_text(fd)) {
   tune(fd, context.settings.dead_peer_timeout_ms);
 }

@@ -33,8 +33,8 @@ struct kvs_tx_stream {
 namespace {
 
 bool complete(const kvs_transport_events* e) {
-  return e != nullptr && KVS_HAS(e, on_messages) && KVS_HAS(e, on_peer) && KVS_HAS(e, on_handshake) &&
-         KVS_HAS(e, on_stream);
+  return e != nullptr && KVS_HAS(e, on_messages) && KVS_HAS(e, on_peer) &&
+         KVS_HAS(e, on_handshake) && KVS_HAS(e, on_stream);
 }
 
 kvs_status transport_open(const kvs_host* host, const kvs_transport_options* opt,

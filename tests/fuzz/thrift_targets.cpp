@@ -29,7 +29,7 @@ kvs_transport_events events_to(Heard* heard) {
   events.struct_size = sizeof events;
   events.ctx = heard;
   events.on_handshake = [](void*, const kvs_handshake* handshake, kvs_node_id* peer,
-                       kvs_error*) noexcept -> kvs_status {
+                           kvs_error*) noexcept -> kvs_status {
     if (handshake->remote.len < 2) return KVS_E_INVALID;
     *peer = 9;
     return KVS_OK;

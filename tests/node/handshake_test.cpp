@@ -129,7 +129,8 @@ TEST_CASE("the largest cluster claims each of its addresses, however long they a
   }
   const Identity sender{cluster_of(2),          {1},        "n1000", "h1000:1",
                         {{"http", "h1000:80"}}, {"log=x/1"}};
-  const wire::Handshake received = *wire::decode_handshake(*wire::encode_handshake(make_handshake(sender, large)));
+  const wire::Handshake received =
+      *wire::decode_handshake(*wire::encode_handshake(make_handshake(sender, large)));
   CHECK(received.members.size() < large.members().size());
   Identity self{cluster_of(1), {11}, "n1", "", {}, {}};
   for (const MemberInfo& member : large.members()) {
@@ -163,7 +164,8 @@ TEST_CASE_FIXTURE(Fixture, "a handshake carries the node's identity and known me
   CHECK(handshake.node == 11);
   CHECK(handshake.api_addresses == self.api_addresses);
   CHECK(handshake.plugins == self.plugins);
-  CHECK(handshake.members == std::vector<wire::HandshakeMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
+  CHECK(handshake.members ==
+        std::vector<wire::HandshakeMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
   Result<std::string> bytes = wire::encode_handshake(handshake);
   REQUIRE(bytes.is_ok());
   CHECK(wire::decode_handshake(*bytes).value() == handshake);

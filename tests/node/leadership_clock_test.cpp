@@ -73,7 +73,8 @@ TEST_CASE("a confirmed round gives a time of certain leadership and its commit i
 
 TEST_CASE("the number of tracked unanswered rounds is bounded") {
   LeadershipClock clock(10);
-  for (uint64_t round = 1; round <= 10'000; ++round) clock.observe(leadership(round, 0), 1'000 + round);
+  for (uint64_t round = 1; round <= 10'000; ++round)
+    clock.observe(leadership(round, 0), 1'000 + round);
   clock.observe(leadership(10'000, 9'999, 9'999), 20'000);
   CHECK(clock.until_ms() <= 1'000 + 256 + 540);  // of an older round, which is the safe side
   clock.observe(leadership(10'001, 9'999, 9'999), 30'000);

@@ -442,8 +442,9 @@ TEST_CASE("two clusters do not mix, and a machine claimed by two stops serving")
   cluster[foreign_node].start();
   REQUIRE(cluster.run_until([&] { return cluster[foreign_node].raft().leader_ready(); }));
   // The foreign cluster admits n2, which belongs to ours: n2 refuses to become its member.
-  ControlCallPtr added = cluster.control(
-      foreign_node, "cluster.add", R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":2000})");
+  ControlCallPtr added =
+      cluster.control(foreign_node, "cluster.add",
+                      R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":2000})");
   REQUIRE(cluster.wait(added) == Code::kOk);
   CHECK(json_of(added)["state"] == "pending");
   CHECK(cluster[1].cluster() == cluster[0].cluster());

@@ -65,8 +65,8 @@ class Invariant {
   virtual ~Invariant() = default;
   virtual const char* name() const = 0;
   // Called when a node's observable state changes.
-  virtual void on_change(Checker&, size_t /*node*/, const ObservedState& /*before*/, const ObservedState& /*now*/) {
-  }
+  virtual void on_change(Checker&, size_t /*node*/, const ObservedState& /*before*/,
+                         const ObservedState& /*now*/) {}
   virtual void on_send(Checker&, SimNode&, const raft::Message&) {}
   virtual void on_applied(Checker&, SimNode&, const raft::Entry&, const kv::CommandResult&) {}
   virtual void on_state(Checker&, SimNode&) {}

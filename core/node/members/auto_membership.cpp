@@ -19,13 +19,15 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
   const MemberInfo* old = ctx_.membership().find_name(handshake.name);
   const MembershipPolicy& policy = ctx_.options().membership;
   if (old != nullptr) {
-    if (policy.replace_ms == 0 || !handshake.empty || silent_.silent_ms(old->id) < policy.replace_ms)
+    if (policy.replace_ms == 0 || !handshake.empty ||
+        silent_.silent_ms(old->id) < policy.replace_ms)
       return;
   } else if (admission == nullptr && !policy.admits(handshake.name)) {
     return;
   }
   const bool admitted = admission != nullptr;
-  const MemberInfo member{id, handshake.name, admitted ? admission->address : handshake.raft_address};
+  const MemberInfo member{id, handshake.name,
+                          admitted ? admission->address : handshake.raft_address};
   const raft::NodeId replaced = old != nullptr ? old->id : raft::kNoNode;
   const raft::Member* before = ctx_.raft().configuration().find(replaced);
   const bool auto_promote = admitted            ? !admission->learner

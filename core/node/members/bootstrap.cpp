@@ -55,7 +55,8 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
     // When nodes wait for each other, the lowest id goes first. A node that never connected to this
     // one does not list it as a peer, so it is not waiting for it.
     const bool calls = contact.called_ms != 0 && now_ms - contact.called_ms < kCallMs;
-    const bool waits_for_this = role_ == Role::kCreatesAlone && handshake.node > self.id.value && calls;
+    const bool waits_for_this =
+        role_ == Role::kCreatesAlone && handshake.node > self.id.value && calls;
     const bool goes_first = handshake.initial_members == kAtOnce ||
                             (handshake.initial_members == kAfterPeers && !waits_for_this);
     return goes_first ? "was also started with --bootstrap and creates its own cluster: use the "
@@ -76,7 +77,8 @@ std::string Bootstrap::problem_at(const Identity& self, const ListedNode& node,
   if (!there.refusal.empty()) return "rejects this node: " + there.refusal;
   if (there.handshake.node == 0 || (!there.connected && now_ms - there.heard_ms >= kAnswerMs))
     return "does not respond";
-  if (!node.name.empty() && there.handshake.name != node.name) return "is '" + there.handshake.name + "'";
+  if (!node.name.empty() && there.handshake.name != node.name)
+    return "is '" + there.handshake.name + "'";
   return problem_of(self, node.name.empty(), there, now_ms);
 }
 

@@ -27,9 +27,9 @@ struct ListedNode {
 
 // The latest handshake response from an address.
 struct Contact {
-  wire::Handshake handshake;      // node 0: no response yet
-  uint64_t heard = 0;     // sequence number of the response, across all nodes
-  uint64_t heard_ms = 0;  // time of the response
+  wire::Handshake handshake;  // node 0: no response yet
+  uint64_t heard = 0;         // sequence number of the response, across all nodes
+  uint64_t heard_ms = 0;      // time of the response
   bool connected = false;
   std::string refusal;     // why it rejects this node; empty if it does not
   bool is_self = false;    // the address is this node's own

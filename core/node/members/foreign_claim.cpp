@@ -23,7 +23,8 @@ void ForeignClaim::on_handshake(const wire::Handshake& handshake) {
 // Returns true if members of this cluster hold more than half of the other cluster's addresses.
 bool ForeignClaim::has_replaced(const wire::Handshake& handshake) const {
   std::set<uint64_t> theirs(handshake.member_hashes.begin(), handshake.member_hashes.end());
-  for (const wire::HandshakeMember& m : handshake.members) theirs.insert(provisional_id(m.address).value);
+  for (const wire::HandshakeMember& m : handshake.members)
+    theirs.insert(provisional_id(m.address).value);
   const auto& ours = ctx_.membership().members();
   const auto taken = std::count_if(ours.begin(), ours.end(), [&](const MemberInfo& m) {
     return theirs.count(provisional_id(m.address).value) != 0;

@@ -90,10 +90,10 @@ void MemberChanges::check_moves(uint64_t now_ms) {
       admit(std::move(call));
     } else if (answered || now_ms >= call.role_deadline_ms) {
       const PeerInfo* other = answered ? peers_.find(dialed->found) : nullptr;
-      const std::string why =
-          other != nullptr ? fmt::format("'{}' responds at {}", other->handshake.name, wanted.address)
-          : answered       ? dialed->refused.message()
-                           : no_answer(wanted.name, wanted.address);
+      const std::string why = other != nullptr ? fmt::format("'{}' responds at {}",
+                                                             other->handshake.name, wanted.address)
+                              : answered       ? dialed->refused.message()
+                                               : no_answer(wanted.name, wanted.address);
       refuse(call.control.get(),
              fmt::format("'{}' is already a member and keeps the address {}: {}", wanted.name,
                          member->address, why));

@@ -4,7 +4,8 @@
 
 namespace kvstore::node {
 
-void PeerDirectory::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed, uint64_t now_ms) {
+void PeerDirectory::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed,
+                                 uint64_t now_ms) {
   peers_[{handshake.node}].handshake = handshake;
   if (!dialed) {
     for (auto& [id, contact] : contacts_)

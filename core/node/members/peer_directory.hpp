@@ -24,9 +24,9 @@ struct Dialed {
 };
 
 struct PeerInfo {
-  wire::Handshake handshake;       // the latest handshake
-  bool connected = false;  // our outgoing connection is open
-  uint64_t heard_ms = 0;   // when it last connected or sent a message
+  wire::Handshake handshake;  // the latest handshake
+  bool connected = false;     // our outgoing connection is open
+  uint64_t heard_ms = 0;      // when it last connected or sent a message
 };
 
 class PeerDirectory {

@@ -19,13 +19,14 @@ void LeadershipClock::observe(const LeadershipState& leadership, uint64_t now_ms
     term_ = leadership.term;
   }
   if (!leadership.leads) return;
-  if ((rounds_.empty() || rounds_.back().round < leadership.read_round) && rounds_.size() < kRoundsMax)
+  if ((rounds_.empty() || rounds_.back().round < leadership.read_round) &&
+      rounds_.size() < kRoundsMax)
     rounds_.push_back({leadership.read_round, now_ms, leadership.commit, leadership.ready});
   until_ms_ = end_of(leadership.lease);
   if (const Round* round = begun(leadership.confirmed_round); round != nullptr && round->ready)
     confirmed_ = {round->begin_ms, round->commit};
-  const uint64_t done =
-      std::min(leadership.lease.round == 0 ? UINT64_MAX : leadership.lease.round, leadership.confirmed_round);
+  const uint64_t done = std::min(leadership.lease.round == 0 ? UINT64_MAX : leadership.lease.round,
+                                 leadership.confirmed_round);
   while (rounds_.size() > 1 && rounds_[1].round <= done) rounds_.pop_front();
 }
 

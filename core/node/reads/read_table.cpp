@@ -79,8 +79,7 @@ void ReadTable::on_result(const raft::ReadResult& result, raft::Term term) {
   }
   while (!asked_.empty() && asked_.begin()->first <= result.token) {
     auto pending = asked_.extract(asked_.begin());
-    for (ReadPtr& read : pending.mapped().reads)
-      add_confirmed(std::move(read), result.index, term);
+    for (ReadPtr& read : pending.mapped().reads) add_confirmed(std::move(read), result.index, term);
   }
 }
 

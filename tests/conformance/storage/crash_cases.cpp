@@ -117,7 +117,8 @@ void log_kill_9(Context& c) {
     std::filesystem::create_directory(dir);
     const Acked acked = run_and_kill(c, "log", dir, seed, 1 + random.below(120));
     LogDriver log(c, dir + "/log", 0);
-    const std::string wrong = verify_recovered_log(seed, true, acked.done, acked.synced, log.contents());
+    const std::string wrong =
+        verify_recovered_log(seed, true, acked.done, acked.synced, log.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
     // The recovered log accepts further writes.
     LogStep step;

@@ -118,7 +118,8 @@ void state_power_cut_unsynced(Context& c) {
     const std::string dir = c.sub("image" + std::to_string(image));
     recorder.power_image(dir);
     StateDriver found(c, dir, 0);
-    const std::string wrong = verify_recovered_state(c.seed, state.model.applied.index, 0, found.contents());
+    const std::string wrong =
+        verify_recovered_state(c.seed, state.model.applied.index, 0, found.contents());
     KIT_CHECK_MSG(wrong.empty(), wrong);
   }
 }

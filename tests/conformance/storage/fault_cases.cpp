@@ -185,7 +185,8 @@ void log_fault_loop(Context& c) {
         log.close();
       }
       LogDriver log(c, "log", 0);
-      const std::string wrong = verify_recovered_log(c.seed + n, true, done, synced, log.contents());
+      const std::string wrong =
+          verify_recovered_log(c.seed + n, true, done, synced, log.contents());
       KIT_CHECK_MSG(wrong.empty(), "n=" + std::to_string(n) + ": " + wrong);
     }
   }

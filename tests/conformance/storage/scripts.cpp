@@ -91,7 +91,7 @@ StateModel StateScript::next_restore() {
 }
 
 std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
-                      const LogModel& found) {
+                                 const LogModel& found) {
   LogScript script(seed, with_resets);
   uint64_t oldest_base = 0;  // compactions since the last reset may be lost
   std::string last_difference = "no step was done";
@@ -115,7 +115,8 @@ std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done,
          std::to_string(done + 1) + "; against the last: " + last_difference;
 }
 
-std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced, const StateModel& found) {
+std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
+                                   const StateModel& found) {
   const uint64_t index = found.applied.index;  // one per write
   if (index < synced || index > done + 1) {
     return "the mark is " + std::to_string(index) + ", allowed is " + std::to_string(synced) +

@@ -61,9 +61,10 @@ class StateScript {
 // `synced`: how many of them, from the start, are durable; one more may have been in progress.
 // Returns what is wrong, or empty.
 std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
-                      const LogModel& found);
+                                 const LogModel& found);
 
 // The same for a state: it must be that after some number of writes from `synced` to done + 1.
-std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced, const StateModel& found);
+std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
+                                   const StateModel& found);
 
 }  // namespace kvstore::conformance

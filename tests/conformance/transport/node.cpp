@@ -261,7 +261,7 @@ void Node::on_peer(void* ctx, const kvs_peer_event* e) noexcept {
 }
 
 kvs_status Node::on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
-                          kvs_error* err) noexcept {
+                              kvs_error* err) noexcept {
   auto& self = *static_cast<Node*>(ctx);
   self.note_late();
   std::string remote(sdk::view(h->remote));

@@ -128,7 +128,7 @@ class Node {
   static void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept;
   static void on_peer(void* ctx, const kvs_peer_event* e) noexcept;
   static kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
-                             kvs_error* err) noexcept;
+                                 kvs_error* err) noexcept;
   static kvs_status on_stream(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) noexcept;
   void note_late() {
     if (stopped_.load()) late_++;

@@ -65,8 +65,9 @@ void Endpoint::set_handshake(std::string handshake) {
   handshake_ = std::move(handshake);
 }
 
-kvs_status Endpoint::accept_handshake(const std::string& remote_handshake, std::string* handshake_out,
-                           kvs_node_id* seen_as, kvs_error* err) {
+kvs_status Endpoint::accept_handshake(const std::string& remote_handshake,
+                                      std::string* handshake_out, kvs_node_id* seen_as,
+                                      kvs_error* err) {
   Visit visit(*this);
   if (!visit) return KVS_E_UNREACHABLE;
   kvs_handshake h{};

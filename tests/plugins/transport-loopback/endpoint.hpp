@@ -28,8 +28,8 @@ class Endpoint {
   void set_handshake(std::string handshake);
 
   // Called by the threads of other instances; UNREACHABLE once closed.
-  kvs_status accept_handshake(const std::string& remote_handshake, std::string* handshake, kvs_node_id* seen_as,
-                   kvs_error* err);
+  kvs_status accept_handshake(const std::string& remote_handshake, std::string* handshake,
+                              kvs_node_id* seen_as, kvs_error* err);
   bool deliver(kvs_node_id from, uint32_t lane, std::vector<std::string> messages);
 
   // One incoming stream; ended exactly once, by finish(), abort() or close().

@@ -50,7 +50,8 @@ struct kvs_transport {
 namespace {
 
 std::string checked_handshake(const kvs_slice& handshake) {
-  if (handshake.len > kHandshakeBytesMax) throw sdk::Error(KVS_E_INVALID, "handshake: larger than 4 KiB");
+  if (handshake.len > kHandshakeBytesMax)
+    throw sdk::Error(KVS_E_INVALID, "handshake: larger than 4 KiB");
   return std::string(sdk::view(handshake));
 }
 
@@ -64,7 +65,8 @@ kvs_status open_transport(const kvs_host* host, const kvs_transport_options* opt
     t->shared.events = sdk::copy_options(options.events);
     t->shared.lane_queue_bytes_max = options.lane_queue_bytes_max;
     t->shared.message_bytes_max = options.message_bytes_max;
-    t->shared.self = std::make_shared<Endpoint>(t->shared.events, checked_handshake(options.handshake));
+    t->shared.self =
+        std::make_shared<Endpoint>(t->shared.events, checked_handshake(options.handshake));
     t->listen_address = sdk::view(options.listen_address);
     *out = t.release();
   });
@@ -175,7 +177,8 @@ kvs_status stream_open(kvs_transport* t, kvs_node_id to, const kvs_slice* header
                        uint64_t total_bytes, uint32_t timeout_ms, kvs_tx_stream** out,
                        kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
-    if (header->len > kHandshakeBytesMax) return sdk::fail(err, KVS_E_INVALID, "header: above 4 KiB");
+    if (header->len > kHandshakeBytesMax)
+      return sdk::fail(err, KVS_E_INVALID, "header: above 4 KiB");
     std::shared_ptr<Peer> peer = t->find(to);
     std::shared_ptr<Endpoint> remote = peer == nullptr ? nullptr : Endpoint::find(peer->address());
     if (remote == nullptr) return sdk::fail(err, KVS_E_UNREACHABLE, "nobody listens there");

@@ -73,7 +73,8 @@ kvs_status TxStream::open(kvs_node_id to, std::string header, uint64_t total, ui
       [this, to, header = std::move(header), total] {
         std::string theirs;
         kvs_node_id seen_as = 0;
-        kvs_status s = remote_->accept_handshake(shared_.self->handshake(), &theirs, &seen_as, nullptr);
+        kvs_status s =
+            remote_->accept_handshake(shared_.self->handshake(), &theirs, &seen_as, nullptr);
         if (s != KVS_OK) return s;
         kvs_node_id peer = to;
         kvs_handshake h{};

@@ -21,9 +21,8 @@ std::string try_open(const NodeOptions& options) {
   events.struct_size = sizeof events;
   events.on_messages = [](void*, const kvs_rx_message*, uint32_t) noexcept {};
   events.on_peer = [](void*, const kvs_peer_event*) noexcept {};
-  events.on_handshake = [](void*, const kvs_handshake*, kvs_node_id*, kvs_error*) noexcept -> kvs_status {
-    return KVS_E_INVALID;
-  };
+  events.on_handshake = [](void*, const kvs_handshake*, kvs_node_id*,
+                           kvs_error*) noexcept -> kvs_status { return KVS_E_INVALID; };
   events.on_stream = [](void*, const kvs_stream_info*, kvs_rx_stream*) noexcept -> kvs_status {
     return KVS_E_INVALID;
   };

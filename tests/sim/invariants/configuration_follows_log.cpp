@@ -11,7 +11,8 @@ class ConfigurationFollowsLog final : public Invariant {
  public:
   const char* name() const override { return "configuration follows the log"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!now.running || (before.same_life(now) && before.last == now.last)) return;
     const raft::RaftNode& raft = checker.cluster()[node].raft();
     for (uint64_t i = now.last.index.value; i > now.applied.value; --i) {

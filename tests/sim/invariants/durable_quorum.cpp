@@ -31,7 +31,8 @@ class DurableQuorum final : public Invariant {
  public:
   const char* name() const override { return "commit on a durable quorum"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!before.same_life(now) || now.role != raft::Role::kLeader ||
         before.role != raft::Role::kLeader || before.commit == now.commit) {
       return;

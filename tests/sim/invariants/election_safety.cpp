@@ -12,7 +12,8 @@ class ElectionSafety final : public Invariant {
  public:
   const char* name() const override { return "election safety"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState&, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState&,
+                 const ObservedState& now) override {
     if (!now.running || now.role != raft::Role::kLeader) return;
     const raft::NodeId id = checker.cluster()[node].id();
     auto [it, fresh] = leaders_.emplace(now.term, id);

@@ -15,7 +15,8 @@ class HeldEntriesStay final : public Invariant {
  public:
   const char* name() const override { return "held entries stay"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!now.running || checker.is_disk_lost(node)) return;
     std::map<uint64_t, raft::Term>& held = held_[node];
     const raft::RaftLog& log = checker.cluster()[node].raft().log();

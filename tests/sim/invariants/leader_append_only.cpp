@@ -10,7 +10,8 @@ class LeaderAppendOnly final : public Invariant {
  public:
   const char* name() const override { return "leader append-only"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!before.same_life(now) || before.role != raft::Role::kLeader ||
         now.role != raft::Role::kLeader || before.term != now.term) {
       return;

@@ -10,7 +10,8 @@ class LeaderCompleteness final : public Invariant {
  public:
   const char* name() const override { return "leader completeness"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     const bool led =
         before.same_life(now) && before.role == raft::Role::kLeader && before.term == now.term;
     if (!now.running || now.role != raft::Role::kLeader || led) return;

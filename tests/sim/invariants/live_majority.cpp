@@ -13,7 +13,8 @@ class LiveMajority final : public Invariant {
  public:
   const char* name() const override { return "a removal leaves a live majority"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     SimCluster& cluster = checker.cluster();
     if (before.running && !now.running) ended_us_[cluster[node].id()] = cluster.world.now_us();
     if (!before.same_life(now) || now.role != raft::Role::kLeader) return;
@@ -22,12 +23,14 @@ class LiveMajority final : public Invariant {
     for (const raft::Member& member : from.members) {
       if (!member.voter || to.is_voter(member.id)) continue;
       const auto asked = checker.ledger().vote_losses_us.find(member.id);
-      if (asked != checker.ledger().vote_losses_us.end()) check_majority(checker, node, to, asked->second);
+      if (asked != checker.ledger().vote_losses_us.end())
+        check_majority(checker, node, to, asked->second);
     }
   }
 
  private:
-  void check_majority(Checker& checker, size_t leader, const raft::Configuration& to, uint64_t asked_us) {
+  void check_majority(Checker& checker, size_t leader, const raft::Configuration& to,
+                      uint64_t asked_us) {
     SimCluster& cluster = checker.cluster();
     size_t alive = 0;
     for (size_t i = 0; i < cluster.size(); ++i) {

@@ -15,7 +15,8 @@ class LogMatching final : public Invariant {
  public:
   const char* name() const override { return "log matching"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!now.running || (before.same_life(now) && before.last == now.last)) return;
     std::map<uint64_t, raft::Term>& known = verified_[node];
     if (!before.same_life(now)) known.clear();

@@ -13,7 +13,8 @@ class MonotonicIndexes final : public Invariant {
  public:
   const char* name() const override { return "monotonic term, commit and applied"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!now.running || checker.is_disk_lost(node)) return;
     bool good = now.applied <= now.commit && now.commit <= now.last.index &&
                 now.base.index <= now.applied && now.last.term <= now.term;

@@ -11,7 +11,8 @@ class NobodyReverted final : public Invariant {
  public:
   const char* name() const override { return "nobody reverted"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState&, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState&,
+                 const ObservedState& now) override {
     if (!now.running || now.role != raft::Role::kLeader) return;
     for (const raft::PeerStatus& peer : checker.cluster()[node].raft().peers()) {
       if (!peer.reverted || checker.ledger().lost_disks.count(peer.id) != 0) continue;

@@ -12,7 +12,8 @@ class OneChangeAtATime final : public Invariant {
  public:
   const char* name() const override { return "one membership change at a time"; }
 
-  void on_change(Checker& checker, size_t node, const ObservedState& before, const ObservedState& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!before.same_life(now) || now.role != raft::Role::kLeader ||
         before.role != raft::Role::kLeader || before.last == now.last) {
       return;

@@ -378,7 +378,7 @@ std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
       uint64_t version = step.kind == Step::Kind::kPut ? step.version : 0;
       auto observation = seen.find({step.key, step.value});
       const bool was_observed = !ok && step.kind == Step::Kind::kPut && observation != seen.end() &&
-                           puts[{step.key, step.value}] == 1;
+                                puts[{step.key, step.value}] == 1;
       if (was_observed) {
         task.optional = false;
         // A value that was seen before its put was called is a violation, not a put in the past.

@@ -259,21 +259,23 @@ void Network::stream(Endpoint* from, raft::NodeId to, std::string header, std::s
   uint64_t session = it->second.session;
   uint64_t time_us =
       delay_between(key.first, it->second.address) + bytes.size() / 1024 * faults.stream_us_per_kib;
-  world_->after(time_us, [this, key, session, header = std::move(header), bytes = std::move(bytes),
-                          answer] {
-    Link* link = find(key, session);
-    if (link == nullptr || is_cut(key.first, link->address)) {
-      answer->give(Status(Code::kUnreachable, "the connection was lost"));
-      return;
-    }
-    if (faults.stream_timeout_us != 0) {
-      world_->after(faults.stream_timeout_us,
-                    [answer] { answer->give(Status(Code::kTimeout, "not installed in time")); });
-    }
-    link->to->on_stream({link->from->handshake().node}, header, bytes, [this, answer](Status status) {
-      world_->after(delay(), [answer, status] { answer->give(status); });
-    });
-  });
+  world_->after(time_us,
+                [this, key, session, header = std::move(header), bytes = std::move(bytes), answer] {
+                  Link* link = find(key, session);
+                  if (link == nullptr || is_cut(key.first, link->address)) {
+                    answer->give(Status(Code::kUnreachable, "the connection was lost"));
+                    return;
+                  }
+                  if (faults.stream_timeout_us != 0) {
+                    world_->after(faults.stream_timeout_us, [answer] {
+                      answer->give(Status(Code::kTimeout, "not installed in time"));
+                    });
+                  }
+                  link->to->on_stream(
+                      {link->from->handshake().node}, header, bytes, [this, answer](Status status) {
+                        world_->after(delay(), [answer, status] { answer->give(status); });
+                      });
+                });
 }
 
 void Network::cut_one_way(const std::string& from, const std::string& to) {

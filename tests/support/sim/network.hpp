@@ -48,7 +48,7 @@ struct NetworkFaults {
   uint64_t lane_bytes_max = 64 << 20;     // then BUSY
   uint64_t stream_flip_percent = 0;       // of streams arrive with a byte changed
   uint64_t stream_us_per_kib = 5;         // time that bulk streams take
-  uint64_t stream_timeout_us = 0;        // how long a sender waits for the end; 0: forever
+  uint64_t stream_timeout_us = 0;         // how long a sender waits for the end; 0: forever
   uint64_t silence_max_us = 2'000 * kMs;  // a cut connection is noticed within it
 };
 

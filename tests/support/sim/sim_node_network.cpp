@@ -36,13 +36,14 @@ wire::Handshake SimNode::handshake() const {
 }
 
 Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
-  Status validation = node::validate_handshake(view_.identity, view_.membership, remote,
-                                       node::is_provisional(dialed) ? raft::kNoNode : dialed,
-                                       config.options.membership);
+  Status validation = node::validate_handshake(
+      view_.identity, view_.membership, remote,
+      node::is_provisional(dialed) ? raft::kNoNode : dialed, config.options.membership);
   if (node::claims_us(view_.identity, remote)) {
     enter_later(0, [remote](node::Node& n) { n.on_foreign_handshake(remote); });
   }
-  if (validation) enter_later(0, [remote, dialed](node::Node& n) { n.on_handshake(remote, dialed); });
+  if (validation)
+    enter_later(0, [remote, dialed](node::Node& n) { n.on_handshake(remote, dialed); });
   return validation;
 }
 

@@ -95,7 +95,8 @@ inline kvs_transport_api fake_transport_table() {
               kvs_error*) noexcept -> kvs_status {
     g_fake_transport->open = true;
     g_fake_transport->events = o->events;
-    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(o->handshake.data), o->handshake.len);
+    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(o->handshake.data),
+                                       o->handshake.len);
     *out = reinterpret_cast<kvs_transport*>(g_fake_transport);
     return KVS_OK;
   };
@@ -110,7 +111,8 @@ inline kvs_transport_api fake_transport_table() {
   t.close = [](kvs_transport*) noexcept { g_fake_transport->open = false; };
   t.get_extension = [](kvs_transport*, const char*) noexcept -> const void* { return nullptr; };
   t.set_handshake = [](kvs_transport*, const kvs_slice* handshake) noexcept -> kvs_status {
-    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(handshake->data), handshake->len);
+    g_fake_transport->handshake.assign(reinterpret_cast<const char*>(handshake->data),
+                                       handshake->len);
     return KVS_OK;
   };
   t.bound_address = [](kvs_transport*, kvs_slice_sink sink, void* ctx) noexcept -> kvs_status {

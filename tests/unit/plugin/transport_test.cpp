@@ -211,7 +211,8 @@ TEST_CASE_FIXTURE(Fixture,
     kvs_node_id peer = 0;
     kvs_error err{};
     err.struct_size = sizeof err;
-    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) == KVS_E_INCOMPATIBLE);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) ==
+          KVS_E_INCOMPATIBLE);
     CHECK(std::string(err.message) == "an empty handshake");
     handshake.remote = plugin::to_slice("x");
     events.answer = 77;
@@ -323,11 +324,13 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     kvs_handshake handshake{};
     handshake.dialed = 3;
     kvs_node_id peer = 4;
-    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) == KVS_E_INTERNAL);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) ==
+          KVS_E_INTERNAL);
     CHECK(reported("which peer was dialled"));
     std::string large(4097, 'x');
     handshake.remote = plugin::to_slice(large);
-    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) == KVS_E_INTERNAL);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) ==
+          KVS_E_INTERNAL);
     CHECK(reported("above 4 KiB"));
   }
   SUBCASE("a stream after its end") {

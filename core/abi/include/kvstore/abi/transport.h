@@ -126,7 +126,7 @@ typedef struct kvs_transport_events {
    * If the host knows only an address, it dials a provisional id (top bit set) to exchange
    * handshakes, then replaces that peer with the real id. */
   kvs_status (*on_handshake)(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
-                         kvs_error* err) KVS_NOEXCEPT;
+                             kvs_error* err) KVS_NOEXCEPT;
 
   /* Accepts an incoming stream by filling *out, or refuses it with a status that goes to the
    * sender. */
@@ -137,7 +137,7 @@ typedef struct kvs_transport_events {
 typedef struct kvs_transport_options {
   uint32_t struct_size;
   uint32_t flags;
-  kvs_slice handshake;               /* this node's handshake; opaque, at most 4 KiB */
+  kvs_slice handshake;           /* this node's handshake; opaque, at most 4 KiB */
   kvs_slice listen_address;      /* "host:port"; port 0: any free port */
   kvs_slice config_json;         /* the plugin's "options", as in storage.h */
   uint64_t lane_queue_bytes_max; /* limit of unsent bytes per peer and lane; BUSY beyond it */
