@@ -99,9 +99,7 @@ template <typename T>
 class [[nodiscard]] Result {
  public:
   Result(T value) : value_(std::move(value)) {}  // NOLINT: implicit by design
-  Result(Status status) : value_(std::move(status)) {
-    KVS_ASSERT(!std::get<Status>(value_).ok());
-  }
+  Result(Status status) : value_(std::move(status)) { KVS_ASSERT(!std::get<Status>(value_).ok()); }
 
   bool ok() const { return std::holds_alternative<T>(value_); }
   explicit operator bool() const { return ok(); }

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include "base/codec.hpp"
 
 namespace kvstore::node {
@@ -20,10 +22,7 @@ Status check_labels(const std::string& name, const std::string& address) {
             "node_id must be 1 to 128 printable characters without spaces, quotes or slashes",
             Reason::kInvalidArgument};
   }
-  size_t colon = address.rfind(':');
-  if (!is_valid_label(address, Membership::kAddressBytesMax) || colon == std::string::npos ||
-      colon == 0 || colon + 1 == address.size() ||
-      address.find_first_not_of("0123456789", colon + 1) != std::string::npos) {
+  if (!is_valid_label(address, Membership::kAddressBytesMax) || !sdk::parse_host_port(address)) {
     return {Code::kInvalid, "address must be host:port", Reason::kInvalidArgument};
   }
   return Status();

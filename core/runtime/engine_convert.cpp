@@ -120,8 +120,10 @@ Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits) {
     if (!compare) return compare.status();
     out.compares.push_back(std::move(*compare));
   }
-  if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s.ok()) return s;
-  if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s.ok()) return s;
+  if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s.ok())
+    return s;
+  if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s.ok())
+    return s;
   // The slack lets a single value of kPartBytes pass together with its key and other overhead.
   constexpr uint64_t kSlack = 64 << 10;
   if (txn_bytes(out) > limits.txn_bytes_max + kSlack) {

@@ -283,15 +283,15 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   for (kv::UploadPart& part : parts) {
     ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), deadline_ms,
                                          u->call_flags, part_done);
-    Status room = reserve(engine, proposal.get());
-    if (room.ok()) {
+    Status reserved = reserve(engine, proposal.get());
+    if (reserved.ok()) {
       engine.parts().raft_thread->submit(std::move(proposal));
       continue;
     }
     // The chunk is partly consumed, so report the error through the completion.
     ProposalOutcome busy;
-    busy.code = room.code();
-    busy.message = room.message();
+    busy.code = reserved.code();
+    busy.message = reserved.message();
     engine.parts().raft_thread->post([part_done, busy] { part_done(busy); });
   }
   return KVS_OK;

@@ -32,7 +32,7 @@ class FrameReader {
       : payload_(payload), what_(what), in_(Bytes()) {
     auto content = checked_content(payload.view(), what);
     if (!content) {
-      failed_ = content.status();
+      status_ = content.status();
       in_.fail();
       return;
     }
@@ -56,7 +56,7 @@ class FrameReader {
   }
 
   void reject(const std::string& reason) {
-    if (failed_.ok()) failed_ = Status(Code::kCorrupt, fmt::format("{}: {}", what_, reason));
+    if (status_.ok()) status_ = Status(Code::kCorrupt, fmt::format("{}: {}", what_, reason));
     in_.fail();
   }
 
@@ -64,14 +64,14 @@ class FrameReader {
   Status done() {
     if (!in_.ok()) reject("malformed or truncated");
     if (!in_.done()) reject("trailing bytes");
-    return failed_;
+    return status_;
   }
 
  private:
   const SharedBytes& payload_;
   const char* what_;
   Decoder in_;
-  Status failed_;
+  Status status_;
 };
 
 template <typename T>

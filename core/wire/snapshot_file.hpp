@@ -92,7 +92,7 @@ class SnapshotFileReader {
   std::string buffer_;  // the incomplete header
   std::optional<SnapshotFileHeader> header_;
   std::optional<SnapshotReader> stream_;
-  Status failed_;
+  Status status_;
   uint32_t fingerprint_ = 0;
   uint64_t keys_ = 0;
   uint32_t feature_level_ = kv::kFeatureLevelMin;

@@ -91,7 +91,7 @@ std::string restore_command(const fs::path& file, const Node& node) {
 
 }  // namespace
 
-TEST_CASE("a-backup-begins-a-new-cluster") {
+TEST_CASE("a-backup-restores-to-a-new-cluster") {
   Cluster cluster("backup");
   cluster.boot(3);
   const Written written = write_all_sorts(cluster);
@@ -207,7 +207,7 @@ TEST_CASE("an-older-backup-reuses-no-revision") {
   CHECK_FALSE(fs::exists(node.data_dir() / "restore.json"));
 }
 
-TEST_CASE("a-crash-at-any-step-of-a-restoring-start") {
+TEST_CASE("a-crash-at-any-step-of-a-restore") {
   Cluster cluster("restore-crash");
   const fs::path file = small_backup(cluster);
   Node& node = cluster.make_node("default", "again");

@@ -39,7 +39,7 @@ class Background {
 
 }  // namespace
 
-TEST_CASE("an-export-comes-back") {
+TEST_CASE("export-and-import-round-trip") {
   Cluster from("import-from"), to("import-to");
   from.boot(1);
   to.boot(1);

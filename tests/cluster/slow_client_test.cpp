@@ -79,18 +79,18 @@ void check_slow_clients(const std::string& engine) {
   cluster.wait_until("the uploads",
                      [&] { return gauge(node, "kvstore_engine_uploads_open") == 64; });
   const std::string value = pattern(3 * kMiB, 2);
-  auto client = node.client(kPatience);
+  auto client = node.client(kWaitTimeout);
   CHECK(client.put("quick", value));
   CHECK(cluster.get(node, "quick") == value);
 }
 
 }  // namespace
 
-TEST_CASE("slow-clients-keep-nobody-out-leveldb") {
+TEST_CASE("slow-clients-do-not-block-others-leveldb") {
   check_slow_clients("default");
 }
 
-TEST_CASE("slow-clients-keep-nobody-out-sqlite") {
+TEST_CASE("slow-clients-do-not-block-others-sqlite") {
   check_slow_clients("sqlite");
 }
 

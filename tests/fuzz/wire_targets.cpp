@@ -6,7 +6,7 @@
 #include "node/membership.hpp"
 #include "target.hpp"
 #include "wire/frame.hpp"
-#include "wire/hello.hpp"
+#include "wire/handshake.hpp"
 #include "wire/peer_codec.hpp"
 #include "wire/raft_codec.hpp"
 #include "wire/snapshot_file.hpp"
@@ -114,30 +114,30 @@ void seed_peer_message(Seeds* out) {
 
 // ---- handshake
 
-void run_hello(Bytes input) {
-  const auto hello = wire::decode_hello(input);
-  if (!hello) return assert_says_why(hello.status());
-  KVS_ASSERT(input.size() <= wire::kHelloBytesMax);
-  const auto again = wire::encode_hello(*hello);
+void run_handshake(Bytes input) {
+  const auto handshake = wire::decode_handshake(input);
+  if (!handshake) return assert_says_why(handshake.status());
+  KVS_ASSERT(input.size() <= wire::kHandshakeBytesMax);
+  const auto again = wire::encode_handshake(*handshake);
   KVS_ASSERT(again.ok());
   // Re-encoding drops the extensions of newer versions and keeps all known fields.
   KVS_ASSERT(again->size() <= input.size());
-  KVS_ASSERT(*wire::decode_hello(*again) == *hello);
+  KVS_ASSERT(*wire::decode_handshake(*again) == *handshake);
 }
 
-void seed_hello(Seeds* out) {
-  wire::Hello hello;
-  hello.node = 5;
-  hello.name = "node5";
-  hello.raft_address = "10.0.0.5:7001";
-  hello.version_min = wire::kVersionMin;
-  hello.version_max = wire::kVersionMax;
-  out->push_back(*wire::encode_hello(hello));
-  hello.cluster.fill(0xab);
-  hello.api_addresses = {{"api-http", "10.0.0.5:8081"}};
-  hello.plugins = {"log=storage-leveldb/1", "transport=transport-thrift/1"};
-  hello.members = {{5, "node5", "10.0.0.5:7001"}, {6, "node6", "10.0.0.6:7001"}};
-  out->push_back(*wire::encode_hello(hello));
+void seed_handshake(Seeds* out) {
+  wire::Handshake handshake;
+  handshake.node = 5;
+  handshake.name = "node5";
+  handshake.raft_address = "10.0.0.5:7001";
+  handshake.version_min = wire::kVersionMin;
+  handshake.version_max = wire::kVersionMax;
+  out->push_back(*wire::encode_handshake(handshake));
+  handshake.cluster.fill(0xab);
+  handshake.api_addresses = {{"api-http", "10.0.0.5:8081"}};
+  handshake.plugins = {"log=storage-leveldb/1", "transport=transport-thrift/1"};
+  handshake.members = {{5, "node5", "10.0.0.5:7001"}, {6, "node6", "10.0.0.6:7001"}};
+  out->push_back(*wire::encode_handshake(handshake));
 }
 
 // ---- snapshots
@@ -171,9 +171,9 @@ Received receive(Bytes stream, size_t step) {
   Received out;
   wire::SnapshotReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) {
-      KVS_ASSERT(pair.space < kv::kSpaceCount);
-      auto& space = out.data.spaces[pair.space];
-      KVS_ASSERT(space.emplace(pair.key, pair.value).second);
+      KVS_ASSERT(pair.table < kv::kTableCount);
+      auto& table = out.data.tables[pair.table];
+      KVS_ASSERT(table.emplace(pair.key, pair.value).second);
     }
     out.pairs += pairs.size();
     return Status();
@@ -204,21 +204,21 @@ void run_snapshot_stream(Bytes input) {
   const Received pieces = receive(input, step);
   KVS_ASSERT(whole.status.code() == pieces.status.code());
   KVS_ASSERT(whole.status.message() == pieces.status.message());
-  KVS_ASSERT(whole.data.spaces == pieces.data.spaces);
+  KVS_ASSERT(whole.data.tables == pieces.data.tables);
   KVS_ASSERT(whole.pairs <= input.size());
   if (!whole.status.ok()) return assert_says_why(whole.status);
   const Received again = receive(stream_of(whole.data), input.size() + 1);
   KVS_ASSERT(again.status.ok());
-  KVS_ASSERT(again.data.spaces == whole.data.spaces);
+  KVS_ASSERT(again.data.tables == whole.data.tables);
 }
 
 void seed_snapshot_stream(Seeds* out) {
   test::MemoryData data;
   out->push_back("\x05" + stream_of(data));
-  data.spaces[0] = {{"a", "1"}, {"b", std::string(100, 'x')}, {std::string("\0k", 2), ""}};
+  data.tables[0] = {{"a", "1"}, {"b", std::string(100, 'x')}, {std::string("\0k", 2), ""}};
   out->push_back("\x3f" + stream_of(data));
-  data.spaces[1] = {{"machine", "m"}};
-  data.spaces[2] = {{"part", std::string(300, 'p')}};
+  data.tables[1] = {{"machine", "m"}};
+  data.tables[2] = {{"part", std::string(300, 'p')}};
   out->push_back(std::string(1, '\0') + stream_of(data));
   out->push_back("\x11" + stream_of(data, sample_configuration().encode()));
 }
@@ -272,8 +272,8 @@ void seed_snapshot_file(Seeds* out) {
   header.compacted_revision = 2;
   header.members = {{7, "node1", "a:1", true}, {9, "node2", "b:2", false}};
   test::MemoryData data;
-  data.spaces[0] = {{"a", "1"}, {"b", std::string(100, 'x')}};
-  data.spaces[1] = {{"machine", "m"}};
+  data.tables[0] = {{"a", "1"}, {"b", std::string(100, 'x')}};
+  data.tables[1] = {{"machine", "m"}};
   std::string file = wire::encode_snapshot_file_header(header);
   test::MemoryView view(std::make_shared<const test::MemoryData>(data));
   wire::SnapshotFrames frames(&view, wire::snapshot_file_chain(file));
@@ -287,7 +287,7 @@ void seed_snapshot_file(Seeds* out) {
 constexpr Target kWireTargets[] = {
     {"raft_message", run_raft_message, seed_raft_message},
     {"peer_message", run_peer_message, seed_peer_message},
-    {"hello", run_hello, seed_hello},
+    {"handshake", run_handshake, seed_handshake},
     {"snapshot_header", run_snapshot_header, seed_snapshot_header},
     {"snapshot_stream", run_snapshot_stream, seed_snapshot_stream},
     {"snapshot_file", run_snapshot_file, seed_snapshot_file},

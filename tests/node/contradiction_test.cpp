@@ -32,8 +32,9 @@ void send_append(SimCluster& cluster, size_t leader, size_t follower, raft::LogI
   append.entries.push_back(std::move(entry));
   std::vector<wire::EncodedMessage> one;
   one.push_back(wire::encode_message(append));
-  REQUIRE(cluster.network.send(&cluster[leader], cluster[follower].id(), node::Lane::kLog,
-                               std::move(one)).ok());
+  REQUIRE(cluster.network
+              .send(&cluster[leader], cluster[follower].id(), node::Lane::kLog, std::move(one))
+              .ok());
 }
 
 void crash_all(SimCluster& cluster) {

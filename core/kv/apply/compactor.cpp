@@ -45,18 +45,18 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   MachineRecord& machine = batch_.machine();
   std::vector<WriteOp>& ops = batch_.ops();
   ScanOptions options;
-  options.space = kSpaceChanges;
+  options.table = kTableChanges;
   options.lower = change_key({machine.oldest_change, 0});
   options.upper = change_key({machine.compacted_revision + 1, 0});
   std::string end = options.upper;
   uint64_t next_oldest = machine.compacted_revision + 1;
   uint64_t bytes = 0;
-  Status bad;
+  Status record_status;
   Status scanned = (*view)->scan(options, [&](Bytes key, Bytes value) {
     auto position = parse_change_key(key);
     auto change = decode_change(value);
     if (!position || !change) {
-      bad = position ? change.status() : position.status();
+      record_status = position ? change.status() : position.status();
       return false;
     }
     if (out->count == changes_max || bytes >= kRemovedBytesMax) {
@@ -67,13 +67,13 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
     }
     out->count++;
     bytes += value.size();
-    bad = forget(*position, *change);
-    return bad.ok();
+    record_status = forget(*position, *change);
+    return record_status.ok();
   });
   if (!scanned.ok()) return scanned;
-  if (!bad.ok()) return bad;
+  if (!record_status.ok()) return record_status;
   if (out->count != 0)
-    ops.push_back({WriteOp::Kind::kDeleteRange, kSpaceChanges, options.lower, std::move(end)});
+    ops.push_back({WriteOp::Kind::kDeleteRange, kTableChanges, options.lower, std::move(end)});
   machine.oldest_change = next_oldest;
   return Status();
 }
@@ -93,7 +93,7 @@ Status Compactor::forget(ChangePosition position, const Change& change) {
   }
   if (change.deleted)
     ops.push_back(
-        {WriteOp::Kind::kDelete, kSpaceDeletions, deletion_key(change.key, position.revision), {}});
+        {WriteOp::Kind::kDelete, kTableDeletions, deletion_key(change.key, position.revision), {}});
   uint64_t& history_bytes = batch_.machine().history_bytes;
   history_bytes -= std::min(history_bytes, change_cost(change.key, value_bytes));
   return Status();

@@ -21,12 +21,12 @@ namespace {
 Result<MachineRecord> load_machine(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
-      view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
+      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
   if (s.ok()) return record;
   if (s.code() != Code::kNotFound) return s;
   bool empty = true;
   ScanOptions options;
-  options.space = kSpaceUser;
+  options.table = kTableUser;
   options.keys_only = true;
   s = view.scan(options, [&](Bytes, Bytes) { return empty = false; });
   if (!s.ok()) return s;
@@ -95,7 +95,7 @@ struct StateMachine::Impl {
   std::vector<Planned> planned;
   std::vector<uint32_t> slots;
   std::vector<uint64_t> lookups;
-  Status failed;  // error of an earlier apply(); memory may disagree with the store
+  Status apply_status;  // error of an earlier apply(); memory may disagree with the store
 };
 
 Status StateMachine::Impl::load() {
@@ -112,7 +112,7 @@ Status StateMachine::Impl::load() {
   if (Status s = leases.load(**view); !s.ok()) return s;
   if (Status s = requests.load(**view); !s.ok()) return s;
   batch.load(*applied, *machine, *level);
-  failed = Status();
+  apply_status = Status();
   return Status();
 }
 
@@ -145,7 +145,7 @@ Status StateMachine::Impl::decode(std::span<const LogEntry> entries) {
   return Status();
 }
 
-// Reads everything that the batch's single keys and first parts need, one store call per space.
+// Reads everything that the batch's single keys and first parts need, one store call per table.
 Status StateMachine::Impl::plan() {
   batch.begin();
   uploads.begin_batch();
@@ -173,7 +173,7 @@ Status StateMachine::Impl::look_up_parts() {
   std::vector<std::string> keys;
   for (uint64_t id : lookups) keys.push_back(part_key(id, 0));
   std::vector<Bytes> views(keys.begin(), keys.end());
-  return store->get_many(kSpaceParts, views, [this](size_t i, bool found, Bytes) {
+  return store->get_many(kTableParts, views, [this](size_t i, bool found, Bytes) {
     uploads.set_in_use(lookups[i], found);
   });
 }
@@ -261,13 +261,13 @@ Status StateMachine::Impl::apply_all(std::span<const LogEntry> entries,
 Status StateMachine::Impl::apply(std::span<const LogEntry> entries,
                                  std::vector<CommandResult>* results) {
   results->clear();
-  if (!failed.ok()) return failed;
+  if (!apply_status.ok()) return apply_status;
   if (entries.empty()) return Status();
   results->reserve(entries.size());
-  failed = apply_all(entries, results);
+  apply_status = apply_all(entries, results);
   batch.begin();
   planned.clear();
-  return failed;
+  return apply_status;
 }
 
 StateMachine::StateMachine(Store* store, uint32_t feature_level_max, const Limits& limits)
@@ -283,7 +283,7 @@ Result<std::unique_ptr<StateMachine>> StateMachine::open(Store* store, uint32_t 
 }
 
 Status StateMachine::reload() {
-  if (Status s = impl_->load(); !s.ok()) return impl_->failed = s;
+  if (Status s = impl_->load(); !s.ok()) return impl_->apply_status = s;
   publish();
   return Status();
 }

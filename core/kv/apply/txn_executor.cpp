@@ -43,13 +43,13 @@ void TxnExecutor::plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slot
 
 Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* result) {
   begin(txn);
-  bool done = rejected_.ok() && execute(txn, slots, result);
-  if (!failed_.ok()) return failed_;
+  bool done = txn_status_.ok() && execute(txn, slots, result);
+  if (!store_status_.ok()) return store_status_;
   if (done) {
     commit();
   } else {
     roll_back();
-    result->set_status(rejected_);
+    result->set_status(txn_status_);
     result->succeeded = false;
     result->ops.clear();
   }
@@ -81,8 +81,8 @@ void TxnExecutor::begin(const Txn& txn) {
   deleted_.clear();
   consumed_.clear();
   released_.clear();
-  failed_ = Status();
-  rejected_ = validate_txn(txn);
+  store_status_ = Status();
+  txn_status_ = validate_txn(txn);
   ops_begin_ = batch_.ops().size();
 }
 
@@ -103,19 +103,20 @@ bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* 
 }
 
 bool TxnExecutor::fail(Status status) {
-  failed_ = std::move(status);
+  store_status_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::reject(Status status) {
-  rejected_ = std::move(status);
+  txn_status_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   for (const Op& op : ops) {
     if (op.upload_id == 0) continue;
-    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s.ok()) return reject(s);
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s.ok())
+      return reject(s);
   }
   return true;
 }
@@ -189,7 +190,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
   slot.present = true;
   slot.record = record;
   batch_.ops().push_back(
-      {WriteOp::Kind::kPut, kSpaceUser, std::string(slot.key), encode_record(record)});
+      {WriteOp::Kind::kPut, kTableUser, std::string(slot.key), encode_record(record)});
   out->count = 1;
   changed_ = true;
   return true;
@@ -203,7 +204,7 @@ bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
   release(slot.record);
   leases_.detach(slot.key, slot.record, &batch_.ops());
   slot.present = false;
-  batch_.ops().push_back({WriteOp::Kind::kDelete, kSpaceUser, std::string(slot.key), {}});
+  batch_.ops().push_back({WriteOp::Kind::kDelete, kTableUser, std::string(slot.key), {}});
   out->count = 1;
   changed_ = true;
   return true;
@@ -235,7 +236,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   }
   // Start at the first existing key, so that the engine need not skip earlier tombstones.
   batch_.ops().push_back(
-      {WriteOp::Kind::kDeleteRange, kSpaceUser, std::move(first), interval.upper});
+      {WriteOp::Kind::kDeleteRange, kTableUser, std::move(first), interval.upper});
   deleted_.push_back(std::move(interval));
   changed_ = true;
   return true;
@@ -337,12 +338,12 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(
-      {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
+      {WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}), encode_change(change)});
   // A batch may replace many large values.  An assignment would keep the memory.
   std::string().swap(before);
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
   if (change.deleted)
-    ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),
+    ops.push_back({WriteOp::Kind::kPut, kTableDeletions, deletion_key(change.key, revision_),
                    encode_deletion(number)});
 }
 

@@ -37,7 +37,7 @@ class Page {
   bool take(Bytes key, Bytes value) {
     auto record = decode_record_of(key, value);
     if (record) return take(key, *record);
-    bad_ = record.status();
+    record_status_ = record.status();
     return false;
   }
   bool take(Bytes key, const Record& record) {
@@ -61,7 +61,7 @@ class Page {
     return end(reverse_ ? std::string(walked.key) : std::string(walked.key) + '\0');
   }
 
-  const Status& bad() const { return bad_; }
+  const Status& bad() const { return record_status_; }
   ScanResult& result() { return result_; }
 
  private:
@@ -81,7 +81,7 @@ class Page {
   uint64_t walked_keys_ = 0;
   uint64_t read_bytes_ = 0;
   std::string last_key_;
-  Status bad_;
+  Status record_status_;
 };
 
 Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interval, uint32_t flags,
@@ -116,7 +116,7 @@ Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t en
       if (whole) sink(bytes.substr(offset - part_begin, end - offset));
     };
     Status s =
-        view.get(kSpaceParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
+        view.get(kTableParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
     if (s.code() == Code::kNotFound || !whole)
       return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
                                                 part, record.upload_id));
@@ -149,14 +149,14 @@ Result<uint64_t> read_revision(View& view) {
 Result<uint32_t> read_feature_level(View& view) {
   Result<uint32_t> level = kFeatureLevelMin;
   Status s =
-      view.get(kSpaceSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
+      view.get(kTableSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
   return s.ok() || s.code() == Code::kNotFound ? level : s;
 }
 
 Result<Revisions> read_revisions(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
-      view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
+      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
   if (!s.ok() && s.code() != Code::kNotFound) return s;
   if (!record) return record.status();
   return Revisions{record->revision, record->compacted_revision};
@@ -177,15 +177,15 @@ Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
   if (at != 0)
     return VersionFinder(&view).find(
         key, at, [&](const Record& record) { sink(to_item(key, record, false)); });
-  Status bad;
-  Status s = view.get(kSpaceUser, key, [&](Bytes bytes) {
+  Status record_status;
+  Status s = view.get(kTableUser, key, [&](Bytes bytes) {
     auto record = decode_record_of(key, bytes);
     if (record)
       sink(to_item(key, *record, false));
     else
-      bad = record.status();
+      record_status = record.status();
   });
-  return s.ok() ? bad : s;
+  return s.ok() ? record_status : s;
 }
 
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,
@@ -195,7 +195,7 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   if (interval.empty()) return ScanResult();
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
   ScanOptions options;
-  options.space = kSpaceUser;
+  options.table = kTableUser;
   options.lower = std::move(interval.lower);
   options.upper = std::move(interval.upper);
   options.reverse = (flags & kOpReverse) != 0;
@@ -216,7 +216,7 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
 
 Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t bytes,
                   const GetSink& sink) {
-  Status bad;
+  Status record_status;
   Record parts;
   uint64_t end = 0;
   auto take = [&](const Record& record) {
@@ -228,15 +228,15 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
       sink(record.value.substr(offset, end - offset));
   };
   Status s = at != 0 ? VersionFinder(&view).find(key, at, take)
-                     : view.get(kSpaceUser, key, [&](Bytes stored) {
+                     : view.get(kTableUser, key, [&](Bytes stored) {
                          auto record = decode_record_of(key, stored);
                          if (record)
                            take(*record);
                          else
-                           bad = record.status();
+                           record_status = record.status();
                        });
   if (!s.ok()) return s;
-  if (!bad.ok()) return bad;
+  if (!record_status.ok()) return record_status;
   return parts.in_parts() ? read_parts(view, parts, offset, end, sink) : Status();
 }
 

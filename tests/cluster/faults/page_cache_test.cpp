@@ -87,10 +87,10 @@ void state_found_at_start(const std::string& engine) {
   CHECK(cluster.read_all(faults.node(0), "k/").size() == 201);
 }
 
-TEST_CASE("a-state-found-at-start-is-synced-before-the-log-goes-leveldb") {
+TEST_CASE("recovered-state-is-synced-before-log-compaction-leveldb") {
   state_found_at_start("default");
 }
-TEST_CASE("a-state-found-at-start-is-synced-before-the-log-goes-sqlite") {
+TEST_CASE("recovered-state-is-synced-before-log-compaction-sqlite") {
   state_found_at_start("sqlite");
 }
 

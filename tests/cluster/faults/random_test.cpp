@@ -2,7 +2,7 @@
 // lost, and the service recovers.
 // Method: clients record their operations while a nemesis injects process, network, disk and clock
 // faults. Then heal the cluster, read through every node and check the history. The CTest cases are
-// short; scripts/soak runs "faults-at-random" for longer.
+// short; scripts/soak runs "random-faults" for longer.
 #include <cstdlib>
 #include <fstream>
 #include <iostream>
@@ -75,11 +75,11 @@ void print_summary(const Workload& workload, const Nemesis& nemesis) {
 }
 
 // Heals everything, reads everything through every node, checks the history.
-void judge(FaultCluster& faults, Workload& workload) {
+void verify_history(FaultCluster& faults, Workload& workload) {
   const uint64_t before = workload.acknowledged_writes();
   faults.settle();
   const bool served =
-      poll_until(kPatience, [&] { return workload.acknowledged_writes() > before + 50; });
+      poll_until(kWaitTimeout, [&] { return workload.acknowledged_writes() > before + 50; });
   CHECK(served);
   workload.stop();
   for (size_t i = 0; i < faults.size(); ++i) {
@@ -88,7 +88,7 @@ void judge(FaultCluster& faults, Workload& workload) {
   }
   const auto verdict = workload.check();
   CHECK_MESSAGE(verdict, verdict.report);
-  std::cout << "judged: " << verdict.operations << " operations on " << verdict.groups
+  std::cout << "verified: " << verdict.operations << " operations on " << verdict.groups
             << " registers, every acknowledged entry read through " << faults.size()
             << " nodes: " << (test_failed() ? "VIOLATIONS (above)" : "no violation, nothing lost")
             << "\nhistory: " << workload.file().string() << (test_failed() ? "" : " (removed)")
@@ -118,41 +118,41 @@ void run_each_once(const std::string& name, const std::vector<std::string>& want
     CHECK(nemesis.injected().count(fault) == 1);
   }
   nemesis.restore_members();
-  judge(faults, workload);
+  verify_history(faults, workload);
   print_summary(workload, nemesis);
 }
 
-TEST_CASE("faults-of-processes") {
+TEST_CASE("process-faults") {
   run_each_once("process-faults", {"kill", "pause", "kill-loop", "restart"},
                 {.engines = {"default", "sqlite", "leveldb"}, .network = false});
 }
 
-TEST_CASE("faults-of-the-network") {
+TEST_CASE("network-faults") {
   run_each_once(
       "network-faults",
       {"partition", "isolate", "one-way", "bridge", "majorities-ring", "slow-network", "flapping"},
       {.engines = {"default", "default", "leveldb", "sqlite", "sqlite"}});
 }
 
-TEST_CASE("faults-of-disks") {
+TEST_CASE("disk-io-faults") {
   run_each_once("disk-faults",
                 {"stalled-disk", "slow-disk", "sync-error", "write-error", "short-writes"},
                 {.engines = {"default", "sqlite", "leveldb"}, .network = false});
 }
 
-TEST_CASE("faults-of-loop-disks") {
+TEST_CASE("loop-disk-faults") {
   KVS_NEEDS(no_loop_disk());
   FaultClusterOptions options = options_for({"default", "sqlite", "sqlite"});
   options.network = false;
   run_each_once("loop-disk-faults", {"power-cut", "frozen-disk", "full-disk"}, options);
 }
 
-TEST_CASE("faults-of-clocks") {
+TEST_CASE("clock-faults") {
   run_each_once("clock-faults", {"clock-jump", "clock-speed"},
                 {.engines = {"default", "sqlite", "leveldb"}, .network = false});
 }
 
-TEST_CASE("changes-of-members") {
+TEST_CASE("membership-changes") {
   run_each_once(
       "member-changes", {"remove", "return", "demote", "promote", "transfer", "lost-disk"},
       {.engines = {"default", "sqlite", "leveldb", "sqlite", "default"}, .network = false});
@@ -187,13 +187,13 @@ TEST_CASE("rolling-restart-and-change-of-engines") {
     cluster.wait_caught_up({&node});
     wait_for_writes();
   }
-  judge(faults, workload);
+  verify_history(faults, workload);
   print_longest("longest time without an acknowledged write", workload, {});
 }
 
 // KVS_SOAK_SECONDS, KVS_SOAK_SEED, KVS_SOAK_ENGINES (comma-separated), KVS_SOAK_FAULTS and
 // KVS_SOAK_DIARY (a file).
-TEST_CASE("faults-at-random") {
+TEST_CASE("random-faults") {
   const uint64_t seed = std::stoull(given("KVS_SOAK_SEED", "1"));
   const seconds time(std::stoul(given("KVS_SOAK_SECONDS", "10")));
   FaultCluster faults(
@@ -206,13 +206,13 @@ TEST_CASE("faults-at-random") {
   Nemesis nemesis(faults, workload,
                   {.seed = seed, .faults = split(given("KVS_SOAK_FAULTS", "")), .diary = &diary});
   nemesis.run_for(time);
-  judge(faults, workload);
+  verify_history(faults, workload);
   std::cout << "seed " << seed << ", " << time.count() << " s\n";
   print_summary(workload, nemesis);
 }
 
 // A tool, not a test: checks the history in the file KVS_HISTORY again.
-TEST_CASE("judge-a-stored-history" * doctest::skip(std::getenv("KVS_HISTORY") == nullptr)) {
+TEST_CASE("check-a-stored-history" * doctest::skip(std::getenv("KVS_HISTORY") == nullptr)) {
   const std::string file = given("KVS_HISTORY", "");
   std::ifstream in(file);
   REQUIRE_MESSAGE(in, file << " cannot be read");

@@ -67,11 +67,11 @@ void delete_everything(const std::string& engine) {
   CHECK(faults.cluster().get(faults.node(2), "after") == "value");
 }
 
-TEST_CASE("what-fills-the-disks-can-be-deleted-leveldb") {
+TEST_CASE("deletes-work-on-full-disks-leveldb") {
   KVS_NEEDS(no_loop_disk());
   delete_everything("default");
 }
-TEST_CASE("what-fills-the-disks-can-be-deleted-sqlite") {
+TEST_CASE("deletes-work-on-full-disks-sqlite") {
   KVS_NEEDS(no_loop_disk());
   delete_everything("sqlite");
 }
@@ -112,18 +112,18 @@ void fill_to_the_end(const std::string& engine) {
   CHECK(faults.cluster().get(faults.node(2), "after") == "value");
 }
 
-TEST_CASE("disks-full-to-the-end-stop-nobody-leveldb") {
+TEST_CASE("nodes-survive-completely-full-disks-leveldb") {
   KVS_NEEDS(no_loop_disk());
   fill_to_the_end("default");
 }
-TEST_CASE("disks-full-to-the-end-stop-nobody-sqlite") {
+TEST_CASE("nodes-survive-completely-full-disks-sqlite") {
   KVS_NEEDS(no_loop_disk());
   fill_to_the_end("sqlite");
 }
 
 // A client that stops reading a large value holds a view, which keeps SQLite from emptying its
 // write-ahead file.  The node revokes the view when space runs low.
-TEST_CASE("a-reader-that-stands-still-stops-no-writes") {
+TEST_CASE("a-stalled-reader-does-not-block-writes") {
   KVS_NEEDS(no_loop_disk());
   constexpr uint64_t kDiskBytes = uint64_t{384} << 20;
   FaultCluster faults("still-reader", {.engines = {"sqlite"},

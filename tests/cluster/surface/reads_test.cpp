@@ -22,8 +22,8 @@ double metric(const Node& node, const std::string& name) {
 
 }  // namespace
 
-TEST_CASE("reads-by-name") {
-  Cluster cluster("reads-by-name");
+TEST_CASE("read-consistency-levels") {
+  Cluster cluster("read-consistency-levels");
   for (int i = 0; i < 3; ++i) {
     Node& node = cluster.make_node();
     node.set("raft.lease_reads=true");

@@ -222,7 +222,7 @@ struct FakeTable {
           sunk = sink(sctx, &out);
           return true;
         });
-    return status.is_ok() ? sunk : plugin::fill_error(err, status);
+    return status.ok() ? sunk : plugin::fill_error(err, status);
   }
 
   static kvs_status scan(kvs_reader* handle, const kvs_range* range, uint32_t flags, uint64_t limit,
@@ -265,7 +265,7 @@ struct FakeTable {
           const kvs_slice out = sdk::slice(piece);
           if (sunk == KVS_OK) sunk = sink(sctx, &out);
         });
-    return status.is_ok() ? sunk : plugin::fill_error(err, status);
+    return status.ok() ? sunk : plugin::fill_error(err, status);
   }
 
   static void read_close(kvs_reader* handle) noexcept {
@@ -549,14 +549,14 @@ void FakeEngine::grant_lease(uint64_t id) {
 }
 
 bool FakeEngine::has(const std::string& key) const {
-  return kv::read_item(*machine_->open_view(), 0, key, [](const auto&) { return true; }).is_ok();
+  return kv::read_item(*machine_->open_view(), 0, key, [](const auto&) { return true; }).ok();
 }
 
 std::string FakeEngine::value_of(const std::string& key) const {
   std::string value;
   const Status status = kv::read_value(*machine_->open_view(), 0, key, 0, UINT64_MAX,
                                        [&](Bytes piece) { value.append(piece); });
-  KVS_ASSERT(status.is_ok() || status.code() == Code::kNotFound);
+  KVS_ASSERT(status.ok() || status.code() == Code::kNotFound);
   return value;
 }
 

@@ -29,7 +29,7 @@ class MemoryMachine {
     const kv::LogEntry entry{1, machine_->applied_index() + 1, kv::LogEntry::Kind::kCommand, data};
     std::vector<kv::CommandResult> results;
     const Status status = machine_->apply({&entry, 1}, &results);
-    KVS_ASSERT(status.is_ok());
+    KVS_ASSERT(status.ok());
     return std::move(results.front());
   }
 

@@ -31,19 +31,20 @@ void SimNode::remove_peer(raft::NodeId id) {
   network_->throw_out(this, id);
 }
 
-wire::Hello SimNode::hello() const {
-  return node::make_hello(view_.identity, view_.membership);
+wire::Handshake SimNode::handshake() const {
+  return node::make_handshake(view_.identity, view_.membership);
 }
 
-Status SimNode::meet(const wire::Hello& remote, raft::NodeId dialed) {
-  Status judged = node::validate_hello(view_.identity, view_.membership, remote,
-                                       node::is_provisional(dialed) ? raft::kNoNode : dialed,
-                                       config.options.membership);
+Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
+  Status validation = node::validate_handshake(
+      view_.identity, view_.membership, remote,
+      node::is_provisional(dialed) ? raft::kNoNode : dialed, config.options.membership);
   if (node::claims_us(view_.identity, remote)) {
-    enter_later(0, [remote](node::Node& n) { n.on_foreign_hello(remote); });
+    enter_later(0, [remote](node::Node& n) { n.on_foreign_handshake(remote); });
   }
-  if (judged.ok()) enter_later(0, [remote, dialed](node::Node& n) { n.on_hello(remote, dialed); });
-  return judged;
+  if (validation.ok())
+    enter_later(0, [remote, dialed](node::Node& n) { n.on_handshake(remote, dialed); });
+  return validation;
 }
 
 void SimNode::on_message(raft::NodeId from, SharedBytes payload) {
@@ -114,7 +115,7 @@ void SimNode::on_stream(raft::NodeId from, const std::string& header_bytes,
   test::MemoryData data;
   wire::SnapshotReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& p : pairs) {
-      data.spaces[p.space].emplace(std::string(p.key), std::string(p.value));
+      data.tables[p.table].emplace(std::string(p.key), std::string(p.value));
     }
     return Status();
   });

@@ -63,8 +63,10 @@ TEST_CASE("only the name is required") {
 
 TEST_CASE("later sources win, key by key") {
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "raft": {"heartbeat_ms": 50,
-    "disk_stall_ms": 900}, "storage": {"plugin": "storage-sqlite", "options": {"x": 1}}})").ok());
+  REQUIRE(builder
+              .add_text("a.json", R"({"node_id": "n", "raft": {"heartbeat_ms": 50,
+    "disk_stall_ms": 900}, "storage": {"plugin": "storage-sqlite", "options": {"x": 1}}})")
+              .ok());
   REQUIRE(builder.set("--set", "raft.heartbeat_ms", "60").ok());
   REQUIRE(builder.set("--set", "storage.options.y", "[2]").ok());
   REQUIRE(builder.set("--set", "state.plugin", "storage-leveldb").ok());
@@ -99,9 +101,11 @@ TEST_CASE("settings reach into roles and lists that the file does not mention") 
 
 TEST_CASE("the http port goes to the first api-http, which is added when there is none") {
   ConfigBuilder builder;
-  REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "apis": [
+  REQUIRE(builder
+              .add_text("a.json", R"({"node_id": "n", "apis": [
     {"plugin": "/x/other.so", "listen": "127.0.0.1:1"},
-    {"plugin": "/x/api-http.so", "listen": "[::1]:2"}]})").ok());
+    {"plugin": "/x/api-http.so", "listen": "[::1]:2"}]})")
+              .ok());
   REQUIRE(builder.set_http_port("--http-port", 9000).ok());
   Config c = builder.finish("/opt/bin").value();
   CHECK(c.apis[0].listen == "127.0.0.1:1");

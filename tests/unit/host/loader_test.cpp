@@ -70,7 +70,8 @@ void check_message(const Status& status, Code code, const std::string& file,
 TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") {
   CHECK(load_log("good").ok());
   CHECK(load_log(kDir + "/good.so", R"({"cache_bytes": 7})").ok());
-  CHECK(load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so").ok());
+  CHECK(
+      load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so").ok());
   REQUIRE(loader.loaded().size() == 1);
   host::PluginInfo info = loader.loaded()[0];
   CHECK(info.name == "good");

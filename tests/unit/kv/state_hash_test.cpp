@@ -12,14 +12,14 @@ namespace {
 using test::MemoryStore;
 
 struct Pair {
-  uint32_t space;
+  uint32_t table;
   std::string key;
   std::string value;
 };
 
 void write(MemoryStore* store, const std::vector<Pair>& pairs, uint64_t index) {
   std::vector<WriteOp> ops;
-  for (const Pair& p : pairs) ops.push_back({WriteOp::Kind::kPut, p.space, p.key, p.value});
+  for (const Pair& p : pairs) ops.push_back({WriteOp::Kind::kPut, p.table, p.key, p.value});
   REQUIRE(store->write(ops, {3, index, {}}).ok());
 }
 
@@ -41,8 +41,8 @@ TEST_CASE("equal states have equal hashes, however they were written") {
   write(&store, {{0, "b", "2"}}, 1);
   write(&store, {{0, "gone", "x"}, {2, "p", "q"}}, 2);
   write(&store, {{0, "a", "1"}}, 3);
-  REQUIRE(store.write(std::vector<WriteOp>{{WriteOp::Kind::kDelete, 0, "gone", {}}}, {3, 7, {}})
-              .ok());
+  REQUIRE(
+      store.write(std::vector<WriteOp>{{WriteOp::Kind::kDelete, 0, "gone", {}}}, {3, 7, {}}).ok());
   const StateHash hash = hash_of(&store);
   CHECK(hash.hash == hash_of({{0, "a", "1"}, {0, "b", "2"}, {2, "p", "q"}}).hash);
   CHECK(hash.index == 7);
@@ -55,7 +55,7 @@ TEST_CASE("any difference changes the hash") {
   CHECK(base != hash_of({{0, "a", "bc"}, {0, "d", ""}}).hash);  // the border of key and value
   CHECK(base != hash_of({{0, "ab", "cd"}}).hash);
   CHECK(base != hash_of({{0, "ab", "c"}}).hash);
-  CHECK(base != hash_of({{0, "ab", "c"}, {2, "d", ""}}).hash);  // the space
+  CHECK(base != hash_of({{0, "ab", "c"}, {2, "d", ""}}).hash);  // the table
   CHECK(base != hash_of({{0, "ab", "C"}, {0, "d", ""}}).hash);
 }
 

@@ -23,13 +23,13 @@ using test::FakeState;
 
 namespace {
 
-kv::WriteOp put(const std::string& key, const std::string& value, uint32_t space = 0) {
-  return {kv::WriteOp::Kind::kPut, space, key, value};
+kv::WriteOp put(const std::string& key, const std::string& value, uint32_t table = 0) {
+  return {kv::WriteOp::Kind::kPut, table, key, value};
 }
 
-Result<std::string> get(kv::View& view, uint32_t space, Bytes key) {
+Result<std::string> get(kv::View& view, uint32_t table, Bytes key) {
   std::string value;
-  Status status = view.get(space, key, [&](Bytes bytes) { value = bytes; });
+  Status status = view.get(table, key, [&](Bytes bytes) { value = bytes; });
   if (!status.ok()) return status;
   return value;
 }
@@ -96,9 +96,12 @@ TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy
     }
     std::vector<Bytes> keys{"c", "x"};
     std::string found;
-    CHECK(store.get_many(0, keys, [&](size_t i, bool hit, Bytes value) {
-      found += std::to_string(i) + (hit ? "+" : "-") + std::string(value) + ' ';
-    }).ok());
+    CHECK(store
+              .get_many(0, keys,
+                        [&](size_t i, bool hit, Bytes value) {
+                          found += std::to_string(i) + (hit ? "+" : "-") + std::string(value) + ' ';
+                        })
+              .ok());
     CHECK(found == "0+333 1- ");
     CHECK(state.live == 0);
     CHECK(store.stats().value() == "{}");
@@ -133,10 +136,14 @@ TEST_CASE_FIXTURE(Fixture, "a scan ends when its sink returns false") {
     StateStore store = open(checked).value();
     fill(store);
     std::string keys;
-    CHECK(store.open_view().value()->scan({}, [&](Bytes key, Bytes) {
-      keys += key;
-      return key != "b";
-    }).ok());
+    CHECK(store.open_view()
+              .value()
+              ->scan({},
+                     [&](Bytes key, Bytes) {
+                       keys += key;
+                       return key != "b";
+                     })
+              .ok());
     CHECK(keys == "ab");
     CHECK(state.live == 0);
   }
@@ -244,11 +251,11 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by an iterator become kInternal 
 TEST_CASE_FIXTURE(Fixture, "misuse of a state by the host aborts") {
   StateStore store = open().value();
   fill(store);
-  std::vector<kv::WriteOp> bad_space{put("k", "v", 16)};
+  std::vector<kv::WriteOp> bad_table{put("k", "v", 16)};
   std::vector<kv::WriteOp> bad_kind{{kv::WriteOp::Kind{9}, 0, {}, {}}};
   CHECK(aborts([&] { (void)store.write({}, {1, 2, ""}); }));
   CHECK(aborts([&] { (void)store.write({}, {0, 4, ""}); }));
-  CHECK(aborts([&] { (void)store.write(bad_space, {1, 4, ""}); }));
+  CHECK(aborts([&] { (void)store.write(bad_table, {1, 4, ""}); }));
   CHECK(aborts([&] { (void)store.write(bad_kind, {1, 4, ""}); }));
   CHECK(aborts([&] {
     auto view = store.open_view().value();
