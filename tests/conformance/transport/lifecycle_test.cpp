@@ -22,9 +22,8 @@ kvs_status try_open(const NodeOptions& options, kvs_error* err) {
   events.struct_size = sizeof events;
   events.on_messages = [](void*, const kvs_rx_message*, uint32_t) noexcept {};
   events.on_peer = [](void*, const kvs_peer_event*) noexcept {};
-  events.on_hello = [](void*, const kvs_hello*, kvs_node_id*, kvs_error*) noexcept -> kvs_status {
-    return KVS_E_INVALID;
-  };
+  events.on_handshake = [](void*, const kvs_handshake*, kvs_node_id*,
+                           kvs_error*) noexcept -> kvs_status { return KVS_E_INVALID; };
   events.on_stream = [](void*, const kvs_stream_info*, kvs_rx_stream*) noexcept -> kvs_status {
     return KVS_E_INVALID;
   };
@@ -155,7 +154,7 @@ TEST_CASE("no thread and no descriptor is left after close") {
   size_t fds = entries("/proc/self/fd");
   for (int i = 0; i < 10; ++i) {
     Pair pair;
-    CHECK(pair.a.send(2, KVS_LANE_CONTROL, "hello") == KVS_OK);
+    CHECK(pair.a.send(2, KVS_LANE_CONTROL, "handshake") == KVS_OK);
   }
   Node unreached({.id = 3});
   unreached.set_peer(9, "127.0.0.1:1");
