@@ -1,7 +1,7 @@
 // Goal: every change to the ABI layout is detected, and C and C++ agree on it.
 // Method: sizes and offsets of every struct, as C and C++ compile them, against layout.golden.
-// After an intended change: KVS_REWRITE=1 in the environment rewrites the file. Review the diff and
-// see core/abi/COMPATIBILITY.md.
+// After an intended change: increment KVS_ABI_MINOR, then run with KVS_REWRITE=1 to rewrite the
+// file. Review the diff and see core/abi/COMPATIBILITY.md.
 #include "layout.h"
 
 #include <cstdlib>
@@ -39,11 +39,16 @@ TEST_CASE("C and C++ see the same layout, the one in layout.golden") {
   const std::string actual = text_of(kLayoutInCpp);
   CHECK(text_of(kLayoutInC) == actual);
   const std::string path = KVS_LAYOUT_GOLDEN;
-  if (std::getenv("KVS_REWRITE") != nullptr) std::ofstream(path) << actual;
-  std::ifstream in(path);
+  const std::string version =
+      "ABI " + std::to_string(KVS_ABI_MAJOR) + '.' + std::to_string(KVS_ABI_MINOR) + '\n';
   std::ostringstream golden;
-  golden << in.rdbuf();
-  CHECK(actual == golden.str());
+  golden << std::ifstream(path).rdbuf();
+  // The loader compares only versions, so the layout of a version must never be rewritten.
+  if (std::getenv("KVS_REWRITE") != nullptr && !golden.str().starts_with(version)) {
+    std::ofstream(path) << version << actual;
+    return;
+  }
+  CHECK_MESSAGE(version + actual == golden.str(), "a new layout needs a new KVS_ABI_MINOR");
 }
 
 TEST_CASE("constants and macros") {
