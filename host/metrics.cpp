@@ -1,9 +1,11 @@
 #include "host/metrics.hpp"
 
+#include <atomic>
 #include <cmath>
 #include <exception>
 #include <map>
 #include <mutex>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -28,6 +30,8 @@ struct Series {
   prometheus::Counter* counter = nullptr;
   prometheus::Gauge* gauge = nullptr;
   prometheus::Histogram* histogram = nullptr;
+  Labels labels;
+  std::atomic<bool> hidden{false};  // the last set() was NaN
 };
 
 struct Family {
@@ -88,7 +92,10 @@ void add(void*, uint64_t handle, double v) noexcept {
 }
 
 void set(void*, uint64_t handle, double v) noexcept {
-  if (handle != 0 && series_of(handle).gauge != nullptr) series_of(handle).gauge->Set(v);
+  if (handle == 0) return;
+  Series& s = series_of(handle);
+  if (s.gauge != nullptr && !std::isnan(v)) s.gauge->Set(v);
+  s.hidden = std::isnan(v);
 }
 
 void observe(void*, uint64_t handle, double v) noexcept {
@@ -173,8 +180,24 @@ struct Metrics::Impl {
     if (f.counters != nullptr) made->counter = &f.counters->Add(labels);
     if (f.gauges != nullptr) made->gauge = &f.gauges->Add(labels);
     if (f.histograms != nullptr) made->histogram = &f.histograms->Add(labels, buckets_for(name));
+    made->labels = std::move(labels);
     slot = std::move(made);
     return slot.get();
+  }
+
+  void remove_hidden(prometheus::MetricFamily* collected) {
+    std::set<Labels> hidden;
+    {
+      std::lock_guard lock(mutex);
+      for (const auto& [text, one] : families.at(collected->name).series) {
+        if (one != nullptr && one->hidden) hidden.insert(one->labels);
+      }
+    }
+    std::erase_if(collected->metric, [&](const prometheus::ClientMetric& metric) {
+      Labels labels;
+      for (const auto& label : metric.label) labels.emplace(label.name, label.value);
+      return hidden.contains(labels);
+    });
   }
 };
 
@@ -217,13 +240,9 @@ const kvs_metrics* Metrics::table() const {
 
 std::string Metrics::expose() const {
   std::vector<prometheus::MetricFamily> all = impl_->registry.Collect();
+  for (prometheus::MetricFamily& family : all) impl_->remove_hidden(&family);
   for (prometheus::MetricFamily& family : impl_->process.Collect())
     all.push_back(std::move(family));
-  for (prometheus::MetricFamily& family : all) {
-    std::erase_if(family.metric, [](const prometheus::ClientMetric& metric) {
-      return std::isnan(metric.gauge.value);
-    });
-  }
   std::erase_if(all, [](const prometheus::MetricFamily& family) { return family.metric.empty(); });
   return prometheus::TextSerializer().Serialize(all);
 }

@@ -19,7 +19,7 @@ class Metrics {
 
   // The extension "kvstore.host.metrics/1".
   const kvs_metrics* table() const;
-  // Returns all metrics in the Prometheus text format.  Omits gauges set to NaN, which means that
+  // Returns all metrics in the Prometheus text format.  Omits series set to NaN, which means that
   // the measured object no longer exists.
   std::string expose() const;
 

@@ -34,7 +34,7 @@ class Metric {
   }
   void set(uint64_t value) const { record(&kvs_metrics::set, static_cast<double>(value)); }
   void observe(double value) const { record(&kvs_metrics::observe, value); }
-  // Omits a gauge from scrapes until it is set again.
+  // Omits the series from scrapes until set() is called. A counter keeps its value through both.
   void hide() const { record(&kvs_metrics::set, std::numeric_limits<double>::quiet_NaN()); }
 
  private:

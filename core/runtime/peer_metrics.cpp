@@ -46,13 +46,22 @@ PeerMetrics::Series::Series(const kvs_metrics* metrics, raft::NodeId peer,
   info = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_info",
                 "Maps a peer id to its node_id; always 1.",
                 fmt::format(R"({},node_id="{}")", labels, escape_label(node_name)));
+  // The series are hidden if the peer was a member before: a removal can be rolled back.
+  for (const Metric& metric : all()) metric.set(0);
   info.set(1);
 }
 
 PeerMetrics::Series::~Series() {
-  for (const plugin::Metric& gauge : {info, connected, match_index, lag_entries, active}) {
-    gauge.hide();
+  for (const plugin::Metric& metric : all()) metric.hide();
+}
+
+std::vector<plugin::Metric> PeerMetrics::Series::all() const {
+  std::vector metrics{received_messages, received_bytes, info,  connected,
+                      match_index,       lag_entries,    active};
+  for (const auto& lanes : {sent_messages, sent_bytes, refused_messages}) {
+    metrics.insert(metrics.end(), lanes.begin(), lanes.end());
   }
+  return metrics;
 }
 
 void PeerMetrics::on_sent(raft::NodeId peer, Lane lane, uint64_t messages, uint64_t bytes,

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <vector>
 
 #include <kvstore/abi/host.h>
 
@@ -34,7 +35,7 @@ class PeerMetrics {
   void on_sent(raft::NodeId peer, Lane lane, uint64_t messages, uint64_t bytes, uint64_t refused);
   void on_received(raft::NodeId peer, uint64_t bytes);
   void set_connected(raft::NodeId peer, bool connected);
-  // Exports the other members of the cluster, and removes the gauges of former members.
+  // Exports the other members of the cluster, and removes the series of former members.
   void update(const std::map<raft::NodeId, Peer>& peers);
 
  private:
@@ -42,6 +43,7 @@ class PeerMetrics {
   struct Series {
     Series(const kvs_metrics* metrics, raft::NodeId peer, const std::string& node_name);
     ~Series();
+    std::vector<plugin::Metric> all() const;
 
     std::array<plugin::Metric, kLaneNames.size()> sent_messages, sent_bytes, refused_messages;
     plugin::Metric received_messages, received_bytes;

@@ -117,6 +117,7 @@ TEST_CASE("metrics-are-documented") {
     const std::string now = leader.http("GET", "/metrics").body;
     const std::regex active(R"(kvstore_peer_active\{)");
     return !contains(now, "node_id=\"" + gone.name() + "\"") &&
+           matches(now, R"((kvstore_peer_received_bytes_total)(\{.*\}))").size() == 1 &&
            std::distance(std::sregex_iterator(now.begin(), now.end(), active),
                          std::sregex_iterator()) == 1;
   });

@@ -58,6 +58,15 @@ TEST_CASE_FIXTURE(Fixture, "counters, gauges and histograms are exposed") {
   CHECK(shows(R"(kvstore_batch_bytes_bucket{le="1024"} 1)"));
 }
 
+TEST_CASE_FIXTURE(Fixture, "a counter that is set to NaN disappears and keeps its value") {
+  const uint64_t counter = series(KVS_METRIC_COUNTER, "kvstore_things_total", R"(b="1",a="2")");
+  t->add(t->ctx, counter, 3);
+  t->set(t->ctx, counter, std::nan(""));
+  CHECK(metrics.expose().find("kvstore_things_total") == std::string::npos);
+  t->set(t->ctx, counter, 0);
+  CHECK(shows(R"(kvstore_things_total{a="2",b="1"} 3)"));
+}
+
 TEST_CASE_FIXTURE(Fixture, "a gauge that is set to NaN disappears until it is set again") {
   const uint64_t one = series(KVS_METRIC_GAUGE, "kvstore_level", R"(a="1")");
   const uint64_t two = series(KVS_METRIC_GAUGE, "kvstore_level", R"(a="2")");

@@ -22,7 +22,7 @@ TEST_CASE("peer metrics follow the membership through many replacements") {
     metrics.set_connected({id}, true);
     CHECK(connected(id).empty());  // not a member yet
     metrics.update({{raft::NodeId{id}, PeerMetrics::Peer{"node"}}});
-    REQUIRE(connected(id) == std::vector<double>{1});
+    REQUIRE(connected(id) == std::vector<double>{0, 1});
     if (id > 1) CHECK(std::isnan(connected(id - 1).back()));
   }
 }
