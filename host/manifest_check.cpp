@@ -92,7 +92,7 @@ constexpr Slot kStateSlots[] = {
 constexpr Slot kTransportSlots[] = {
     KVS_SLOT(kvs_transport_api, open),          KVS_SLOT(kvs_transport_api, start),
     KVS_SLOT(kvs_transport_api, stop),          KVS_SLOT(kvs_transport_api, close),
-    KVS_SLOT(kvs_transport_api, get_extension), KVS_SLOT(kvs_transport_api, set_hello),
+    KVS_SLOT(kvs_transport_api, get_extension), KVS_SLOT(kvs_transport_api, set_handshake),
     KVS_SLOT(kvs_transport_api, bound_address), KVS_SLOT(kvs_transport_api, stats),
     KVS_SLOT(kvs_transport_api, peer_set),      KVS_SLOT(kvs_transport_api, peer_remove),
     KVS_SLOT(kvs_transport_api, send),          KVS_SLOT(kvs_transport_api, stream_open),
@@ -147,7 +147,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
                             (m->little_endian == 1 ? "" : " and big-endian byte order") +
                             ", this host is 64-bit little-endian; rebuild it for this machine");
   }
-  if (Status status = check_strings(path, *m); !status) return status;
+  if (Status status = check_strings(path, *m); !status.ok()) return status;
   return check_functions(path, *m);
 }
 

@@ -33,7 +33,7 @@ int fail(const Options& options, Io& io, const client::Error& error) {
     print_json({{"error", std::move(document)}}, io.out);
   }
   io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n';
-  if (!request.id.empty()) {
+  if (!request.id.empty() && error.code != "request_too_old") {
     io.err << "To retry safely, run it again with --request-id " << escape(request.id)
            << " --request-revision " << request.revision << '\n';
   }

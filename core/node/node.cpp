@@ -129,11 +129,11 @@ void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   dialer_.on_rejected(why, dialed, by_peer);
 }
 
-void Node::on_hello(const wire::Hello& hello, raft::NodeId dialed) {
-  peers_.on_hello(hello, dialed, ctx_.now_ms());
-  auto_membership_.bind_joining_node(hello, level_.required());
-  if (ctx_.membership().find({hello.node}) == nullptr) dialer_.refresh();
-  if (raft::NodeId{hello.node} == raft().leader()) view_.publish();
+void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
+  peers_.on_handshake(handshake, dialed, ctx_.now_ms());
+  auto_membership_.bind_joining_node(handshake, level_.required());
+  if (ctx_.membership().find({handshake.node}) == nullptr) dialer_.refresh();
+  if (raft::NodeId{handshake.node} == raft().leader()) view_.publish();
 }
 
 void Node::set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses) {
@@ -198,7 +198,7 @@ void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId
   }
   const raft::SnapshotMeta meta = staged.meta;
   if (!snapshots_.begin_install(std::move(staged), std::move(decided))) return;
-  carry_out();  // earlier committed entries must reach the apply thread first
+  process_output();  // earlier committed entries must reach the apply thread first
   ctx_.ports().snapshot->install(std::move(snapshot), meta);
 }
 
@@ -211,7 +211,7 @@ void Node::on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedRe
   log_.on_snapshot_installed(meta.last);
   on_configuration_changed();
   reads_.on_applied();
-  snapshots_.finish_install(Status::ok());
+  snapshots_.finish_install(Status());
 }
 
 // ---- effects
@@ -225,13 +225,13 @@ void Node::flush() {
     manager_.pump(raft(), ctx_.membership(), ctx_.now_ms(),
                   [this](raft::Event event) { ctx_.step(std::move(event)); });
     transfer_.settle();
-    if (!carry_out()) break;
+    if (!process_output()) break;
   }
   if (!failed()) view_.publish_if_settled();
 }
 
 // Passes the pending Raft output to the ports. Returns false if it was empty.
-bool Node::carry_out() {
+bool Node::process_output() {
   if (failed()) return false;
   raft::Output out = std::exchange(ctx_.output(), {});
   if (out.damage) {

@@ -91,10 +91,10 @@ uint32_t snapshot_file_chain(Bytes encoded_header) {
 }
 
 Status SnapshotFileReader::feed(Bytes piece) {
-  bytes_ += failed_.is_ok() ? piece.size() : 0;
-  if (failed_.is_ok() && !stream_) failed_ = take_header(&piece);
-  if (failed_.is_ok() && stream_ && !piece.empty()) failed_ = stream_->feed(piece);
-  return failed_;
+  bytes_ += status_.ok() ? piece.size() : 0;
+  if (status_.ok() && !stream_) status_ = take_header(&piece);
+  if (status_.ok() && stream_ && !piece.empty()) status_ = stream_->feed(piece);
+  return status_;
 }
 
 // Consumes header bytes from `piece`, and starts the stream once the header is complete.
@@ -138,8 +138,8 @@ Status SnapshotFileReader::take_header(Bytes* piece) {
 
 Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
   for (const SnapshotPair& pair : pairs) {
-    if (pair.space == kv::kSpaceUser) ++keys_;
-    if (pair.space != kv::kSpaceSystem || pair.key != kv::kFeatureKey) continue;
+    if (pair.table == kv::kTableUser) ++keys_;
+    if (pair.table != kv::kTableSystem || pair.key != kv::kFeatureKey) continue;
     const Result<uint32_t> level = kv::decode_feature(pair.value);
     if (!level) return level.status();
     feature_level_ = *level;
@@ -156,9 +156,9 @@ Status SnapshotFileReader::check_feature_level() const {
 }
 
 Status SnapshotFileReader::finish() {
-  if (failed_.is_ok() && !stream_) failed_ = corrupt_file("truncated header");
-  if (failed_.is_ok()) failed_ = stream_->finish();
-  return failed_;
+  if (status_.ok() && !stream_) status_ = corrupt_file("truncated header");
+  if (status_.ok()) status_ = stream_->finish();
+  return status_;
 }
 
 }  // namespace kvstore::wire

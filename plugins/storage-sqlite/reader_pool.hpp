@@ -36,7 +36,7 @@ class ReaderPool {
     }
     Lease& operator=(Lease&&) = delete;
     ~Lease() {
-      if (pool_ != nullptr) pool_->give_back(std::move(reader_));
+      if (pool_ != nullptr) pool_->return_reader(std::move(reader_));
     }
     Reader* operator->() { return reader_.get(); }
     Reader& operator*() { return *reader_; }
@@ -66,17 +66,17 @@ class ReaderPool {
     try {
       return Lease(*this, make_());
     } catch (...) {
-      give_back(nullptr);
+      return_reader(nullptr);
       throw;
     }
   }
 
-  // Blocks new leases, and waits up to `patience` for existing ones to end.  Returns true if all
-  // have ended.  The caller must call resume() in either case.
-  bool pause(std::chrono::milliseconds patience) {
+  // Blocks new leases, and waits up to `wait_timeout` for existing ones to end.  Returns true if
+  // all have ended.  The caller must call resume() in either case.
+  bool pause(std::chrono::milliseconds wait_timeout) {
     std::unique_lock lock(mutex_);
     paused_ = true;
-    return changed_.wait_for(lock, patience, [this] { return taken_ == 0; });
+    return changed_.wait_for(lock, wait_timeout, [this] { return taken_ == 0; });
   }
   void resume() {
     std::lock_guard lock(mutex_);
@@ -90,7 +90,7 @@ class ReaderPool {
   }
 
  private:
-  void give_back(std::unique_ptr<Reader> reader) {
+  void return_reader(std::unique_ptr<Reader> reader) {
     std::lock_guard lock(mutex_);
     --taken_;
     if (reader != nullptr && idle_.size() < idle_max_) idle_.push_back(std::move(reader));

@@ -165,7 +165,7 @@ TEST_CASE("restart-with-the-same-flags") {
 }
 
 // A graceful stop transfers leadership, so the others continue immediately.
-TEST_CASE("sigterm-hands-leadership-over") {
+TEST_CASE("sigterm-transfers-leadership") {
   Cluster cluster("sigterm");
   cluster.boot(3);
   Node& old = cluster.leader();
@@ -200,7 +200,7 @@ TEST_CASE("followers-start-first") {
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "v");
 }
 
-TEST_CASE("added-before-they-run") {
+TEST_CASE("members-added-before-they-start") {
   Cluster cluster("added-first");
   for (int i = 0; i < 3; ++i) cluster.make_node();
   cluster.set_boot_flags();

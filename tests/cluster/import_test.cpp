@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "client_program.hpp"
+#include "faults/machine.hpp"
 
 namespace kvstore::test::import_test {
 namespace {
@@ -38,7 +39,7 @@ class Background {
 
 }  // namespace
 
-TEST_CASE("an-export-comes-back") {
+TEST_CASE("export-and-import-round-trip") {
   Cluster from("import-from"), to("import-to");
   from.boot(1);
   to.boot(1);
@@ -67,6 +68,7 @@ TEST_CASE("an-export-comes-back") {
 }
 
 TEST_CASE("an-export-of-etcd") {
+  KVS_NEEDS(no_program("etcd"));
   Cluster cluster("import-etcd");
   cluster.boot(1);
   const std::string dir = cluster.dir().string(), port = std::to_string(free_port());

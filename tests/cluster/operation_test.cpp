@@ -41,18 +41,18 @@ class FullPipe {
   int reader_ = -1, writer_ = -1;
 };
 
-TEST_CASE("a-log-that-is-not-read-blocks-no-node") {
+TEST_CASE("unread-log-output-does-not-block-a-node") {
   Cluster cluster("unread-log");
   Node& node = cluster.make_node();
   node.set_flags({"--bootstrap", "--log-level", "trace"});
   const FullPipe log(node.log_file());
   node.start();
-  REQUIRE(poll_until(kPatience, [&] { return node.http("GET", "/readyz").status == 200; }));
+  REQUIRE(poll_until(kWaitTimeout, [&] { return node.http("GET", "/readyz").status == 200; }));
   for (int i = 0; i < 100; ++i) CHECK(node.http("PUT", "/api/v1/kv/k", "v").status == 200);
   CHECK(node.stop() == 0);
 }
 
-TEST_CASE("sighup-reads-the-configuration-again") {
+TEST_CASE("sighup-reloads-the-configuration") {
   Cluster cluster("sighup");
   Node& node = cluster.make_node();
   const fs::path file = cluster.dir() / "node.json";

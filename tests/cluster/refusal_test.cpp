@@ -10,8 +10,8 @@
 namespace kvstore::test::refusal_test {
 namespace {
 
-TEST_CASE("wrong-requests") {
-  Cluster cluster("wrong-requests");
+TEST_CASE("invalid-requests") {
+  Cluster cluster("invalid-requests");
   cluster.boot(1);
   cluster.put("k", "before");
   const auto before = cluster[0].client().status();
@@ -64,7 +64,7 @@ TEST_CASE("wrong-requests") {
 TEST_CASE("a-node-of-another-cluster") {
   Cluster cluster("foreign");
   cluster.boot(2);
-  Node& foreign = cluster.make_node("default", "stranger");
+  Node& foreign = cluster.make_node("default", "unknown");
   foreign.set_flags({"--bootstrap"});
   foreign.start();
   cluster.wait_healthy(foreign);
@@ -289,7 +289,7 @@ TEST_CASE("a-data-directory-of-the-other-engine-or-node") {
   CHECK(cluster.get(node, "k") == "v");
 }
 
-TEST_CASE("a-store-that-is-gone") {
+TEST_CASE("a-missing-store") {
   Cluster cluster("store-gone");
   cluster.boot(1);
   Node& node = cluster[0];
@@ -313,8 +313,8 @@ TEST_CASE("a-store-that-is-gone") {
   CHECK(cluster.get(node, "k") == "v");
 }
 
-TEST_CASE("wrong-flags") {
-  Cluster cluster("wrong-flags");
+TEST_CASE("invalid-flags") {
+  Cluster cluster("invalid-flags");
   struct Case {
     Flags flags;
     std::string named;

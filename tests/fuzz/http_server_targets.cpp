@@ -8,8 +8,8 @@
 #include <Poco/Net/SocketAddress.h>
 #include <nlohmann/json.hpp>
 
+#include "conformance/api/fake_engine.hpp"
 #include "engine.hpp"
-#include "fake_engine.hpp"
 #include "options.hpp"
 #include "server/body_decoder.hpp"
 #include "server/connection.hpp"
@@ -239,8 +239,8 @@ void seed_http_connection(Seeds* out) {
 
 constexpr Target kHttpServerTargets[] = {
     {"http_head", run_http_head, seed_http_head},
-    {"http_body", run_http_body, seed_http_body},
-    {"http_connection", run_http_connection, seed_http_connection},
+    {"http_body", run_http_body, seed_http_body, 4'000},
+    {"http_connection", run_http_connection, seed_http_connection, 500},
 };
 
 }  // namespace

@@ -25,6 +25,8 @@ struct Target {
   void (*run)(Bytes input);
   // Valid inputs, made by the real encoders.
   void (*seeds)(Seeds* out);
+  // The number of mutations that CTest runs.  They should take at most a second.
+  uint64_t mutations = 20'000;
 };
 
 // One list per library whose decoders are reached.
@@ -45,7 +47,7 @@ const Target* find_target(Bytes name);
 
 // Every error must have a message.
 inline void assert_says_why(const Status& status) {
-  KVS_ASSERT(!status.is_ok());
+  KVS_ASSERT(!status.ok());
   KVS_ASSERT(!status.message().empty());
 }
 

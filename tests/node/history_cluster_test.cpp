@@ -15,9 +15,9 @@ constexpr uint64_t kKeys = 10;
 kv::MachineRecord record_of(SimCluster& cluster, size_t node) {
   auto view = cluster[node].store().open_view();
   kv::MachineRecord record;
-  Status s = (*view)->get(kv::kSpaceSystem, kv::kMachineKey,
+  Status s = (*view)->get(kv::kTableSystem, kv::kMachineKey,
                           [&](Bytes bytes) { record = *kv::decode_machine(bytes); });
-  REQUIRE(s.is_ok());
+  REQUIRE(s.ok());
   return record;
 }
 
@@ -30,7 +30,7 @@ std::string value_at(SimCluster& cluster, size_t node, const std::string& key, u
     value = item.value;
     return true;
   });
-  CHECK((s.is_ok() || s.code() == Code::kNotFound));
+  CHECK((s.ok() || s.code() == Code::kNotFound));
   return value;
 }
 
@@ -40,7 +40,7 @@ uint64_t count_changes(SimCluster& cluster, size_t node, uint64_t from) {
   options.range.kind = kv::Range::Kind::kAll;
   auto read =
       kv::read_changes(**view, {from, 0}, options, [](const kv::ChangeView&) { return true; });
-  REQUIRE_MESSAGE(read.is_ok(), read.status().to_string());
+  REQUIRE_MESSAGE(read.ok(), read.status().to_string());
   return read->count;
 }
 
@@ -103,7 +103,7 @@ TEST_CASE("the leader compacts old history automatically on every node") {
     CHECK(count_changes(cluster, i, 251) == 50);
     CHECK(value_at(cluster, i, "k9", 249) == "compacted");
     CHECK(value_at(cluster, i, "k9", 250) == "v249");
-    CHECK(cluster[i].store().data().spaces[kv::kSpaceChanges].size() == 50);
+    CHECK(cluster[i].store().data().tables[kv::kTableChanges].size() == 50);
   }
   // Idle: nothing more is proposed.
   const raft::Index last = cluster[0].raft().log().last().index;

@@ -40,7 +40,7 @@ struct FakePorts : Clock, Executor, LogPort, StatePort, TransportPort, SnapshotP
   void sync() override { ++syncs; }
   void read_lease_keys(uint64_t, uint64_t, std::function<void(Result<kv::LeaseKeys>)>) override {}
   Status send(raft::NodeId, Lane, std::vector<wire::EncodedMessage> messages) override {
-    if (!send_status.is_ok()) return send_status;
+    if (!send_status.ok()) return send_status;
     for (const wire::EncodedMessage& message : messages) sent.push_back(message.parts.front());
     return {};
   }
@@ -160,13 +160,13 @@ struct PartFixture {
     message.term = {1};
     return message;
   }
-  static wire::Hello hello_of(uint64_t node, uint32_t version_max = wire::kVersionMax) {
-    wire::Hello hello;
-    hello.node = node;
-    hello.name = fmt::format("n{}", node);
-    hello.raft_address = fmt::format("h{}:1", node);
-    hello.version_max = version_max;
-    return hello;
+  static wire::Handshake handshake_of(uint64_t node, uint32_t version_max = wire::kVersionMax) {
+    wire::Handshake handshake;
+    handshake.node = node;
+    handshake.name = fmt::format("n{}", node);
+    handshake.raft_address = fmt::format("h{}:1", node);
+    handshake.version_max = version_max;
+    return handshake;
   }
   static Context make_context(FakePorts* fakes) {
     Options options;

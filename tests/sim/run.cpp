@@ -48,7 +48,7 @@ class Runner {
     set_up();
     disturb();
     if (!checker_.failed()) live();
-    if (!checker_.failed()) judge();
+    if (!checker_.failed()) verify_run();
     finish();
     return std::move(result_);
   }
@@ -67,8 +67,8 @@ class Runner {
         membership = node::Membership::decode(configuration).value();
         continue;
       }
-      KVS_ASSERT(membership.admit({member.name, member.address, false}).is_ok());
-      KVS_ASSERT(membership.bind(member).is_ok());
+      KVS_ASSERT(membership.admit({member.name, member.address, false}).ok());
+      KVS_ASSERT(membership.bind(member).ok());
       configuration.set({.id = member.id, .voter = true});
     }
     configuration.context = membership.encode_context();
@@ -196,7 +196,7 @@ class Runner {
     return text;
   }
 
-  void judge() {
+  void verify_run() {
     if (!cluster_.states_agree()) return fail("deterministic state", "at the end: " + standing());
     const history::CheckResult checked = history::check(clients_.history());
     if (checked.verdict == history::Verdict::kGaveUp)

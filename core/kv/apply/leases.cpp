@@ -26,11 +26,11 @@ Status too_many(uint64_t leases_max) {
 }
 
 WriteOp put(std::string key, std::string value) {
-  return {WriteOp::Kind::kPut, kSpaceSystem, std::move(key), std::move(value)};
+  return {WriteOp::Kind::kPut, kTableSystem, std::move(key), std::move(value)};
 }
 
 WriteOp erase(std::string key) {
-  return {WriteOp::Kind::kDelete, kSpaceSystem, std::move(key), {}};
+  return {WriteOp::Kind::kDelete, kTableSystem, std::move(key), {}};
 }
 
 }  // namespace
@@ -39,21 +39,21 @@ Status Leases::load(View& view) {
   leases_.clear();
   roll_back();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = kLeasePrefix;
   options.upper = prefix_successor(kLeasePrefix);
-  Status failed;
+  Status record_status;
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
     auto id = parse_lease_key(key);
     auto record = decode_lease(value);
-    if (!id) failed = id.status();
-    if (!record) failed = record.status();
-    if (failed.is_ok()) leases_[*id] = *record;
-    return failed.is_ok();
+    if (!id) record_status = id.status();
+    if (!record) record_status = record.status();
+    if (record_status.ok()) leases_[*id] = *record;
+    return record_status.ok();
   });
   changes_ = {true, {}};
   for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
-  return scanned.is_ok() ? failed : scanned;
+  return scanned.ok() ? record_status : scanned;
 }
 
 const LeaseRecord* Leases::find(uint64_t id) const {
@@ -65,7 +65,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
   if (grant.id == 0 || grant.id > kLeaseIdMax)
     return Status(Code::kInvalid,
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
-  if (Status s = validate_ttl(grant.ttl_ms); !s) return s;
+  if (Status s = validate_ttl(grant.ttl_ms); !s.ok()) return s;
   if (find(grant.id) != nullptr)
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
@@ -148,7 +148,7 @@ Status lease_not_found(uint64_t id) {
 
 Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = lease_keys_begin(id);
   options.upper = lease_keys_end(id);
   options.keys_only = true;
@@ -161,7 +161,7 @@ Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {
     if (!out.more) out.keys.emplace_back(key);
     return !out.more;
   });
-  if (!scanned) return scanned;
+  if (!scanned.ok()) return scanned;
   return out;
 }
 

@@ -95,29 +95,29 @@ Requests::Requests(Store* store, const RequestLimits& limits) : store_(*store), 
 
 Status Requests::load(View& view) {
   begin_batch();
-  if (Status s = load_dropped(view); !s) return s;
+  if (Status s = load_dropped(view); !s.ok()) return s;
   first_ = 1;
   kept_.clear();
   numbers_.clear();
   ScanOptions options;
-  options.space = kSpaceSystem;
+  options.table = kTableSystem;
   options.lower = kRequestPrefix;
   options.upper = prefix_successor(kRequestPrefix);
-  Status failed;
+  Status record_status;
   const Status scanned = view.scan(options, [&](Bytes key, Bytes stored) {
     const auto number = parse_request_key(key);
     const auto record = decode_request(stored);
-    failed = !number ? number.status() : !record ? record.status() : add(*number, *record);
-    return failed.is_ok();
+    record_status = !number ? number.status() : !record ? record.status() : add(*number, *record);
+    return record_status.ok();
   });
-  return scanned.is_ok() ? failed : scanned;
+  return scanned.ok() ? record_status : scanned;
 }
 
 Status Requests::load_dropped(View& view) {
   Result<uint64_t> revision = uint64_t{0};
-  const Status read = view.get(kSpaceSystem, kDroppedRequestsKey,
+  const Status read = view.get(kTableSystem, kDroppedRequestsKey,
                                [&](Bytes bytes) { revision = decode_dropped_requests(bytes); });
-  if (!read && read.code() != Code::kNotFound) return read;
+  if (!read.ok() && read.code() != Code::kNotFound) return read;
   if (revision) dropped_revision_ = *revision;
   return revision.status();
 }
@@ -154,24 +154,24 @@ Status Requests::fetch() {
   keys.reserve(numbers.size());
   for (const uint64_t number : numbers) keys.push_back(request_key(number));
   const std::vector<Bytes> views(keys.begin(), keys.end());
-  Status failed;
+  Status record_status;
   const Status read =
-      store_.get_many(kSpaceSystem, views, [&](size_t i, bool present, Bytes bytes) {
-        if (!failed.is_ok()) return;
+      store_.get_many(kTableSystem, views, [&](size_t i, bool present, Bytes bytes) {
+        if (!record_status.ok()) return;
         if (present) {
-          take(numbers[i], bytes, &failed);
+          take(numbers[i], bytes, &record_status);
         } else {
-          failed = Status(Code::kCorrupt, "a request record is missing");
+          record_status = Status(Code::kCorrupt, "a request record is missing");
         }
       });
-  return read.is_ok() ? failed : read;
+  return read.ok() ? record_status : read;
 }
 
 // Processes a fetched record.  It may belong to another id with the same hash.
-void Requests::take(uint64_t number, Bytes stored, Status* failed) {
+void Requests::take(uint64_t number, Bytes stored, Status* record_status) {
   const auto record = decode_request(stored);
   if (!record) {
-    *failed = record.status();
+    *record_status = record.status();
     return;
   }
   const auto it = named_.find(name_of(record->principal, record->id));
@@ -227,13 +227,13 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
   }
   if (dropped <= dropped_revision_ || feature_level < kRequestRevisionLevel) return;
   dropped_revision_ = dropped;
-  ops->push_back({WriteOp::Kind::kPut, kSpaceSystem, std::string(kDroppedRequestsKey),
+  ops->push_back({WriteOp::Kind::kPut, kTableSystem, std::string(kDroppedRequestsKey),
                   encode_dropped_requests(dropped_revision_)});
 }
 
 void Requests::remove_oldest(std::vector<WriteOp>* ops) {
   const Kept& oldest = kept_.front();
-  ops->push_back({WriteOp::Kind::kDelete, kSpaceSystem, request_key(first_), {}});
+  ops->push_back({WriteOp::Kind::kDelete, kTableSystem, request_key(first_), {}});
   const auto [from, to] = numbers_.equal_range(oldest.hash);
   numbers_.erase(std::find_if(from, to, [&](const auto& e) { return e.second == first_; }));
   if (auto found = found_.extract(first_)) found.mapped()->number = 0;
@@ -248,11 +248,11 @@ void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms
   const std::string encoded = encode_stored(branch_of(txn, result), result);
   const RequestRecord record{now_ms, request.fingerprint, request.principal, request.id, encoded};
   const Status added = add(number, record);
-  KVS_ASSERT(added.is_ok());
+  KVS_ASSERT(added.ok());
   Named& named = named_[name_of(request.principal, request.id)];
   named = {number, encode_request(record)};
   found_.emplace(number, &named);
-  ops->push_back({WriteOp::Kind::kPut, kSpaceSystem, request_key(number), named.stored});
+  ops->push_back({WriteOp::Kind::kPut, kTableSystem, request_key(number), named.stored});
 }
 
 }  // namespace kvstore::kv

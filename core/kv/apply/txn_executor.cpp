@@ -43,13 +43,13 @@ void TxnExecutor::plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slot
 
 Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* result) {
   begin(txn);
-  bool done = rejected_.is_ok() && execute(txn, slots, result);
-  if (!failed_.is_ok()) return failed_;
+  bool done = txn_status_.ok() && execute(txn, slots, result);
+  if (!store_status_.ok()) return store_status_;
   if (done) {
     commit();
   } else {
     roll_back();
-    result->set_status(rejected_);
+    result->set_status(txn_status_);
     result->succeeded = false;
     result->ops.clear();
   }
@@ -81,8 +81,8 @@ void TxnExecutor::begin(const Txn& txn) {
   deleted_.clear();
   consumed_.clear();
   released_.clear();
-  failed_ = Status();
-  rejected_ = validate_txn(txn);
+  store_status_ = Status();
+  txn_status_ = validate_txn(txn);
   ops_begin_ = batch_.ops().size();
 }
 
@@ -92,7 +92,7 @@ bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* 
   slots += txn.compares.size() + (result->succeeded ? 0 : txn.then_ops.size());
   if (!check_uploads(ops)) return false;
   if (has_ranges(ops)) {
-    if (Status s = batch_.flush(); !s) return fail(s);
+    if (Status s = batch_.flush(); !s.ok()) return fail(s);
   }
   ops_begin_ = batch_.ops().size();
   result->ops.resize(ops.size());
@@ -103,19 +103,20 @@ bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* 
 }
 
 bool TxnExecutor::fail(Status status) {
-  failed_ = std::move(status);
+  store_status_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::reject(Status status) {
-  rejected_ = std::move(status);
+  txn_status_ = std::move(status);
   return false;
 }
 
 bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
   for (const Op& op : ops) {
     if (op.upload_id == 0) continue;
-    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s) return reject(s);
+    if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s.ok())
+      return reject(s);
   }
   return true;
 }
@@ -138,7 +139,7 @@ bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult*
     if (!slot.present) return true;
     out->count = 1;
     if (count_only) return true;
-    if (Status s = batch_.load(number); !s) return fail(s);
+    if (Status s = batch_.load(number); !s.ok()) return fail(s);
     return add_item(slot.key, slot.record, op.flags, out);
   }
   bool reverse = (op.flags & kOpReverse) != 0;
@@ -184,12 +185,12 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
     record.links = batch_.keep(links_after(slot.record));
     leases_.detach(slot.key, slot.record, &batch_.ops());
   }
-  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s) return reject(s);
+  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s.ok()) return reject(s);
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
   slot.present = true;
   slot.record = record;
   batch_.ops().push_back(
-      {WriteOp::Kind::kPut, kSpaceUser, std::string(slot.key), encode_record(record)});
+      {WriteOp::Kind::kPut, kTableUser, std::string(slot.key), encode_record(record)});
   out->count = 1;
   changed_ = true;
   return true;
@@ -203,7 +204,7 @@ bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
   release(slot.record);
   leases_.detach(slot.key, slot.record, &batch_.ops());
   slot.present = false;
-  batch_.ops().push_back({WriteOp::Kind::kDelete, kSpaceUser, std::string(slot.key), {}});
+  batch_.ops().push_back({WriteOp::Kind::kDelete, kTableUser, std::string(slot.key), {}});
   out->count = 1;
   changed_ = true;
   return true;
@@ -235,7 +236,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   }
   // Start at the first existing key, so that the engine need not skip earlier tombstones.
   batch_.ops().push_back(
-      {WriteOp::Kind::kDeleteRange, kSpaceUser, std::move(first), interval.upper});
+      {WriteOp::Kind::kDeleteRange, kTableUser, std::move(first), interval.upper});
   deleted_.push_back(std::move(interval));
   changed_ = true;
   return true;
@@ -259,7 +260,7 @@ bool TxnExecutor::change(uint32_t number) {
   Slot& slot = batch_.slot(number);
   const bool first = slot.changed_by != serial_;
   if (first) {
-    if (Status s = batch_.load(number); !s) return fail(s);
+    if (Status s = batch_.load(number); !s.ok()) return fail(s);
   }
   undo_.push_back({number, slot.present, slot.pristine, slot.deferred, slot.record});
   if (first) {
@@ -337,12 +338,12 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(
-      {WriteOp::Kind::kPut, kSpaceChanges, change_key({revision_, number}), encode_change(change)});
+      {WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}), encode_change(change)});
   // A batch may replace many large values.  An assignment would keep the memory.
   std::string().swap(before);
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
   if (change.deleted)
-    ops.push_back({WriteOp::Kind::kPut, kSpaceDeletions, deletion_key(change.key, revision_),
+    ops.push_back({WriteOp::Kind::kPut, kTableDeletions, deletion_key(change.key, revision_),
                    encode_deletion(number)});
 }
 

@@ -61,7 +61,7 @@ class TxnExecutor {
   bool fail(Status status);
   bool reject(Status status);
   bool reject_changes();
-  bool can_continue() const { return failed_.is_ok() && rejected_.is_ok(); }
+  bool can_continue() const { return store_status_.ok() && txn_status_.ok(); }
 
   bool compare_all(const std::vector<Compare>& compares, const uint32_t* slots, bool* holds);
   bool compare_one(const Compare& compare, uint32_t slot, bool* holds);
@@ -111,8 +111,8 @@ class TxnExecutor {
   std::vector<KeyInterval> deleted_;
   std::vector<uint64_t> consumed_;  // uploads that became values
   std::vector<uint64_t> released_;  // consumed, and deleted again
-  Status failed_;
-  Status rejected_;
+  Status store_status_;
+  Status txn_status_;
 };
 
 }  // namespace kvstore::kv

@@ -19,7 +19,7 @@ Result<uint64_t> count_items(View& view, const ScanOptions& options) {
     count++;
     return true;
   });
-  if (!s) return s;
+  if (!s.ok()) return s;
   return count;
 }
 
@@ -37,7 +37,7 @@ class Page {
   bool take(Bytes key, Bytes value) {
     auto record = decode_record_of(key, value);
     if (record) return take(key, *record);
-    bad_ = record.status();
+    record_status_ = record.status();
     return false;
   }
   bool take(Bytes key, const Record& record) {
@@ -61,7 +61,7 @@ class Page {
     return end(reverse_ ? std::string(walked.key) : std::string(walked.key) + '\0');
   }
 
-  const Status& bad() const { return bad_; }
+  const Status& bad() const { return record_status_; }
   ScanResult& result() { return result_; }
 
  private:
@@ -81,7 +81,7 @@ class Page {
   uint64_t walked_keys_ = 0;
   uint64_t read_bytes_ = 0;
   std::string last_key_;
-  Status bad_;
+  Status record_status_;
 };
 
 Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interval, uint32_t flags,
@@ -93,13 +93,13 @@ Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interva
       if (walked.version != nullptr) result.count++;
       return true;
     });
-    if (!s) return s;
+    if (!s.ok()) return s;
     return result;
   }
   Page page(flags, limit, bytes_max, sink);
   Status s = walk_versions(view, interval, at, reverse,
                            [&page](const WalkedKey& walked) { return page.take(walked); });
-  if (!s) return s;
+  if (!s.ok()) return s;
   return std::move(page.result());
 }
 
@@ -116,11 +116,11 @@ Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t en
       if (whole) sink(bytes.substr(offset - part_begin, end - offset));
     };
     Status s =
-        view.get(kSpaceParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
+        view.get(kTableParts, part_key(record.upload_id, static_cast<uint32_t>(part)), deliver);
     if (s.code() == Code::kNotFound || !whole)
       return Status(Code::kCorrupt, fmt::format("part {} of upload {:016x} is missing or truncated",
                                                 part, record.upload_id));
-    if (!s) return s;
+    if (!s.ok()) return s;
     offset = part_begin + size;
   }
   return Status();
@@ -149,15 +149,15 @@ Result<uint64_t> read_revision(View& view) {
 Result<uint32_t> read_feature_level(View& view) {
   Result<uint32_t> level = kFeatureLevelMin;
   Status s =
-      view.get(kSpaceSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
-  return s || s.code() == Code::kNotFound ? level : s;
+      view.get(kTableSystem, kFeatureKey, [&](Bytes bytes) { level = decode_feature(bytes); });
+  return s.ok() || s.code() == Code::kNotFound ? level : s;
 }
 
 Result<Revisions> read_revisions(View& view) {
   Result<MachineRecord> record = MachineRecord();
   Status s =
-      view.get(kSpaceSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
-  if (!s && s.code() != Code::kNotFound) return s;
+      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
+  if (!s.ok() && s.code() != Code::kNotFound) return s;
   if (!record) return record.status();
   return Revisions{record->revision, record->compacted_revision};
 }
@@ -177,25 +177,25 @@ Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
   if (at != 0)
     return VersionFinder(&view).find(
         key, at, [&](const Record& record) { sink(to_item(key, record, false)); });
-  Status bad;
-  Status s = view.get(kSpaceUser, key, [&](Bytes bytes) {
+  Status record_status;
+  Status s = view.get(kTableUser, key, [&](Bytes bytes) {
     auto record = decode_record_of(key, bytes);
     if (record)
       sink(to_item(key, *record, false));
     else
-      bad = record.status();
+      record_status = record.status();
   });
-  return s.is_ok() ? bad : s;
+  return s.ok() ? record_status : s;
 }
 
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,
                               uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
-  if (Status s = validate_range(range); !s) return s;
+  if (Status s = validate_range(range); !s.ok()) return s;
   KeyInterval interval(range);
   if (interval.empty()) return ScanResult();
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
   ScanOptions options;
-  options.space = kSpaceUser;
+  options.table = kTableUser;
   options.lower = std::move(interval.lower);
   options.upper = std::move(interval.upper);
   options.reverse = (flags & kOpReverse) != 0;
@@ -209,14 +209,14 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   }
   Page page(flags, limit, bytes_max, sink);
   Status s = view.scan(options, [&page](Bytes key, Bytes value) { return page.take(key, value); });
-  if (!s) return s;
-  if (!page.bad().is_ok()) return page.bad();
+  if (!s.ok()) return s;
+  if (!page.bad().ok()) return page.bad();
   return std::move(page.result());
 }
 
 Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t bytes,
                   const GetSink& sink) {
-  Status bad;
+  Status record_status;
   Record parts;
   uint64_t end = 0;
   auto take = [&](const Record& record) {
@@ -228,15 +228,15 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
       sink(record.value.substr(offset, end - offset));
   };
   Status s = at != 0 ? VersionFinder(&view).find(key, at, take)
-                     : view.get(kSpaceUser, key, [&](Bytes stored) {
+                     : view.get(kTableUser, key, [&](Bytes stored) {
                          auto record = decode_record_of(key, stored);
                          if (record)
                            take(*record);
                          else
-                           bad = record.status();
+                           record_status = record.status();
                        });
-  if (!s) return s;
-  if (!bad.is_ok()) return bad;
+  if (!s.ok()) return s;
+  if (!record_status.ok()) return record_status;
   return parts.in_parts() ? read_parts(view, parts, offset, end, sink) : Status();
 }
 

@@ -16,7 +16,7 @@ class DeletedKeys {
  public:
   Status open(View& view, const KeyInterval& interval, bool reverse) {
     ScanOptions options;
-    options.space = kSpaceDeletions;
+    options.table = kTableDeletions;
     if (!interval.lower.empty()) options.lower = deletions_begin(interval.lower);
     if (!interval.upper.empty()) options.upper = deletions_begin(interval.upper);
     options.reverse = reverse_ = reverse;
@@ -34,7 +34,7 @@ class DeletedKeys {
     for (int steps = 0;; steps++) {
       if (steps == kStepsBeforeJump && !key_.empty()) {
         Status s = cursor_->seek(reverse_ ? deletions_begin(key_) : deletions_end(key_));
-        if (!s) return s;
+        if (!s.ok()) return s;
       }
       Result<bool> moved = cursor_->next();
       if (!moved) return moved.status();
@@ -70,12 +70,12 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
   }
   bool settled = false;
   std::optional<ChangePosition> older;
-  Status bad;
-  Status newest = view_.get(kSpaceUser, key, [&](Bytes bytes) {
+  Status record_status;
+  Status newest = view_.get(kTableUser, key, [&](Bytes bytes) {
     read_bytes_ += key.size() + bytes.size();
     auto record = decode_record_of(key, bytes);
     if (!record) {
-      bad = record.status();
+      record_status = record.status();
     } else if (record->mod_revision <= at) {
       settled = true;
       visit(*record);
@@ -83,8 +83,8 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
       older = change_towards(*record, at);
     }
   });
-  if (!newest && newest.code() != Code::kNotFound) return newest;
-  if (settled || !bad.is_ok()) return bad;
+  if (!newest.ok() && newest.code() != Code::kNotFound) return newest;
+  if (settled || !record_status.ok()) return record_status;
   return older ? follow(key, *older, at, visit, path) : find_deleted(key, at, visit, path);
 }
 
@@ -95,13 +95,13 @@ Status VersionFinder::find_older(Bytes key, const Record& newest, uint64_t at, V
 Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path) {
   if (deletions_ == nullptr) {
     ScanOptions options;
-    options.space = kSpaceDeletions;
+    options.table = kTableDeletions;
     auto cursor = view_.cursor(options);
     if (!cursor) return cursor.status();
     deletions_ = std::move(*cursor);
   }
   const std::string first = deletion_key(key, at + 1);
-  if (Status s = deletions_->seek(first); !s) return s;
+  if (Status s = deletions_->seek(first); !s.ok()) return s;
   Result<bool> moved = deletions_->next();
   if (!moved) return moved.status();
   if (!*moved || deletion_prefix(deletions_->key()) != deletion_prefix(first))
@@ -120,7 +120,7 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
     if (path != nullptr && (path->empty() || path->back() != from)) path->push_back(from);
     std::optional<ChangePosition> older;
     Status found;
-    Status read = view_.get(kSpaceChanges, change_key(from), [&](Bytes bytes) {
+    Status read = view_.get(kTableChanges, change_key(from), [&](Bytes bytes) {
       read_bytes_ += bytes.size();
       auto change = decode_change(bytes);
       auto before = change ? decode_record_of(key, change->before) : change.status();
@@ -140,7 +140,7 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
     if (read.code() == Code::kNotFound)
       return Status(Code::kCorrupt,
                     fmt::format("a change of revision {} is missing", from.revision));
-    if (!read) return read;
+    if (!read.ok()) return read;
     if (!older) return found;
     from = *older;
   }
@@ -150,7 +150,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
                      FunctionRef<bool(const WalkedKey&)> visit) {
   if (interval.empty()) return Status();
   DeletedKeys deleted;
-  if (Status s = deleted.open(view, interval, reverse); !s) return s;
+  if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
   VersionFinder versions(&view);
   bool wanted = true;
   // `newest`: null for a key that does not exist now.
@@ -172,25 +172,27 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
     }
     if (found.code() == Code::kNotFound)
       wanted = visit({key, nullptr, newest_bytes + versions.read_bytes() - read_before});
-    else if (!found)
+    else if (!found.ok())
       return found;
     return was_deleted && wanted ? deleted.next() : Status();
   };
   const auto comes_first = [&](Bytes key) {
     return !deleted.at_end() && (reverse ? deleted.key() > key : deleted.key() < key);
   };
-  Status bad;
-  ScanOptions options{kSpaceUser, interval.lower, interval.upper, reverse, false};
+  Status record_status;
+  ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false};
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
-    while (wanted && bad.is_ok() && comes_first(key)) bad = take(deleted.key(), nullptr);
-    if (!wanted || !bad.is_ok()) return false;
+    while (wanted && record_status.ok() && comes_first(key))
+      record_status = take(deleted.key(), nullptr);
+    if (!wanted || !record_status.ok()) return false;
     auto newest = decode_record_of(key, value);
-    bad = newest ? take(key, &*newest) : newest.status();
-    return wanted && bad.is_ok();
+    record_status = newest ? take(key, &*newest) : newest.status();
+    return wanted && record_status.ok();
   });
-  if (!scanned) return scanned;
-  while (wanted && bad.is_ok() && !deleted.at_end()) bad = take(deleted.key(), nullptr);
-  return bad;
+  if (!scanned.ok()) return scanned;
+  while (wanted && record_status.ok() && !deleted.at_end())
+    record_status = take(deleted.key(), nullptr);
+  return record_status;
 }
 
 }  // namespace kvstore::kv

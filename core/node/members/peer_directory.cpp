@@ -4,19 +4,20 @@
 
 namespace kvstore::node {
 
-void PeerDirectory::on_hello(const wire::Hello& hello, raft::NodeId dialed, uint64_t now_ms) {
-  peers_[{hello.node}].hello = hello;
+void PeerDirectory::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed,
+                                 uint64_t now_ms) {
+  peers_[{handshake.node}].handshake = handshake;
   if (!dialed) {
     for (auto& [id, contact] : contacts_)
-      if (contact.hello.node == hello.node) contact.called_ms = now_ms;
+      if (contact.handshake.node == handshake.node) contact.called_ms = now_ms;
   }
   const auto it = dialed_.find(dialed);
   if (it == dialed_.end()) return;
-  it->second.found = {hello.node};
-  it->second.refused = Status::ok();
+  it->second.found = {handshake.node};
+  it->second.refused = Status();
   if (!is_provisional(dialed)) return;
   Contact& contact = contacts_[dialed];
-  contact.hello = hello;
+  contact.handshake = handshake;
   contact.heard = ++answers_;
   contact.heard_ms = now_ms;
   contact.refusal.clear();
@@ -31,7 +32,7 @@ void PeerDirectory::on_rejected(raft::NodeId dialed, const Status& why, bool by_
   it->second.by_peer = by_peer;
   if (!is_provisional(dialed)) return;
   contacts_[dialed].refusal = why.message();
-  contacts_[dialed].is_self = why.code() == Code::kEnd;  // see validate_hello
+  contacts_[dialed].is_self = why.code() == Code::kEnd;  // see validate_handshake
 }
 
 const Dialed* PeerDirectory::dialed(raft::NodeId id) const {
@@ -56,7 +57,7 @@ void PeerDirectory::set_connected(raft::NodeId id, bool connected) {
 
 std::string PeerDirectory::standing_refusal() const {
   for (const auto& [id, there] : dialed_) {
-    if (!is_provisional(id) && there.by_peer && !there.refused.is_ok() &&
+    if (!is_provisional(id) && there.by_peer && !there.refused.ok() &&
         there.refused.code() != Code::kNotFound)
       return there.refused.message();
   }
@@ -75,7 +76,7 @@ const PeerInfo* PeerDirectory::find(raft::NodeId id) const {
 }
 
 bool PeerDirectory::forget(const std::string& name) {
-  return std::erase_if(peers_, [&](const auto& p) { return p.second.hello.name == name; }) != 0;
+  return std::erase_if(peers_, [&](const auto& p) { return p.second.handshake.name == name; }) != 0;
 }
 
 void PeerDirectory::hang_up(raft::NodeId id) {
@@ -102,8 +103,8 @@ bool PeerDirectory::dial(const std::map<raft::NodeId, std::string>& wanted) {
     if (const auto it = dialed_.find(id); it != dialed_.end() && it->second.address == address)
       continue;
     const Status set = transport_->set_peer(id, address);
-    if (set) {
-      dialed_[id] = {address, raft::kNoNode, Status::ok(), false};
+    if (set.ok()) {
+      dialed_[id] = {address, raft::kNoNode, Status(), false};
       // The connection to an earlier address ends without an event.
       if (const auto peer = peers_.find(id); peer != peers_.end()) peer->second.connected = false;
       continue;

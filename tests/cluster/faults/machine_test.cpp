@@ -50,7 +50,7 @@ TEST_CASE("a-power-cut-loses-what-was-not-synced") {
   CHECK(read_file(disk.path() / "both") == "synced again");
 }
 
-TEST_CASE("a-full-disk-is-full-and-a-frozen-one-waits") {
+TEST_CASE("loop-disks-fill-and-freeze") {
   KVS_NEEDS(no_loop_disk());
   Cluster scratch("full-disk");
   LoopDisk disk(scratch.dir(), "disk", uint64_t{16} << 20);
@@ -87,7 +87,7 @@ int run_under(const IoFaults& faults, const std::string& command) {
                          .c_str());
 }
 
-TEST_CASE("ordered-faults-reach-the-aimed-files-only") {
+TEST_CASE("injected-faults-affect-only-target-files") {
   Cluster scratch("io-faults");
   IoFaults faults(scratch.dir() / "orders");
   faults.aim_at(scratch.dir() / "aimed");
@@ -115,7 +115,7 @@ TEST_CASE("ordered-faults-reach-the-aimed-files-only") {
   CHECK(run_under(faults, "test $(date +%Y) -lt 2040") == 0);
 }
 
-TEST_CASE("waits-end-by-the-ordered-clock") {
+TEST_CASE("timed-waits-follow-the-injected-clock") {
   Cluster scratch("io-faults-clock");
   IoFaults faults(scratch.dir() / "orders");
   REQUIRE(::setenv("KVS_IO_FAULTS", faults.file().c_str(), 1) == 0);

@@ -36,7 +36,7 @@ void put_through(FaultCluster& faults, size_t node, const std::string& key,
                  const std::string& value) {
   auto client = faults.node(node).client(seconds(15));
   const bool done =
-      poll_until(kPatience, [&] { return static_cast<bool>(client.put(key, value)); });
+      poll_until(kWaitTimeout, [&] { return static_cast<bool>(client.put(key, value)); });
   CHECK_MESSAGE(done, "no put through " << faults.node(node).name());
 }
 
@@ -60,7 +60,7 @@ void stall_leader(FaultCluster& faults, const std::function<void(size_t)>& stall
   CHECK(faults.cluster().get(faults.node(old), "k") == "during");
 }
 
-TEST_CASE("a-leader-with-a-stalled-disk-gives-way") {
+TEST_CASE("a-leader-with-a-stalled-disk-steps-down") {
   FaultCluster faults("stalled-leader",
                       {.engines = {"default", "sqlite", "leveldb"}, .network = false});
   stall_leader(
@@ -85,7 +85,7 @@ void stop_with_stalled(FaultCluster& faults, const std::filesystem::path& files,
 }
 
 // A node with a stalled disk still exits when asked to stop, and logs the reason if it can.
-TEST_CASE("a-stop-on-a-stalled-disk-ends-and-says-why") {
+TEST_CASE("shutdown-on-a-stalled-disk-exits-with-a-reason") {
   FaultCluster faults("stalled-stop", {.engines = {"default"}, .network = false});
   SUBCASE("the data disk stalls") {
     stop_with_stalled(faults, faults.node(0).data_dir() / "", [](Node& node) {
@@ -127,7 +127,7 @@ TEST_CASE("a-write-on-a-stalled-state-ends-at-its-deadline") {
   }
 }
 
-TEST_CASE("a-leader-with-a-frozen-file-system-gives-way") {
+TEST_CASE("a-leader-with-a-frozen-file-system-steps-down") {
   KVS_NEEDS(no_loop_disk());
   FaultCluster faults("frozen-leader", {.engines = {"default", "leveldb", "sqlite"},
                                         .network = false,
@@ -198,15 +198,15 @@ void sync_error(const std::string& engine) {
   CHECK(faults.cluster().get(faults.node(old), "k") == "after");
 }
 
-TEST_CASE("a-failed-sync-ends-the-node-leveldb") {
+TEST_CASE("a-failed-sync-stops-the-node-leveldb") {
   sync_error("default");
 }
-TEST_CASE("a-failed-sync-ends-the-node-sqlite") {
+TEST_CASE("a-failed-sync-stops-the-node-sqlite") {
   sync_error("sqlite");
 }
 
 // Readers that are pinned to the frozen leader ask again in the moment in which it wakes up.
-TEST_CASE("a-woken-leader-answers-nothing-old") {
+TEST_CASE("a-resumed-leader-serves-no-stale-reads") {
   FaultCluster faults("woken-leader",
                       {.engines = {"default", "default", "default"}, .network = false});
   for (int round = 0; round < 3; ++round) {
@@ -244,7 +244,7 @@ TEST_CASE("a-woken-leader-answers-nothing-old") {
     std::this_thread::sleep_for(milliseconds(100));
     faults.node(old).resume();
     for (auto& thread : waiting) thread.join();
-    poll_until(kPatience, [&] { return fresh >= 12; });
+    poll_until(kWaitTimeout, [&] { return fresh >= 12; });
     stopping = true;
     for (auto& thread : readers) thread.join();
     CHECK(stale == 0);

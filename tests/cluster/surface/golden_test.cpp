@@ -261,7 +261,7 @@ void note_elsewhere(const GoldenFile& file, Recorded* recorded) {
 
 }  // namespace
 
-TEST_CASE("golden-answers") {
+TEST_CASE("golden-responses") {
   std::vector<GoldenFile> files = golden_files();
   const bool record = std::getenv("KVS_REWRITE") != nullptr;
   for (const Asked asked : {Asked::kFollower, Asked::kLeader}) play_all(&files, asked, record);

@@ -87,8 +87,8 @@ void state_failure_latches(Context& c) {
     KIT_STATUS(plan.expected, state.driver.api().sync(state.driver.handle(), &durable, nullptr));
     state.driver.reopen();
     const StateModel found = state.driver.contents();
-    KIT_CHECK(found.spaces[0].at("a") == "1" && found.applied.index <= 2);
-    KIT_CHECK((found.applied.index == 2) == (found.spaces[0].count("b") == 1));
+    KIT_CHECK(found.tables[0].at("a") == "1" && found.applied.index <= 2);
+    KIT_CHECK((found.applied.index == 2) == (found.tables[0].count("b") == 1));
   }
 }
 
@@ -185,7 +185,8 @@ void log_fault_loop(Context& c) {
         log.close();
       }
       LogDriver log(c, "log", 0);
-      const std::string wrong = judge_log(c.seed + n, true, done, synced, log.contents());
+      const std::string wrong =
+          verify_recovered_log(c.seed + n, true, done, synced, log.contents());
       KIT_CHECK_MSG(wrong.empty(), "n=" + std::to_string(n) + ": " + wrong);
     }
   }
@@ -211,7 +212,7 @@ void state_fault_loop(Context& c) {
         state.close();
       }
       StateDriver state(c, "state", 0);
-      const std::string wrong = judge_state(c.seed + n, done, synced, state.contents());
+      const std::string wrong = verify_recovered_state(c.seed + n, done, synced, state.contents());
       KIT_CHECK_MSG(wrong.empty(), "n=" + std::to_string(n) + ": " + wrong);
     }
   }
@@ -247,7 +248,7 @@ void restore_fault_loop(Context& c) {
       state.driver.reopen();
       const StateModel found = state.driver.contents();
       const bool is_new =
-          found.applied.index == 50 && found.spaces[0] == StateModel::Space{{"k", "v"}};
+          found.applied.index == 50 && found.tables[0] == StateModel::Table{{"k", "v"}};
       const bool is_old = difference(before, found).empty();
       KIT_CHECK_MSG(is_new || is_old,
                     "n=" + std::to_string(n) + ": neither the old nor the new state");
@@ -288,8 +289,8 @@ uint64_t used_bytes(const std::string& path) {
 }
 
 // Damages the large files of `dir` at many offsets, one at a time.
-template <typename Judge>
-void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
+template <typename Detector>
+void damage_everywhere(Context& c, const std::string& dir, Detector&& detects_damage) {
   Random random(c.seed);
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
@@ -309,7 +310,7 @@ void damage_everywhere(Context& c, const std::string& dir, Judge&& judge) {
       } else {
         damage(path, random.below(size - 16), random);
       }
-      if (judge(copy)) ++detected;
+      if (detects_damage(copy)) ++detected;
     }
   }
   KIT_CHECK_MSG(detected > 0, "no damage was ever noticed");
@@ -394,7 +395,7 @@ void state_damage(Context& c) {
       return true;
     }
     std::optional<std::string> wrong;
-    for (const auto& [key, value] : state.model.spaces[0]) {
+    for (const auto& [key, value] : state.model.tables[0]) {
       std::string got;
       const kvs_slice k = sdk::slice(key);
       read = found.api().view_get(view, 0, &k, sdk::append_to_string, &got, nullptr);

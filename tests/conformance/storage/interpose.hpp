@@ -37,8 +37,8 @@ struct FullDisk {
   ~FullDisk();
 };
 
-// While it lives, all calls on files under `dir` and records what each fsync made durable. Only one may
-// exist at a time. Create it before the plugin opens files in `dir`.
+// While it lives, all calls on files under `dir` and records what each fsync made durable. Only one
+// may exist at a time. Create it before the plugin opens files in `dir`.
 class Recorder {
  public:
   // The initial files of `dir` are in the page cache. After a failed sync the kernel marks the

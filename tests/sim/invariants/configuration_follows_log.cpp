@@ -11,14 +11,15 @@ class ConfigurationFollowsLog final : public Invariant {
  public:
   const char* name() const override { return "configuration follows the log"; }
 
-  void on_change(Checker& checker, size_t node, const Sight& before, const Sight& now) override {
+  void on_change(Checker& checker, size_t node, const ObservedState& before,
+                 const ObservedState& now) override {
     if (!now.running || (before.same_life(now) && before.last == now.last)) return;
     const raft::RaftNode& raft = checker.cluster()[node].raft();
     for (uint64_t i = now.last.index.value; i > now.applied.value; --i) {
       std::optional<raft::Entry> entry = checker.entry(node, {i});
       if (!entry || entry->kind != raft::EntryKind::kConfiguration) continue;
       Result<raft::Configuration> newest = raft::Configuration::decode(entry->data.view());
-      return compare(checker, node, newest.is_ok() && *newest == raft.configuration());
+      return compare(checker, node, newest.ok() && *newest == raft.configuration());
     }
     compare(checker, node, raft.configuration() == raft.configuration_at(now.applied));
   }

@@ -22,11 +22,11 @@ class Endpoint {
  public:
   virtual ~Endpoint() = default;
   virtual const std::string& address() const = 0;
-  virtual wire::Hello hello() const = 0;
+  virtual wire::Handshake handshake() const = 0;
   // The largest message that it sends and accepts; a larger message ends the connection.
   virtual uint64_t message_bytes_max() const = 0;
   // Checks the other side's handshake; `dialed` is kNoNode for an incoming connection.
-  virtual Status meet(const wire::Hello& remote, raft::NodeId dialed) = 0;
+  virtual Status meet(const wire::Handshake& remote, raft::NodeId dialed) = 0;
   virtual void on_message(raft::NodeId from, SharedBytes payload) = 0;
   virtual void on_connected(raft::NodeId peer) = 0;
   virtual void on_disconnected(raft::NodeId peer) = 0;
@@ -48,7 +48,7 @@ struct NetworkFaults {
   uint64_t lane_bytes_max = 64 << 20;     // then BUSY
   uint64_t stream_flip_percent = 0;       // of streams arrive with a byte changed
   uint64_t stream_us_per_kib = 5;         // time that bulk streams take
-  uint64_t stream_patience_us = 0;        // how long a sender waits for the end; 0: forever
+  uint64_t stream_timeout_us = 0;         // how long a sender waits for the end; 0: forever
   uint64_t silence_max_us = 2'000 * kMs;  // a cut connection is noticed within it
 };
 

@@ -68,9 +68,10 @@ void check_message(const Status& status, Code code, const std::string& file,
 }  // namespace
 
 TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") {
-  CHECK(load_log("good"));
-  CHECK(load_log(kDir + "/good.so", R"({"cache_bytes": 7})"));
-  CHECK(load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so"));
+  CHECK(load_log("good").ok());
+  CHECK(load_log(kDir + "/good.so", R"({"cache_bytes": 7})").ok());
+  CHECK(
+      load_log(kDir + "/../" + std::filesystem::path(kDir).filename().string() + "/good.so").ok());
   REQUIRE(loader.loaded().size() == 1);
   host::PluginInfo info = loader.loaded()[0];
   CHECK(info.name == "good");
@@ -86,7 +87,7 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
                  "interfaces=kvstore.log/1.7 path="));
   loader.unload_all();
   CHECK(loader.loaded().empty());
-  CHECK(load_log("good"));
+  CHECK(load_log("good").ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {
@@ -133,7 +134,7 @@ TEST_CASE_FIXTURE(Fixture, "errors in the manifest") {
   check_message(load_log("small_manifest"), Code::kIncompatible, "small_manifest.so",
                 "has 16 bytes", "rebuild it with this host's headers");
   check_message(load_log("major"), Code::kIncompatible, "major.so",
-                "built for ABI 9.0, this host has 0.1", "rebuild");
+                "built for ABI 9.1, this host has 0.1", "rebuild");
   check_message(load_log("minor"), Code::kIncompatible, "minor.so",
                 "built for ABI 0.99, this host has 0.1", "rebuild");
   check_message(load_log("pointers"), Code::kIncompatible, "pointers.so", "32-bit pointers",

@@ -25,7 +25,7 @@ TEST_CASE("every entry moves the applied mark, and the newest configuration is i
                                    configuration(4, "second"),
                                    noop(3, 5)};
   std::vector<CommandResult> results;
-  REQUIRE(m.machine->apply(entries, &results).is_ok());
+  REQUIRE(m.machine->apply(entries, &results).ok());
   REQUIRE(results.size() == 5);
   CHECK(results[1].revision == 0);
   CHECK(results[2].revision == 1);
@@ -35,7 +35,7 @@ TEST_CASE("every entry moves the applied mark, and the newest configuration is i
   CHECK(mark.term == 3);
   CHECK(mark.index == 5);
   CHECK(mark.meta == "second");
-  REQUIRE(m.machine->apply(std::vector{noop(3, 6)}, &results).is_ok());
+  REQUIRE(m.machine->apply(std::vector{noop(3, 6)}, &results).ok());
   CHECK(m.store.data().applied.meta == "second");
 }
 
@@ -49,17 +49,17 @@ TEST_CASE("a configuration is written with the mark of a flush that covers it, n
   std::vector<CommandResult> results;
   std::vector<LogEntry> entries = {command(1, change), configuration(2, "one"), command(3, range),
                                    configuration(4, "two")};
-  REQUIRE(m.machine->apply(std::span(entries).first(3), &results).is_ok());
+  REQUIRE(m.machine->apply(std::span(entries).first(3), &results).ok());
   CHECK(m.store.write_marks == std::vector<uint64_t>{2, 3});
   CHECK(m.store.data().applied.meta == "one");
-  REQUIRE(m.machine->apply(std::span(entries).last(1), &results).is_ok());
+  REQUIRE(m.machine->apply(std::span(entries).last(1), &results).ok());
   CHECK(m.store.data().applied.meta == "two");
 }
 
 TEST_CASE("an empty batch writes nothing") {
   Machine m;
   std::vector<CommandResult> results(3);
-  CHECK(m.machine->apply({}, &results).is_ok());
+  CHECK(m.machine->apply({}, &results).ok());
   CHECK(results.empty());
   CHECK(m.store.write_marks.empty());
 }
@@ -94,7 +94,7 @@ TEST_CASE("entries that do not follow the applied one are an error") {
   CHECK(s.code() == Code::kInternal);
   CHECK(s.message() == "apply: entry 2 follows entry 0");
   m.reopen();
-  CHECK_FALSE(m.machine->apply(std::vector{noop(1, 1), noop(1, 3)}, &results).is_ok());
+  CHECK_FALSE(m.machine->apply(std::vector{noop(1, 1), noop(1, 3)}, &results).ok());
   CHECK(m.store.write_marks.empty());
 }
 
@@ -125,7 +125,7 @@ TEST_CASE("a failed write is final until the store is read again") {
   CHECK(m.machine->revision() == 1);
   CHECK(m.machine->applied_index() == 1);
   CHECK(m.try_apply({txn({put("a", "3")})}, &results).code() == Code::kIo);
-  REQUIRE(m.machine->reload().is_ok());
+  REQUIRE(m.machine->reload().ok());
   m.index = m.machine->applied_index();
   CHECK(m.apply({put("a", "4")}).revision == 2);
 }
@@ -139,7 +139,7 @@ TEST_CASE("reload takes over what a snapshot install left in the store") {
   Machine m;
   m.apply({put("old", "1")});
   m.store.replace(source.store.data());
-  REQUIRE(m.machine->reload().is_ok());
+  REQUIRE(m.machine->reload().ok());
   CHECK(m.machine->revision() == 2);
   CHECK(m.machine->applied_index() == 3);
   CHECK(m.machine->progress().newest_time_ms == 9000);
@@ -152,7 +152,7 @@ TEST_CASE("a damaged record is CORRUPT and names the key") {
   Machine m;
   m.apply({put("a\n", "1")});
   MemoryData data = m.store.data();
-  data.spaces[kSpaceUser]["a\n"][0] = 9;
+  data.tables[kTableUser]["a\n"][0] = 9;
   m.store.replace(data);
   for (const Op& op : {put("a\n", "2"), get(all()), del(prefix("a"))}) {
     m.reopen();
@@ -171,29 +171,29 @@ TEST_CASE("a store without its machine record, or with a damaged one, is not ope
   MemoryData good = m.store.data();
   auto open_with = [&](auto damage) {
     MemoryData data = good;
-    damage(data.spaces[kSpaceSystem]);
+    damage(data.tables[kTableSystem]);
     m.store.replace(data);
     return StateMachine::open(&m.store, wire::kVersionMax).status();
   };
-  using Space = MemoryData::Space;
-  CHECK(open_with([](Space& s) { s.erase("machine"); }).message() ==
+  using Table = MemoryData::Table;
+  CHECK(open_with([](Table& s) { s.erase("machine"); }).message() ==
         "the store has keys but no record of its revision");
-  CHECK(open_with([](Space& s) { s["machine"].push_back('x'); }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["machine"][0] = 99; }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["machine"][0] = 2; }).code() == Code::kIncompatible);
+  CHECK(open_with([](Table& s) { s["machine"].push_back('x'); }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["machine"][0] = 99; }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["machine"][0] = 2; }).code() == Code::kIncompatible);
   // The older version stored feature level 2, and that record is read first.
-  CHECK(open_with([](Space& s) {
+  CHECK(open_with([](Table& s) {
           s["machine"][0] = 2;
           s["feature"] = encode_feature(2);
         })
             .message()
             .starts_with("the data was written by an older version of kvstore"));
-  CHECK(open_with([](Space& s) { s[upload_key(4)].pop_back(); }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) { s["upload/abc"] = s[upload_key(4)]; }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space& s) {
+  CHECK(open_with([](Table& s) { s[upload_key(4)].pop_back(); }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) { s["upload/abc"] = s[upload_key(4)]; }).code() == Code::kCorrupt);
+  CHECK(open_with([](Table& s) {
           s[upload_key(4)] = encode_upload({5, 2, 1});
         }).code() == Code::kCorrupt);
-  CHECK(open_with([](Space&) {}).is_ok());
+  CHECK(open_with([](Table&) {}).ok());
 }
 
 TEST_CASE("the feature level rises for later commands, and is stored") {
@@ -221,13 +221,13 @@ TEST_CASE("a version that is too old stops at a higher feature level and does no
                                  ", but this version of kvstore supports at most " + supported +
                                  ": install a newer version");
   MemoryData data = m.store.data();
-  data.spaces[kSpaceSystem]["feature"] = encode_feature(above);
+  data.tables[kTableSystem]["feature"] = encode_feature(above);
   m.store.replace(data);
   const Status refused = StateMachine::open(&m.store, wire::kVersionMax).status();
   CHECK(refused.code() == Code::kIncompatible);
   CHECK(refused.message().starts_with("the data has feature level " + std::to_string(above)));
-  CHECK(StateMachine::open(&m.store, above).is_ok());
-  data.spaces[kSpaceSystem]["feature"] = encode_feature(wire::kVersionMin);
+  CHECK(StateMachine::open(&m.store, above).ok());
+  data.tables[kTableSystem]["feature"] = encode_feature(wire::kVersionMin);
   m.store.replace(data);
   CHECK(StateMachine::open(&m.store, wire::kVersionMax).status().code() == Code::kCorrupt);
 }

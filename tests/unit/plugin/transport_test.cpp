@@ -41,9 +41,9 @@ struct Events : plugin::TransportEvents {
     for (plugin::RxMessage& m : messages) received.push_back(std::move(m));
   }
   void on_peer(const kvs_peer_event& event) override { peers.push_back(event.kind); }
-  Result<kvs_node_id> on_hello(const kvs_hello& hello) override {
-    if (hello.remote.len == 0) return Status(Code::kIncompatible, "an empty hello");
-    return answer != 0 ? answer : hello.dialed;
+  Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override {
+    if (handshake.remote.len == 0) return Status(Code::kIncompatible, "an empty handshake");
+    return answer != 0 ? answer : handshake.dialed;
   }
   Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override {
     if (info.total_bytes > 100) return Status(Code::kNoSpace, "too large");
@@ -65,7 +65,7 @@ struct Fixture {
   }
   Transport started(bool checked = true) {
     Transport t = open(checked).value();
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     return t;
   }
   bool reported(const char* what) {
@@ -120,20 +120,20 @@ TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the p
     CAPTURE(checked);
     fake = FakeTransport();
     Transport t = started(checked);
-    CHECK(fake.hello == "hi");
-    CHECK(t.set_hello("ho"));
-    CHECK(fake.hello == "ho");
+    CHECK(fake.handshake == "hi");
+    CHECK(t.set_handshake("ho").ok());
+    CHECK(fake.handshake == "ho");
     CHECK(t.bound_address().value() == "h:1");
     CHECK(t.stats().value() == "{}");
-    CHECK(t.peer_set(2, "h:2"));
+    CHECK(t.peer_set(2, "h:2").ok());
     CHECK(fake.peer_address == "h:2");
-    CHECK(t.peer_remove(2));
+    CHECK(t.peer_remove(2).ok());
     CHECK(fake.removed == 2);
     {
       TxStream stream = t.stream_open(2, "head", 9, 100).value();
-      CHECK(stream.write("chunk", 100));
+      CHECK(stream.write("chunk", 100).ok());
       TxStream moved = std::move(stream);
-      CHECK(moved.finish(100));
+      CHECK(moved.finish(100).ok());
       TxStream dropped = t.stream_open(2, "head", 9, 100).value();
     }
     CHECK(fake.streams == 0);
@@ -157,7 +157,7 @@ TEST_CASE_FIXTURE(Fixture, "a sent message stays alive until the transport relea
       std::vector<TxMessage> messages{
           {SharedBytes(std::string("head")), SharedBytes(bytes, *bytes)}};
       uint32_t accepted = 0;
-      CHECK(t.send(2, KVS_LANE_LOG, messages, &accepted));
+      CHECK(t.send(2, KVS_LANE_LOG, messages, &accepted).ok());
       CHECK(accepted == 1);
       CHECK(fake.sent == "headbody|");
       bytes.reset();
@@ -183,7 +183,7 @@ TEST_CASE_FIXTURE(Fixture, "refused messages stay with the caller") {
     fake.accept_max = 0;
     fake.refusal = KVS_E_UNREACHABLE;
     CHECK(t.send(2, KVS_LANE_CONTROL, messages, &accepted).code() == Code::kUnreachable);
-    CHECK(t.send(2, KVS_LANE_CONTROL, {}, &accepted));
+    CHECK(t.send(2, KVS_LANE_CONTROL, {}, &accepted).ok());
   }
   CHECK(host.take_bugs() == "");
 }
@@ -205,17 +205,18 @@ TEST_CASE_FIXTURE(Fixture,
     peer_event(KVS_PEER_CONNECTED, 2);
     CHECK(events.peers == std::vector<uint32_t>{1, 2, 1});
 
-    kvs_hello hello{};
-    hello.struct_size = sizeof hello;
-    hello.incoming = 1;
+    kvs_handshake handshake{};
+    handshake.struct_size = sizeof handshake;
+    handshake.incoming = 1;
     kvs_node_id peer = 0;
     kvs_error err{};
     err.struct_size = sizeof err;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, &err) == KVS_E_INCOMPATIBLE);
-    CHECK(std::string(err.message) == "an empty hello");
-    hello.remote = plugin::to_slice("x");
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) ==
+          KVS_E_INCOMPATIBLE);
+    CHECK(std::string(err.message) == "an empty handshake");
+    handshake.remote = plugin::to_slice("x");
     events.answer = 77;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, &err) == KVS_OK);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, &err) == KVS_OK);
     CHECK(peer == 77);
 
     kvs_rx_stream rx{};
@@ -239,7 +240,7 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by send and stop are reported") 
   auto send = [&] { return t.send(2, KVS_LANE_LOG, messages, &accepted); };
 
   SUBCASE("released twice") {
-    REQUIRE(send());
+    REQUIRE(send().ok());
     kvs_tx_message m = fake.taken[0];
     m.release(m.owner);
     CHECK(host.take_bugs() == "");
@@ -264,13 +265,13 @@ TEST_CASE_FIXTURE(Fixture, "contract violations by send and stop are reported") 
   }
   SUBCASE("calls back inside send") {
     fake.call_back_in_send = true;
-    CHECK(send());
+    CHECK(send().ok());
     CHECK(reported("on_peer: called inside send()"));
     CHECK(events.peers.empty());
   }
   SUBCASE("keeps messages and streams after stop") {
     fake.keep_on_stop = true;
-    REQUIRE(send());
+    REQUIRE(send().ok());
     kvs_rx_stream rx{};
     kvs_stream_info i = info();
     REQUIRE(fake.events->on_stream(fake.events->ctx, &i, &rx) == KVS_OK);
@@ -297,7 +298,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("before start() or after stop()"));
   }
   SUBCASE("messages") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     deliver(0, KVS_LANE_LOG, 1);
     CHECK(reported("from node 0"));
     deliver(2, 7, 1);
@@ -309,7 +310,7 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("delivered no message"));
   }
   SUBCASE("peer events") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     peer_event(9, 1);
     CHECK(reported("malformed event"));
     peer_event(KVS_PEER_CONNECTED, 1, 0);
@@ -319,19 +320,21 @@ TEST_CASE_FIXTURE(Fixture, "malformed and untimely events are reported and kept 
     CHECK(reported("does not have a higher number"));
   }
   SUBCASE("handshake") {
-    REQUIRE(t.start());
-    kvs_hello hello{};
-    hello.dialed = 3;
+    REQUIRE(t.start().ok());
+    kvs_handshake handshake{};
+    handshake.dialed = 3;
     kvs_node_id peer = 4;
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, nullptr) == KVS_E_INTERNAL);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) ==
+          KVS_E_INTERNAL);
     CHECK(reported("which peer was dialled"));
     std::string large(4097, 'x');
-    hello.remote = plugin::to_slice(large);
-    CHECK(fake.events->on_hello(fake.events->ctx, &hello, &peer, nullptr) == KVS_E_INTERNAL);
+    handshake.remote = plugin::to_slice(large);
+    CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) ==
+          KVS_E_INTERNAL);
     CHECK(reported("above 4 KiB"));
   }
   SUBCASE("a stream after its end") {
-    REQUIRE(t.start());
+    REQUIRE(t.start().ok());
     kvs_rx_stream rx{};
     kvs_stream_info i = info();
     REQUIRE(fake.events->on_stream(fake.events->ctx, &i, &rx) == KVS_OK);

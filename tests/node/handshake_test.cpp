@@ -4,7 +4,7 @@
 
 #include "node/identity.hpp"
 
-namespace kvstore::node::hello_test {
+namespace kvstore::node::handshake_test {
 namespace {
 
 wire::ClusterId cluster_of(uint8_t byte) {
@@ -16,12 +16,12 @@ wire::ClusterId cluster_of(uint8_t byte) {
 struct Fixture {
   Identity self{cluster_of(1), {11}, "n1", "h1:1", {{"http", "h1:80"}}, {"log=x/1"}};
   Membership membership = Membership::decode(Membership::bootstrap({{11}, "n1", "h1:1"})).value();
-  wire::Hello remote;
+  wire::Handshake remote;
 
   Fixture() {
-    CHECK(membership.admit({"n2", "h2:1", false}).is_ok());
-    CHECK(membership.bind({{12}, "n2", "h2:1"}).is_ok());
-    CHECK(membership.admit({"n3", "h3:1", false}).is_ok());
+    CHECK(membership.admit({"n2", "h2:1", false}).ok());
+    CHECK(membership.bind({{12}, "n2", "h2:1"}).ok());
+    CHECK(membership.admit({"n3", "h3:1", false}).ok());
     membership.remove({99});
     remote.cluster = cluster_of(1);
     remote.node = 12;
@@ -29,93 +29,93 @@ struct Fixture {
     remote.raft_address = "h2:1";
   }
 
-  Status judge(raft::NodeId dialed = raft::kNoNode) {
-    return validate_hello(self, membership, remote, dialed);
+  Status validate_remote(raft::NodeId dialed = raft::kNoNode) {
+    return validate_handshake(self, membership, remote, dialed);
   }
 };
 
 TEST_CASE_FIXTURE(Fixture, "members are accepted, dialled or incoming") {
-  CHECK(judge().is_ok());
-  CHECK(judge({12}).is_ok());
+  CHECK(validate_remote().ok());
+  CHECK(validate_remote({12}).ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "impossible ids are invalid") {
   remote.node = 0;
-  CHECK(judge().code() == Code::kInvalid);
+  CHECK(validate_remote().code() == Code::kInvalid);
   remote.node = provisional_id("h2:1").value;
-  CHECK(judge().code() == Code::kInvalid);
+  CHECK(validate_remote().code() == Code::kInvalid);
   remote.node = 11;
-  CHECK(judge().code() == Code::kInvalid);
-  CHECK(judge().message().find("copied") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kInvalid);
+  CHECK(validate_remote().message().find("copied") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "reaching a node other than the dialled one is a conflict") {
   remote.node = 13;
-  CHECK(judge({12}).code() == Code::kConflict);
+  CHECK(validate_remote({12}).code() == Code::kConflict);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a version that is too old for the other's cluster is told to upgrade") {
   self.version_min = 2;
   remote.version_max = 1;
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message() ==
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message() ==
         "the cluster of 'n1' has feature level 2, but 'n2' supports at most 1: install a newer "
         "version on 'n2'");
   self.version_min = self.version_max = 1;
   remote.version_min = remote.version_max = 2;
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message() ==
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message() ==
         "the cluster of 'n2' has feature level 2, but 'n1' supports at most 1: install a newer "
         "version on 'n1'");
   self.version_max = 2;
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "another cluster is incompatible, both named") {
   remote.cluster = cluster_of(2);
-  CHECK(judge().code() == Code::kIncompatible);
-  CHECK(judge().message().find(cluster_id_text(cluster_of(1))) != std::string::npos);
-  CHECK(judge().message().find(cluster_id_text(cluster_of(2))) != std::string::npos);
+  CHECK(validate_remote().code() == Code::kIncompatible);
+  CHECK(validate_remote().message().find(cluster_id_text(cluster_of(1))) != std::string::npos);
+  CHECK(validate_remote().message().find(cluster_id_text(cluster_of(2))) != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a removed id is rejected, with or without a cluster") {
   remote.node = 99;
-  CHECK(judge().code() == Code::kClosed);
+  CHECK(validate_remote().code() == Code::kClosed);
   remote.cluster = {};
-  CHECK(judge().code() == Code::kClosed);
+  CHECK(validate_remote().code() == Code::kClosed);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a bound name with another id is a wiped or duplicate node") {
   remote.cluster = {};
   remote.node = 13;
-  CHECK(judge().code() == Code::kConflict);
-  CHECK(judge().message().find("remove 'n2' and add it again") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kConflict);
+  CHECK(validate_remote().message().find("remove 'n2' and add it again") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "admitted names may connect, others wait") {
   remote.cluster = {};
   remote.node = 13;
   remote.name = "n3";
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
   remote.name = "n4";
-  CHECK(judge().code() == Code::kNotFound);
-  CHECK(judge().message().find("not admitted") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kNotFound);
+  CHECK(validate_remote().message().find("not admitted") != std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Fixture, "members of our cluster that we do not know yet are accepted") {
   remote.node = 13;
   remote.name = "n4";
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
 }
 
 TEST_CASE_FIXTURE(Fixture, "a node without a cluster talks to any") {
   self.cluster = {};
   membership = {};
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
   remote.cluster = cluster_of(2);
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
   remote.cluster = {};
-  CHECK(judge().is_ok());
+  CHECK(validate_remote().ok());
 }
 
 TEST_CASE("the largest cluster claims each of its addresses, however long they are") {
@@ -124,12 +124,13 @@ TEST_CASE("the largest cluster claims each of its addresses, however long they a
   const std::string long_host(Membership::kAddressBytesMax - 6, 'h');
   for (uint64_t i = 1; i < Membership::kMembersMax; ++i) {
     const std::string number = std::to_string(1'000 + i);
-    REQUIRE(large.admit({long_name + number, long_host + number + ":1", false}).is_ok());
-    REQUIRE(large.bind({{1 + i}, long_name + number, long_host + number + ":1"}).is_ok());
+    REQUIRE(large.admit({long_name + number, long_host + number + ":1", false}).ok());
+    REQUIRE(large.bind({{1 + i}, long_name + number, long_host + number + ":1"}).ok());
   }
   const Identity sender{cluster_of(2),          {1},        "n1000", "h1000:1",
                         {{"http", "h1000:80"}}, {"log=x/1"}};
-  const wire::Hello received = *wire::decode_hello(*wire::encode_hello(make_hello(sender, large)));
+  const wire::Handshake received =
+      *wire::decode_handshake(*wire::encode_handshake(make_handshake(sender, large)));
   CHECK(received.members.size() < large.members().size());
   Identity self{cluster_of(1), {11}, "n1", "", {}, {}};
   for (const MemberInfo& member : large.members()) {
@@ -158,15 +159,16 @@ TEST_CASE_FIXTURE(Fixture, "a foreign cluster claims us by address only") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "a handshake carries the node's identity and known members") {
-  wire::Hello hello = make_hello(self, membership);
-  CHECK(hello.cluster == self.cluster);
-  CHECK(hello.node == 11);
-  CHECK(hello.api_addresses == self.api_addresses);
-  CHECK(hello.plugins == self.plugins);
-  CHECK(hello.members == std::vector<wire::HelloMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
-  Result<std::string> bytes = wire::encode_hello(hello);
-  REQUIRE(bytes.is_ok());
-  CHECK(wire::decode_hello(*bytes).value() == hello);
+  wire::Handshake handshake = make_handshake(self, membership);
+  CHECK(handshake.cluster == self.cluster);
+  CHECK(handshake.node == 11);
+  CHECK(handshake.api_addresses == self.api_addresses);
+  CHECK(handshake.plugins == self.plugins);
+  CHECK(handshake.members ==
+        std::vector<wire::HandshakeMember>{{11, "n1", "h1:1"}, {12, "n2", "h2:1"}});
+  Result<std::string> bytes = wire::encode_handshake(handshake);
+  REQUIRE(bytes.ok());
+  CHECK(wire::decode_handshake(*bytes).value() == handshake);
 }
 
 TEST_CASE("provisional ids are stable and distinct from real ones") {
@@ -177,4 +179,4 @@ TEST_CASE("provisional ids are stable and distinct from real ones") {
 }
 
 }  // namespace
-}  // namespace kvstore::node::hello_test
+}  // namespace kvstore::node::handshake_test
