@@ -15,7 +15,7 @@ ErrorKind kind_of(int status, const std::string& code, bool retryable) {
   if (status == 412 || code == "lease_exists") return ErrorKind::kConditionFailed;
   if (code == "not_found" || code == "not_a_member" || code == "lease_not_found")
     return ErrorKind::kNotFound;
-  if (retryable || code == "no_leader") return ErrorKind::kNoLeader;
+  if (retryable) return ErrorKind::kNoLeader;
   return ErrorKind::kRefused;
 }
 

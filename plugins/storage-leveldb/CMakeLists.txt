@@ -5,7 +5,5 @@ find_package(Threads REQUIRED)
 kvs_add_plugin(NAME storage-leveldb
   SOURCES plugin.cpp options.cpp env.cpp torn_tail.cpp files.cpp reclaimer.cpp write_batch.cpp database.cpp log.cpp state.cpp state_batch.cpp
   LINK ${LEVELDB_LIBRARY} isal Threads::Threads nlohmann_json::nlohmann_json)
-# log.cpp and state.cpp define the same file-local names.
-set_source_files_properties(log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 kvs_warnings(storage-leveldb)
 kvs_precompile(storage-leveldb json)

@@ -10,7 +10,7 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-constexpr sdk::EngineTag kTag{"leveldb", KVS_LOG_ID, 1};
+constexpr sdk::EngineTag kLogTag{"leveldb", KVS_LOG_ID, 1};
 // The subdirectory of data_dir that holds the database.
 constexpr const char* kDatabase = "/leveldb-log";
 // Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
@@ -21,14 +21,14 @@ constexpr uint64_t kSweepPerWrite = 64;
 // A batch larger than this is freed instead of reused.
 constexpr size_t kKeepBatchBytes = 4u << 20;
 
-sdk::Error corrupt(const std::string& what) {
+sdk::Error corrupt_log(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "leveldb log: " + what);
 }
 
 }  // namespace
 
 Log::Log(const kvs_host* host, const kvs_storage_options& options)
-    : host_(host), dir_(options, kTag) {
+    : host_(host), dir_(options, kLogTag) {
   const Options parsed = parse_options(options.config_json, Role::kLog);
   db_ = std::make_unique<Database>(host, dir_.path() + kDatabase, parsed, dir_.is_new());
   create_or_recover();
@@ -37,15 +37,15 @@ Log::Log(const kvs_host* host, const kvs_storage_options& options)
 void Log::create_or_recover() {
   std::string value;
   if (!db_->get(kBaseKey, nullptr, &value)) {
-    if (!dir_.is_new()) throw corrupt("the base record is missing");
+    if (!dir_.is_new()) throw corrupt_log("the base record is missing");
     WriteBatch batch;
     batch.put(to_leveldb(kBaseKey), encode_base(base_));
     db_->write(&batch, true);
   } else if (!decode_base(value, &base_)) {
-    throw corrupt("the base record is damaged");
+    throw corrupt_log("the base record is damaged");
   }
   if (db_->get(kHardStateKey, nullptr, &value) && !decode_hard_state(value, &hard_)) {
-    throw corrupt("the hard state record is damaged");
+    throw corrupt_log("the hard state record is damaged");
   }
   recover_tail();
   recover_garbage();
@@ -57,21 +57,21 @@ void Log::recover_tail() {
   auto it = db_->iterate(nullptr);
   it->SeekToLast();
   check(it->status());
-  if (!it->Valid()) throw corrupt("the database is empty");
+  if (!it->Valid()) throw corrupt_log("the database is empty");
   auto position = parse_entry_key(to_view(it->key()));
   if (!position.has_value() || position->epoch < base_.epoch) return;
-  if (position->epoch > base_.epoch) throw corrupt("an entry belongs to a later epoch");
+  if (position->epoch > base_.epoch) throw corrupt_log("an entry belongs to a later epoch");
   if (position->index <= base_.id.index) return;
   kvs_entry entry;
   if (!decode_entry(to_view(it->value()), position->index, &entry)) {
-    throw corrupt("entry " + std::to_string(position->index) + " is damaged");
+    throw corrupt_log("entry " + std::to_string(position->index) + " is damaged");
   }
   last_ = entry.id;
   const EntryKey first(base_.epoch, base_.id.index + 1);
   it->Seek(to_leveldb(first.view()));
   check(it->status());
   if (!it->Valid() || to_view(it->key()) != first.view()) {
-    throw corrupt("entry " + std::to_string(base_.id.index + 1) + " is missing");
+    throw corrupt_log("entry " + std::to_string(base_.id.index + 1) + " is missing");
   }
 }
 
@@ -80,7 +80,7 @@ void Log::recover_garbage() {
   it->Seek(to_leveldb(std::string_view(&kEntryPrefix, 1)));
   while (it->Valid()) {
     auto first = parse_entry_key(to_view(it->key()));
-    if (!first.has_value()) throw corrupt("a key is damaged");
+    if (!first.has_value()) throw corrupt_log("a key is damaged");
     if (first->epoch == base_.epoch) {
       if (first->index <= base_.id.index) {
         garbage_.push_back({base_.epoch, first->index, base_.id.index + 1});
@@ -97,7 +97,7 @@ void Log::recover_garbage() {
     }
     if (!it->Valid()) break;
     auto end = parse_entry_key(to_view(it->key()));
-    if (!end.has_value()) throw corrupt("a key is damaged");
+    if (!end.has_value()) throw corrupt_log("a key is damaged");
     garbage_.push_back({first->epoch, first->index, end->index + 1});
     it->Next();
   }
@@ -136,7 +136,7 @@ void Log::swept(uint64_t count) {
 uint64_t Log::term_of(uint64_t index) {
   uint64_t found = 0;
   if (term(index, &found) != KVS_OK)
-    throw corrupt("entry " + std::to_string(index) + " is missing");
+    throw corrupt_log("entry " + std::to_string(index) + " is missing");
   return found;
 }
 
@@ -213,7 +213,7 @@ Base Log::base_at(const Snapshot& snapshot) {
   std::string value;
   Base base;
   if (!db_->get(kBaseKey, &snapshot, &value) || !decode_base(value, &base)) {
-    throw corrupt("the base record is damaged");
+    throw corrupt_log("the base record is damaged");
   }
   return base;
 }
@@ -232,7 +232,7 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
     kvs_entry entry;
     if (!position.has_value() || position->epoch != base.epoch || position->index != index ||
         !decode_entry(to_view(it->value()), index, &entry)) {
-      throw corrupt("entry " + std::to_string(index) + " is missing or damaged");
+      throw corrupt_log("entry " + std::to_string(index) + " is missing or damaged");
     }
     if (index > first && (bytes >= max_bytes || entry.data.len > max_bytes - bytes)) return KVS_OK;
     kvs_status status = sink(ctx, &entry);
@@ -271,7 +271,7 @@ kvs_status Log::term_from_database(uint64_t index, uint64_t* term) {
   if (!it->Valid()) return KVS_E_END;  // truncated concurrently
   kvs_entry entry;
   if (to_view(it->key()) != key.view() || !decode_entry(to_view(it->value()), index, &entry)) {
-    throw corrupt("entry " + std::to_string(index) + " is missing or damaged");
+    throw corrupt_log("entry " + std::to_string(index) + " is missing or damaged");
   }
   *term = entry.id.term;
   return KVS_OK;

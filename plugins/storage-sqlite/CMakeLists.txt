@@ -4,7 +4,5 @@ find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 kvs_add_plugin(NAME storage-sqlite
   SOURCES plugin.cpp options.cpp sqlite.cpp open_mark.cpp log.cpp generation.cpp state.cpp
   LINK SQLite::SQLite3 nlohmann_json::nlohmann_json)
-# log.cpp and state.cpp define the same file-local names.
-set_source_files_properties(log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 kvs_warnings(storage-sqlite)
 kvs_precompile(storage-sqlite json)

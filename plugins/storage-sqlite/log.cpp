@@ -12,9 +12,9 @@
 namespace kvstore::storage_sqlite {
 namespace {
 
-constexpr sdk::EngineTag kTag{"sqlite", KVS_LOG_ID, 1};
+constexpr sdk::EngineTag kLogTag{"sqlite", KVS_LOG_ID, 1};
 constexpr const char* kDirectory = "/sqlite-log";
-constexpr const char* kFile = "/log.db";
+constexpr const char* kLogFile = "/log.db";
 // Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
 // deletes up to kSweepPerCompaction entries.  A write deletes up to kSweepPerWrite plus two for
 // each entry that it appends, so deletion outpaces appending.
@@ -27,14 +27,14 @@ constexpr uint64_t kIndexMax = std::numeric_limits<int64_t>::max();
 
 // Table meta has three rows, each with a checksum: 1 is the hard state (term, voted_for, commit), 2
 // the base (term, index), and 3 a counter that gives a sync something to write.
-constexpr const char* kSchema = R"sql(
+constexpr const char* kLogSchema = R"sql(
   CREATE TABLE IF NOT EXISTS meta(id INTEGER PRIMARY KEY, a INTEGER, b INTEGER, c INTEGER, sum INTEGER);
   CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER, kind INTEGER, crc INTEGER,
                                      data BLOB);
 )sql";
 enum MetaRow : uint64_t { kHardRow = 1, kBaseRow = 2, kSyncRow = 3 };
 
-sdk::Error corrupt(const std::string& what) {
+sdk::Error corrupt_log(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "sqlite log: " + what);
 }
 
@@ -61,10 +61,10 @@ void put_meta(Statement& statement, uint64_t id, const MetaRecord& m) {
 MetaRecord get_meta(Statement& statement, uint64_t id) {
   Resetter resetter(statement);
   statement.bind(1, id);
-  if (!statement.step()) throw corrupt("record " + std::to_string(id) + " is missing");
+  if (!statement.step()) throw corrupt_log("record " + std::to_string(id) + " is missing");
   MetaRecord m{statement.number(0), statement.number(1), statement.number(2)};
   if (statement.number(3) != meta_sum(id, m)) {
-    throw corrupt("record " + std::to_string(id) + " is damaged");
+    throw corrupt_log("record " + std::to_string(id) + " is damaged");
   }
   return m;
 }
@@ -113,15 +113,15 @@ kvs_log_id LogReader::base() {
 }
 
 Log::Log(const kvs_host*, const kvs_storage_options& options)
-    : dir_(options, kTag),
+    : dir_(options, kLogTag),
       options_(parse_options(options.config_json, Role::kLog)),
       db_dir_(dir_.path() + kDirectory) {
   if (dir_.is_new()) {
     sdk::create_dirs(db_dir_);
-  } else if (!std::filesystem::exists(db_dir_ + kFile)) {
-    throw corrupt("the database is missing in " + db_dir_);
+  } else if (!std::filesystem::exists(db_dir_ + kLogFile)) {
+    throw corrupt_log("the database is missing in " + db_dir_);
   }
-  open_mark_ = std::make_unique<OpenMark>(db_dir_, kFile + 1);
+  open_mark_ = std::make_unique<OpenMark>(db_dir_, kLogFile + 1);
   open_database();
   recover();
   open_mark_->begin(held(hard_, last_));
@@ -130,9 +130,9 @@ Log::Log(const kvs_host*, const kvs_storage_options& options)
 }
 
 void Log::open_database() {
-  writer_ = std::make_unique<Connection>(db_dir_ + kFile);
+  writer_ = std::make_unique<Connection>(db_dir_ + kLogFile);
   writer_->keep_wal(true);  // a failed open leaves OPEN, which requires the write-ahead file
-  prepare_writer(*writer_, db_dir_, options_, kSchema, dir_.is_new());
+  prepare_writer(*writer_, db_dir_, options_, kLogSchema, dir_.is_new());
   put_meta_ = Statement(*writer_, "REPLACE INTO meta(id,a,b,c,sum) VALUES(?1,?2,?3,?4,?5)");
   insert_ =
       Statement(*writer_, "INSERT INTO entries(idx,term,kind,crc,data) VALUES(?1,?2,?3,?4,?5)");
@@ -148,7 +148,7 @@ void Log::open_database() {
   }
   readers_ = std::make_unique<ReaderPool<LogReader>>(
       options_.readers_idle, options_.readers_max,
-      [this] { return std::make_unique<LogReader>(db_dir_ + kFile, options_); });
+      [this] { return std::make_unique<LogReader>(db_dir_ + kLogFile, options_); });
 }
 
 void Log::recover() {
@@ -163,11 +163,11 @@ void Log::recover() {
                  "SELECT * FROM (SELECT idx,term FROM entries ORDER BY idx DESC LIMIT 1)");
   if (!ends.step()) return;
   const uint64_t first = ends.number(0);
-  if (!ends.step()) throw corrupt("the last entry cannot be read");
+  if (!ends.step()) throw corrupt_log("the last entry cannot be read");
   const kvs_log_id last{ends.number(1), ends.number(0)};
   ends.reset();
   if (first > base_.index + 1) {
-    throw corrupt("entry " + std::to_string(base_.index + 1) + " is missing");
+    throw corrupt_log("entry " + std::to_string(base_.index + 1) + " is missing");
   }
   sweep_from_ = first;
   if (last.index > base_.index) last_ = last;
@@ -212,7 +212,7 @@ void Log::insert_entries(const kvs_log_write& w) {
 uint64_t Log::term_of(uint64_t index) {
   uint64_t found = 0;
   if (term(index, &found) != KVS_OK)
-    throw corrupt("entry " + std::to_string(index) + " is missing");
+    throw corrupt_log("entry " + std::to_string(index) + " is missing");
   return found;
 }
 
@@ -294,7 +294,7 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
   uint64_t bytes = 0;
   uint64_t index = first;
   for (; index - first < max_count && row.step(); ++index) {
-    if (row.number(0) != index) throw corrupt("entry " + std::to_string(index) + " is missing");
+    if (row.number(0) != index) throw corrupt_log("entry " + std::to_string(index) + " is missing");
     const kvs_entry entry{{row.number(1), index},
                           static_cast<uint32_t>(row.number(2)),
                           static_cast<uint32_t>(row.number(3)),
@@ -335,7 +335,7 @@ std::string Log::stats() {
   const kvs_log_state s = state();
   std::error_code ignored;
   auto size_of = [&](const char* suffix) -> uint64_t {
-    const auto size = std::filesystem::file_size(db_dir_ + kFile + suffix, ignored);
+    const auto size = std::filesystem::file_size(db_dir_ + kLogFile + suffix, ignored);
     return ignored ? 0 : size;
   };
   return nlohmann::json{{"engine", "sqlite"},           {"base_index", s.base.index},

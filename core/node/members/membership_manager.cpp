@@ -29,7 +29,7 @@ void MembershipManager::end_late(uint64_t now_ms) {
     return true;
   });
   for (Change& change : late) {
-    change.done(Status(Code::kTimeout, "timed out waiting for other membership changes"));
+    change.done(Status(Code::kTimeout, "the membership change timed out before it was proposed"));
   }
   // The current change stays active until its outcome is known, but its caller stops waiting.
   if (active_ && current_.done && current_.deadline_ms <= now_ms) {
