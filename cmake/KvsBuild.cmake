@@ -138,6 +138,7 @@ endfunction()
 # AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
 function(kvs_discover_tests area)
   cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;PROPERTIES" ${ARGN})
+  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "
     include([=[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/KvsDiscoverTests.cmake]=])
@@ -165,7 +166,6 @@ function(kvs_test name)
     target_compile_options(${name} PRIVATE -Wno-maybe-uninitialized)
   endif()
   kvs_precompile(${name} test)
-  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
   # glibc overwrites freed memory with this byte, so that its use shows without a sanitizer, too.
   list(APPEND ARG_ENV MALLOC_PERTURB_=165)
   kvs_discover_tests(${area} PROGRAM ${name} ENV ${ARG_ENV}

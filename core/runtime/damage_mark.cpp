@@ -39,7 +39,8 @@ Status check_not_damaged(const std::string& data_dir) {
 std::string rebuild_advice(const std::string& data_dir) {
   return fmt::format(
       "to rebuild the node from its peers, remove it from the cluster (DELETE "
-      "/api/v1/cluster/nodes/NAME), empty {} and add it again",
+      "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the directory until "
+      "you have checked that the other members have all data",
       data_dir);
 }
 

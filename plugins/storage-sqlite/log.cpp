@@ -32,7 +32,7 @@ constexpr const char* kLogSchema = R"sql(
   CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER, kind INTEGER, crc INTEGER,
                                      data BLOB);
 )sql";
-enum MetaRow : uint64_t { kHardRow = 1, kBaseRow = 2, kSyncRow = 3 };
+enum LogMetaRow : uint64_t { kHardRow = 1, kBaseRow = 2, kSyncRow = 3 };
 
 sdk::Error corrupt_log(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "sqlite log: " + what);
@@ -57,8 +57,8 @@ void put_meta(Statement& statement, uint64_t id, const MetaRecord& m) {
   statement.run();
 }
 
-// `statement` must be prepared from kSelectMeta.
-MetaRecord get_meta(Statement& statement, uint64_t id) {
+// `statement` must be prepared from kSelectLogMeta.
+MetaRecord get_log_meta(Statement& statement, uint64_t id) {
   Resetter resetter(statement);
   statement.bind(1, id);
   if (!statement.step()) throw corrupt_log("record " + std::to_string(id) + " is missing");
@@ -69,7 +69,7 @@ MetaRecord get_meta(Statement& statement, uint64_t id) {
   return m;
 }
 
-constexpr const char* kSelectMeta = "SELECT a,b,c,sum FROM meta WHERE id=?1";
+constexpr const char* kSelectLogMeta = "SELECT a,b,c,sum FROM meta WHERE id=?1";
 
 Held held(const kvs_hard_state& hard, const kvs_log_id& last) {
   return {last, hard.term, hard.voted_for};
@@ -101,14 +101,14 @@ LogReader::LogReader(const std::string& path, const Options& options) : connecti
   prepare_reader(connection, options);
   begin = Statement(connection, "BEGIN");
   end = Statement(connection, "ROLLBACK");
-  select_base = Statement(connection, kSelectMeta);
+  select_base = Statement(connection, kSelectLogMeta);
   select_entries = Statement(
       connection, "SELECT idx,term,kind,crc,data FROM entries WHERE idx>=?1 ORDER BY idx");
   select_term = Statement(connection, "SELECT term FROM entries WHERE idx=?1");
 }
 
 kvs_log_id LogReader::base() {
-  const MetaRecord m = get_meta(select_base, kBaseRow);
+  const MetaRecord m = get_log_meta(select_base, kBaseRow);
   return {m.a, m.b};
 }
 
@@ -152,10 +152,10 @@ void Log::open_database() {
 }
 
 void Log::recover() {
-  Statement meta(*writer_, kSelectMeta);
-  const MetaRecord hard = get_meta(meta, kHardRow);
+  Statement meta(*writer_, kSelectLogMeta);
+  const MetaRecord hard = get_log_meta(meta, kHardRow);
   hard_ = {hard.a, hard.b, hard.c};
-  const MetaRecord base = get_meta(meta, kBaseRow);
+  const MetaRecord base = get_log_meta(meta, kBaseRow);
   base_ = last_ = {base.a, base.b};
   sweep_from_ = base_.index + 1;
   Statement ends(*writer_,

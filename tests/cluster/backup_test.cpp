@@ -216,7 +216,6 @@ TEST_CASE("a-crash-at-any-step-of-a-restore") {
   IoFaults faults(cluster.dir() / "again.faults");
   node.set_environment("LD_PRELOAD", IoFaults::library());
   node.set_environment(KVS_IO_FAULTS_ENV, faults.file());
-  node.set_environment("ASAN_OPTIONS", "verify_asan_link_order=0");
 
   int kills = 0;
   bool served = false;

@@ -59,6 +59,13 @@ Cluster::Cluster(const std::string& case_name) {
 
 Cluster::~Cluster() {
   for (auto& node : nodes_) node->kill();
+  // A test that kills a node would not notice a sanitizer's report otherwise.
+  for (const auto& node : nodes_) {
+    if (!fs::is_regular_file(node->log_file())) continue;
+    const std::string log = node->log();
+    const size_t report = std::min(log.find("Sanitizer: "), log.find(": runtime error: "));
+    if (report != log.npos) FAIL_CHECK(node->name() << ": " << log.substr(report, 8000));
+  }
   if (test_failed()) {
     std::cerr << "Data and logs of the failed test are kept in " << dir_.string() << "\n" << logs();
     return;

@@ -16,7 +16,7 @@ namespace kvstore::test::hostile_test {
 namespace {
 
 // Allowed memory growth: stacks that its threads have touched, and its allocator's slack.
-constexpr size_t kGrowthMax = size_t{96} << 20;
+constexpr size_t kGrowthMax = size_t{96 * kSanitizerOverhead} << 20;
 
 class Crowd {
  public:
@@ -146,7 +146,7 @@ TEST_CASE("unread-responses") {
   // 6.4 GB are asked for; a piece of each, of 1 MiB, is held at a time, and read into another.
   const size_t during = resident_bytes(node);
   MESSAGE("memory grew from " << (before >> 20) << " to " << (during >> 20) << " MiB");
-  CHECK(during < before + (size_t{200 * 3 + 64} << 20));
+  CHECK(during < before + (size_t{200 * 3 + 64} << 20) * kSanitizerOverhead);
 }
 
 TEST_CASE("unknown-peers-on-the-raft-port") {

@@ -66,7 +66,7 @@ std::vector<std::string> environment_with(const std::map<std::string, std::strin
 }  // namespace
 
 bool poll_until(milliseconds limit, const std::function<bool()>& done) {
-  const auto deadline = std::chrono::steady_clock::now() + limit;
+  const auto deadline = std::chrono::steady_clock::now() + limit * kSanitizerOverhead;
   while (!done()) {
     if (std::chrono::steady_clock::now() > deadline) return false;
     std::this_thread::sleep_for(milliseconds(50));
@@ -114,6 +114,8 @@ Node::Node(std::string name, std::filesystem::path dir, std::string engine)
               {"--bind-address", raft_address()},
               {"--http-port", std::to_string(http_port_)},
               {"--data-dir", data_dir().string()}} {
+  // Some tests preload a library, which is then loaded before the sanitizer runtime.
+  set_environment("ASAN_OPTIONS", "verify_asan_link_order=0");
   // node2 and node4 call their plugins directly, as in production, so a cluster tests both paths.
   if (name_ != "node2" && name_ != "node4") set("checked=true");
 }

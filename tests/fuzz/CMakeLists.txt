@@ -45,7 +45,6 @@ target_link_libraries(fuzz_replay PRIVATE ${parts})
 target_compile_definitions(fuzz_replay PRIVATE KVS_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 kvs_warnings(fuzz_replay)
 kvs_discover_tests(fuzz PROGRAM fuzz_replay
-  ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp
   PROPERTIES LABELS fuzz TIMEOUT 300)
 
 if(KVS_FUZZ)

@@ -36,6 +36,13 @@ namespace kvstore::test {
 
 using Flags = std::vector<std::string>;
 
+// A sanitizer makes servers several times slower and larger.  Time and memory limits grow with it.
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+inline constexpr int kSanitizerOverhead = 4;
+#else
+inline constexpr int kSanitizerOverhead = 1;
+#endif
+
 // Polls until `done` is true; false when it was not within `limit`.
 bool poll_until(std::chrono::milliseconds limit, const std::function<bool()>& done);
 

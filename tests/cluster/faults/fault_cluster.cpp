@@ -21,8 +21,6 @@ FaultCluster::FaultCluster(const std::string& case_name, const FaultClusterOptio
     faults_.back()->aim_at(node.data_dir());
     node.set_environment("LD_PRELOAD", IoFaults::library());
     node.set_environment(KVS_IO_FAULTS_ENV, faults_.back()->file());
-    // Allow the sanitizer runtime to be loaded second.
-    node.set_environment("ASAN_OPTIONS", "verify_asan_link_order=0");
     for (const std::string& setting : options.settings) node.set(setting);
   }
   without_power_.assign(size(), false);

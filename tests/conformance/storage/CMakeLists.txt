@@ -14,7 +14,6 @@ kvs_warnings(storage-conformance)
 function(kvs_storage_conformance plugin)
   string(REPLACE "-" "_" area ${plugin})
   kvs_discover_tests(${area} PROGRAM storage-conformance ARGS --plugin $<TARGET_FILE:${plugin}> ${ARGN}
-    ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp
     PROPERTIES LABELS conformance TIMEOUT 1200)
   add_dependencies(storage-conformance ${plugin})
 endfunction()

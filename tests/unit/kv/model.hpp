@@ -85,6 +85,9 @@ class Model {
       result.code = apply_grant(*grant);
     else if (auto* end = std::get_if<LeaseEnd>(&command))
       result = apply_end(*end);
+    if (result.code == Code::kNotFound) result.reason = Reason::kLeaseNotFound;
+    if (result.code == Code::kConflict && std::holds_alternative<LeaseGrant>(command))
+      result.reason = Reason::kLeaseExists;
     if (!result.replayed) result.revision = revision;
     const bool keep =
         txn != nullptr && txn->request && result.code == Code::kOk && !result.replayed;
@@ -161,6 +164,7 @@ class Model {
     if (compact.revision > revision || compact.changes_max == 0 ||
         compact.changes_max > kCompactChangesMax) {
       result.code = Code::kInvalid;
+      if (compact.revision > revision) result.reason = Reason::kFutureRevision;
       return result;
     }
     result.succeeded = true;
