@@ -315,7 +315,8 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
     io.out << "OK " << summary_of(reader) << " in " << escape(path) << '\n'
            << "The new cluster starts at revision " << std::get<uint64_t>(revision) << ".\n"
            << "Start kvstore-server with --bootstrap on this data directory to create the new "
-              "cluster.\n";
+              "cluster.\n"
+           << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
   }
   return kExitDone;
 }
