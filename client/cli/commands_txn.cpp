@@ -33,7 +33,7 @@ std::optional<std::string> read_document(const Options& options, Io& io, std::st
 
 // Describes the result of one operation.
 std::string summary_of(const client::OperationResult& result, const std::string& op) {
-  if (op == "put") return "revision " + std::to_string(result.mod_revision);
+  if (result.mod_revision != 0) return "revision " + std::to_string(result.mod_revision);
   if (op == "get" && result.count == 0) return "no such key";
   return std::to_string(result.count) + (result.count == 1 ? " key" : " keys") +
          (result.more ? ", and there are more" : "") + (result.omitted ? ", not kept" : "");
@@ -52,7 +52,7 @@ void print_table(const client::TxnResult& txn, Io& io) {
     for (const client::Item& item : result.items) {
       table.add({{""},
                  {""},
-                 {op == "put" || op == "delete" ? "before" : ""},
+                 {op == "get" || op == "range" ? "" : "before"},
                  {escape(item.key)},
                  {item.value_omitted ? "(" + std::to_string(item.value_bytes) + " bytes)"
                                      : shorten(item.value, kValueColumns)}});

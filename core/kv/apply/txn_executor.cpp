@@ -169,6 +169,8 @@ bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
 
 // `value` must stay valid until the batch ends; see Batch::keep().
 bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out) {
+  if (value.size() > kPartBytes)
+    return reject(invalid(fmt::format("the value would exceed {} bytes", kPartBytes)));
   Slot& slot = batch_.slot(number);
   if (!change(number)) return false;
   if (slot.present && (op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out))

@@ -42,7 +42,7 @@ Status check_branch(const std::vector<Op>& ops, const char* name) {
   for (size_t i = 0; i < ops.size(); i++) {
     if (Status s = check_op(ops[i]); !s.ok())
       return invalid(fmt::format("{}[{}]: {}", name, i, s.message()));
-    if (ops.size() > 1 && ops[i].kind == Op::Kind::kPut) put_keys.push_back(ops[i].range.key);
+    if (ops.size() > 1 && traits_of(ops[i].kind).stores_value) put_keys.push_back(ops[i].range.key);
   }
   std::sort(put_keys.begin(), put_keys.end());
   if (std::adjacent_find(put_keys.begin(), put_keys.end()) != put_keys.end())

@@ -258,7 +258,7 @@ CompareSpec take_compare(FlatObject& object, const Config& config) {
 void check_puts(const std::vector<OpSpec>& ops, const char* list) {
   std::vector<std::pair<std::string_view, size_t>> puts;
   for (size_t i = 0; i < ops.size(); ++i) {
-    if (ops[i].type->kind == KVS_OP_PUT) puts.emplace_back(ops[i].range.key, i);
+    if (ops[i].type->has_value) puts.emplace_back(ops[i].range.key, i);
   }
   std::sort(puts.begin(), puts.end());
   for (size_t i = 1; i < puts.size(); ++i) {
