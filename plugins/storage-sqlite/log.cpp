@@ -32,7 +32,7 @@ constexpr const char* kLogSchema = R"sql(
   CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER, kind INTEGER, crc INTEGER,
                                      data BLOB);
 )sql";
-enum LogMetaRow : uint64_t { kHardRow = 1, kBaseRow = 2, kSyncRow = 3 };
+enum LogMetaRow : uint64_t { kHardRow = 1, kBaseRow = 2, kLogSyncRow = 3 };
 
 sdk::Error corrupt_log(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "sqlite log: " + what);
@@ -238,7 +238,7 @@ void Log::write(const kvs_log_write& w) {
     swept = sweep(kSweepPerWrite + 2 * w.entry_count, base_.index);
     // A transaction without changes would not be synced.
     if (sync && !sets_hard && w.entry_count == 0)
-      put_meta(put_meta_, kSyncRow, {++empty_syncs_, 0, 0});
+      put_meta(put_meta_, kLogSyncRow, {++empty_syncs_, 0, 0});
   });
   if (sync) open_mark_->synced(next);
   sweep_from_ = swept;
