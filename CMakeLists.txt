@@ -7,8 +7,9 @@ include(core/sdk/cmake/KvsAddPlugin.cmake)
 enable_testing()
 
 add_subdirectory(core)
-foreach(dir plugins/storage-leveldb plugins/storage-sqlite plugins/log-file plugins/transport-thrift plugins/net
-            plugins/api-http host client tests)
+# Ninja starts the targets in this order.  The largest come first, so that all cores finish together.
+foreach(dir host client plugins/api-http plugins/transport-thrift plugins/storage-leveldb plugins/storage-sqlite
+            plugins/log-file plugins/net tests)
   add_subdirectory(${dir})
 endforeach()
 # What people run: everything but the tests.
