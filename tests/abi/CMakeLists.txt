@@ -17,7 +17,7 @@ target_link_libraries(abi_headers_alone PRIVATE kvstore::abi)
 set_target_properties(abi_headers_alone PROPERTIES UNITY_BUILD OFF)
 kvs_warnings(abi_headers_alone)
 
-# The same layout in both languages, and the one written down.
+# Checks that C and C++ agree on the layout and that it matches layout.golden.
 kvs_test(abi_test LABEL unit SOURCES layout_test.cpp layout.c LINK kvstore::abi)
 target_link_libraries(abi_test PRIVATE $<TARGET_OBJECTS:abi_headers_alone>)
 target_compile_definitions(abi_test PRIVATE KVS_LAYOUT_GOLDEN="${CMAKE_CURRENT_SOURCE_DIR}/layout.golden")

@@ -39,7 +39,7 @@ add_dependencies(cluster_test
 set(properties LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster COST 100 SKIP_RETURN_CODE 77)
 kvs_discover_tests(cluster PROGRAM cluster_test PROPERTIES ${properties})
 
-# Debian's nginx is a package of scripts/install-deps --dev.
+# scripts/install-deps --dev installs nginx.
 find_program(KVS_NGINX nginx PATHS /usr/sbin)
 if(KVS_NGINX)
   add_test(NAME cluster.through-nginx COMMAND

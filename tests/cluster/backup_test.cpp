@@ -17,7 +17,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kNobody = "http://127.0.0.1:1";  // of commands that need no server
+constexpr const char* kNobody = "http://127.0.0.1:1";  // for commands that need no server
 
 std::string body_of(Node& node, const std::string& target) {
   const HttpAnswer answer = node.http("GET", "/api/v1" + target);
@@ -108,7 +108,7 @@ TEST_CASE("a-backup-restores-to-a-new-cluster") {
   CHECK(saved.text.rfind("OK revision ", 0) == 0);
   cluster.wait_until("more writes", [&] { return load.acknowledged_count() > acknowledged + 50; });
   load.stop();
-  CHECK(run_client(follower, "snapshot save " + file.string()).code == 5);  // it exists
+  CHECK(run_client(follower, "snapshot save " + file.string()).code == 5);  // the file exists
   CHECK(contains(follower.http("POST", "/api/v1/admin/snapshot").body, "\"first_index\""));
 
   const Output shown = run_client(kNobody, "snapshot status --format json " + file.string());
@@ -135,7 +135,7 @@ TEST_CASE("a-backup-restores-to-a-new-cluster") {
   const std::string move = restore_command(file, first) + " --keep-revisions";
   const Output placed = run_client(kNobody, move);
   REQUIRE_MESSAGE(placed.code == 0, placed.text);
-  CHECK(run_client(kNobody, move).code == 5);  // it is placed
+  CHECK(run_client(kNobody, move).code == 5);  // a restore is already pending
   CHECK(run_client(kNobody, move + " --force").code == 0);
   first.set_flags({"--bootstrap"});
   first.start();
@@ -234,7 +234,7 @@ TEST_CASE("a-crash-at-any-step-of-a-restore") {
       return served || !node.is_running();
     });
     faults.clear();
-    // It may also have died after it served.
+    // The node may also have been killed after it started serving.
     if (node.http("GET", "/livez").status != 200) {
       ++kills;
       cluster.wait_until("its end", [&] { return !node.is_running(); });

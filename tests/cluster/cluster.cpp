@@ -237,7 +237,7 @@ void Load::stop() {
 void Load::write(size_t writer) {
   client::ClientOptions options;
   options.servers = servers_;
-  // Each writer begins with another node.
+  // Each writer starts with a different node.
   std::rotate(options.servers.begin(),
               options.servers.begin() + static_cast<ptrdiff_t>(writer % servers_.size()),
               options.servers.end());

@@ -141,7 +141,7 @@ void catch_up_by_snapshot(const std::string& engine, const std::string& late_eng
   late.kill();
 
   cluster.put("large", pattern(3'000'000, 7));
-  Load load(cluster, "load/", 1, 1000);  // more than one outruns a slow late node
+  Load load(cluster, "load/", 1, 1000);  // more writers would outrun a slow late node
   cluster.wait_until("the log to be compacted beyond what the late node has", [&] {
     const auto status = cluster.leader().client().status();
     return status && status->first_index > before->last_index + 1;

@@ -214,7 +214,7 @@ TEST_CASE("members-added-before-they-start") {
     CHECK(contains(added.body, "pending"));
     CHECK(cluster.role_of(cluster[i].name()) == "pending");
   }
-  // An admission of a node that does not run yet costs no availability.
+  // Adding a node that is not running yet does not affect availability.
   cluster.put("k", "v");
   cluster[1].start();
   cluster[2].start();
@@ -224,7 +224,7 @@ TEST_CASE("members-added-before-they-start") {
   }
 }
 
-// `count` nodes serve, and continue without the largest minority.
+// Checks that `count` nodes serve requests, even after losing the largest possible minority.
 void check_cluster_of(size_t count) {
   Cluster cluster("cluster-of-" + std::to_string(count));
   cluster.boot(count);

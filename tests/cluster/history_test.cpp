@@ -13,7 +13,7 @@ std::string body_of(Node& node, const std::string& target) {
   return answer.status == 200 ? answer.body : std::to_string(answer.status) + " " + answer.body;
 }
 
-// Six revisions of four keys; the first is deleted and made again, the last is large for a while.
+// Writes six revisions of four keys. "a" is deleted, and "d" has a large value for one revision.
 void write_history(Cluster& cluster) {
   cluster.put("a", "1");                                                 // 1
   cluster.put("b", "2");                                                 // 2

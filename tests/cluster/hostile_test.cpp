@@ -32,7 +32,7 @@ class Crowd {
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     for (size_t i = 0; i < n; ++i) {
       const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-      if (fd < 0) break;  // the machine allows no more; the test says how many there were
+      if (fd < 0) break;  // descriptor limit; the test reports the count
       fds_.push_back(fd);
       ::connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address);
     }
@@ -44,7 +44,7 @@ class Crowd {
   Crowd(const Crowd&) = delete;
   Crowd& operator=(const Crowd&) = delete;
 
-  // To each of them that is still there; `part` of every `of`.
+  // Sends to the open connections whose index modulo `of` equals `part`.
   void send(const std::string& bytes, size_t part = 0, size_t of = 1) {
     for (size_t i = 0; i < fds_.size(); ++i) {
       if (i % of != part) continue;
@@ -70,7 +70,7 @@ void check_serves(Cluster& cluster, Node& node) {
   CHECK(cluster.get(node, "k") == "v");
 }
 
-// Idle connections and watches, more of them than the process may open files.
+// Opens more idle connections and watches than the server's descriptor limit allows.
 void fill_descriptors(const std::string& engine) {
   Cluster cluster("descriptors-" + engine);
   Node& node = cluster.make_node(engine);
@@ -118,7 +118,7 @@ TEST_CASE("two-thousand-hostile-http-connections") {
     crowd.send("PUT /api/v1/kv/s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 500000\r\n\r\n", 1,
                4);
     crowd.send(get + "\r\n\x16\x03\x01 garbage \r\n\r\n", 2, 4);  // pipelined
-    for (int round = 0; round < 10; ++round) {                    // 3: silent
+    for (int round = 0; round < 10; ++round) {                    // the last quarter stays silent
       crowd.send("x", 0, 4);
       crowd.send("x", 1, 4);
       check_serves(cluster, node);
@@ -143,7 +143,7 @@ TEST_CASE("unread-responses") {
   Crowd crowd(node, node.http_port(), 200);
   crowd.send("GET /api/v1/kv/big?raw=true HTTP/1.1\r\nHost: localhost\r\n\r\n");
   for (int round = 0; round < 10; ++round) check_serves(cluster, node);
-  // 6.4 GB are asked for; a piece of each, of 1 MiB, is held at a time, and read into another.
+  // The clients request 6.4 GB. Each download holds one 1 MiB chunk while it reads the next.
   const size_t during = resident_bytes(node);
   MESSAGE("memory grew from " << (before >> 20) << " to " << (during >> 20) << " MiB");
   CHECK(during < before + (size_t{200 * 3 + 64} << 20) * kSanitizerOverhead);
@@ -161,7 +161,7 @@ TEST_CASE("unknown-peers-on-the-raft-port") {
     crowd.send("GET / HTTP/1.1\r\n\r\n", 0, 3);
     crowd.send(std::string("\x7f\xff\xff\xff two gigabytes", 18), 1, 3);
     for (int round = 0; round < 10; ++round) check_serves(cluster, leader);
-    // A peer that has to dial again gets in.
+    // A restarted peer can still connect.
     Node& other = &cluster[0] == &leader ? cluster[1] : cluster[0];
     other.kill();
     other.start();

@@ -59,7 +59,7 @@ TEST_CASE("export-and-import-round-trip") {
   const Output first = run_client(to[0].url(), "import " + file);
   CHECK(first.text == "OK 1203 keys written\n");
   CHECK(contents() == expected);
-  // Again, beside newer keys.
+  // Import again, over newer keys.
   to.put("n/7", "newer");
   expected["n/7"] = "newer";
   CHECK(run_client(to[0].url(), "import --keep-existing - < " + file).text ==

@@ -24,7 +24,7 @@ struct Timed {
   std::string key;
   Clock::time_point sent;
   milliseconds ttl;
-  std::optional<milliseconds> gone;  // after it was sent
+  std::optional<milliseconds> gone;  // expiry time, relative to the request
 };
 
 client::Lifetime ttl_of(milliseconds ttl) {
@@ -45,7 +45,7 @@ bool exists(client::Client& client, const std::string& key) {
   return false;
 }
 
-// Polls until all are gone; none may be gone before its time.
+// Polls until all keys have expired, and checks that none expires early.
 void watch(client::Client& client, std::vector<Timed>* keys) {
   const auto begin = Clock::now();
   for (size_t left = keys->size(); left > 0 && since(begin) < kWaitTimeout;) {
@@ -82,7 +82,7 @@ TEST_CASE("leases-and-ttls-expire-on-time") {
     REQUIRE(client.put(timed.key, "v", {}, ttl_of(timed.ttl)));
     keys.push_back(timed);
   }
-  // Kept alive twice through a follower, so that it lives for longer than its time.
+  // This lease is renewed twice through a follower, so it outlives its TTL.
   Timed leased{"leased", Clock::now(), milliseconds(2'000), {}};
   const auto lease = client.grant_lease(leased.ttl);
   REQUIRE(lease);
@@ -95,7 +95,7 @@ TEST_CASE("leases-and-ttls-expire-on-time") {
     if (through_follower.keep_alive(lease->id)) leased.sent = sent;
   }
   keys.push_back(leased);
-  // Overwritten without a TTL it stays.
+  // A key overwritten without a TTL does not expire.
   REQUIRE(client.put("stays", "v", {}, ttl_of(milliseconds(500))));
   REQUIRE(client.put("stays", "w"));
   watch(client, &keys);

@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kValueBytes = 900'000;
 
-constexpr size_t kBodyBytesMax = 2 << 20;  // of the HTTP plugin
+constexpr size_t kBodyBytesMax = 2 << 20;  // the HTTP plugin's limit
 
 // Puts three large values, in the largest body that is accepted.
 std::string large_txn(const std::string& prefix) {
@@ -38,7 +38,7 @@ TEST_CASE("large-messages") {
     for (int i = 0; i < 3; ++i) {
       Node& node = cluster.make_node(engine);
       node.set("limits.txn_bytes_max=4194304");
-      // One node keeps the default, as while an operator raises it node by node.
+      // One node keeps the default, as during a rolling configuration change.
       if (i > 0) node.set("raft.append_message_bytes_max=8388608");
     }
     cluster.boot();
@@ -60,7 +60,7 @@ TEST_CASE("large-messages") {
       CHECK(read.status == 200);
       CHECK(read.body.size() > 3 * kValueBytes);
     }
-    // Each node in turn gets what it missed in the largest appends that the others send.
+    // Each node in turn catches up through appends of the maximum size.
     for (size_t i = 0; i < 3; ++i) {
       cluster[i].kill();
       cluster.wait_for_leader();

@@ -1,6 +1,7 @@
-// Goal: `kvstore-client lock` lets one command run at a time, in the order in which they came, and
-// never longer than its lease lives.  Method: real processes, whose commands leave their traces in
-// files; leases are revoked and servers killed under them.
+// Goal: `kvstore-client lock` runs one command at a time, in arrival order, and never beyond its
+// lease.
+// Method: real processes run commands that log to files, while leases are revoked and servers are
+// killed.
 #include <csignal>
 #include <fstream>
 #include <sstream>
@@ -168,13 +169,13 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);
     cluster.wait_until("the command", is_running);
-    // The lease lives longer than one period of renewals.
+    // Renewals keep the lease alive.
     std::this_thread::sleep_for(seconds(4));
     CHECK(is_running());
     const auto before = Clock::now();
     cluster[0].kill();
     CHECK(locker.wait() == 125);
-    // Killed before the lease can end.
+    // The command is killed before the lease can expire.
     CHECK(Clock::now() - before < milliseconds(3300));
     CHECK(contains(text_of(log), "the lock was lost"));
   }

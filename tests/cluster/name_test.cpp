@@ -1,5 +1,5 @@
 // Goal: nodes that know each other by name form a cluster while every lookup of a name takes five
-// seconds, as with a dead name server, and stop at once while lookups do not end.
+// seconds, as with a dead name server, and stop at once while lookups hang.
 // Method: the io_faults library delays getaddrinfo() in the servers.
 #include <doctest/doctest.h>
 
@@ -23,7 +23,7 @@ TEST_CASE("a-slow-name-server") {
   cluster.put("k", "v");
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "v");
 
-  // The others look for a node that has gone.
+  // The other nodes try to resolve the name of the killed node.
   for (auto& f : faults) f->delay_lookups(std::chrono::hours(1));
   cluster[2].kill();
   const uint64_t before = faults[0]->seen().lookups;

@@ -30,7 +30,7 @@ std::string server_program() {
   return given != nullptr ? given : KVS_SERVER_DEFAULT;
 }
 
-// Between fork and exec: only calls that are safe there.
+// Runs between fork and exec, so it may make only async-signal-safe calls.
 [[noreturn]] void become_server(const std::vector<char*>& argv,
                                 const std::vector<char*>& environment, int log, int network) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -52,7 +52,7 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
   return out;
 }
 
-// The test's own environment with these variables in place of its own.
+// Returns the test's environment, overridden by `variables`.
 std::vector<std::string> environment_with(const std::map<std::string, std::string>& variables) {
   std::vector<std::string> out;
   for (char** entry = ::environ; *entry != nullptr; ++entry) {

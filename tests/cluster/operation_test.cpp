@@ -78,7 +78,7 @@ TEST_CASE("sighup-reloads-the-configuration") {
   CHECK(log_has("msg=\"stopped\""));
 }
 
-// Files and directories below `dir`, and itself, that other users can open.
+// Returns the paths under `dir`, including `dir`, that other users can open.
 std::vector<std::string> open_to_others(const fs::path& dir) {
   std::vector<std::string> found;
   const auto look = [&](const fs::path& path) {
@@ -96,7 +96,7 @@ TEST_CASE("no-other-user-can-read-the-data") {
     CAPTURE(engine);
     Cluster cluster("private");
     Node& node = cluster.make_node(engine);
-    // As an earlier version, or an operator, may have left it.
+    // An earlier version or an operator may have left the directory world-readable.
     fs::create_directory(node.data_dir());
     fs::permissions(node.data_dir(), fs::perms(0755));
     cluster.boot();

@@ -20,7 +20,7 @@ TEST_CASE("invalid-requests") {
     const char* what;
     std::string method, target, body;
     int status;
-    std::string named;  // what the message has to name
+    std::string named;  // expected in the message
   };
   const Case cases[] = {
       {"bad base64", "PUT", "/api/v1/kv/k", R"({"key":"k","value":"%%%"})", 400, "value"},
@@ -110,7 +110,7 @@ TEST_CASE("a-removed-node-comes-back") {
   stale.consistency = client::Consistency::kStale;
   CHECK_FALSE(removed.client(std::chrono::seconds(2)).put("k", "v"));
   CHECK_FALSE(removed.client(std::chrono::seconds(2)).get("after"));
-  // The name may come back with an empty directory.
+  // The name can be reused with an empty directory.
   removed.stop();
   removed.wipe();
   removed.start();
@@ -126,7 +126,7 @@ TEST_CASE("a-wiped-node-under-its-old-name") {
   wiped.kill();
   wiped.wipe();
   wiped.start();
-  // It lost what it had acknowledged: it must not vote or serve under its old name.
+  // The node lost acknowledged data, so it must not vote or serve under its old name.
   cluster.wait_until("the refusal", [&] {
     const auto health = wiped.http("GET", "/health");
     return health.status == 503 && contains(health.body, "remove");
@@ -229,7 +229,7 @@ TEST_CASE("removal-right-after-a-crash-sqlite") {
   remove_right_after_a_crash("sqlite");
 }
 
-// Starts a node that cannot start; its output has to name what is wrong.
+// Checks that the node fails to start and that its output contains every string in `named`.
 void expect_refused_start(Node& node, const std::vector<std::string>& named) {
   const size_t begin = node.log().size();
   node.start();

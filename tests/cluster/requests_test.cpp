@@ -1,4 +1,4 @@
-// Goal: a request under an id takes effect once on a real cluster: across lost responses, failover,
+// Goal: a request with an id takes effect once on a real cluster: across lost responses, failover,
 // kill -9 of all nodes, snapshots, on both engines, with values of every size.
 // Method: the same HTTP request is sent repeatedly, through every node, and its responses are
 // compared; 32 clients increment one key while leaders are killed.
@@ -80,7 +80,7 @@ TEST_CASE("a-retry-applies-once") {
   cluster.wait_for_leader();
   check_replays(cluster, first, "value");
 
-  // A snapshot: the log that had the request is gone.
+  // Compact the log, so that the request is known only from a snapshot.
   for (int i = 0; i < 40; ++i) cluster.put("more", std::to_string(i));
   cluster.wait_until("the log to be compacted", [&] {
     const auto status = cluster.leader().client().status();
@@ -247,8 +247,8 @@ namespace {
 
 constexpr size_t kBatchPuts = 140;  // two transactions
 
-// Batches under ids of their own, each repeated until all of it is done: new keys, and one key
-// that is put twice.
+// Writers that retry each batch with its request id until it is complete. A batch puts new keys,
+// and one key twice.
 class BatchWriters {
  public:
   BatchWriters(const Cluster& cluster, size_t writers) {
@@ -292,7 +292,7 @@ class BatchWriters {
   std::vector<std::thread> threads_;
 };
 
-// The number of keys below b/, each of which was put as often as it was asked for.
+// Checks that each key under b/ was put exactly as often as requested. Returns the number of keys.
 uint64_t check_batches(Cluster& cluster) {
   client::ListOptions options;
   options.prefix = "b/";
@@ -323,7 +323,7 @@ HttpAnswer delete_batches(Cluster& cluster) {
 TEST_CASE("batches-and-ranges-apply-once") {
   Cluster cluster("batches-once");
   for (const char* engine : {"default", "sqlite", "leveldb"}) {
-    // However a node limits transactions, it divides a batch as the others do.
+    // All nodes must split a batch in the same way, even with different transaction limits.
     cluster.make_node(engine).set("apis.0.options.max_txn_operations=" +
                                   std::to_string(cluster.size() * 40));
   }

@@ -20,7 +20,7 @@ class SlowClient {
  public:
   SlowClient(const Node& node, const std::string& request)
       : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
-    const int buffer = 4096;  // of what it does not read
+    const int buffer = 4096;  // a small receive buffer
     ::setsockopt(fd_, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof buffer);
     sockaddr_in address{};
     address.sin_family = AF_INET;

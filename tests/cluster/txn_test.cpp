@@ -1,4 +1,4 @@
-// Goal: transactions, batches and deleted ranges do on real clusters what the API says, through any
+// Goal: transactions, batches and range deletes behave as documented on real clusters, through any
 // node.
 // Method: server processes; whole responses are compared.
 #include <doctest/doctest.h>
@@ -16,7 +16,7 @@ Node& follower_of(Cluster& cluster) {
   return leader;
 }
 
-// Without its line end.
+// Returns the first line, without the newline.
 std::string line_of(const std::string& body) {
   return body.substr(0, body.find('\n'));
 }
@@ -27,7 +27,7 @@ struct Golden {
   const char* answer;
 };
 
-// In this order on an empty store; what a client sees does not depend on the node.
+// Run in order on an empty store. The responses must be the same through every node.
 const Golden kGolden[] = {
     {"POST", "/txn",
      R"({"compares": [{"key": "lock", "target": "exists", "value": false}],
@@ -97,7 +97,7 @@ TEST_CASE("transactions-through-a-follower") {
       CHECK(contains(answer.body, "\"revision\":" + answer.headers.at("x-kvstore-revision")));
     }
   }
-  // The library through each node.
+  // Use the client library through each node.
   for (size_t i = 0; i < 3; ++i) {
     auto client = cluster[i].client();
     const auto batch =

@@ -17,7 +17,7 @@ constexpr size_t kWriters = 250, kReaders = 250, kLater = 50, kLeases = 50;
 constexpr size_t kWaiting = kWriters + kReaders + kLater + kLeases;
 const char* const kUnderWay = "kvstore_http_requests_open{api=\"api-http\",class=\"data\"}";
 
-// One connection and what it was asked.
+// A connection with one pending request.
 class Waiter {
  public:
   explicit Waiter(const Node& node) : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {

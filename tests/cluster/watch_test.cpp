@@ -17,10 +17,10 @@ uint64_t wanted_changes() {
   return text != nullptr ? std::strtoull(text, nullptr, 10) : 20'000;
 }
 
-// Follows everything from revision 1 on, on its own thread.
+// Watches all changes from revision 1, on its own thread.
 class Follower {
  public:
-  // The servers in their order; a new watch after each `stretch` changes.
+  // Tries `servers` in order. Restarts the watch after every `stretch` changes.
   Follower(std::vector<std::string> servers, uint64_t stretch)
       : servers_(std::move(servers)), stretch_(stretch), thread_([this] { run(); }) {}
   ~Follower() { join(); }
@@ -90,7 +90,7 @@ class Follower {
   std::thread thread_;
 };
 
-// Writers that put each key once; what was acknowledged, with its revision.
+// Writers that put each key once and record the revisions of acknowledged puts.
 class Writers {
  public:
   Writers(const Cluster& cluster, size_t count, uint64_t changes) : left_(changes) {
@@ -115,7 +115,7 @@ class Writers {
     for (uint64_t i = 0; left_.fetch_sub(1) > 0; ++i) {
       const std::string key = "w/" + std::to_string(number) + "/" + std::to_string(i);
       const auto result = client->put(key, "value of " + key);
-      // A put of unknown outcome is neither repeated nor missed.
+      // A put with an unknown outcome is neither retried nor required to appear.
       if (result) mine[key] = result->revision;
       ++done_;
     }

@@ -36,7 +36,7 @@ fuzz_part(fuzz_storage
 fuzz_part(fuzz_client
   SOURCES client_targets.cpp INCLUDE ${CMAKE_SOURCE_DIR}/client/lib ${CMAKE_SOURCE_DIR}/client
   LINK kvstore_client kvstore_client_cli kvstore::sdk nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
-# An object library does not hand on the objects of another one.
+# An object library does not propagate the objects of its dependencies.
 set(parts fuzz_core fuzz_host fuzz_http fuzz_thrift fuzz_storage fuzz_client transport-thrift-wire)
 
 add_executable(fuzz_replay replay_main.cpp)

@@ -182,7 +182,7 @@ std::vector<std::pair<uint64_t, std::string>> proper_lines(Bytes text) {
   return out;
 }
 
-// A connection that is lost anywhere, and another one that continues from next().
+// Drops the connection at an arbitrary point and resumes from next() on a new one.
 void run_lost_watch(Bytes text, size_t lost_after) {
   const auto lines = proper_lines(text);
   if (lines.empty()) return;
@@ -202,7 +202,7 @@ void run_lost_watch(Bytes text, size_t lost_after) {
   KVS_ASSERT(whole.told() == resumed.told());
 }
 
-// A byte that says where the connection is cut, then the lines.
+// Input: one byte that selects where the connection is cut, then the lines.
 void run_client_watch(Bytes input) {
   const size_t cut = take_choice(&input, 256);
   for (const size_t most : {SIZE_MAX, size_t{2}}) {
@@ -275,7 +275,7 @@ void seed_client_list(Seeds* out) {
                  "\n");
 }
 
-// A server that answers with the input, whatever is asked.
+// The server sends the input as its response to any request.
 void run_client_http(Bytes input) {
   static const TcpPairs pairs;
   const std::string answer(input);

@@ -39,7 +39,7 @@ void seed_config(Seeds* out) {
     "apis": [{"plugin": "api-http", "listen": ":0", "options": {}}], "bootstrap": true})");
 }
 
-// Lines "path=value", each as --set gives it.
+// Input: one "path=value" per line, as for --set.
 void run_config_set(Bytes input) {
   host::ConfigBuilder builder;
   while (!input.empty()) {
@@ -77,7 +77,7 @@ void seed_host_address(Seeds* out) {
 
 // One argument per line.
 void run_daemon_command_line(Bytes input) {
-  if (input.find("config") != Bytes::npos) return;  // would read a file of any name
+  if (input.find("config") != Bytes::npos) return;  // would read an arbitrary file
   std::vector<std::string> arguments{"kvstore-server"};
   while (!input.empty()) {
     const Bytes line = input.substr(0, input.find('\n'));

@@ -61,8 +61,8 @@ std::string understood(http::RequestHead* head, Bytes text) {
   return out.append(head->find("Content-Type").value_or("none"));
 }
 
-// The first byte says how the bytes are split.  Pipelined heads are parsed one after the other, and
-// what one leaves behind must not change how the next is understood.
+// The first byte selects the chunk size. Pipelined heads are parsed with one reused object, whose
+// leftover state must not affect the result.
 void run_http_head(Bytes input) {
   const size_t step = 1 + take_choice(&input, 32);
   http::RequestHead reused;
@@ -93,7 +93,7 @@ void seed_http_head(Seeds* out) {
 
 struct Body {
   bool complete = false;
-  int status = 0;  // of the refusal
+  int status = 0;  // status of a rejection
   std::string bytes;
 };
 
@@ -175,7 +175,7 @@ bool take_answer(Bytes* stream) {
 }
 
 // The plugin without its listener: one connection gets the input, then a half-close. The connection
-// ends, every response is well formed, and nothing of the engine stays open.
+// ends, every response is well formed, and no engine handle stays open.
 void run_http_connection(Bytes input) {
   static const TcpPairs pairs;
   static const http::Config config = http::parse_config(sdk::slice(Bytes("{}")));

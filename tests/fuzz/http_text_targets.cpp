@@ -1,4 +1,5 @@
-// The texts inside HTTP requests: escapes, queries, base64, entity tags, numbers, JSON bodies.
+// Fuzz targets for the text in HTTP requests: escapes, queries, base64, entity tags, numbers, JSON
+// bodies.
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 #include <kvstore/sdk/text/base64.hpp>
@@ -207,7 +208,7 @@ void seed_put_body(Seeds* out) {
       R"({"value":"QU\u0042D","key":"\ud83d\ude00\n\/"})");
 }
 
-// A string that is written as JSON is read back as it was.
+// A string must survive a round trip through JSON.
 void run_json_text(Bytes input) {
   std::string text = "{";
   http::append_key(input, &text);

@@ -144,7 +144,7 @@ void seed_result(Seeds* out) {
   out->push_back(kv::encode_result(result));
 }
 
-// ---- applying whatever a log may hold
+// ---- applying arbitrary log entries
 
 struct Machine {
   Machine() : machine(kv::StateMachine::open(&store, wire::kVersionMax).value()) {}
@@ -161,8 +161,8 @@ std::vector<kv::LogEntry> entries_of(Bytes input) {
   return out;
 }
 
-// Entries give the same results and the same state in one batch and one by one, and a machine that
-// is opened again knows what the old one knew.
+// Applying entries in one batch or one by one must give the same results and state. Reopening the
+// state machine must not change that state.
 void run_apply(Bytes input) {
   const std::vector<kv::LogEntry> entries = entries_of(input);
   Machine together, single;
@@ -200,7 +200,7 @@ void seed_apply(Seeds* out) {
   }
   out->push_back(all);
   out->push_back(all + all);
-  // Later: a response that is old, and another request under its id.
+  // Much later, retry the request and reuse its id for a different one.
   for (const bool same : {true, false}) {
     std::string later = kv::encode_command(identified_put(same ? "x" : "y"));
     kv::stamp_time(&later, uint64_t{1} << 40);

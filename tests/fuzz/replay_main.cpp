@@ -20,7 +20,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kInputBytesMax = 4096;  // of mutations
+constexpr size_t kInputBytesMax = 4096;  // for mutated inputs
 constexpr const char* kUsage =
     "Usage: fuzz_replay --list | --list-test-cases\n"
     "       fuzz_replay --test-case=TARGET    (its corpus and mutations, as in CTest)\n"
@@ -73,7 +73,7 @@ Seeds load(const fs::path& path) {
   return out;
 }
 
-// A small mutator: what libFuzzer's most common mutations do, without its feedback.
+// Implements libFuzzer's most common mutations, without coverage feedback.
 class Mutator {
  public:
   Mutator(uint64_t seed, const Seeds& corpus) : random_(seed), corpus_(corpus) {}
@@ -213,7 +213,7 @@ int run_program(int argc, char** argv) {
 }  // namespace
 }  // namespace kvstore::fuzz
 
-// Sanitizers end the process without a signal; they offer this instead.
+// Sanitizers exit without raising a signal, but call this callback first.
 extern "C" void __sanitizer_set_death_callback(void (*callback)()) __attribute__((weak));
 
 int main(int argc, char** argv) {

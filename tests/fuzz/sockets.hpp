@@ -22,7 +22,7 @@ inline void send_all(int fd, Bytes bytes) {
   }
 }
 
-// A connected pair of local sockets: first the one to be read, second the feeding end.
+// Returns connected local sockets: the reading end, then the writing end.
 inline std::pair<int, int> local_pair() {
   int fds[2];
   KVS_ASSERT(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) == 0);
@@ -48,7 +48,7 @@ class TcpPairs {
   uint16_t port() const { return ntohs(address_.sin_port); }
   int accept() const { return ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC); }
 
-  // First the accepted end, second the connecting one.  Closing either leaves no TIME_WAIT.
+  // Returns the accepted end, then the connecting one.  Closing either leaves no TIME_WAIT.
   std::pair<int, int> make() const {
     const int client = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     const auto* address = reinterpret_cast<const sockaddr*>(&address_);

@@ -1,5 +1,5 @@
 // Fuzz targets for what the storage plugins decode themselves: LevelDB keys and values, the redo
-// record, and the small files that say what a data directory is.  SQLite's rows have typed columns.
+// record, and the small files that identify a data directory.  SQLite's rows have typed columns.
 #include <optional>
 
 #include <kvstore/sdk/data_dir.hpp>
@@ -66,7 +66,7 @@ void seed_leveldb_record(Seeds* out) {
   out->push_back("\4" + std::string(EntryKey(5, 1000).view()));
 }
 
-// A database that is made once; the redo record's keys stay in it.
+// A database shared by all runs. Keys written by redo records accumulate in it.
 Database& database() {
   static const ScratchDir dir;
   static Database db(test::quiet_host(), dir.path() + "/db",

@@ -40,9 +40,9 @@ std::span<const Target> thrift_targets();
 std::span<const Target> storage_targets();
 std::span<const Target> client_targets();
 
-// All of them.
+// Returns the targets of all libraries.
 std::vector<Target> all_targets();
-// Null when there is none of that name.
+// Returns null for an unknown name.
 const Target* find_target(Bytes name);
 
 // Every error must have a message.
@@ -51,7 +51,7 @@ inline void assert_says_why(const Status& status) {
   KVS_ASSERT(!status.message().empty());
 }
 
-// The first byte of an input, taken off it, as a choice below `count`; 0 for empty input.
+// Consumes the first input byte and returns a number below `count`, or 0 if the input is empty.
 inline unsigned take_choice(Bytes* input, unsigned count) {
   if (input->empty()) return 0;
   const auto byte = static_cast<unsigned char>(input->front());

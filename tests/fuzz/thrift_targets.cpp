@@ -1,4 +1,4 @@
-// The peer protocol's frames: one connection as an unknown peer or a peer may use it.
+// Fuzz targets for the peer protocol: the frames of one connection, from a known or unknown peer.
 #include <thrift/protocol/TBinaryProtocol.h>
 #include <thrift/transport/TBufferTransports.h>
 
@@ -132,7 +132,7 @@ void seed_thrift_connection(Seeds* out) {
   out->push_back(aborted.bytes());
 }
 
-// Messages of the lengths that the input's bytes say, through our writer and our reader.
+// Round-trips messages through the plugin's writer and reader. The input gives their lengths.
 void run_thrift_batch(Bytes input) {
   std::vector<QueuedMessage> queued;
   std::vector<kvs_slice> parts;

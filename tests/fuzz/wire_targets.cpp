@@ -85,7 +85,7 @@ void assert_same(const Decoded& decoded, Bytes input) {
   KVS_ASSERT(wire::encode(*decoded) == input);
 }
 
-// As the node does: the kind says which decoder.
+// Selects the decoder by frame kind, as the node does.
 void run_peer_message(Bytes input) {
   const auto kind = wire::frame_kind(input);
   if (!kind) return assert_says_why(kind.status());

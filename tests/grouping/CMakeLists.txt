@@ -1,5 +1,5 @@
-# The state machine on every engine, with logs that are cut into groups in different ways.
-# Little of the runtime is needed, so that it builds fast with sanitizers.
+# Runs the state machine on every engine, with logs split into groups in different ways. It uses
+# little of the runtime, so that it builds quickly with sanitizers.
 kvs_test(grouping_test LABEL unit
   SOURCES grouping_test.cpp ../unit/runtime/plugin_set.cpp
           ${CMAKE_SOURCE_DIR}/core/runtime/clock.cpp

@@ -40,7 +40,7 @@ Limits tiny_limits() {
   return limits;
 }
 
-// Between the commands are entries of the other kinds.
+// Generates commands interleaved with entries of other kinds.
 Log make_log(Generator& generator) {
   Log log;
   std::vector<LogEntry::Kind> kinds;
@@ -117,7 +117,7 @@ void compare(const Outcome& outcome, const Outcome& expected) {
 
 struct Engine {
   const char* name;
-  const char* plugin;  // the variable with its path
+  const char* plugin;  // environment variable with the plugin's path
   const char* config;
 };
 // Small buffers, so that tables and checkpoints are written.

@@ -1,4 +1,4 @@
-if(KVS_SANITIZE) # a plugin built without the sanitizer would not fit
+if(KVS_SANITIZE) # the out-of-tree plugin is built without the sanitizer
   return()
 endif()
 add_test(NAME install.third-party-build COMMAND ${CMAKE_COMMAND} -DBUILD=${CMAKE_BINARY_DIR}

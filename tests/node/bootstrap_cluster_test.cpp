@@ -168,7 +168,7 @@ TEST_CASE("members find each other when all of them have new addresses") {
     trio.start_all();
     CHECK(cluster.run_until([&] { return cluster.leader().has_value(); }, 10 * kSecond));
     CHECK(cluster.wait(cluster.put(1, "k", "w")) == Code::kOk);
-    // The configuration follows.
+    // The membership is updated with the new addresses.
     CHECK(cluster.run_until([&] {
       const node::Membership& membership = cluster[0].node().membership();
       return std::all_of(membership.members().begin(), membership.members().end(),

@@ -1,5 +1,5 @@
 // Goal: a cluster is created by one node only, and never while old data survives.
-// Method: decisions for what the other nodes answered, one rule per case.
+// Method: check the decision for given responses of the other nodes, one rule per case.
 #include "node/members/bootstrap.hpp"
 
 #include <doctest/doctest.h>
@@ -62,7 +62,7 @@ TEST_CASE_FIXTURE(Fixture, "the first listed node creates the cluster with all m
   Bootstrap bootstrap("n1", false, kList, {});
   CHECK(decide(bootstrap).voters.empty());
   answer_all();
-  // All are asked once more: the first responses may be from different times.
+  // All nodes are asked again, because their first responses may date from different times.
   Bootstrap::Decision decision = decide(bootstrap);
   CHECK(decision.voters.empty());
   CHECK(decision.ask_again == std::vector{provisional_id("h2:1"), provisional_id("h3:1")});
@@ -189,7 +189,7 @@ TEST_CASE_FIXTURE(Fixture,
   CHECK(creates(asks, 6));
   CHECK_FALSE(creates(asks, 4));
   CHECK_FALSE(creates(asks_no_peer, 6));
-  // The other one has other peers, and creates its cluster without waiting for this node.
+  // The other node has different peers and creates its cluster without waiting for this one.
   CHECK_FALSE(creates(asks, 6, now_ms));
   CHECK_FALSE(creates(asks, 6, Bootstrap::kCallMs));
   CHECK(creates(0, 4));

@@ -17,7 +17,7 @@ TEST_CASE("joiners are admitted before and after they run") {
   REQUIRE(cluster.form(1));
   cluster.add_node();
   cluster.add_node();
-  // n2 is added while it does not run, by a client that does not wait for it.
+  // Add n2 while it is down, without waiting for it to join.
   ControlCallPtr early = cluster.control(
       0, "cluster.add", R"({"node_id":"n2","address":"host-n2:7000","timeout_ms":500})");
   CHECK(cluster.wait(early) == Code::kOk);
@@ -25,7 +25,7 @@ TEST_CASE("joiners are admitted before and after they run") {
   CHECK_FALSE(json_of(early).contains("id"));
   cluster[1].start();
   CHECK(cluster.run_until([&] { return cluster.is_voter(1); }));
-  // n3 runs first, is refused and says so, until it is added through a follower.
+  // n3 starts first and reports that it is rejected, until it is added through a follower.
   cluster[2].config.options.peers = {"host-n1:7000"};
   cluster[2].start();
   cluster.run_for(2 * kSecond);
@@ -180,7 +180,7 @@ TEST_CASE("writes of a leader that was cut off are never acknowledged unless the
   }
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
   check_everywhere(cluster, "k", "new");
-  // They were proposed in a term that never committed: gone.
+  // These writes were proposed in a term that never committed them, so they are lost.
   for (int i = 0; i < 20; ++i) check_everywhere(cluster, "lost" + std::to_string(i), "(absent)");
 }
 
@@ -240,7 +240,7 @@ TEST_CASE("a lost quorum is named with the voters that are missing and with the 
   ReadCallPtr get = cluster.get(left, "k", 500);
   CHECK(cluster.wait(get) == Code::kUnreachable);
   names_it(get->outcome->message);
-  // With a quorum nothing is missing.
+  // Restore the quorum.
   for (size_t i = 0; i < cluster.size(); ++i) {
     if (i == left) continue;
     if (hang) {
@@ -308,13 +308,13 @@ TEST_CASE("a response to a request from before a restart is ignored") {
   size_t leads = *cluster.leader();
   size_t forwards = *cluster.some_follower();
   cluster.crash(3 - leads - forwards);
-  // The leader proposes the write and cannot commit it: the node that sent it is gone.
+  // The leader proposes the write but cannot commit it, because the forwarding node is down.
   raft::Index last = cluster[leads].raft().log().last().index;
   WritePtr old = cluster.put(forwards, "old", "v");
   REQUIRE(cluster.run_until([&] { return cluster[leads].raft().log().last().index > last; }));
   cluster.crash(forwards, SimNode::Crash::kPower);
   CHECK(old->outcome->committed == node::Committed::kUnknown);
-  // It comes back and forwards its first write while the response to the old one is in flight.
+  // The node restarts and forwards its first write while the response to the old one is in flight.
   cluster[forwards].start();
   WritePtr fresh = cluster.put(forwards, "fresh", "v");
   REQUIRE(cluster.wait(fresh) == Code::kOk);

@@ -15,7 +15,7 @@ struct Ends : Probe {
   void on_fatal(SimNode&, const Status& why) override { reasons.push_back(why); }
 };
 
-// An append of the leader to a follower: one entry, which follows `previous`.
+// Sends the follower an append from the leader, with one entry after `previous`.
 void send_append(SimCluster& cluster, size_t leader, size_t follower, raft::LogId previous,
                  raft::EntryKind kind, const std::string& data) {
   raft::Message append;
@@ -42,9 +42,8 @@ void crash_all(SimCluster& cluster) {
     if (cluster[i].running()) cluster.crash(i, SimNode::Crash::kPower);
 }
 
-// The disks of all nodes but the leader go back to before its election, and those nodes elect
-// another leader in the same term.  Returns the first leader, which does not run; nullopt when the
-// second one has another term.
+// Reverts the followers' disks to before the election, so that they elect another leader in the
+// same term. Returns the first leader, which is stopped, or nullopt if the terms differ.
 std::optional<size_t> lead_one_term_twice(SimCluster& cluster) {
   REQUIRE(cluster.form(3));
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
@@ -72,7 +71,7 @@ std::optional<size_t> lead_one_term_twice(SimCluster& cluster) {
 }  // namespace
 
 TEST_CASE("a node with conflicting entries of the leader's term stops and reports damage") {
-  // The leader sends the different entries; or only the last of them, as the one before the next.
+  // The conflict appears either in the entries of an append or only in its previous entry.
   for (const bool later_leader : {false, true}) {
     int shown = 0;
     for (uint64_t seed = 1; seed <= 10; ++seed) {
@@ -105,7 +104,7 @@ TEST_CASE("a node whose committed entry the leader replaces stops and reports da
   const size_t leader = *cluster.leader(), follower = *cluster.some_follower();
   Ends ends;
   cluster[follower].probe = &ends;
-  // Entry 1 is of term 1, the leader's term is a later one.
+  // Entry 1 has term 1, and the leader has a later term.
   REQUIRE(cluster[leader].raft().term() > raft::Term{1});
   send_append(cluster, leader, follower, {}, raft::EntryKind::kNoop, "");
   REQUIRE(cluster.run_until([&] { return !ends.reasons.empty(); }));

@@ -1,5 +1,5 @@
 // Goal: a forwarded request ends exactly once, and is repeated only when nothing was proposed.
-// Method: responses of every kind, lost connections, deadlines and responses that are not for us.
+// Method: responses of every kind, lost connections, deadlines and responses that match no request.
 #include "node/requests/forward_table.hpp"
 
 #include "table_testing.hpp"

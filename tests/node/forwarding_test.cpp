@@ -1,7 +1,7 @@
 // Goal: a request is forwarded at most one hop, is retried at a limited rate and ends at its
 // deadline. The leader limits concurrent forwarded requests.
-// Method: whole nodes on the simulated ports. Requests go to a former leader, once or for as long
-// as the sender cannot know better, and to a leader that cannot commit.
+// Method: whole nodes on the simulated ports. Requests go to a former leader, once or until the
+// sender learns of the new leader, and to a leader that cannot commit.
 #include "kv/commands/command_codec.hpp"
 #include "sim_testing.hpp"
 #include "wire/peer_codec.hpp"
@@ -102,7 +102,7 @@ TEST_CASE("a leader limits forwarded requests by count and bytes") {
     }
     REQUIRE(cluster.form(3));
     const size_t leader = *cluster.leader(), asker = *cluster.some_follower();
-    // Nothing is committed while both others write nothing to their disks.
+    // Stall both followers' disks, so that nothing commits.
     for (size_t i = 0; i < 3; ++i) {
       if (i != leader) cluster[i].disk_faults.stalled_until_us = cluster.world.now_us() + kSecond;
     }

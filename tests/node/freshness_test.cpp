@@ -21,7 +21,7 @@ TEST_CASE("an echoed token counts from when it was issued, once the state catche
   CHECK(fresh.fresh_ms() == 600);
   fresh.on_heartbeat_token(fresh.token(700), {5}, 1'000);
   CHECK(fresh.fresh_ms() == 700);
-  fresh.on_heartbeat_token(token, {5}, 1'100);  // once more, late
+  fresh.on_heartbeat_token(token, {5}, 1'100);  // a late duplicate
   CHECK(fresh.fresh_ms() == 700);
 }
 

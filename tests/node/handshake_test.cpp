@@ -1,5 +1,5 @@
-// Goal: every refusal between two nodes, and the message their operators get.
-// Method: one handshake per rule, around a small membership.
+// Goal: each handshake rule rejects the right peers with a useful message.
+// Method: one handshake per rule, against a small membership.
 #include <doctest/doctest.h>
 
 #include "node/identity.hpp"

@@ -79,7 +79,7 @@ TEST_CASE("a node that got a snapshot has the whole history") {
     for (uint64_t r : {1, 29, 30, 31, 100, 200, 215}) {
       CAPTURE(r);
       CHECK(value_at(cluster, i, "k" + std::to_string(r % kKeys), r) == "v" + std::to_string(r));
-      const uint64_t other = r + 1;  // of the round before
+      const uint64_t other = r + 1;  // last written in the previous round
       CHECK(value_at(cluster, i, "k" + std::to_string(other % kKeys), r) ==
             (other > kKeys ? "v" + std::to_string(other - kKeys) : "(absent)"));
     }

@@ -31,7 +31,7 @@ uint64_t write(HistoryRetention& retention, uint64_t n) {
 TEST_CASE("a revision is compacted once it exceeds both the count and the age limit") {
   HistoryRetention retention({1'000, 640 * kSecondMs, 1 << 30});
   const uint64_t end_ms = write(retention, 5'000);
-  // By count 4000 could go, by age those of 640 s ago; ages are known to 10 s.
+  // The count limit allows compacting to 4000. The age limit is 640 s, with a resolution of 10 s.
   const uint64_t target = due(retention, end_ms);
   CHECK(target <= 4'000);
   CHECK(target == 4'000);

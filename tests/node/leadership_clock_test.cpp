@@ -1,6 +1,6 @@
-// Goal: a lease is counted from before its round's first message could leave, and ends as soon as
-// its conditions no longer hold.
-// Method: the rounds of a leader are shown one by one with the time at which they are seen.
+// Goal: a lease starts before the first message of its round is sent, and ends as soon as its
+// conditions no longer hold.
+// Method: feed a leader's rounds one by one, each with a timestamp.
 #include "node/reads/leadership_clock.hpp"
 
 #include <doctest/doctest.h>
@@ -76,7 +76,7 @@ TEST_CASE("the number of tracked unanswered rounds is bounded") {
   for (uint64_t round = 1; round <= 10'000; ++round)
     clock.observe(leadership(round, 0), 1'000 + round);
   clock.observe(leadership(10'000, 9'999, 9'999), 20'000);
-  CHECK(clock.until_ms() <= 1'000 + 256 + 540);  // of an older round, which is the safe side
+  CHECK(clock.until_ms() <= 1'000 + 256 + 540);  // uses an older round, which is safe
   clock.observe(leadership(10'001, 9'999, 9'999), 30'000);
   clock.observe(leadership(10'001, 10'001, 10'001), 30'001);
   CHECK(clock.until_ms() == 30'540);

@@ -50,9 +50,9 @@ TEST_CASE("a lease is due after its time and not before") {
   f.apply({granted(7, 3)});
   f.pass(kTtlMs);
   CHECK(f.due().empty());
-  f.pass(1);  // times are cut to milliseconds
+  f.pass(1);  // times are truncated to milliseconds
   CHECK(f.due() == std::vector<kv::LeaseRef>{{7, 3}});
-  CHECK(f.due().empty());  // once
+  CHECK(f.due().empty());  // reported only once
 }
 
 TEST_CASE("TTLs of keys are counted separately") {
@@ -78,13 +78,13 @@ TEST_CASE("only leases that time out are counted as expired") {
   CHECK(f.due().size() == 2);
   f.clock.end_not_proposed({{8, 4}});
   CHECK(f.clock.renew(8));
-  f.apply({{7, 3, kTtlMs, true}});  // a first piece
+  f.apply({{7, 3, kTtlMs, true}});  // the first chunk
   CHECK(f.due().size() == 1);
   CHECK(f.clock.ended() == 0);
   f.apply({gone(7), gone(7)});
   CHECK(f.clock.ended() == 1);
   f.apply({gone(8)});                   // deleted
-  f.apply({{9, 5, 5 * kTtlMs, true}});  // revoked, in pieces
+  f.apply({{9, 5, 5 * kTtlMs, true}});  // revoked in chunks
   CHECK(f.due().size() == 1);
   f.apply({gone(9), gone(10)});
   CHECK(f.clock.ended() == 1);
@@ -199,7 +199,7 @@ TEST_CASE("a paused node does not expire every lease when it resumes") {
   f.clock.advance(f.now_ms += 3'600'000);
   CHECK(f.due().empty());
   CHECK(f.clock.find(7)->remaining_ms >= 60'000 - 500);
-  f.clock.advance(f.now_ms - 1000);  // a clock never goes back; if it did, time would stand still
+  f.clock.advance(f.now_ms - 1000);  // a backward step is ignored
   f.pass(60'000);
   CHECK(f.due().size() == 1);
 }
@@ -230,7 +230,7 @@ TEST_CASE("leases with random lifetimes expire on time") {
   std::mt19937_64 random(5);
   const auto below = [&random](uint64_t n) { return random() % n; };
   Fixture f;
-  std::map<uint64_t, std::pair<uint64_t, uint64_t>> ends;  // by id: when, and the ttl
+  std::map<uint64_t, std::pair<uint64_t, uint64_t>> ends;  // by id: expiry time and TTL
   uint64_t ended = 0;
   for (uint64_t turn = 1; turn <= 20'000; ++turn) {
     const uint64_t id = 1 + below(50);

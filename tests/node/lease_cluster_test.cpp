@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kTtlMs = 2'000;
 
-// Formed, with a leader.
+// A running cluster with a leader.
 struct Leases {
   SimCluster cluster;
 
@@ -68,7 +68,7 @@ struct Leases {
   size_t follower() { return *cluster.some_follower(); }
 };
 
-// `since_us`: when the call was sent that made or renewed it.
+// `since_us` is when the grant or renewal was sent.
 void check_time(uint64_t since_us, uint64_t gone_us, uint64_t ttl_ms) {
   CHECK(gone_us >= since_us + ttl_ms * kMs);
   CHECK(gone_us <= since_us + (ttl_ms + 1'000) * kMs);
@@ -129,7 +129,7 @@ TEST_CASE("a new leader resets the TTL of every lease") {
   REQUIRE(f.cluster.wait_for_leader());
   const uint64_t elected_us = f.cluster.world.now_us();
   const uint64_t gone_us = f.gone_us("a");
-  // It led a little before its first commit, from which `elected_us` is seen.
+  // `elected_us` is measured at the first commit, slightly after the election.
   CHECK(gone_us + 300 * kMs >= elected_us + kTtlMs * kMs);
   CHECK(gone_us <= elected_us + (kTtlMs + 1'000) * kMs);
   CHECK(f.gone_us("own") <= elected_us + (kTtlMs + 1'000) * kMs);
@@ -152,7 +152,7 @@ TEST_CASE("leases survive snapshots and a restart of all nodes") {
   for (size_t i = 0; i < 3; ++i) f.cluster.crash(i, SimNode::Crash::kPower);
   f.cluster.run_for(10 * kSecond);
   for (size_t i = 0; i < 3; ++i) f.cluster[i].start();
-  // The one that got the snapshot leads, and knows the leases in it.
+  // Make the node that received the snapshot the leader. It must know the leases from it.
   REQUIRE(f.cluster.wait_for_leader());
   if (f.lead() != behind) {
     ControlCallPtr call = f.cluster.control(0, "cluster.transfer",
@@ -181,7 +181,7 @@ TEST_CASE("an isolated leader neither expires nor renews leases") {
   f.cluster.run_for(3'500 * kMs);
   REQUIRE(call->outcome.has_value());
   CHECK(call->outcome->code != Code::kOk);
-  CHECK(f.everywhere("a"));  // also on the old leader, whose clock went on
+  CHECK(f.everywhere("a"));  // even on the old leader, whose clock kept running
   const size_t leads = f.lead();
   REQUIRE(f.cluster.run_until([&] { return !f.cluster[leads].local_value("a"); }));
   CHECK(f.cluster.world.now_us() <= elected_us + 5'000 * kMs);
@@ -196,7 +196,7 @@ TEST_CASE("a keep-alive is not answered once the revocation is in flight") {
   const uint64_t id = f.grant(0);
   f.put(0, "a", id);
   const size_t leads = f.lead();
-  // Nothing is committed any more, so that the end stays in flight; reads continue.
+  // Stall commits, so that the revocation stays in flight. Reads continue.
   for (size_t i = 0; i < 3; ++i) {
     if (i != leads)
       f.cluster[i].disk_faults.stalled_until_us = f.cluster.world.now_us() + 4 * kSecond;
@@ -237,7 +237,7 @@ TEST_CASE("a lease with many keys is revoked in chunks until all are deleted") {
   CHECK(f.cluster.states_agree());
 }
 
-// Neither "not leader" nor, from the next leader, "not found": a part of the keys is deleted.
+// Some keys are already deleted, so "not leader" and "not found" would both be wrong.
 TEST_CASE("a revocation that a change of leader interrupts has an unknown outcome") {
   uint64_t interrupted = 0;
   for (uint64_t seed = 1; seed <= 10; ++seed) {
@@ -296,7 +296,7 @@ TEST_CASE("a large lease ends in back-to-back chunks without blocking writes") {
   REQUIRE(f.cluster.wait(write) == Code::kOk);
   CHECK_FALSE(gone(kKeys - 1));
   REQUIRE(f.cluster.run_until([&] { return gone(kKeys - 1); }));
-  // With a piece on each tick they would take longer.
+  // One chunk per tick would take longer.
   const uint64_t tick_us = f.cluster[leads].config.tick_us;
   CHECK(f.cluster.world.now_us() - begun_us < kPieces * tick_us / 2);
   CHECK(f.code_of(0, "lease.get", {{"id", id}}) == Code::kNotFound);

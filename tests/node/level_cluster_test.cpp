@@ -42,7 +42,7 @@ TEST_CASE("a new cluster has the newest feature level from its first command on"
   const WritePtr first = cluster.put(0, "a", "1");
   CHECK(toString(cluster.wait(first)) == toString(Code::kOk));
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
-  // Configuration, no-op of the first term, the level.
+  // The first three entries are the configuration, the no-op and the feature level.
   CHECK(first->outcome->at.index == raft::Index{4});
 }
 

@@ -127,7 +127,7 @@ TEST_CASE("a failed node gives no freshness guarantee") {
   cluster[0].disk_faults.fail_write = true;
   WritePtr write = cluster.put(0, "k", "w");
   REQUIRE(cluster.run_until([&] { return !cluster[0].running() || cluster[0].node().failed(); }));
-  REQUIRE(cluster[0].running());  // for a moment yet
+  REQUIRE(cluster[0].running());  // the process has not exited yet
   CHECK(cluster[0].local_reads().lease_until_ms == 0);
   CHECK(cluster[0].local_reads().fresh_ms == 0);
 }

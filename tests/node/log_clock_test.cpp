@@ -9,7 +9,7 @@ namespace {
 
 TEST_CASE("log time starts at the first command and advances with elapsed time") {
   LogClock clock;
-  clock.on_applied(0, 1'000'000);  // a node that has waited for its cluster for long
+  clock.on_applied(0, 1'000'000);  // the node waited a long time for its cluster
   CHECK(clock.read(5'000'000) == 1);
   CHECK(clock.read(5'000'250) == 251);
   clock.on_applied(1, 5'000'300);  // an old command applied late does not rewind it

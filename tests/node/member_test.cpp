@@ -103,7 +103,7 @@ TEST_CASE("one snapshot is enough when its install outlasts the sender's timeout
   CHECK(cluster.states_agree());
 }
 
-// The log that the leader keeps for a snapshot's receiver is kept for a bounded time only.
+// The leader retains log entries for a snapshot's receiver only for a limited time.
 TEST_CASE("a receiver slower than the log grows gets another snapshot, until it can follow") {
   SimCluster cluster(25);
   compact_early(cluster, 3);
@@ -123,13 +123,13 @@ TEST_CASE("a receiver slower than the log grows gets another snapshot, until it 
     }
   };
   write_for(200);
-  cluster.network.faults.stream_us_per_kib = 100 * kMs;  // 8 KiB and more: longer than the hold
+  cluster.network.faults.stream_us_per_kib = 100 * kMs;  // 8 KiB or more outlasts the hold
   cluster[behind].start();
   write_for(1000);
   CHECK(cluster[behind].snapshots_received() >= 2);
   const raft::RaftLog& kept = cluster[*cluster.leader()].raft().log();
   CHECK(cluster[behind].raft().log().last().index < kept.base().index);
-  CHECK(kept.last().index.value - kept.base().index.value < 300);  // of 1,200
+  CHECK(kept.last().index.value - kept.base().index.value < 300);  // out of 1,200
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
   CHECK(cluster.states_agree());
 }
@@ -149,7 +149,7 @@ TEST_CASE("an empty joiner of an old cluster starts from a snapshot") {
   CHECK(cluster[1].snapshots_received() == 1);
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
   CHECK(cluster.states_agree());
-  // It keeps what it got.
+  // The received data survives a power cut.
   cluster.crash(1, SimNode::Crash::kPower);
   cluster[1].start();
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
@@ -185,7 +185,7 @@ TEST_CASE("a removed node can rejoin only with an empty directory") {
   cluster[gone].start();
   cluster.run_for(5 * kSecond);
   CHECK(refusal_of(cluster, gone).find("was removed") != std::string::npos);
-  // Even when it is added again under its name: its id is retired.
+  // Adding its name again does not help, because its id is retired.
   ControlCallPtr pending =
       cluster.control(via, "cluster.add",
                       R"({"node_id":")" + cluster[gone].name() + R"(","address":")" +
@@ -309,7 +309,7 @@ TEST_CASE("adding a voter as a learner demotes it, even the leader") {
   CHECK(cluster.wait(cluster.put(leads, "k", "v")) == Code::kOk);
   cluster.run_for(5 * kSecond);
   CHECK_FALSE(cluster.is_voter(leads));
-  // The last one that is left keeps its vote.
+  // The last voter cannot be demoted.
   const size_t last = *cluster.leader();
   REQUIRE(cluster.wait(cluster.add_member(last, 3 - last - leads, true)) == Code::kOk);
   ControlCallPtr refused = cluster.add_member(last, last, true);
@@ -337,7 +337,7 @@ TEST_CASE("adding a node as a learner cancels its pending promotion") {
   CHECK_FALSE(cluster.is_voter(joiner));
 }
 
-// The queue of membership changes is full when the joiner shows its id.
+// The queue of membership changes is full when the joining node's handshake arrives.
 TEST_CASE("an admission is not lost when the binding of its node fails") {
   SimCluster cluster(40);
   REQUIRE(cluster.form(3));
@@ -497,7 +497,7 @@ TEST_CASE("a leader's removal of itself is answered by the follower that forward
     const size_t follower = *cluster.some_follower();
     const std::string name = cluster[leader].name();
     ControlCallPtr removed = cluster.remove_member(follower, name);
-    // The old leader dies as soon as the follower knows that it is out: its response may be lost.
+    // The old leader dies as soon as the follower sees its removal, so its response may be lost.
     REQUIRE(cluster.run_until([&] {
       return cluster[follower].node().membership().find_name(name) == nullptr &&
              !cluster[follower].raft().configuration_change_pending();
@@ -521,7 +521,7 @@ TEST_CASE("a leader that another cluster claims transfers leadership") {
   REQUIRE(
       cluster.run_until([&] { return cluster.leader() && *cluster.leader() != leader; }, kSecond));
   CHECK(cluster.wait(cluster.put(*cluster.leader(), "k", "v")) == Code::kOk);
-  // Elected again while it is claimed, it transfers leadership again.
+  // If it is re-elected during the claim, it transfers leadership again.
   REQUIRE(cluster.wait(cluster.control(*cluster.leader(), "cluster.transfer",
                                        R"({"node_id":")" + cluster[leader].name() + R"("})")) ==
           Code::kOk);

@@ -1,5 +1,5 @@
 // Goal: membership edits run one at a time and each caller gets its own result.
-// Method: the manager drives a real consensus core of one voter, whose disk answers when told to.
+// Method: the manager drives a real consensus core of one voter, whose disk the test controls.
 #include "node/members/membership_manager.hpp"
 
 #include <map>
@@ -37,7 +37,7 @@ struct Fixture {
     settle();
     REQUIRE(raft.leader_ready());
   }
-  // Disk and state machine do all their work.
+  // Completes all pending disk and state machine work.
   void settle() {
     for (int i = 0; i < 10; ++i) {
       raft::Output now = std::exchange(out, {});
@@ -186,7 +186,7 @@ TEST_CASE_FIXTURE(Fixture, "callers wait for a role until it is reached, removed
   REQUIRE(callers.controls.size() == 3);
   CHECK(callers.controls[2].code == Code::kOk);
   CHECK(callers.controls[2].json.find("pending") != std::string::npos);
-  // A member that is not reached is not added; an admitted node may be, and its response says why.
+  // An unreachable member is an error. An admitted node stays pending, and the response says why.
   obstacles = {{"n1", {"no answer", false}}, {"n2", {"another cluster", true}}};
   wait("n1", false);
   wait("n2", false);

@@ -26,7 +26,7 @@ TEST_CASE("a silent voter is removed after the timeout if three others remain") 
   std::vector<raft::PeerStatus> peers(3);
   for (uint64_t i = 0; i < 3; ++i) peers[i].id = {i + 2};
   SilentMembers silent(500);
-  silent.observe(peers, 5'000);  // a new leader counts from its own beginning
+  silent.observe(peers, 5'000);  // a new leader counts from its election
   silent.observe(peers, 5'400);
   CHECK(silent.silent_ms({2}) == 400);
   peers[0].recently_active = peers[1].recently_active = true;

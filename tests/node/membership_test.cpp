@@ -72,8 +72,8 @@ TEST_CASE_FIXTURE(Fixture, "malformed contexts are refused") {
 
 TEST_CASE_FIXTURE(Fixture, "admissions need a fresh name and address") {
   CHECK(membership.admit({"n2", "h9:1", false}).code() == Code::kConflict);
-  CHECK(membership.admit({"n4", "h2:1", false}).code() == Code::kConflict);  // a member's
-  CHECK(membership.admit({"n4", "h3:1", false}).code() == Code::kConflict);  // an admission's
+  CHECK(membership.admit({"n4", "h2:1", false}).code() == Code::kConflict);  // member's address
+  CHECK(membership.admit({"n4", "h3:1", false}).code() == Code::kConflict);  // admitted address
   for (const char* address : {"", "host", ":1", "host:", "host:x", "ho st:1", "host:1/"}) {
     CAPTURE(address);
     CHECK(membership.admit({"n4", address, false}).code() == Code::kInvalid);
@@ -83,7 +83,7 @@ TEST_CASE_FIXTURE(Fixture, "admissions need a fresh name and address") {
     CAPTURE(name);
     CHECK(membership.admit({name, "h4:1", false}).code() == Code::kInvalid);
   }
-  // Admitting again replaces: the operator corrects an address.
+  // A second admission replaces the first, so that an operator can correct an address.
   CHECK(membership.admit({"n3", "h4:1", false}).ok());
   CHECK(membership.admissions() == std::vector<Admission>{{"n3", "h4:1", false}});
   CHECK(membership.admit({std::string(128, 'x'), "[::1]:65535", false}).ok());
@@ -113,7 +113,7 @@ TEST_CASE_FIXTURE(Fixture, "members move to free addresses") {
   CHECK(membership.move(kB, "h1:1").code() == Code::kConflict);
   CHECK(membership.move(kB, "h3:1").code() == Code::kConflict);
   CHECK(membership.move(kB, "nowhere").code() == Code::kInvalid);
-  CHECK(membership.move(kB, "h2:1").ok());  // where it is
+  CHECK(membership.move(kB, "h2:1").ok());  // its current address
   CHECK(membership.move(kB, "h7:1").ok());
   CHECK(membership.find_address("h7:1")->id == kB);
   CHECK(membership.find_address("h2:1") == nullptr);
@@ -135,7 +135,7 @@ TEST_CASE("the oldest removed id is forgotten at the bound") {
   Membership membership;
   for (uint64_t i = 1; i <= Membership::kRemovedMax; ++i) membership.remove({i});
   CHECK(membership.is_removed({1}));
-  membership.remove({5});  // known already
+  membership.remove({5});  // already removed
   CHECK(membership.is_removed({1}));
   membership.remove({Membership::kRemovedMax + 1});
   CHECK_FALSE(membership.is_removed({1}));

@@ -1,7 +1,7 @@
 // Goal: no node sends a message that a member cannot receive, whatever each node is configured to
 // send.
-// Method: simulated clusters with small limits; the network ends a connection over which a larger
-// message comes, as the transport plugins do.
+// Method: simulated clusters with small limits; the network closes a connection that carries a
+// larger message, as the transport plugins do.
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
 
@@ -31,7 +31,7 @@ TEST_CASE("nodes that send appends of different sizes replicate to each other") 
     SimCluster cluster(level);
     add_nodes(cluster, level);
     for (size_t leads = 0; leads < 3; ++leads) {
-      // What one node missed comes in the largest appends that the next leader makes.
+      // A lagging node catches up through the largest appends that the next leader sends.
       const size_t behind = (leads + 1) % 3;
       const ControlCallPtr moved = cluster.control(
           leads, "cluster.transfer", R"({"node_id":")" + cluster[leads].name() + R"("})");

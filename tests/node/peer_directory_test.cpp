@@ -1,5 +1,5 @@
-// Goal: every wanted peer is dialled in the end, even when the transport had no room for it.
-// Method: a transport that counts.
+// Goal: every wanted peer is eventually dialled, even if the transport was full at first.
+// Method: a fake transport that counts its peers.
 #include "node/members/peer_directory.hpp"
 
 #include <doctest/doctest.h>

@@ -17,12 +17,12 @@ uint64_t number_from(const char* variable, uint64_t fallback) {
   return text == nullptr ? fallback : std::strtoull(text, nullptr, 10);
 }
 
-// One run; the world's randomness decides everything.
+// One run, fully determined by its seed.
 class Run {
  public:
   explicit Run(uint64_t seed) : cluster_(seed) {}
 
-  // How many writes were acknowledged.
+  // Returns the number of acknowledged writes.
   size_t run() {
     set_up();
     for (int step = 0; step < 120; ++step) {
@@ -107,7 +107,7 @@ class Run {
     }
     REQUIRE(
         cluster_.run_until([&] { return all_answered() && cluster_.converged(); }, 120 * kSecond));
-    // A response may be lost once more with a connection that is being dialled.
+    // Retry, because a response may still be lost while a connection is re-established.
     bool served = false;
     for (int i = 0; i < 5 && !served; ++i) {
       served = cluster_.wait(cluster_.put(0, "last", "1")) == Code::kOk;

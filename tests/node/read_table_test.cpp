@@ -35,7 +35,7 @@ TEST_CASE("an applied index serves immediately, and one response serves all its 
   table.add(make_read(&ends, 1'000), 50);
   table.add(make_read(&ends, 1'000), 50);
   table.ask(1, 0);
-  table.add(make_read(&ends, 1'000), 50);  // came after the request
+  table.add(make_read(&ends, 1'000), 50);  // arrived after the request
   table.on_result(answer(1, 5), {1});
   CHECK(ends.reads.size() == 2);
   CHECK(table.has_unasked());
@@ -71,7 +71,7 @@ TEST_CASE("a response that takes longer than the retry interval still counts") {
     if (table.has_unasked()) table.ask(++token, now_ms);
   }
   REQUIRE(token > 2);
-  table.add(make_read(&ends, 10'000), 0);  // came after every request
+  table.add(make_read(&ends, 10'000), 0);  // arrived after every request
   table.on_result(answer(1, 0), {1});
   CHECK(ends.reads.size() == 1);
   table.on_result(answer(token, 0), {1});

@@ -1,4 +1,4 @@
-// Goal: a write under a request id takes effect once on the cluster, wherever and whenever it is
+// Goal: a write with a request id takes effect once on the cluster, wherever and whenever it is
 // repeated.
 // Method: simulated clusters; the response is lost at every stage of a write, leaders are cut off,
 // nodes lose power, the log is compacted away, and the request is sent again.

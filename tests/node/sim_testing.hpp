@@ -10,7 +10,7 @@
 
 namespace kvstore::sim {
 
-// How doctest shows a code.
+// Formats a Code for doctest.
 inline doctest::String toString(Code code) {
   return std::string(code_name(code)).c_str();
 }

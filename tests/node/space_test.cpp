@@ -68,14 +68,14 @@ TEST_CASE("a follower's full disk refuses puts while the follower is reachable")
   CHECK(cluster.wait(health) == Code::kOk);
   CHECK(health->outcome->json.find("\"degraded\"") != std::string::npos);
   CHECK(health->outcome->json.find("disk_reserve_bytes") != std::string::npos);
-  // One that is down says nothing about its disk any more.
+  // The full disk of a node that is down no longer blocks writes.
   cluster.crash(follower);
   cluster.run_for(5 * kSecond);
   CHECK(cluster.wait(cluster.put(leader, "k", "w")) == Code::kOk);
 }
 
-// A deleted value becomes history first.  Deleting everything at once would need the space of
-// everything.
+// Deleted values move to the history first, so deleting them all at once would need as much space
+// again.
 TEST_CASE("deletions on a full disk wait until earlier history is compacted") {
   constexpr uint64_t kSmallReserve = 64 << 10;
   constexpr size_t kKeys = 40;

@@ -38,14 +38,14 @@ struct Ledger {
   struct Committed {
     raft::Term term;
     uint32_t crc = 0;
-    raft::Term in_term;  // of the leader that committed it
+    raft::Term in_term;  // term of the leader that committed it
   };
   std::map<uint64_t, Committed> committed;     // by index
   std::map<uint64_t, uint64_t> state_digests;  // of the whole state, by applied index
   std::map<uint64_t, uint64_t> revisions;      // of the store, by applied index
   std::map<uint64_t, size_t> results;          // hashes of results, by index
   uint64_t acked_revision = 0;                 // the highest acknowledged to a client
-  std::set<raft::NodeId> lost_disks;           // or replaced by an old copy
+  std::set<raft::NodeId> lost_disks;           // includes disks replaced by an old copy
   // When the removal or demotion of each voter was first requested.
   std::map<raft::NodeId, uint64_t> vote_losses_us;
 };
@@ -55,8 +55,8 @@ class Checker;
 // A read that was answered from a state of this revision.
 struct StaleRead {
   uint64_t revision = 0;
-  uint64_t min_revision = 0;  // 0: none was asked for
-  uint64_t since_us = 0;      // nothing acknowledged before may be missing; 0: anything may
+  uint64_t min_revision = 0;  // 0: no minimum
+  uint64_t since_us = 0;      // must see all writes acknowledged before this time; 0: no bound
 };
 
 // One invariant. Every hook is called for every event, but most invariants need only one.
@@ -70,9 +70,9 @@ class Invariant {
   virtual void on_send(Checker&, SimNode&, const raft::Message&) {}
   virtual void on_applied(Checker&, SimNode&, const raft::Entry&, const kv::CommandResult&) {}
   virtual void on_state(Checker&, SimNode&) {}
-  // A client was told that its write is done.
+  // Called when a write is acknowledged to a client.
   virtual void on_acknowledged(Checker&, raft::LogId /*at*/, uint64_t /*revision*/) {}
-  // A read was answered from a state of this revision; `floor`: acknowledged before it began.
+  // Called when a read is served at `revision`. `floor` was acknowledged before the read began.
   virtual void on_read(Checker&, uint64_t /*revision*/, uint64_t /*floor*/) {}
   virtual void on_stale_read(Checker&, const StaleRead&) {}
   virtual void on_step(Checker&) {}
@@ -89,7 +89,7 @@ class Checker final : public Probe {
   void acknowledged(raft::LogId at, uint64_t revision);
   void read_answered(uint64_t revision, uint64_t floor);
   void stale_read_answered(const StaleRead& read);
-  // The first violation stops the world; later ones are its consequences.
+  // Stops the simulation at the first violation, because later ones are only its consequences.
   void violated(const std::string& invariant, const std::string& what);
 
   bool failed() const { return !invariant_.empty(); }
@@ -100,9 +100,9 @@ class Checker final : public Probe {
   Coverage& coverage() { return *coverage_; }
   Ledger& ledger() { return ledger_; }
   const ObservedState& observed_state(size_t node) const { return observed_states_[node]; }
-  // The configuration of the node before its last change, and now.
+  // The node's configuration before its last change.
   const raft::Configuration& configuration_before(size_t node) const { return before_[node]; }
-  // Entry `index` of the node's log as it would be read; none below its base.
+  // Returns entry `index` of the node's log, or nullopt if it was compacted.
   std::optional<raft::Entry> entry(size_t node, raft::Index index) const;
   // A node that lost its disk is not bound by its earlier votes and acknowledgements.
   bool is_disk_lost(size_t node) const {
@@ -136,7 +136,7 @@ class Checker final : public Probe {
   std::string what_;
 };
 
-// A digest of everything that the state holds but its applied mark.
+// Returns a digest of the state, excluding the applied mark.
 uint64_t digest(const test::MemoryData& data);
 
 }  // namespace kvstore::sim

@@ -15,14 +15,14 @@ namespace {
 using history::Outcome;
 using history::Step;
 
-constexpr uint64_t kKeys = 4;           // k0.. : few, so that clients conflict
+constexpr uint64_t kKeys = 4;           // few keys, so that clients conflict
 constexpr const char* kBigKey = "big";  // only ever holds values in parts
 constexpr uint64_t kTimeoutMaxMs = 3'000;
 constexpr int kAttemptsMax = 8;
 constexpr uint64_t kRetryPauseUs = 400 * kMs;
 constexpr uint64_t kRepeatAfterUs = 3'000 * kMs;
 constexpr const char* kOnce = "a request takes effect once";
-// How long after its deadline, or after a pause of its node, a request may end: some ticks.
+// A request may complete this long (a few ticks) after its deadline or a pause of its node.
 constexpr uint64_t kLateMaxMs = 250;
 
 std::vector<std::string> all_keys() {
@@ -97,7 +97,7 @@ std::string Clients::fresh_value() {
   return value;
 }
 
-// Mostly the newest version that was seen, sometimes one that cannot be right.
+// Usually returns the newest version seen, and sometimes an older one.
 uint64_t Clients::draw_version(const std::string& key) {
   const uint64_t known = last_version_[key];
   return cluster_->world.chance(80) ? known : cluster_->world.below(known + 1);
@@ -169,13 +169,13 @@ void Clients::transact(const CallPtr& call) {
   write(call, std::move(txn));
 }
 
-// Part by part, as the HTTP server does; here one part is the whole value.
+// Uploads a value as the HTTP server does, but in a single part.
 void Clients::upload(const CallPtr& call) {
   call->upload = fresh_value() + std::string(cluster_->world.below(200), '.');
   call->op.steps = {history::put(kBigKey, call->upload)};
   kv::Txn txn;
   txn.then_ops = {op_of(kv::Op::Kind::kPut, kBigKey)};
-  txn.then_ops[0].upload_id = 1;  // each attempt has its own
+  txn.then_ops[0].upload_id = 1;  // replaced for each attempt
   txn.then_ops[0].upload_bytes = call->upload.size();
   write(call, std::move(txn));
 }
@@ -235,7 +235,7 @@ void Clients::attempt(const CallPtr& call) {
   call->txn.then_ops[0].upload_id = id;
   propose(call, kv::UploadPart{id, 0, call->upload},
           [this, call, done](node::ProposalOutcome& outcome) {
-            // Without all of its parts the value is never put.
+            // If a part fails, the put is never sent.
             if (outcome.code != Code::kOk) return attempt_failed(call, false);
             cluster_->world.after(0, [this, call, done] {
               if (!(*cluster_)[call->node].running()) return attempt_failed(call, false);
@@ -263,7 +263,7 @@ void Clients::take_write(const CallPtr& call, node::ProposalOutcome& outcome) {
   if (outcome.code == Code::kConflict)
     return checker_->violated(kOnce, "its own id is refused: " + history::describe(call->op));
   if (outcome.code == Code::kCompacted) {
-    // A new request can prove that it is one; this client asks for something else instead.
+    // A client could resend with a newer revision. This one moves on to another operation.
     ++too_old_;
     return end(call, call->maybe ? Outcome::kUnknown : Outcome::kNotDone);
   }

@@ -23,13 +23,13 @@ class Clients {
  public:
   Clients(SimCluster* cluster, Checker* checker, const Plan& plan);
 
-  // Clients begin; each continues until finish().
+  // Starts the clients, which run until finish().
   void start();
-  // No new operations.
+  // Stops starting new operations.
   void finish() { finishing_ = true; }
   bool idle() const { return open_ == 0; }
 
-  // One more operation of an extra client: a read of every key on this node.
+  // Reads every key on `node`, as an additional client.
   void read_all(size_t node);
 
   const history::History& history() const { return history_; }
@@ -52,8 +52,8 @@ class Clients {
     size_t node = 0;
     history::Operation op;
     uint64_t floor = 0;  // the revision that was acknowledged when it began
-    kv::Txn txn;         // of a write
-    std::string upload;  // not empty: its value, to be uploaded first
+    kv::Txn txn;         // writes only
+    std::string upload;  // if not empty, the value to upload first
     int attempts = 0;
     bool maybe = false;  // an attempt may have taken effect
     bool ended = false;
@@ -96,7 +96,7 @@ class Clients {
   std::vector<Client> clients_;
   uint64_t pause_us_;
   uint64_t value_bytes_max_;
-  bool tell_revisions_;  // with request ids
+  bool tell_revisions_;  // send revisions with request ids
   uint64_t last_client_ = 0;
   uint64_t last_value_ = 0;
   uint64_t last_request_ = 0;
@@ -110,7 +110,7 @@ class Clients {
   uint64_t sent_again_ = 0;
   uint64_t too_old_ = 0;
   history::History history_;
-  std::map<std::string, uint64_t> last_version_;  // that any client saw, by key
+  std::map<std::string, uint64_t> last_version_;  // newest seen by any client, by key
 };
 
 }  // namespace kvstore::sim

@@ -1,4 +1,4 @@
-// The kinds of faults that a run can inject, and how often it did.
+// The kinds of faults that a run can inject, and their counts.
 #pragma once
 
 #include <array>
@@ -58,7 +58,7 @@ enum class Fault : uint8_t {
   kDiskReverted,
   kClusterCreated,
   kAddressesChanged,
-  // consequences worth reaching
+  // consequences that runs should cover
   kElection,
   kSnapshotInstalled,
   kStateAheadOfLog,
@@ -92,7 +92,7 @@ class Coverage {
   void count(Fault fault, uint64_t times = 1) { counts_[static_cast<size_t>(fault)] += times; }
   uint64_t of(Fault fault) const { return counts_[static_cast<size_t>(fault)]; }
   void add(const Coverage& other);
-  // A table, and one line that names what never happened.
+  // Returns a table of the counts, and a line that lists the faults that never occurred.
   std::string table() const;
 
  private:

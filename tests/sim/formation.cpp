@@ -129,7 +129,7 @@ class Formation {
     start(i);
   }
 
-  // All nodes get new addresses at once, old ones of others among them.
+  // Gives all nodes new addresses at once, including former addresses of other nodes.
   void move_all() {
     say("new addresses for all");
     std::vector<std::string> addresses;
@@ -146,8 +146,8 @@ class Formation {
     result_.coverage.count(Fault::kAddressesChanged);
   }
 
-  // The second node passes the data of a new cluster on to the third, then loses its disk.  The
-  // first one has lost its own before, and asks meanwhile whether all nodes are empty.
+  // The second node passes the data of a new cluster on to the third, then loses its disk.
+  // Meanwhile the first node, which lost its disk earlier, checks whether all nodes are empty.
   void lose_two_disks() {
     say("two disks are lost in turn");
     const std::string first = cluster_[0].address(), second = cluster_[1].address(),
@@ -227,8 +227,8 @@ class Formation {
     return cluster_.converged();
   }
 
-  // With all faults gone the nodes are one cluster soon, unless a majority of the disks with data
-  // was lost: then no new cluster forms until the operator discards the remaining data.
+  // After healing, the nodes must soon form one cluster. If a majority of the disks with data was
+  // lost, no new cluster may form until the operator discards the remaining data.
   void settle() {
     say("all faults end");
     cluster_.network.heal();
@@ -251,7 +251,7 @@ class Formation {
     serve();
   }
 
-  // A majority of some configuration has its disks.
+  // Returns true if a majority of some configuration still has its disks.
   bool has_quorum() {
     for (size_t i = 0; i < cluster_.size(); ++i) {
       const raft::Configuration& configuration = cluster_[i].raft().configuration();

@@ -38,7 +38,7 @@ void LeaseAttacks::pause_with_answers_on_the_way(size_t leader) {
   cluster_->run_for(700 * kMs);
 }
 
-// The leader does not hear of the election that it asked for.
+// Starts a leadership transfer and hides the resulting election from the leader.
 void LeaseAttacks::hand_over_and_cut(size_t leader) {
   const size_t next = other_than(leader);
   cluster_->control(leader, "cluster.transfer",

@@ -139,7 +139,7 @@ void LeaseClients::use_lease(const LifePtr& life, uint64_t sent_us) {
 }
 
 void LeaseClients::go_on_with_lease(const LifePtr& life) {
-  // Mostly in time, often at the last moment or a little too late.
+  // Usually renew in time, but often at the last moment or slightly too late.
   const bool late = life->turns == 0 || cluster_->world.chance(40);
   const uint64_t pause_ms = late ? life->ttl_ms - 60 + cluster_->world.below(120)
                                  : cluster_->world.below(life->ttl_ms * 3 / 4);
@@ -165,7 +165,7 @@ void LeaseClients::go_on_with_lease(const LifePtr& life) {
   });
 }
 
-// Around the time at which it expires, and the same id is granted at once.
+// Revokes the lease near its expiry and immediately grants the same id again.
 void LeaseClients::revoke(const LifePtr& life) {
   forget(life);
   if (std::optional<size_t> leads = cluster_->leader(); leads && cluster_->world.chance(60))
@@ -183,8 +183,8 @@ void LeaseClients::revoke(const LifePtr& life) {
        });
 }
 
-// Both commands at once, one after the other in the leader's log: when the second is done, so is
-// the first.
+// Proposes the revocation and the grant back to back, so that the grant's success implies that the
+// revocation was applied.
 void LeaseClients::grant_anew(const LifePtr& life, size_t leader) {
   auto next = std::make_shared<Life>(*life);
   next->turns = 1;
@@ -225,7 +225,7 @@ void LeaseClients::go_on_with_ttl(const LifePtr& life) {
     const bool stays = life->turns == 0 && cluster_->world.chance(50);
     const uint64_t sent_us = cluster_->world.now_us();
     put(life, stays ? 0 : life->ttl_ms, [=, this](const node::ProposalOutcome& outcome) {
-      // Whether it has a TTL now, and which, is not known.
+      // The key's TTL is now unknown.
       if (outcome.committed == node::Committed::kUnknown) {
         if (stays) may_stay_.insert(life->watched->key);
         return clean(life);
@@ -275,7 +275,7 @@ void LeaseClients::check_watched(const Watched& watched) {
                                                 watched.safe_until_us - watched.gone_us));
 }
 
-// A response says that the lease is not there any more.
+// Checks that a lease reported as gone has not expired early.
 void LeaseClients::require_end(const Watched& watched) {
   const uint64_t now_us = cluster_->world.now_us();
   if (now_us + 2 * kMs >= watched.safe_until_us) return;

@@ -38,7 +38,7 @@ class LeaseClients {
     std::string key;
     raft::Index put_at;
     uint64_t safe_until_us = 0;
-    uint64_t gone_us = 0;  // 0: not yet seen without it
+    uint64_t gone_us = 0;  // when first seen absent; 0: not yet
   };
   struct Life {
     size_t client = 0;
@@ -76,12 +76,12 @@ class LeaseClients {
 
   SimCluster* cluster_;
   Checker* checker_;
-  std::vector<uint64_t> fixed_;  // by client: the id that it chooses
+  std::vector<uint64_t> fixed_;  // the lease id that each client chooses
   uint64_t last_fixed_ = 0;
   size_t open_ = 0;
   bool finishing_ = false;
   uint64_t last_key_ = 0;
-  uint64_t fastest_percent_ = 100;  // of the nodes' clocks
+  uint64_t fastest_percent_ = 100;  // speed of the fastest node clock
   std::vector<std::shared_ptr<Watched>> watched_;
   // Keys whose last put has no TTL and an unknown outcome: it may be applied after the cleanup.
   std::set<std::string> may_stay_;

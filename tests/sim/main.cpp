@@ -24,7 +24,7 @@ namespace kvstore::sim {
 namespace {
 
 constexpr uint64_t kDefaultSeeds = 300;
-constexpr size_t kFailuresMax = 10;  // then the search ends
+constexpr size_t kFailuresMax = 10;  // stop after this many
 
 std::string program;
 char replay_line[512];
@@ -35,7 +35,7 @@ void set_replay(uint64_t seed, bool formation) {
                 formation ? " --formation" : "");
 }
 
-// A failed assertion or a crash of the product ends the program: say which seed it was.
+// Prints the seed when the product crashes or fails an assertion.
 void on_fatal(int signal) {
   const char head[] = "the product crashed in this run\n";
   (void)!write(STDERR_FILENO, head, sizeof head - 1);
@@ -145,7 +145,7 @@ int search(const Arguments& arguments) {
   }
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
   print(totals, took.count());
-  // A run in which nothing succeeds would show nothing.
+  // A run in which no operation succeeds proves nothing.
   const bool useful =
       totals.acknowledged > (arguments.formation ? 1 : 5) * totals.runs || arguments.only != 0;
   if (!useful) std::printf("too few operations succeeded\n");

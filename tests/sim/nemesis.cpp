@@ -30,7 +30,7 @@ bool Nemesis::is_member(size_t i) {
   return leads && (*cluster_)[*leads].raft().configuration().find((*cluster_)[i].id()) != nullptr;
 }
 
-// Whether any node may consider this one a member; a node that is down may.
+// Returns true if any node may consider `wanted` a member. Assumes that stopped nodes do.
 bool Nemesis::known_to_any(size_t wanted) {
   for (size_t i = 0; i < cluster_->size(); ++i) {
     if (i == wanted) continue;
@@ -100,7 +100,7 @@ void Nemesis::act() {
   }
 }
 
-// Crashes while a snapshot arrives, is installed or is sent rarely occur by chance.
+// Crashes nodes that are sending, receiving or installing a snapshot. This rarely occurs by chance.
 void Nemesis::watch_installs() {
   if (!plan_.crashes && !plan_.power_cuts) return;
   for (size_t i = 0; i < cluster_->size(); ++i) {
@@ -288,7 +288,7 @@ void Nemesis::write_fillers(kv::Op::Kind kind) {
 void Nemesis::act_on_clock(size_t i) {
   if (!plan_.clocks) return;
   if (chance(60) || plan_.leases) {
-    // Days, because what is kept for a day must survive it; mostly where it may do harm.
+    // Jump by days, to test data that is retained for a day. Usually target the leader.
     constexpr uint64_t kJumpMaxMs = 50 * 3'600'000;
     SimNode& node = (*cluster_)[chance(70) ? cluster_->leader().value_or(i) : i];
     node.wall_offset_ms =
@@ -396,8 +396,8 @@ void Nemesis::lose_disk(size_t i) {
   rescue_call_ = nullptr;
 }
 
-// An image of the disk is taken, and put back once every other member has persisted that this one
-// acknowledged more: from then on, any leader must detect the loss.
+// Takes a disk image, and restores it once every other member has persisted a later acknowledgement
+// from this node. Any leader must then detect the loss.
 void Nemesis::revert_disk(size_t i) {
   if (!copy_) {
     copy_ = {i, (*cluster_)[i].disk_image()};

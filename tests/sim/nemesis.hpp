@@ -1,4 +1,4 @@
-// Injects faults, decided by the world's randomness and limited to what a cluster must survive.
+// Injects seeded random faults, limited to those that a cluster must survive.
 #pragma once
 
 #include <cstdint>
@@ -67,13 +67,13 @@ class Nemesis {
   Coverage* coverage_;
   bool healed_ = false;
   std::vector<ControlCallPtr> calls_;
-  std::optional<size_t> lost_;  // its disk is gone and it was not replaced yet
+  std::optional<size_t> lost_;  // the node that lost its disk and awaits replacement
   struct OldCopy {
     size_t node;
     SimNode::DiskImage disk;
   };
   std::optional<OldCopy> copy_;
-  bool unnoticed_ = false;   // that lost_ runs on an old copy of its disk
+  bool unnoticed_ = false;   // lost_ runs undetected on an old disk image
   raft::Index held_before_;  // its last entry before the copy was put back
   enum class Rescue { kNone, kRemove, kAdd } rescue_ = Rescue::kNone;
   ControlCallPtr rescue_call_;

@@ -57,8 +57,7 @@ void draw_history(World& world, node::HistoryLimits* history) {
   if (world.chance(25)) history->bytes_max = 4'000;
 }
 
-// Messages between nodes are small enough for values to reach the limits, and nodes are set to send
-// appends of different sizes.
+// Sets message limits low enough for values to reach them, and a different append size per node.
 void draw_message_limits(World& world, SimCluster* cluster, Plan* plan) {
   plan->value_bytes_max = 1'200;
   for (size_t i = 0; i < cluster->size(); ++i) {
@@ -87,7 +86,7 @@ void draw_leases(World& world, SimCluster* cluster, NetworkFaults* faults) {
   for (size_t i = 0; i < cluster->size(); ++i) {
     SimConfig& config = (*cluster)[i].config;
     config.clock_percent = world.between(96, 104);
-    // Ticks come up to 2% early, and the first of them at once.
+    // Ticks may come up to 2% early, and the first one immediately.
     const raft::Options& raft = config.options.raft;
     config.options.raft.vote_promise_ms =
         (raft.election_ticks - 2) * config.tick_us / kMs * 98 / 100;
@@ -121,7 +120,7 @@ Plan Plan::draw(SimCluster* cluster) {
   for (uint64_t i = 0; plan.upgrades && i < plan.voters; ++i)
     (*cluster)[i].config.options.feature_level_max = wire::kVersionMin;
   if (world.chance(30)) draw_message_limits(world, cluster, &plan);
-  // An older version would execute again what it has forgotten.
+  // An older version would re-execute requests whose results it has dropped.
   plan.forgets_requests = !plan.upgrades && world.chance(40);
   if (plan.forgets_requests) {
     const uint64_t records_max = world.between(2, 30);

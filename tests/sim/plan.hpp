@@ -17,9 +17,9 @@ struct Plan {
   uint64_t value_bytes_max = 0;  // largest value; 0: all are tiny
   uint64_t lease_clients = 0;
   bool range_writes = false;
-  uint64_t upload_idle_ms = 600'000;  // of every node
+  uint64_t upload_idle_ms = 600'000;  // the same on every node
   bool forgets_requests = false;      // few responses are kept, so clients send revisions
-  // Which families of faults this run has; each run has some.
+  // The fault families enabled in this run. Every run has some.
   bool crashes = false;
   bool power_cuts = false;
   bool partitions = false;
@@ -27,13 +27,13 @@ struct Plan {
   bool disks = false;
   bool clocks = false;
   bool membership = false;
-  bool leases = false;    // and clocks within what a lease allows
+  bool leases = false;    // with clock drift within the lease bound
   bool upgrades = false;  // all nodes begin with an older version
-  bool losses = false;    // of whole disks; not together with membership, see Nemesis
+  bool losses = false;    // disk losses; excludes membership faults, see Nemesis
   NetworkFaults network;
   DiskFaults disk;
 
-  // Draws everything from the cluster's world and sets its nodes up; they do not run yet.
+  // Draws a random plan and configures the cluster's nodes without starting them.
   static Plan draw(SimCluster* cluster);
   std::string describe() const;
 };

@@ -1,5 +1,5 @@
-// Transactions over ranges, in bursts beside keys that expire.  How a node cuts its log into groups
-// must not change what they do: deterministic_state compares their results between the nodes.
+// Bursts of range transactions, mixed with expiring keys. Their results must not depend on how a
+// node groups log entries; deterministic_state compares them across nodes.
 #pragma once
 
 #include "sim/faults.hpp"
@@ -11,7 +11,7 @@ class RangeWrites {
  public:
   RangeWrites(SimCluster* cluster, Coverage* coverage) : cluster_(cluster), coverage_(coverage) {}
 
-  // One burst every now and then until finish().
+  // Sends occasional bursts until finish().
   void start();
   void finish() { finishing_ = true; }
   bool idle() const { return open_ == 0; }

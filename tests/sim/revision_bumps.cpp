@@ -7,7 +7,7 @@
 namespace kvstore::sim {
 namespace {
 
-// Few, because watchers and readers of old revisions begin again after each of them.
+// Keep bumps rare, because each one restarts watchers and readers of old revisions.
 constexpr uint64_t kBumpPercent = 12;
 constexpr uint64_t kBumpMax = 20;
 

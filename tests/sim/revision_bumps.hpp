@@ -16,15 +16,15 @@ class RevisionBumps {
   RevisionBumps(SimCluster* cluster, Checker* checker, Coverage* coverage)
       : cluster_(cluster), checker_(checker), coverage_(coverage) {}
 
-  // Asks some running node, now and then, and checks what was answered before.
+  // Occasionally sends a bump to a running node, and checks earlier responses.
   void act();
 
  private:
   SimCluster* cluster_;
   Checker* checker_;
   Coverage* coverage_;
-  std::vector<std::pair<uint64_t, ControlCallPtr>> calls_;  // by the revision asked for
-  uint64_t reached_ = 0;                                    // the highest that was answered
+  std::vector<std::pair<uint64_t, ControlCallPtr>> calls_;  // with the requested revision
+  uint64_t reached_ = 0;                                    // the highest acknowledged revision
 };
 
 }  // namespace kvstore::sim

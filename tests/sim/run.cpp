@@ -72,7 +72,7 @@ class Runner {
       configuration.set({.id = member.id, .voter = true});
     }
     configuration.context = membership.encode_context();
-    checker_.look();  // from here on it sees everything
+    checker_.look();  // start observing
     cluster_.world.after_each = [this] {
       checker_.look();
       leases_.look();
@@ -106,15 +106,15 @@ class Runner {
   void live() {
     sink_.say("all faults end");
     nemesis_.heal();
-    cluster_.run_for(100 * kMs);  // processes that a disk error was about to end have ended
+    cluster_.run_for(100 * kMs);  // let processes with a disk error exit
     nemesis_.heal();
     const uint64_t end_us = cluster_.world.now_us() + kHealLimitUs;
     while (!nemesis_.settle() && !checker_.failed()) {
       if (cluster_.world.now_us() > end_us) return fail("liveness: the lost disk is replaced", "");
       cluster_.run_for(200 * kMs);
     }
-    // The clients reach a leader again before they end.  Without faults they work so fast that most
-    // of a longer run would go into this phase.
+    // Let the clients reach a leader again. Keep this short: without faults they are so fast that
+    // this phase would dominate the run.
     cluster_.run_for(500 * kMs);
     clients_.finish();
     leases_.finish();
@@ -223,7 +223,7 @@ class Runner {
     result_.acknowledged = clients_.acknowledged();
     result_.unknown = clients_.unknown();
     result_.virtual_us = cluster_.world.now_us() - 1'000'000 * kMs;
-    // Requests that are still open end while their clients exist.
+    // Complete pending requests while their clients still exist.
     for (size_t i = 0; i < cluster_.size(); ++i) {
       cluster_[i].probe = nullptr;
       if (cluster_[i].running()) cluster_[i].crash(SimNode::Crash::kProcess);

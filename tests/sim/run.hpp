@@ -13,12 +13,12 @@ namespace kvstore::sim {
 struct RunOptions {
   uint64_t seed = 1;
   StorageBug bug = StorageBug::kNone;
-  // Receives every line of the trace; none is made without it.
+  // Receives each line of the trace. If unset, tracing is off.
   std::function<void(const std::string&)> trace;
 };
 
 struct RunResult {
-  std::string invariant;  // that was violated; empty after a good run
+  std::string invariant;  // the violated invariant; empty on success
   std::string what;
   std::string plan;
   Coverage coverage;

@@ -31,7 +31,7 @@ void StaleReads::ask() {
   read->deadline_ms = node.clock_ms() + world.between(200, 3'000);
   if (world.chance(80)) {
     read->max_staleness_ms = world.between(1, 1'500);
-    // The node's milliseconds may be longer than the world's.
+    // The node's clock may run slower than simulated time.
     const uint64_t age_us = read->max_staleness_ms * kMs * 100 / node.config.clock_percent;
     call.since_us = world.now_us() - age_us - kRoundingUs;
   }

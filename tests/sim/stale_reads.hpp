@@ -19,7 +19,7 @@ class StaleReads {
  private:
   struct Call {
     size_t node = 0;
-    uint64_t since_us = 0;  // what was acknowledged before must be seen
+    uint64_t since_us = 0;  // must see all writes acknowledged before this time
     uint64_t min_revision = 0;
     bool waits = false;
   };

@@ -14,7 +14,7 @@ class StateComparisons {
   StateComparisons(SimCluster* cluster, Checker* checker, Coverage* coverage)
       : cluster_(cluster), checker_(checker), coverage_(coverage) {}
 
-  // Asks some running node, now and then.
+  // Occasionally requests a comparison from a running node.
   void act();
   // Without faults every member answers.
   void require_agreement();

@@ -12,7 +12,7 @@
 
 namespace kvstore::sim {
 
-// Logs of the core, with the virtual time in front.
+// Adds the core's log lines to the trace, prefixed with the virtual time.
 class TraceSink final : public LogSink {
  public:
   TraceSink(const World* world, std::function<void(const std::string&)> trace)

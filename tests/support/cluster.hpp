@@ -43,7 +43,7 @@ inline constexpr int kSanitizerOverhead = 4;
 inline constexpr int kSanitizerOverhead = 1;
 #endif
 
-// Polls until `done` is true; false when it was not within `limit`.
+// Polls until `done` returns true. Returns false after `limit`.
 bool poll_until(std::chrono::milliseconds limit, const std::function<bool()>& done);
 
 inline constexpr std::chrono::milliseconds kWaitTimeout{60'000};
@@ -113,7 +113,7 @@ class Node {
   // Starts the process and returns at once.
   void start();
   bool is_running();
-  // How the process before this one ended: its exit code, or -SIGNAL.
+  // The exit code of the previous process, or -SIGNAL.
   int last_exit() const { return exit_code_; }
   // Sends SIGTERM and returns the exit code, or -SIGNAL. After 20 s, kills the process and fails
   // the test.
@@ -122,7 +122,7 @@ class Node {
   void kill();
   void pause();
   void resume();
-  // Waits for a process that ends on its own; the exit code, or -SIGNAL.
+  // Waits for the process to exit. Returns the exit code, or -SIGNAL.
   int wait_exit();
   void wipe();
 
@@ -143,7 +143,7 @@ class Node {
   std::string engine_;
   const uint16_t http_port_, raft_port_;
   std::string host_ = "127.0.0.1", advertised_;
-  int network_ = -1;  // -1: that of the test
+  int network_ = -1;  // -1: the test's namespace
   std::map<std::string, std::string> places_, environment_;
   Flags flags_, settings_;
   std::atomic<pid_t> pid_ = 0;  // 0: no process
@@ -169,7 +169,7 @@ class Cluster {
   void boot();
   // The flags of a first start: node 0 bootstraps, the others name their predecessors as peers.
   void set_boot_flags();
-  // POST /cluster/nodes through any node, until it says voter.
+  // Repeats POST /cluster/nodes through any node until `node` is a voter.
   void admit(Node& node);
 
   void wait_until(const std::string& what, const std::function<bool()>& done,
@@ -185,14 +185,14 @@ class Cluster {
 
   // A client of all nodes, started or not.
   client::Client client(std::chrono::milliseconds timeout = std::chrono::seconds(15)) const;
-  // Through any node; must succeed.  Repeated while the outcome is unknown: it is the same put.
+  // Puts through any node, retrying while the outcome is unknown. Fails the test on an error.
   void put(const std::string& key, const std::string& value);
   std::string get(Node& node, const std::string& key);
-  // All pairs below a prefix, read through one node.
+  // All pairs with a prefix, read through one node.
   std::map<std::string, std::string> read_all(Node& node, const std::string& prefix);
 
   std::filesystem::path dir() const { return dir_; }
-  // The ends of all logs, for messages.
+  // Returns the tail of every log, for failure messages.
   std::string logs() const;
 
  private:
@@ -208,7 +208,8 @@ class Load {
 
   void stop();
   uint64_t acknowledged_count() const { return count_; }
-  // After stop(): every acknowledged pair is there as written, and nothing that was never sent.
+  // Checks that `found` has every acknowledged pair and none that was never sent. Call after
+  // stop().
   void verify(const std::map<std::string, std::string>& found) const;
 
  private:

@@ -33,7 +33,7 @@ int real_getaddrinfo(const char* host, const char* port, const addrinfo* hints, 
   return next(host, port, hints, out);
 }
 
-// The addresses of a known name, once it may be answered.
+// Looks up a fake name, waiting for any configured delay. Returns false for other names.
 bool find(const std::string& host, std::vector<std::string>* addresses) {
   State& s = state();
   std::unique_lock lock(s.mutex);

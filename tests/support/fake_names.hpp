@@ -8,11 +8,11 @@
 
 namespace kvstore::test {
 
-// One at a time.  Concurrency: names are set before they are looked up.
+// Only one instance may exist at a time. Set names before they are looked up.
 class FakeNames {
  public:
   FakeNames();
-  // Ends the lookups that are held.
+  // Releases blocked lookups.
   ~FakeNames();
   FakeNames(const FakeNames&) = delete;
   FakeNames& operator=(const FakeNames&) = delete;

@@ -49,7 +49,7 @@ struct MemoryData {
     }
   }
 
-  // Without tables that hold nothing.
+  // Returns the non-empty tables.
   std::map<uint32_t, Table> contents() const {
     auto copy = tables;
     std::erase_if(copy, [](const auto& entry) { return entry.second.empty(); });
@@ -173,12 +173,12 @@ class MemoryStore final : public kv::Store {
     std::lock_guard lock(mutex_);
     next_write_ = std::move(status);
   }
-  // As a snapshot install does: everything is replaced.
+  // Replaces all data, as a snapshot install does.
   void replace(MemoryData data) {
     std::lock_guard lock(mutex_);
     set(std::make_shared<MemoryData>(std::move(data)));
   }
-  // The state as it is now, whatever is written later.
+  // Returns a snapshot that later writes do not affect.
   std::shared_ptr<const MemoryData> share() {
     std::lock_guard lock(mutex_);
     ++*holders_;

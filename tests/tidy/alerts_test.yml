@@ -1,5 +1,5 @@
 # Goal: alerts fire for dead nodes, by name, and not for removed ones.
-# Method: promtool evaluates deploy/alerts.yml over series as Prometheus has them.
+# Method: promtool evaluates deploy/alerts.yml over sample series.
 rule_files: [../../deploy/alerts.yml]
 evaluation_interval: 15s
 tests:

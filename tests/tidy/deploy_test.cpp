@@ -1,4 +1,4 @@
-// Goal: dashboard and alert rules ask for metrics that exist.
+// Goal: dashboard and alert rules query metrics that exist.
 // Method: every name in deploy/ is looked up in the table of host/METRICS.md, which a test over
 // real nodes compares with what they export; the dashboard must be JSON.
 #include <fstream>

@@ -89,7 +89,7 @@ TEST_CASE("the tests that PITFALLS.md names exist") {
 }
 
 TEST_CASE("no marker of unfinished work") {
-  // Put together here, so that this file does not find itself.
+  // Split the markers, so that this file does not match them.
   const std::string markers[] = {std::string("TO") + "DO", std::string("FIX") + "ME"};
   for (const SourceFile& file : tree()) {
     if (!is_code(file.path) && !ends_with(file.path, "CMakeLists.txt")) continue;

@@ -27,8 +27,8 @@ constexpr std::string_view kText = "kvstore/sdk/text/";
 
 struct Rule {
   std::string_view folder;
-  std::string_view except;  // a folder below with its own rule
-  Names layers;             // whose headers may be included, as "layer/file.hpp"
+  std::string_view except;  // a subfolder with its own rule
+  Names layers;             // layers that may be included, as "layer/file.hpp"
   Names kvstore;            // what may be included as <kvstore/...>
   Names forbidden;          // other headers, or prefixes that end with "/"
 };
@@ -55,7 +55,7 @@ const Rule kRules[] = {
      {},
      {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      {"boost/"}},
-    // The program checks snapshot files, whose format is wire's.
+    // The CLI needs wire to verify snapshot files.
     {"client/cli/", "", {"base", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
 };
 

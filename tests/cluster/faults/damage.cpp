@@ -23,10 +23,10 @@ void write_all(const fs::path& file, const std::string& content) {
   if (!out.flush()) throw std::runtime_error("cannot write " + file.string());
 }
 
-constexpr size_t kPage = 4096;  // of SQLite's files, and of most disks
+constexpr size_t kPage = 4096;  // page size of SQLite and of most disks
 
 void swap_pages(std::string* content) {
-  // A file of fewer pages is exchanged by thirds.
+  // In a file of fewer than three pages, swap thirds instead.
   const size_t size = content->size() < 3 * kPage ? content->size() / 3 : kPage;
   const size_t first = size == 0 ? 0 : content->size() / 3 / size * size;
   const auto begin = content->begin() + static_cast<std::ptrdiff_t>(first);

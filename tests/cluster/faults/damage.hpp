@@ -10,11 +10,11 @@ namespace kvstore::test {
 
 enum class Damage {
   kFlip,      // one bit in the middle
-  kTruncate,  // half of it is left
+  kTruncate,  // truncated to half its size
   kZero,      // the middle third is zeros
-  kGarbage,   // the middle third is something else
+  kGarbage,   // the middle third is garbage
   kSwap,      // two intact pages are swapped (misdirected writes)
-  kEmpty,     // nothing is left in it
+  kEmpty,     // truncated to zero bytes
   kRemove,
 };
 inline constexpr Damage kAllDamage[] = {Damage::kFlip,    Damage::kTruncate, Damage::kZero,

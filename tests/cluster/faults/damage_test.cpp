@@ -38,7 +38,7 @@ struct DamageFixture {
     }
     cluster.boot();
     for (int i = 0; i < 150; ++i) put("k/" + std::to_string(i), pattern(1500, 7));
-    // In parts, and left out of lists.
+    // This value is stored in parts and omitted from lists.
     cluster.put("large", pattern(1'200'000, 5));
   }
 
@@ -95,13 +95,13 @@ void rebuild(DamageFixture& fixture) {
   fixture.cluster.wait_caught_up({&node});
 }
 
-// Stopped by SIGKILL, it has write-ahead files of both stores.
+// Copies the data directory after SIGKILL, so that both stores have write-ahead files.
 void keep_copy(DamageFixture& fixture) {
   fixture.node().kill();
   copy_tree(fixture.node().data_dir(), fixture.aside());
 }
 
-// With numbers left out: "state/leveldb-#/#.ldb".
+// Returns the path with numbers masked: "state/leveldb-#/#.ldb".
 std::string kind_of(const fs::path& file) {
   std::string out;
   for (const char c : file.string()) {
@@ -155,7 +155,7 @@ End damage_one(DamageFixture& fixture, Damage damage, const fs::path& file) {
   const End end = outcome_of(node);
   fixture.put("k/after", std::to_string(fixture.rounds));
   if (end == End::kLimbo) {
-    // It must not answer with what it cannot trust.
+    // The node must not serve data that it cannot trust.
     CHECK_FALSE(node.client(seconds(1)).get("k/1"));
     node.kill();
   }
@@ -168,7 +168,7 @@ End damage_one(DamageFixture& fixture, Damage damage, const fs::path& file) {
     CHECK(contains(said, node.data_dir().string()));
   }
   fixture.check_others();
-  // A node that took part may have acknowledged what the copy does not have.
+  // A node that rejoined may have acknowledged entries that the copy lacks.
   if (contains(said, "ready api=")) {
     rebuild(fixture);
     keep_copy(fixture);
@@ -189,8 +189,8 @@ void damage_every_kind(const std::string& engine) {
     for (size_t n = 0; n < turns; ++n, ++way) {
       const auto now = victims(fixture);
       const auto file = now.find(kind);
-      if (file == now.end()) continue;  // a rebuilt node may have one kind less
-      // LevelDB itself does not notice that its list of tables was cut.
+      if (file == now.end()) continue;  // a rebuilt node may lack this kind
+      // LevelDB itself does not detect a truncated MANIFEST.
       const bool cut_list = n == 0 && contains(kind, "MANIFEST");
       const Damage damage = cut_list ? Damage::kTruncate : kAllDamage[way % ways];
       ++outcomes[damage_one(fixture, damage, file->second)];
@@ -302,7 +302,7 @@ TEST_CASE("an-old-copy-of-a-data-directory") {
   fixture.put("k/goes-on", "v");
   CHECK((fixture.cluster.read_all(fixture.cluster[0], "k/") == fixture.data));
   CHECK((fixture.cluster.read_all(fixture.cluster[1], "k/") == fixture.data));
-  // Rebuilt, it counts again.
+  // After a rebuild the node counts towards quorums again.
   rebuild(fixture);
   fixture.check_all();
 }
@@ -354,8 +354,8 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   fixture.check_all();
 }
 
-// A majority comes back with old disks and continues from there.  The third node has committed what
-// the others do not know: it must not serve beside them.
+// A majority restarts from old disks. The third node has committed entries that the others lack, so
+// it must stop serving.
 void contradicted(const std::string& engine) {
   DamageFixture fixture("contradicted-" + engine, engine);
   Cluster& cluster = fixture.cluster;

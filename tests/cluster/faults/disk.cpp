@@ -32,7 +32,7 @@ void run(const std::string& command) {
   if (status != 0) throw std::runtime_error("failed: " + command);
 }
 
-// A file system of at most a few hundred MB per node: in memory when there is a lot of it.
+// Returns the directory for disk images (a few hundred MB each): /dev/shm if it has enough space.
 fs::path image_dir() {
   struct statvfs room {};
   const bool in_memory =
@@ -146,7 +146,7 @@ void LoopDisk::write_some_pages(std::mt19937_64* random) {
     }
     ::close(fd);
   }
-  // With the journal, which any other sync writes, the files have their new sizes.
+  // Syncing another file commits the ext4 journal, which makes the new file sizes durable.
   const int journal = ::open((mount_ / "journal").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
   const bool written = ::write(journal, "x", 1) == 1 && ::fsync(journal) == 0;
   ::close(journal);
@@ -167,7 +167,7 @@ void LoopDisk::fill(uint64_t bytes) {
   const int fd = ::open((mount_ / "filler").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
   if (fd < 0) throw std::runtime_error("cannot make the filler");
   off_t at = 0;
-  // Large pieces first, small ones into what is left.
+  // Allocate large chunks first, then fill the rest with smaller ones.
   for (uint64_t piece = uint64_t{64} << 20; piece >= 1024; piece /= 2) {
     while (free_bytes() >= bytes + piece &&
            ::fallocate(fd, 0, at, static_cast<off_t>(piece)) == 0) {

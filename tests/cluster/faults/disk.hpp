@@ -18,8 +18,8 @@ class LoopDisk {
  public:
   static std::optional<std::string> why_impossible();
 
-  // Mounted at dir/name; removed at the end.  Throws std::runtime_error when that is impossible.
-  // Made by the thread that starts the processes which use it.
+  // Mounts the disk at dir/name until destruction. Throws std::runtime_error on failure. Call it on
+  // the thread that starts the processes that use the disk.
   LoopDisk(const std::filesystem::path& dir, const std::string& name, uint64_t bytes);
   ~LoopDisk();
   LoopDisk(const LoopDisk&) = delete;
@@ -27,7 +27,7 @@ class LoopDisk {
 
   const std::filesystem::path& path() const { return mount_; }
 
-  // The kernel writes some of the dirty pages, in no order, as it may at any moment.
+  // Writes back a random subset of the dirty pages, as the kernel may at any time.
   void write_some_pages(std::mt19937_64* random);
   // Simulates a power cut: from this call on nothing reaches the disk, not even the file system's
   // journal. Whatever was not synced is lost.  Stop the processes on it before (SIGSTOP), kill them

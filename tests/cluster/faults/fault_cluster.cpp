@@ -105,7 +105,7 @@ void FaultCluster::start_again(size_t i) {
 }
 
 void FaultCluster::settle() {
-  // A node whose disk failed may need a moment to end.
+  // A node whose disk failed may need a moment to exit.
   heal();
   std::this_thread::sleep_for(std::chrono::seconds(1));
   heal();

@@ -14,7 +14,7 @@ namespace {
 constexpr int kSkippedExit = 77;
 bool g_skipped = false;
 
-// Turns the exit code of a run that skipped something and failed in nothing into "skipped".
+// Sets the exit code to "skipped" if a case was skipped and none failed.
 class SkipListener : public doctest::IReporter {
  public:
   explicit SkipListener(const doctest::ContextOptions&) {}

@@ -45,7 +45,7 @@ TEST_CASE("a-power-cut-loses-what-was-not-synced") {
   disk.restore_power();
   CHECK(read_file(disk.path() / "both") == "synced");
   CHECK_FALSE(std::filesystem::exists(disk.path() / "never"));
-  // And the disk works again.
+  // The disk is writable again.
   write_file(disk.path() / "both", " again", true);
   CHECK(read_file(disk.path() / "both") == "synced again");
 }
@@ -132,7 +132,7 @@ TEST_CASE("timed-waits-follow-the-injected-clock") {
     return int64_t{now.tv_sec} * 1'000'000'000 + now.tv_nsec;
   };
   faults.set_speed(500);
-  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // now it is behind
+  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // the clock is now behind
   pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
   pthread_cond_t condition = PTHREAD_COND_INITIALIZER;
   const int64_t deadline_ns = now_ns() + 10'000'000;

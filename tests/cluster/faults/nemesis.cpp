@@ -129,7 +129,7 @@ std::string Nemesis::once(const std::function<std::string()>& inject) {
   return inject();
 }
 
-// A side that loses its majority counts as harmed.
+// The nodes on a side without a majority count as unavailable.
 void Nemesis::define_partitions() {
   const size_t n = cluster_.size();
   const auto add = [this](const char* name, bool possible,

@@ -17,7 +17,7 @@ namespace kvstore::test {
 
 struct NemesisOptions {
   uint64_t seed = 1;
-  // Names of faults as in Nemesis::names(); empty: all that the cluster's parts allow.
+  // Fault names from Nemesis::names(). Empty means all that the cluster supports.
   std::vector<std::string> faults = {};
   std::chrono::milliseconds hold_min{300}, hold_max{4000};
   std::chrono::milliseconds rest_min{500}, rest_max{3000};
@@ -32,10 +32,10 @@ class Nemesis {
   std::vector<std::string> names() const;
   // Injects and heals faults for `time`. On return the cluster is healed and every node votes.
   void run_for(std::chrono::milliseconds time);
-  // One round of the named faults together.
+  // Runs one round with all the named faults at once.
   void round(const std::vector<std::string>& faults);
 
-  // Every node votes again; only without faults.
+  // Makes every node a voter again. Requires a healed cluster.
   void restore_members() { roster_.restore(); }
 
   // How often each fault was injected.
@@ -67,7 +67,7 @@ class Nemesis {
   size_t any_node() { return random_() % cluster_.size(); }
   // The leader half of the time, another node otherwise.
   size_t favoured_node();
-  // One, a minority, a majority or all.
+  // Picks one node, a minority, a majority or all nodes.
   std::vector<size_t> some_nodes();
   std::string once(const std::function<std::string()>& inject);
   // Marks the nodes as unavailable. Returns false if one of them already has a fault.

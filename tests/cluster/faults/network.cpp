@@ -28,7 +28,7 @@ void Network::partition(const std::vector<size_t>& side) {
 }
 
 void Network::majorities_ring() {
-  const size_t reach = (size() / 2 + 1) / 2;  // with itself and both sides a majority
+  const size_t reach = (size() / 2 + 1) / 2;  // neighbours per side needed for a majority
   for (size_t a = 0; a < size(); ++a) {
     for (size_t b = 0; b < a; ++b) {
       const size_t distance = std::min(a - b, size() - (a - b));

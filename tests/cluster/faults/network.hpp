@@ -28,7 +28,7 @@ class Network {
 
   // Connects a node to this network.
   virtual void attach(Node& node) = 0;
-  // From now on; indices in the order of attach().
+  // Takes effect immediately. Nodes are numbered in the order of attach().
   virtual void set_link(size_t from, size_t to, const Link& link) = 0;
   virtual size_t size() const = 0;
   // Names the link faults that this implementation ignores ("" if none).
@@ -40,8 +40,8 @@ class Network {
   void isolate(size_t node);
   // Cuts all links between `side` and the other nodes.
   void partition(const std::vector<size_t>& side);
-  // Every node hears a majority, no two of them the same one: node i hears the next quorum-1 ones
-  // on both sides of a ring.
+  // Arranges the nodes in a ring and connects each to its nearest neighbours only, so that every
+  // node sees a different majority.
   void majorities_ring();
   void heal();
 };

@@ -23,7 +23,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// Few large packets: the switch is one thread.
+// Use few, large packets, because the switch runs on one thread.
 constexpr int kPacketBytesMax = 16'000;
 constexpr size_t kWaitingMax = 20'000;
 constexpr size_t kBurstMax = 64;
@@ -45,7 +45,7 @@ int current_network() {
   return check(::open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), "open network namespace");
 }
 
-// /dev/net/tun, or a node of our own where containers leave it out.
+// Opens /dev/net/tun, or a private device node in containers that lack it.
 int open_tun(const std::filesystem::path& dir) {
   int fd = ::open("/dev/net/tun", O_RDWR | O_CLOEXEC | O_NONBLOCK);
   if (fd >= 0) return fd;
@@ -72,7 +72,7 @@ void bring_up(ifreq& request, int socket) {
   check(::ioctl(socket, SIOCSIFFLAGS, &request), "bring up");
 }
 
-// In the calling thread's namespace.
+// Configures the devices in the calling thread's namespace.
 void set_up_devices(int tun, const std::string& address) {
   ifreq request{};
   std::strcpy(request.ifr_name, "kvs0");

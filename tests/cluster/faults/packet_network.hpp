@@ -1,7 +1,7 @@
 // A packet-level network. Each node has its own network namespace. A switch in this process joins
 // them and can block, delay, drop and duplicate packets in each direction.
 //
-// The namespaces have no names and their devices are not persistent: all of it is gone with the
+// The namespaces have no names and their devices are not persistent: they disappear with the
 // process.  The thread that makes the network moves into the namespace of the clients, and with it
 // every thread that it starts, until the network ends.
 #pragma once
@@ -28,13 +28,13 @@ class PacketNetwork final : public Network {
   size_t size() const override { return ports_.size() - 1; }
   std::string cannot() const override { return ""; }
 
-  // Packets that never arrived because of a link, so far.
+  // The number of packets dropped by link faults.
   uint64_t dropped() const { return dropped_; }
   uint64_t forwarded() const { return forwarded_; }
 
  private:
   struct Port {
-    int device = -1;   // packets of the namespace
+    int device = -1;   // the namespace's TUN device
     int network = -1;  // the namespace
   };
   struct Waiting {

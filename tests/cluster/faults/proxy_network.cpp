@@ -43,7 +43,7 @@ int listen_on(uint16_t port) {
   return fd;
 }
 
-// The inode of the socket whose own end is `port` and whose other end is `other`, "" if none.
+// Returns the inode of the socket with local port `port` and remote port `other`, or "".
 std::string socket_inode(uint16_t port, uint16_t other) {
   std::ifstream table("/proc/net/tcp");
   std::string line;
@@ -150,7 +150,7 @@ void ProxyNetwork::read_into(Flow& flow, const Link& link, bool& broken) {
     if (got <= 0) return;
     auto due = Clock::now() + link.delay;
     if (link.jitter.count() > 0) due += std::chrono::microseconds(random() % link.jitter.count());
-    // Bytes of a connection never overtake each other.
+    // Preserve the byte order within a connection.
     if (!flow.chunks.empty()) due = std::max(due, flow.chunks.back().first);
     flow.chunks.emplace_back(due, chunk.substr(0, static_cast<size_t>(got)));
     flow.bytes += static_cast<size_t>(got);
@@ -173,7 +173,7 @@ void ProxyNetwork::write_from(Flow& flow, bool& broken) {
   if (flow.chunks.empty() && flow.ended) broken = true;  // drained: forward the close
 }
 
-// A cut link lets nothing through in either direction of its connections, not even their end.
+// A cut link forwards nothing in either direction of its connections, not even a close.
 void ProxyNetwork::serve(Connection& connection) {
   const Link link = link_of(connection);
   if (link.cut) return;

@@ -26,7 +26,7 @@ class ProxyNetwork final : public Network {
   size_t size() const override { return doors_.size(); }
   std::string cannot() const override { return "no loss and no duplication of packets"; }
 
-  // Connections whose dialler was recognised, so far.
+  // The number of connections whose source node was identified.
   uint64_t recognised() const { return recognised_; }
 
  private:
@@ -34,15 +34,15 @@ class ProxyNetwork final : public Network {
   struct Door {
     Node* node;
     int listener;
-    uint16_t port;    // of the proxy
-    uint16_t behind;  // of the node
+    uint16_t port;    // the proxy's port
+    uint16_t behind;  // the node's port
   };
   // Bytes in flight in one direction of a connection.
   struct Flow {
     int in, out;
     std::deque<std::pair<Time, std::string>> chunks;
     size_t bytes = 0;
-    bool ended = false;  // nothing more comes in
+    bool ended = false;  // end of input was reached
   };
   struct Connection {
     std::optional<size_t> from;

@@ -43,7 +43,7 @@ FaultClusterOptions options_for(std::vector<std::string> engines) {
   } else {
     options.disk_bytes = kDiskBytes;
   }
-  // Snapshots and compaction all the time.
+  // Force frequent snapshots and compactions.
   options.settings = {"raft.trailing_entries=500", "state_sync.interval_ms=500"};
   return options;
 }
@@ -158,8 +158,8 @@ TEST_CASE("membership-changes") {
       {.engines = {"default", "sqlite", "leveldb", "sqlite", "default"}, .network = false});
 }
 
-// Planned work on a live cluster: every node is restarted, then every node is moved to the other
-// engine, one after the other, under load.
+// Planned maintenance on a live cluster: every node is restarted, then every node is moved to the
+// other engine, one after the other, under load.
 TEST_CASE("rolling-restart-and-change-of-engines") {
   FaultCluster faults("rolling", {.engines = {"default", "default", "default"}, .network = false});
   Cluster& cluster = faults.cluster();
@@ -191,8 +191,8 @@ TEST_CASE("rolling-restart-and-change-of-engines") {
   print_longest("longest time without an acknowledged write", workload, {});
 }
 
-// KVS_SOAK_SECONDS, KVS_SOAK_SEED, KVS_SOAK_ENGINES (comma-separated), KVS_SOAK_FAULTS and
-// KVS_SOAK_DIARY (a file).
+// Configured by KVS_SOAK_SECONDS, KVS_SOAK_SEED, KVS_SOAK_ENGINES (comma-separated),
+// KVS_SOAK_FAULTS and KVS_SOAK_DIARY (a file).
 TEST_CASE("random-faults") {
   const uint64_t seed = std::stoull(given("KVS_SOAK_SEED", "1"));
   const seconds time(std::stoul(given("KVS_SOAK_SECONDS", "10")));
@@ -224,8 +224,8 @@ TEST_CASE("check-a-stored-history" * doctest::skip(std::getenv("KVS_HISTORY") ==
             << std::endl;
 }
 
-// A cluster on disks that lie about syncs has to lose data in a power cut of all nodes, and the
-// checks have to see it: otherwise they would show nothing in the other cases.
+// A control for the other cases: disks that ignore syncs must lose data in a cluster-wide power
+// cut, and the checks must detect it.
 TEST_CASE("disks-that-lie-are-caught") {
   KVS_NEEDS(no_loop_disk());
   // The direct writes of log-file cannot be faked.

@@ -9,9 +9,9 @@ namespace {
 
 using client::ErrorKind;
 
-// With fewer voters each fault would end the service.
+// With fewer voters, any fault would cause an outage.
 constexpr size_t kVotersMin = 3;
-// Faults may keep a change from being made.
+// A fault may block a membership change.
 constexpr std::chrono::milliseconds kChangeTimeout{4000};
 
 }  // namespace

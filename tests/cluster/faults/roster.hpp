@@ -1,4 +1,4 @@
-// The members of a FaultCluster, changed while it runs as an operator would change them.
+// Changes the membership of a running FaultCluster, as an operator would.
 #pragma once
 
 #include <optional>
@@ -11,8 +11,8 @@
 
 namespace kvstore::test {
 
-// Follows which nodes vote.  Each change returns what it did; "" when there was nothing to change
-// or the cluster refused it.  A change whose outcome is unknown is repeated by settle().
+// Tracks the role of each node. A change returns its description, or "" if there was nothing to
+// change or the cluster rejected it. settle() retries changes whose outcome is unknown.
 class Roster {
  public:
   Roster(FaultCluster& cluster, uint64_t seed);
@@ -20,7 +20,7 @@ class Roster {
   std::string remove();
   // Adds a node that was removed, as a voter or a learner.
   std::string add();
-  // The disk of a healthy node is lost, and its member removed.
+  // Simulates the loss of a healthy node's disk and removes the member.
   std::string lose();
   std::string demote();
   std::string promote();
@@ -29,10 +29,10 @@ class Roster {
   // Whether the voters outside `harmed` form a majority, whatever the outcome of pending changes.
   bool has_majority(const std::set<size_t>& harmed) const;
   bool all_vote() const;
-  // For a cluster without faults.  Completes pending changes; removed nodes get an empty disk,
-  // maybe the other engine, and wait to be added.
+  // Requires a healed cluster.  Completes pending changes; removed nodes get an empty disk, maybe
+  // the other engine, and wait to be added.
   void settle();
-  // settle(), and every node votes.
+  // Calls settle() and makes every node a voter.
   void restore();
 
  private:
@@ -40,15 +40,15 @@ class Roster {
   struct Member {
     Role role = Role::kVoter;  // current or last requested role
     bool open = false;         // the outcome of the last change is unknown
-    bool lost = false;         // it cannot take part any more
-    bool emptied = false;      // since it was removed
+    bool lost = false;         // can no longer participate
+    bool emptied = false;      // disk wiped since its removal
   };
 
   // Returns a client of the leader: a node that was removed would hold a request until its
   // deadline.
   client::Client operator_client();
   std::optional<size_t> pick(Role role, size_t min = 1);
-  // Whether the change was made or may be made yet.
+  // Returns true if the change was applied or may still be applied.
   bool set_role(size_t i, Role role);
   std::string change(const std::string& what, std::optional<size_t> i, Role role);
   void empty(size_t i);

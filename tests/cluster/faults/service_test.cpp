@@ -49,8 +49,7 @@ void stall_leader(FaultCluster& faults, const std::function<void(size_t)>& stall
   (void)faults.node(old).client(milliseconds(200)).put("stuck", "?");
   const size_t next = wait_for_other_leader(faults, old);
   put_through(faults, next, "k", "during");
-  // The old one knows that it does not lead, and answers reads through the new leader or not at
-  // all.
+  // The old leader knows that it was deposed. It serves reads through the new leader or not at all.
   const auto status = faults.node(old).client(seconds(2)).status();
   if (status) CHECK(status->leader != faults.node(old).name());
   const auto read = faults.node(old).client(seconds(2)).get("k");
@@ -205,7 +204,7 @@ TEST_CASE("a-failed-sync-stops-the-node-sqlite") {
   sync_error("sqlite");
 }
 
-// Readers that are pinned to the frozen leader ask again in the moment in which it wakes up.
+// Readers pinned to the paused leader send requests just as it resumes.
 TEST_CASE("a-resumed-leader-serves-no-stale-reads") {
   FaultCluster faults("woken-leader",
                       {.engines = {"default", "default", "default"}, .network = false});
@@ -232,7 +231,7 @@ TEST_CASE("a-resumed-leader-serves-no-stale-reads") {
     const size_t next = wait_for_other_leader(faults, old);
     put_through(faults, next, "k", new_value);
     written = true;
-    // These begin while it is frozen, and are in its socket when it wakes up.
+    // These reads are sent during the pause and wait in the leader's socket buffers.
     std::this_thread::sleep_for(milliseconds(50));
     std::vector<std::thread> waiting;
     for (int r = 0; r < 8; ++r) {

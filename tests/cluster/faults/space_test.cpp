@@ -19,7 +19,7 @@ using std::chrono::seconds;
 
 constexpr size_t kValueBytes = 60'000;
 
-// The process of a node that has stopped ends some seconds later.
+// A node that has stopped exits only seconds later, so also check that it responds.
 void check_all_run(FaultCluster& faults) {
   for (size_t i = 0; i < faults.size(); ++i) {
     CAPTURE(faults.node(i).name());
@@ -46,7 +46,7 @@ void fill_with_values(FaultCluster& faults) {
   for (std::thread& writer : writers) writer.join();
 }
 
-// With the default reserve: one deletion alone may leave 64 MiB of history.
+// Uses the default reserve, because a single delete may create 64 MiB of history.
 void delete_everything(const std::string& engine) {
   FaultCluster faults("full-and-deleted", {.engines = {engine, engine, engine},
                                            .network = false,
@@ -76,11 +76,10 @@ TEST_CASE("deletes-work-on-full-disks-sqlite") {
   delete_everything("sqlite");
 }
 
-// Something else fills the disks to the last byte: writes wait, no node exits, and killed nodes
-// start.
+// Another process fills the disks completely: writes wait, no node exits, and killed nodes start.
 void fill_to_the_end(const std::string& engine) {
   Flags settings;
-  if (engine == "default") {  // in the proportion that the defaults have to their reserve
+  if (engine == "default") {  // scale the defaults down to the small reserve
     settings = {"state.options.write_buffer_bytes=4194304", "state.options.max_file_bytes=1048576"};
   }
   FaultCluster faults("full-to-the-end", {.engines = {engine, engine, engine},
@@ -99,7 +98,7 @@ void fill_to_the_end(const std::string& engine) {
   }
   check_all_run(faults);
   for (size_t i = 0; i < faults.size(); ++i) {
-    faults.disk(i).fill();  // what the nodes released meanwhile
+    faults.disk(i).fill();  // take any space released in the meantime
     faults.node(i).kill();
   }
   for (size_t i = 0; i < faults.size(); ++i) faults.node(i).start();

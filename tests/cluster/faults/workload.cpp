@@ -42,8 +42,8 @@ struct Workload::Actor {
   std::string node;  // for reports
   std::mt19937_64 random;
   uint64_t values = 0;
-  std::map<std::string, uint64_t> versions = {};  // seen last, 0: absent
-  std::string code = {};                          // of the last error, "" if none
+  std::map<std::string, uint64_t> versions = {};  // last seen; 0 if absent
+  std::string code = {};                          // last error code, or ""
 
   std::string fresh_value() { return std::to_string(index) + ":" + std::to_string(values++); }
 };
@@ -200,7 +200,7 @@ void Workload::touch_register(Actor& actor) {
     const auto result = actor.client.del(key);
     if (!result) return std::optional(result.error());
     version = 0;
-    // A delete of nothing changes nothing, and its revision may be another write's.
+    // Deleting a missing key creates no revision, so the reported one may belong to another write.
     if (result->deleted > 0) op.revision = result->info.revision;
     return std::optional<client::Error>();
   });

@@ -1,10 +1,10 @@
 // Clients that read, write, compare-and-set and delete through every node, and record every request
 // and response.
 //
-// Two kinds of keys.  Registers ("r/...") are shared and overwritten; their operations form the
-// history that is checked for linearizability.  After some hundred operations all clients move on
-// to fresh registers, which keeps the search short.  Entries ("e/...") are written once by one
-// client each: every acknowledged one has to be there at the end.
+// There are two kinds of keys.  Registers ("r/...") are shared and overwritten; their operations
+// form the history that is checked for linearizability.  After some hundred operations all clients
+// move on to fresh registers, which keeps the search short.  Entries ("e/...") are written once by
+// one client each: every acknowledged one has to be there at the end.
 //
 // Half of the clients talk to one node only, and so are cut off with it; the others to all.
 #pragma once
@@ -29,14 +29,14 @@ namespace kvstore::test {
 
 struct WorkloadOptions {
   size_t clients = 8;
-  size_t registers = 4;                  // at a time
-  size_t operations_per_register = 300;  // then fresh ones
+  size_t registers = 4;                  // in use at a time
+  size_t operations_per_register = 300;  // before switching to fresh ones
   uint64_t seed = 1;
-  std::chrono::milliseconds timeout{2000};  // of one operation
-  std::chrono::milliseconds pause{2};       // of a client between operations, at most
+  std::chrono::milliseconds timeout{2000};  // per operation
+  std::chrono::milliseconds pause{2};       // maximum between a client's operations
 };
 
-// From the start of the workload.
+// Time since the start of the workload.
 using Microseconds = uint64_t;
 struct Interval {
   Microseconds begin, end;
@@ -64,7 +64,7 @@ class Workload {
   // By kind of operation.
   std::map<std::string, Count> counts() const;
   uint64_t operations() const;
-  // Errors by code, "" being none.
+  // Counts by error code; "" means no error.
   std::map<std::string, uint64_t> errors() const;
   // The longest time without an acknowledged write. If an `excused` interval overlaps, only the
   // time after it counts.

@@ -19,9 +19,9 @@ struct GoldenExchange {
   // Set by directives.
   uint64_t announced_bytes = 0;     // a Content-Length without a body
   bool has_length = true;           // false: neither a length nor chunks
-  std::string until;                // the response is read up to here; empty: to its end
+  std::string until;                // read the response up to this text; empty: read all
   std::vector<std::string> masked;  // header fields and JSON members that differ from run to run
-  std::string kept;                 // a regex: its matches stand for the body
+  std::string kept;                 // a regex; only its matches in the body are compared
   // Status, headers and body; empty: not recorded yet.
   std::string of_follower, of_leader;
 
@@ -31,7 +31,7 @@ struct GoldenExchange {
 struct GoldenFile {
   std::filesystem::path path;
   std::string head;       // text before the first exchange
-  uint64_t revision = 0;  // of the empty store before the first exchange
+  uint64_t revision = 0;  // initial revision of the empty store
   std::vector<GoldenExchange> exchanges;
 };
 
@@ -39,7 +39,7 @@ struct GoldenFile {
 GoldenFile read_golden(const std::filesystem::path& path);
 std::string to_text(const GoldenFile& file);
 
-// "=> 200" of a response as it is stored: its first number.
+// Returns the status code of a recorded response.
 int status_of(const std::string& answer);
 
 }  // namespace kvstore::test

@@ -62,7 +62,7 @@ const std::regex kAlive(": alive\nid: \\d+\n\n");
 const std::regex kProgressEvent("event: progress\nid: \\d+\ndata: [^\n]*\n\n");
 const std::regex kProgressLine(R"(\{"type":"progress","revision":\d+\}\n)");
 
-// Plays files to one cluster, through one of its nodes.
+// Replays golden files through one node of a cluster.
 class Player {
  public:
   Player(Cluster& cluster, Asked asked)
@@ -103,7 +103,7 @@ class Player {
   void empty_store(uint64_t revision) {
     const auto now = json::parse(http("GET", "/api/v1/kv?count_only=true").body);
     uint64_t at = now["revision"];
-    // The delete of everything takes one, too.
+    // The final delete also uses a revision.
     REQUIRE(at + 2 <= revision);
     json puts = json::array();
     for (; at + 1 < revision; ++at) {
@@ -151,7 +151,7 @@ class Player {
                       std::string body) const {
     std::string out = std::to_string(static_cast<int>(response.getStatus())) + "\n";
     for (const auto& [name, value] : response) {
-      // A response without a body says how long it would be.
+      // Content-Length is recorded only for HEAD responses, which have no body.
       if (!is_recorded(name) && !(exchange.method == "HEAD" && name == "Content-Length")) continue;
       out += name + ": ";
       if (std::count(exchange.masked.begin(), exchange.masked.end(), name) != 0) {
@@ -194,7 +194,7 @@ class Player {
 
   const Asked who_;
   Node& asked_;
-  std::vector<std::pair<std::string, std::string>> names_;  // of addresses
+  std::vector<std::pair<std::string, std::string>> names_;  // placeholders for addresses
 };
 
 void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
@@ -226,14 +226,14 @@ void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
 // tests/conformance/api/error_table_test.cpp over HTTP and by tests/cluster/faults.
 const std::set<std::string> kOfTrouble = {"408", "429", "500", "503", "504", "507"};
 
-// A path of the description as a regex; what stands in braces may hold slashes only in a key.
+// Converts an OpenAPI path to a regex. Only {key} may contain slashes.
 std::regex path_regex(const std::string& path) {
   std::string pattern = replace_all(path, ".", "\\.");
   pattern = replace_all(pattern, "{key}", ".+");
   return std::regex(std::regex_replace(pattern, std::regex("\\{[a-z]+\\}"), "[^/]+"));
 }
 
-// The statuses of "GET /path/{of}/the/description".
+// Recorded statuses by operation ("METHOD /openapi/path").
 using Recorded = std::map<std::string, std::set<std::string>>;
 
 void note(const GoldenExchange& exchange, const json& paths, Recorded* recorded) {

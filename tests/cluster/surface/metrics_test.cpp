@@ -1,6 +1,6 @@
-// Goal: the table of metrics in the documentation is what nodes export.
-// Method: three nodes work for a moment; the families that all of them show, with their types, are
-// compared with the table, in both directions.
+// Goal: the documented table of metrics matches what nodes export.
+// Method: run a short workload on three nodes. Compare the exported families and their types with
+// the table, in both directions.
 #include <algorithm>
 #include <fstream>
 #include <iterator>
@@ -56,7 +56,7 @@ void check_queries(const char* path, const std::string& scrape) {
     const std::smatch& match = *it;
     std::vector<std::string> labels(Tokens(match[3].first, match[3].second, selector), Tokens());
     for (Tokens label(match[1].first, match[1].second, word); label != Tokens(); ++label) {
-      if (*label != "instance") labels.push_back(label->str() + '=');  // Prometheus adds that one
+      if (*label != "instance") labels.push_back(label->str() + '=');  // added by Prometheus
     }
     bool found = false;
     std::istringstream lines(scrape);
@@ -79,7 +79,7 @@ TEST_CASE("metrics-are-documented") {
     const std::string text = cluster[i].http("GET", "/metrics").body;
     CHECK(contains(text, R"(kvstore_http_requests_total{api="api-http",code="200",route=)"));
   }
-  // A family appears with its first value: the names of peers, for example, with a tick.
+  // A family appears only once it has a value. Peer names, for example, appear after a tick.
   std::set<std::string> exported;
   const auto missing = [&] {
     for (size_t i = 0; i < cluster.size(); ++i) {
@@ -107,7 +107,7 @@ TEST_CASE("metrics-are-documented") {
     return std::distance(std::sregex_iterator(now.begin(), now.end(), active),
                          std::sregex_iterator()) == 2;
   });
-  // A removed peer is gone from them, so that no alert fires for it.
+  // The series of a removed peer disappear, so that no alert fires for it.
   Node& leader = cluster.leader();
   Node& gone = &leader == &cluster[0] ? cluster[1] : cluster[0];
   const auto removed = leader.client().remove_member(gone.name(), false);

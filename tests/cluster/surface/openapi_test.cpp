@@ -198,7 +198,7 @@ class Fuzz {
     expect_refused(op, send(op, name + "=%zz" + rest), "escape");
   }
 
-  // Parameters of other operations, and one of none.
+  // Tries the parameters of other operations and a nonexistent one.
   void try_unknown(const Operation& op) {
     std::set<std::string> others = names_;
     others.insert("no_such_parameter");
@@ -303,7 +303,7 @@ class Fuzz {
   Node& node_;
   const json document_;
   std::vector<Operation> operations_;
-  std::set<std::string> names_;  // of all query parameters
+  std::set<std::string> names_;  // all query parameter names
   size_t requests_ = 0;
 };
 

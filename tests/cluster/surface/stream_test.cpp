@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kGrowthMax = size_t{64} << 20;
 constexpr size_t kWriters = 16;
 
-// Without the pages of mapped tables, which are the kernel's cache.
+// Returns the resident size without memory-mapped tables, which belong to the page cache.
 size_t own_bytes(const Node& node) {
   std::ifstream statm("/proc/" + std::to_string(node.pid()) + "/statm");
   size_t total = 0, resident = 0, shared = 0;

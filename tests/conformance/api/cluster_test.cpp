@@ -1,4 +1,5 @@
-// Goal: administrative requests become control verbs, their documents pass both ways.
+// Goal: administrative requests become control verbs, and their JSON documents are passed on in
+// both directions.
 // Method: scripted verbs; the verb and the JSON that reached the engine are compared.
 #include <nlohmann/json.hpp>
 
@@ -18,7 +19,7 @@ Scripted answer_with(const char* document, kvs_status status = KVS_OK) {
   return answer;
 }
 
-// The last call of the verb; the node's name is asked for in between.
+// Returns the document of the verb's last call. The plugin also calls cluster.status in between.
 json last_document(const ApiFixture& f, const std::string& verb) {
   json document;
   for (const auto& call : f.engine.control_calls()) {
@@ -53,7 +54,7 @@ TEST_CASE("adding a node: 200 once it has its role, 202 before") {
                                                  {"address", "127.0.0.1:7002"},
                                                  {"learner", false},
                                                  {"timeout_ms", 10000}}));
-  // The call must not end before the wait does.
+  // The call's deadline must cover the wait.
   CHECK(f.engine.last_call().deadline_ns > 0);
 
   f.engine.set_control("cluster.add", answer_with(R"({"state":"learner"})"));
@@ -146,7 +147,7 @@ TEST_CASE("readyz: verbose, exclude and one path per check") {
   };
   json brief = ready("");
   CHECK(brief["http"] == 503);
-  CHECK(brief["checks"].size() == 2);  // those that fail
+  CHECK(brief["checks"].size() == 2);  // only the failing checks
   CHECK(ready("?verbose")["checks"].size() == 3);
   CHECK(ready("?verbose=true")["checks"]["disk"]["ok"] == true);
   json without = ready("?exclude=leader&verbose");
@@ -159,7 +160,7 @@ TEST_CASE("readyz: verbose, exclude and one path per check") {
   CHECK(ready("/disk")["http"] == 200);
   CHECK(ready("/disk")["checks"].size() == 1);
   CHECK(ready("/leader")["http"] == 503);
-  CHECK(ready("/space")["http"] == 503);  // asked for by name
+  CHECK(ready("/space")["http"] == 503);  // requested by name
   CHECK(ready("/nothing")["error"]["code"] == "unknown_check");
   CHECK(f.fetch("GET", "/api/v1/readyz/nothing").status == 404);
 }

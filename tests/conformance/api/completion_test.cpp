@@ -103,7 +103,7 @@ TEST_CASE("a timeout after the write was proposed is unknown, whatever its statu
 
 TEST_CASE("a write is not reported as unapplied when building its response fails") {
   ApiFixture f;
-  Scripted done;  // without the results that belong to it
+  Scripted done;  // lacks the expected results
   done.committed = KVS_COMMITTED_YES;
   f.engine.script(done);
   const Answer answer = f.fetch(
@@ -120,7 +120,7 @@ TEST_CASE("a write is not reported as unapplied when building its response fails
 TEST_CASE("a control call is not reported as unapplied when building its response fails") {
   ApiFixture f;
   Scripted done;
-  done.json = R"({"state": 5})";  // which is text
+  done.json = R"({"state": 5})";  // should be a string
   const auto add = [&] {
     f.engine.set_control("cluster.add", done);
     const Answer answer =
@@ -239,7 +239,7 @@ TEST_CASE("a node without a cluster rejects requests that name one") {
   // It still reports its health.
   CHECK(f.fetch("GET", "/livez", "", wanted).status == 200);
   CHECK(f.fetch("GET", "/api/v1/cluster/status", "", wanted).status == 200);
-  // Soon after it has joined it serves.
+  // The node serves requests soon after it joins.
   status.json = R"({"cluster_id":"cluster-x","node":{"node_id":"node-x"},"term":1})";
   f.engine.set_control("cluster.status", status);
   ApiFixture::eventually([&] { return f.fetch("PUT", "/api/v1/kv/k", "v", wanted).status == 200; });
@@ -248,7 +248,7 @@ TEST_CASE("a node without a cluster rejects requests that name one") {
 TEST_CASE("responses carry revision, term and node, and are counted") {
   ApiFixture f;
   f.fetch("PUT", "/api/v1/kv/k", "v");
-  // The node's name is asked for by the first response and known soon after.
+  // The first response triggers a lookup of the node's name, which completes soon after.
   ApiFixture::eventually(
       [&] { return f.fetch("GET", "/livez").header("x-kvstore-node") == "node-x"; });
   const Answer answer = f.fetch("GET", "/api/v1/kv/k");
@@ -256,7 +256,7 @@ TEST_CASE("responses carry revision, term and node, and are counted") {
   CHECK(answer.header("x-kvstore-term") == "7");
   CHECK(answer.header("x-kvstore-node") == "node-x");
   CHECK(!answer.header("date").empty());
-  // Also where the engine was not asked, or said nothing of it.
+  // The headers are also set if the engine was not called or did not supply the values.
   for (const char* path : {"/api/v1/kv/k?colour=red", "/nothing", "/api/v1/kv/none", "/livez"}) {
     const Answer other = f.fetch("GET", path);
     CAPTURE(path);

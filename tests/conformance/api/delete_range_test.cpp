@@ -1,5 +1,5 @@
-// Goal: DELETE of a range deletes what it names and nothing by mistake, whatever its size.
-// Method: requests against the scripted engine's store; the engine's refusals at chosen pieces.
+// Goal: a range DELETE of any size deletes exactly the keys in the range.
+// Method: requests against the scripted engine's store, which rejects selected chunks.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"
@@ -123,7 +123,7 @@ TEST_CASE("an interrupted delete reports its count and that a retry will continu
   error = parsed(f.fetch("DELETE", "/api/v1/kv?prefix=p%2F"))["error"];
   CHECK(error["message"].get<std::string>().find("at least 10000 keys") == 0);
   CHECK(parsed(f.fetch("DELETE", "/api/v1/kv?prefix=p%2F"))["deleted"] == 5000);
-  // Nothing is gone: the plain error.
+  // If no chunk was deleted, the error is returned unchanged.
   f.engine.script(failure(KVS_E_INDETERMINATE, KVS_COMMITTED_UNKNOWN));
   answer = f.fetch("DELETE", "/api/v1/kv?prefix=p%2F");
   CHECK(answer.status == 504);

@@ -1,6 +1,6 @@
-// Goal: the README's table of errors is complete and right. Method: its codes are compared with
-// those in the source and in VERBS.md; every row is brought about over HTTP, once for each of its
-// statuses.
+// Goal: the README's table of errors is complete and right.
+// Method: its codes are compared with those in the source and in VERBS.md; every row is triggered
+// over HTTP, once for each of its statuses.
 #include <filesystem>
 #include <fstream>
 #include <regex>
@@ -41,7 +41,7 @@ std::string text_of(const fs::path& path) {
   return out.str();
 }
 
-// Everything that the pattern's group finds.
+// Returns all matches of the pattern's capture group.
 Codes find_all(const std::string& text, const char* pattern) {
   Codes out;
   const std::regex regex(pattern);
@@ -67,7 +67,7 @@ ErrorTable table_of_readme() {
   return out;
 }
 
-// String literals where the plugin makes codes.
+// Returns the error codes that appear as literals in the plugin's source.
 Codes codes_of_source() {
   Codes out;
   for (const auto& entry : fs::recursive_directory_iterator(source_dir() / "plugins/api-http")) {

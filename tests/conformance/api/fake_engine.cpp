@@ -104,7 +104,7 @@ void complete(kv::CommandResult applied, const Scripted& answer, kvs_done done, 
 
 }  // namespace
 
-// The functions of the table.
+// Implements the engine's function table.
 struct FakeTable {
   static FakeEngine& engine(void* ctx) {
     auto& e = *static_cast<FakeEngine*>(ctx);
@@ -237,7 +237,7 @@ struct FakeTable {
     const Result<kv::Range> bounds = runtime::range_from_abi(*range, kLimits);
     if (!bounds) return plugin::fill_error(err, bounds.status());
     kvs_status sunk = KVS_OK;
-    std::string after_younger;  // the cursor, if the scan ends at a younger key
+    std::string after_younger;  // the cursor, if the scan stops at a newer key
     const auto deliver = [&](const kv::ItemView& item) {
       if (item.key.front() == r->engine->younger_) {
         after_younger = item.key;
@@ -342,7 +342,7 @@ struct FakeTable {
     {
       std::lock_guard lock(e.mutex_);
       e.control_calls_.push_back({verb, std::string(sdk::view(*json))});
-      // The plugin asks for the node's name by itself.
+      // Ignore the plugin's own lookups of the node's name.
       if (std::string_view(verb) != "cluster.status") e.last_call_ = *c;
       const auto found = e.controls_.find(verb);
       if (found != e.controls_.end()) answer = found->second;
@@ -573,7 +573,7 @@ std::vector<FakeEngine::ControlCall> FakeEngine::control_calls() const {
 kvs_call FakeEngine::last_call() const {
   std::lock_guard lock(mutex_);
   kvs_call call = last_call_;
-  call.flags &= ~uint32_t{KVS_CALL_MORE};  // how it is passed on, not what it asks
+  call.flags &= ~uint32_t{KVS_CALL_MORE};  // a batching hint, not part of the request
   return call;
 }
 

@@ -23,19 +23,19 @@ namespace kvstore::conformance {
 
 class MemoryMachine;
 
-// What one call is answered with instead of the store's own answer.
+// A scripted response that replaces the store's response to one call.
 struct Scripted {
-  bool by_store = false;        // the store's own answer after all: for the place in the order
-  kvs_status at_once = KVS_OK;  // not OK: the call itself fails
+  bool by_store = false;        // use the store's response; a placeholder in the script
+  kvs_status at_once = KVS_OK;  // if not OK, the call fails synchronously
   kvs_status status = KVS_OK;
   uint32_t committed = KVS_COMMITTED_NO;
   std::string message;
   std::string json;
   std::string leader_name, leader_api_address;
-  uint32_t replayed = 0;       // not 0: the store's own answer to a transaction, with this
-  bool without_items = false;  // of that answer: they were not kept
-  bool at_any_time = false;    // also while completions are held back
-  bool lost = false;           // the store carries the transaction out, and the answer is this one
+  uint32_t replayed = 0;       // if not 0, the store's response with this `replayed` value
+  bool without_items = false;  // omit the items from that response
+  bool at_any_time = false;    // complete even while completions are held
+  bool lost = false;           // apply the transaction, but return this response
 };
 
 class FakeEngine {
@@ -44,38 +44,39 @@ class FakeEngine {
   ~FakeEngine();
   const kvs_engine* table() const { return &table_; }
 
-  // The next calls of txn, read_open and control, in order, get these answers.
+  // Queues a response for the next call of txn, read_open or control.
   void script(Scripted answer);
   // From now on, request ids reach the state machine, so that each takes effect once.
   void remember_requests() { remembers_ = true; }
-  // What was asked, by id.
+  // Returns the remembered requests by id.
   std::map<std::string, std::string> remembered_requests() const;
-  // Completions wait until release(); drain() ends what waits as a stopping host does (reads and
-  // control calls CANCELLED, transactions INDETERMINATE) and refuses what comes after.
+  // hold() delays completions until release(). drain() acts like a stopping host: it fails pending
+  // calls (reads and control calls with CANCELLED, transactions with INDETERMINATE) and rejects new
+  // ones.
   void hold();
   void release();
   void drain();
   size_t held() const;
 
-  // Readers end, as too old ones do, after so many scans or pieces of values; 0: never.
+  // Expires each reader after this many scans or value chunks; 0 means never.
   void set_reads_per_reader(uint64_t reads) { reads_per_reader_ = reads; }
   uint64_t readers_opened() const { return readers_opened_; }
-  // Keys that begin with this are younger than what is read: a scan ends behind each.
+  // Treats keys with this first byte as newer than the read revision. A scan stops after each.
   void set_younger(char first) { younger_ = first; }
-  // Scans find nothing, however often they go on.
+  // Makes scans return no items and never finish.
   void set_endless(bool endless) { endless_ = endless; }
-  // Readers are ready at once instead of by completion; those of stale reads alone.
+  // Makes all readers, or only those of stale reads, open synchronously.
   void set_readers_ready(bool ready) { readers_ready_ = ready; }
   void set_stale_readers_ready(bool ready) { stale_readers_ready_ = ready; }
   void set_control(const std::string& verb, Scripted answer);
-  // What blob_open("snapshot") gives, in pieces of at most `piece` bytes; `end`: what follows them.
+  // Sets the content of the "snapshot" blob, its maximum chunk size and its final status.
   void set_snapshot(std::string bytes, uint64_t piece, kvs_status end = KVS_E_END) {
     std::lock_guard lock(mutex_);
     snapshot_ = std::move(bytes);
     snapshot_piece_ = piece;
     snapshot_end_ = end;
   }
-  // From now on the state cannot be looked at: read_revision() fails.  KVS_OK: it can.
+  // Makes read_revision() fail with `status`. KVS_OK restores it.
   void refuse_views(kvs_status status) { view_refusal_ = status; }
   // The next blob_open fails.
   void refuse_snapshot(kvs_status status) { snapshot_refusal_ = status; }
@@ -91,15 +92,15 @@ class FakeEngine {
   };
   std::vector<ControlCall> control_calls() const;
   uint64_t txn_calls() const { return txn_calls_; }
-  // Calls of the engine that a request could have caused.
+  // The number of transaction, read and upload calls.
   uint64_t data_calls() const { return txn_calls_ + read_calls_ + upload_calls_; }
   kvs_call last_call() const;
-  // Of the last transaction.
+  // The request id of the last transaction.
   std::string last_request_id() const {
     std::lock_guard lock(mutex_);
     return last_request_id_;
   }
-  // That the last read asked for.
+  // The revision that the last read requested.
   uint64_t last_revision() const {
     std::lock_guard lock(mutex_);
     return last_revision_;
@@ -112,7 +113,7 @@ class FakeEngine {
   uint64_t upload_bytes() const { return upload_bytes_; }
   // From now on every call is a violation.
   void forbid_calls() { forbidden_ = true; }
-  // What the plugin did against the contract, as text; empty: nothing.
+  // Describes the plugin's contract violations. Empty if there were none.
   std::string violations() const;
 
  private:
@@ -121,7 +122,7 @@ class FakeEngine {
     std::function<void()> complete;
     std::function<void()> cancel;
     bool at_any_time = false;
-    bool more = false;  // not before calls_end()
+    bool more = false;  // deferred until calls_end()
   };
 
   void called();

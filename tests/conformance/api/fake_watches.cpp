@@ -148,7 +148,7 @@ void FakeWatches::watch_credit(kvs_watch* handle, uint32_t batches) {
   watch->credit += batches;
 }
 
-// The watch itself stays, so that a test can look at it.
+// Keeps the watch's state, so that a test can inspect it.
 void FakeWatches::watch_close(kvs_watch* handle) {
   auto* watch = reinterpret_cast<State*>(handle);
   FakeWatches& owner = *watch->owner;

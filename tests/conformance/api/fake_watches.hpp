@@ -1,5 +1,4 @@
-// The watches of the scripted engine: a test says what each is told, and sees what the plugin asked
-// for.
+// The watches of the scripted engine. A test delivers their events and inspects their options.
 #pragma once
 
 #include <condition_variable>
@@ -24,7 +23,7 @@ struct FakeChange {
   bool more = false;
 };
 
-// What the plugin asked for.
+// The options with which the plugin opened a watch.
 struct WatchAsked {
   uint32_t flags = 0, kind = 0;
   std::string key, end;
@@ -32,7 +31,7 @@ struct WatchAsked {
   std::string remote_address;
 };
 
-// Watches have numbers, in the order of opening, from 0.  Concurrency: [any-thread].
+// Watches are numbered from 0 in the order of opening.  Concurrency: [any-thread].
 class FakeWatches {
  public:
   // The next watch_open fails.
@@ -42,13 +41,13 @@ class FakeWatches {
   bool is_open(size_t watch) const;
   WatchAsked asked(size_t watch) const;
   uint64_t credit(size_t watch) const;
-  // On the caller's thread; false, and nothing happens, without credit or when it is closed.
+  // Delivers on the caller's thread. Returns false if the watch has no credit or is closed.
   bool deliver(size_t watch, const std::vector<FakeChange>& changes, uint64_t revision);
   bool progress(size_t watch, uint64_t revision);
   void end(size_t watch, kvs_status status, uint64_t revision);
   void cancel_all();
 
-  // ---- the table's side
+  // ---- called through the function table
   kvs_status watch_open(const kvs_call& call, const kvs_watch_options& options, kvs_watch_fn fn,
                         void* user, kvs_watch** out, kvs_error* err);
   static void watch_credit(kvs_watch* watch, uint32_t batches);

@@ -157,7 +157,7 @@ class ApiFixture {
     started_ = true;
     port = port_of(bound_address());
   }
-  // As a host does it: drain the engine, then stop.
+  // Drains the engine and then stops the plugin, as a host does.
   void stop() {
     if (started_) engine.drain();
     stop_undrained();

@@ -107,7 +107,7 @@ TEST_CASE("2,000 idle connections cost no threads and little memory") {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
   CHECK(grown < (64u << 20));
 #endif
-  // No client was turned away for being idle: all of them are served when they speak.
+  // No idle client was disconnected: each is served when it sends a request.
   for (auto& client : begun) CHECK(client->exchange(": localhost\r\n\r\n").status == 200);
   for (auto& client : used) CHECK(client->request("GET", "/livez").status == 200);
   for (auto& client : silent) CHECK(client->request("GET", "/livez").status == 200);
@@ -211,7 +211,7 @@ TEST_CASE("a client whose request has come is served, not closed for a new one")
   ApiFixture f(R"({"max_connections": 16})");
   for (int round = 0; round < 8; ++round) {
     Clients idle;
-    ApiFixture::eventually([&] {  // those of the round before go when the server has seen it
+    ApiFixture::eventually([&] {  // wait until the server closes the previous round's connections
       idle = connect(f, 16, "");
       return std::all_of(idle.begin(), idle.end(), [](auto& client) {
         return client->request("GET", "/livez").status == 200;
@@ -251,7 +251,7 @@ TEST_CASE("the connections of one address are counted from accept to close") {
   ApiFixture f(R"({"max_connections": 64, "max_connections_per_address": 20,
                    "header_timeout_ms": 600000})");
   for (int round = 0; round < 3; ++round) {
-    // Those of the attempt before count until the server has seen them go.
+    // Connections of the previous attempt count until the server notices that they closed.
     ApiFixture::eventually([&] {
       Clients silent = connect(f, 19, "");
       HttpClient last(f.port), over(f.port);
@@ -282,7 +282,7 @@ TEST_CASE("resets and half-closed connections at every stage") {
     }
     check_serves(f);
   }
-  // While the engine works on it.
+  // Reset connections while their engine calls are pending.
   f.engine.hold();
   for (int i = 0; i < 5; ++i) {
     HttpClient reset(f.port);
@@ -357,7 +357,7 @@ TEST_CASE("framings that two parsers may read differently") {
   for (const auto& [bytes, status] : rows) {
     CAPTURE(bytes.substr(0, 150));
     HttpClient client(f.port);
-    // Were the first one read differently, this would be answered.
+    // The second request would be answered if the first were parsed differently.
     client.send(bytes + "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const Answer answer = client.receive();
     CHECK(answer.status == status);
@@ -389,7 +389,7 @@ TEST_CASE("chunk extensions, trailers and a chunk of any announced size") {
   const std::string one_more(3'000'001, 'x');
   CHECK(HttpClient(f.port).exchange(chunked + "2dc6c1\r\n" + one_more + "\r\n0\r\n\r\n").status ==
         413);
-  // The response may be there before the handler is gone.
+  // The response may arrive before the handler is destroyed.
   ApiFixture::eventually([&] { return f.engine.open_uploads() == 0; });
 }
 

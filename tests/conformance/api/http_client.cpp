@@ -13,7 +13,7 @@ namespace kvstore::conformance {
 
 namespace {
 
-// A server that never answers fails the case instead of holding it.
+// Fail the case instead of hanging if the server never responds.
 constexpr timeval kWaitTimeout{120, 0};
 
 }  // namespace
@@ -160,7 +160,7 @@ Answer HttpClient::request(std::string_view method, std::string_view target, std
 }
 
 Answer HttpClient::exchange(std::string_view text, bool head_only) {
-  // A server may refuse before it has read everything: its response is there anyway.
+  // The server may reject a request before reading all of it. Its response is still readable.
   static_cast<void>(send(text));
   return receive(head_only);
 }

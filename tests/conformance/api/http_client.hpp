@@ -12,7 +12,7 @@ struct Answer {
   int status = 0;                              // 0: the connection ended before a response
   std::map<std::string, std::string> headers;  // names in lower case
   std::string body;
-  bool complete = false;  // the body is as long as was said
+  bool complete = false;  // the body has the announced length
 
   std::string header(const std::string& name) const {
     const auto found = headers.find(name);
@@ -46,7 +46,7 @@ class HttpClient {
   bool closed();
   void close();
   void shut_sending();
-  // Ends the connection by a reset, as a client that dies does.
+  // Resets the connection, like a client that crashed.
   void reset();
 
  private:
@@ -60,8 +60,8 @@ class HttpClient {
 std::string request_text(std::string_view method, std::string_view target, std::string_view body,
                          std::string_view headers);
 
-// One request on its own connection, opened when the request is ready: a server does not wait for
-// long.
+// Sends one request on a new connection. Connects only when the request is ready, because the
+// server closes idle connections.
 Answer fetch(uint16_t port, std::string_view method, std::string_view target,
              std::string_view body = {}, std::string_view headers = {});
 

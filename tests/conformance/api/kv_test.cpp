@@ -341,7 +341,7 @@ TEST_CASE("bad input never reaches the engine") {
     const char* method;
     std::string target, body, headers;
     const char* code;
-    const char* named;  // what the message must name
+    const char* named;  // expected in the message
   };
   const Row rows[] = {
       {"PUT", "/api/v1/kv/k", R"({"value": "a*b="})", kJson, "invalid", "base64"},

@@ -102,7 +102,7 @@ TEST_CASE("a value of exactly 1 MiB is never uploaded, however its body is split
   HttpClient client(f.port);
   client.send("PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
   client.send(body.substr(0, end));
-  // Gives the server time to take what came.
+  // Give the server time to consume the data sent so far.
   for (int i = 0; i < 50; ++i) CHECK(f.fetch("GET", "/livez").status == 200);
   client.send(body.substr(end));
   CHECK(client.receive().status == 200);

@@ -1,6 +1,6 @@
 // Goal: leases and TTLs over HTTP: requests become verbs or operations with the right times,
 // responses and errors pass back, and malformed requests never reach the engine.
-// Method: scripted verbs, and a scripted store that keeps what a put asked for.
+// Method: scripted verbs, and a scripted store that records the options of a put.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"

@@ -127,7 +127,7 @@ TEST_CASE("config-unknown-key-rejected-with-path, wrong types and bad addresses"
     CHECK(try_open(listen, "{}", &message) == KVS_E_INVALID);
     CHECK(message.find(listen) != std::string::npos);
   }
-  // A name that cannot be resolved shows only when it is bound.
+  // An unresolvable name is detected only at bind time.
   CHECK(try_open("127.0.0.1:0", "", &message) == KVS_OK);
 }
 
@@ -198,7 +198,7 @@ TEST_CASE("stop while completions are pending: clients are answered, late comple
   put.send("PUT /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv");
   get.send("GET /api/v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
   ApiFixture::eventually([&] { return f.engine.data_calls() == 2; });
-  // Not drained: the responses come from stop(), the completions a little later.
+  // Without a drain, stop() sends the responses and the completions arrive later.
   std::thread late([&] {
     CHECK(put.receive().status == 504);
     CHECK(get.receive().status == 503);

@@ -188,7 +188,7 @@ TEST_CASE("NDJSON streams everything at one revision, large values included") {
   json end;
   while (std::getline(lines, line)) {
     const json item = json::parse(line);
-    REQUIRE(end.is_null());  // which is the last line
+    REQUIRE(end.is_null());  // the end marker must be the last line
     if (item.contains("end")) {
       end = item;
       continue;
@@ -216,7 +216,7 @@ TEST_CASE("NDJSON: limit, keys_only, reverse, nothing") {
     const std::string body = f.fetch("GET", "/api/v1/kv" + query, "", kLines).body;
     return std::count(body.begin(), body.end(), '\n');
   };
-  CHECK(lines("") == 7);  // with the one that ends it
+  CHECK(lines("") == 7);  // including the end marker
   CHECK(lines("?limit=2") == 3);
   CHECK(lines("?limit=5") == 6);
   CHECK(lines("?reverse=true") == 7);

@@ -199,7 +199,7 @@ TEST_CASE("a retry applies the missing operations and replays the rest") {
   CHECK(first["results"][299]["status"] == 503);
   const Answer answer = post(f, puts(300));
   CHECK(answer.status == 200);
-  CHECK_FALSE(is_replay(answer));  // not all of it
+  CHECK_FALSE(is_replay(answer));  // only partly replayed
   const json second = parsed(answer);
   CHECK(second["results"][0]["mod_revision"] == first["results"][0]["mod_revision"]);
   CHECK(second["results"][0]["replayed"] == true);
@@ -209,7 +209,7 @@ TEST_CASE("a retry applies the missing operations and replays the rest") {
     CHECK(version_of(f, "k" + std::to_string(i)) == 1);
   }
   CHECK(is_replay(post(f, puts(300))));
-  // A claim that fails leaves everything undone.
+  // If the claim fails, nothing is applied.
   f.engine.script(failure(KVS_E_BUSY));
   const uint64_t calls = f.engine.txn_calls();
   CHECK(f.fetch("POST", "/api/v1/batch", R"({"operations": [)" + puts(200) + "]}",
@@ -231,7 +231,7 @@ TEST_CASE("every node divides a batch in the same way") {
   CHECK(asked.count("key") == 1);
   for (const auto& [id, text] : asked) {
     CHECK(id.size() <= 64);
-    CHECK((id == "key" || id[0] == '\x01'));  // no client's key
+    CHECK((id == "key" || id[0] == '\x01'));  // cannot be a client's key
   }
 }
 
@@ -239,7 +239,7 @@ TEST_CASE("a transaction that was divided stays divided") {
   ApiFixture f;
   f.engine.remember_requests();
   const std::string body = put("a") + "," + put("b") + R"(, {"op": "delete", "key": "c"})";
-  f.engine.script(failure(KVS_E_NO_SPACE));  // of all three
+  f.engine.script(failure(KVS_E_NO_SPACE));  // the transaction of all three
   f.engine.script(by_store());               // abandoned
   f.engine.script(failure(KVS_E_NO_SPACE));  // then one by one
   f.engine.script(by_store());
@@ -248,7 +248,7 @@ TEST_CASE("a transaction that was divided stays divided") {
   CHECK(first[0]["status"] == 507);
   CHECK(first[1]["status"] == 200);
   CHECK(first[2]["status"] == 504);
-  // Now all three would fit: those that were done are not done again.
+  // All three would now fit, but the completed operations are not repeated.
   f.engine.put("c", "put after it was deleted");
   const json second = parsed(post(f, body))["results"];
   CHECK(second[0]["status"] == 200);
@@ -283,7 +283,7 @@ TEST_CASE("later operations on a key wait for a missing earlier one") {
   f.engine.remember_requests();
   const std::string body = put("a", "1") + "," + put("a", "2") + "," + put("b");
   f.engine.script(by_store());                  // the claim
-  f.engine.script(failure(KVS_E_UNREACHABLE));  // "1" of a, with b
+  f.engine.script(failure(KVS_E_UNREACHABLE));  // a=1 and b
   const json first = parsed(post(f, body))["results"];
   CHECK(f.engine.txn_calls() == 2);
   CHECK(first[0]["status"] == 503);
@@ -331,7 +331,7 @@ TEST_CASE("a chunked delete resumes where it stopped and does not run past its e
   CHECK(error["deleted"] == 10'000);
   f.engine.script(by_store());
   f.engine.script(by_store());
-  f.engine.script(lost());  // the last piece
+  f.engine.script(lost());  // the last chunk
   CHECK(parsed(erase(f, "prefix=p%2F"))["error"]["deleted"] == 20'000);
   fill(f, "p/", 10);
   for (int i = 0; i < 2; ++i) {
@@ -360,7 +360,7 @@ TEST_CASE("chunks that shrank keep their size") {
   CHECK(parsed(again)["deleted"] == 3000);
   CHECK(f.engine.has("p/0"));
   check_mismatch(erase(f, "prefix=p"));
-  // A second piece that another attempt did while this one was told that it is too large.
+  // The second chunk is rejected as too large, but another attempt has already applied it.
   f.engine.script(by_store());
   f.engine.script(by_store());
   f.engine.script(by_store());

@@ -221,7 +221,7 @@ TEST_CASE("pipelined requests are answered for a client that reads late") {
   ApiFixture f(R"({"keep_alive_timeout_ms": 100})");
   const std::string value(60 << 10, 'x');
   f.engine.put("k", value);
-  // More than the sockets hold, so the server stops in the middle.
+  // The responses exceed the socket buffers, so the server has to pause.
   constexpr int kRequests = 200;
   std::string requests;
   for (int i = 0; i < kRequests; ++i) {

@@ -1,6 +1,6 @@
 // Goal: a snapshot is delivered intact or its connection is closed, and errors before the download
 // have a status.
-// Method: the scripted engine gives known bytes in pieces, or fails at a known place.
+// Method: the scripted engine returns known bytes in chunks, or fails at a known offset.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"

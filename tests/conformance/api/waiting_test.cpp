@@ -295,7 +295,7 @@ TEST_CASE("waiting administrative requests hold only their own slots") {
   CHECK(f.fetch("GET", "/api/v1/admin/hash").status == 429);
   CHECK(f.fetch("GET", "/api/v1/kv/k?consistency=stale").status == 404);
   f.engine.release();
-  for (auto& client : clients) CHECK(client->receive().status == 501);  // as it is not scripted
+  for (auto& client : clients) CHECK(client->receive().status == 501);  // the verb is not scripted
   ApiFixture::eventually([&] { return f.fetch("GET", "/api/v1/admin/hash").status == 501; });
 }
 
@@ -343,8 +343,8 @@ TEST_CASE("a body that is still arriving, and pipelined requests") {
   ApiFixture f(kFewThreads);
   f.engine.hold();
   Clients clients;
-  // Two parts and the first byte of the next one have come.  The parts wait to be written; the rest
-  // of the body is in flight.
+  // Two parts and the first byte of the next one have arrived.  The parts wait to be written; the
+  // rest of the body is in flight.
   const std::string body(4 << 20, 'b');
   const size_t come = (2 << 20) + 1;
   ask(f, 1,

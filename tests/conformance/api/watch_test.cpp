@@ -1,6 +1,6 @@
-// Goal: watches over HTTP: what is asked of the engine, what clients read in each format, how they
-// resume, how they end; and that any number of them holds no thread and bounded memory.
-// Method: a scripted engine that delivers what a case says, and clients that read piece by piece.
+// Goal: HTTP watches pass the right options to the engine, and deliver, resume and end correctly in
+// every format. Watches hold no thread and use bounded memory.
+// Method: a scripted engine delivers the events, and clients read them incrementally.
 #include <ctime>
 #include <set>
 
@@ -94,7 +94,7 @@ TEST_CASE("a watch from now is rejected while the current revision is unavailabl
     CHECK(answer.body.find("no view of the state") != std::string::npos);
   }
   CHECK(api.engine.watches.open() == 0);
-  // So are reads, whose responses name their revision.
+  // Reads are rejected too, because their responses include the revision.
   CHECK(api.fetch("GET", "/api/v1/kv").status == 429);
   CHECK(api.fetch("GET", "/api/v1/kv", {}, kLines).status == 429);
 }
@@ -131,7 +131,7 @@ TEST_CASE("heartbeats in an event stream, and progress when asked for") {
     text = quiet.client.receive_until("\n\n");
     REQUIRE(text.starts_with(": alive\n"));
   }
-  // Not all of revision 8 has come: the resume point does not move to it.
+  // Revision 8 is incomplete, so the resume point does not advance to it.
   REQUIRE(api.engine.watches.deliver(0, {{8, "k", "v", {}, true}}, 7));
   CHECK(quiet.client.receive_until("\n\n").starts_with("event: put\ndata: "));
   CHECK(quiet.client.receive_until("\n\n") == ": alive\nid: 7\n\n");
@@ -223,7 +223,7 @@ TEST_CASE("a client that does not read gets a bounded amount and is disconnected
   const std::string value(200 << 10, 'v');
   uint64_t delivered = 0;
   bool cut = false;
-  // Socket buffers take some megabytes; then credit stops, and what is not taken ends the stream.
+  // Socket buffers absorb a few megabytes. Then credit stops, and the stalled stream is closed.
   api.eventually([&] {
     if (api.engine.watches.deliver(0, one(delivered + 2, "k", value), delivered + 2)) ++delivered;
     cut = !api.engine.watches.is_open(0);
@@ -262,7 +262,7 @@ TEST_CASE("a long poll answers once, and its connection continues") {
   HttpClient client(api.port);
   client.send(request_text("GET", "/api/v1/watch?wait=60s&from_revision=4&prefix=k", {}, {}));
   api.eventually([&] { return api.engine.watches.opened() == 1; });
-  // A revision that has begun is answered whole.
+  // A response never ends in the middle of a revision.
   REQUIRE(api.engine.watches.deliver(0, {{4, "k", "1", {}, false}, {5, "k", "2", {}, true}}, 4));
   api.eventually([&] { return api.engine.watches.deliver(0, {{5, "kk", {}, {}, false}}, 6); });
   Answer answer = client.receive();
@@ -278,7 +278,7 @@ TEST_CASE("a long poll answers once, and its connection continues") {
   CHECK(json["events"][2]["type"] == "delete");
   api.eventually([&] { return api.engine.watches.open() == 0; });
 
-  // The same connection: nothing comes, then something else is asked.
+  // Reuse the connection for a poll that times out, then for another request.
   answer = client.request("GET", "/api/v1/watch?wait=20ms&from_revision=7");
   CHECK(answer.status == 200);
   CHECK(nlohmann::json::parse(answer.body) ==

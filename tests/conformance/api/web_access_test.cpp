@@ -1,6 +1,7 @@
-// Goal: a web page uses the API only if its origin is allowed, and what a body's header says is
-// never lost.  Method: requests as browsers, load balancers and proxies send them; the engine must
-// not see those that are refused.
+// Goal: a web page uses the API only if its origin is allowed, and headers that describe the body
+// are never ignored.
+// Method: requests as browsers, load balancers and proxies send them; the engine must not see those
+// that are refused.
 #include <nlohmann/json.hpp>
 
 #include "fixture.hpp"
@@ -45,7 +46,7 @@ TEST_CASE("a page of another site neither writes nor reads") {
       CHECK(answer.headers.count("access-control-allow-origin") == 0);
     }
   }
-  // Without an Origin: an untyped body, and an address that a page embeds.
+  // Requests without an Origin: a body without a type, and a URL embedded in a page.
   CHECK(f.fetch("POST", "/api/v1/txn", kTxn).status == 415);
   const std::string embedded = "Sec-Fetch-Mode: no-cors\r\nSec-Fetch-Site: ";
   CHECK(f.fetch("GET", "/api/v1/admin/hash", "", embedded + "cross-site\r\n").status == 403);

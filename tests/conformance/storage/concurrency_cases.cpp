@@ -101,7 +101,7 @@ void log_reads_beside_truncation(Context& c) {
     while (!crew.done()) {
       const kvs_status status = log.driver.read(40, kNoLimit, kNoLimit, &got);
       KIT_CHECK(status == KVS_OK || status == KVS_E_END);
-      // One consistent moment: indexes are contiguous and terms do not go back.
+      // A read is consistent: indexes are contiguous and terms never decrease.
       for (size_t i = 1; i < got.size(); ++i) {
         KIT_CHECK(got[i].id.index == got[i - 1].id.index + 1 &&
                   got[i].id.term >= got[i - 1].id.term);

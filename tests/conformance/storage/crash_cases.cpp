@@ -146,7 +146,7 @@ void state_kill_9(Context& c) {
 
 // ---- a crash at every call
 
-// A kill, a power cut, and one between the kernel's writes.
+// Three kinds of image: a kill, a power cut, and a power cut during writeback.
 constexpr size_t kKinds = 3;
 
 // Crash images of all kinds, taken before every `every`-th call that changes a file while `work`
@@ -284,7 +284,7 @@ void crash_in_state_write(Context& c) {
 void crash_in_large_delete(Context& c) {
   interpose::Recorder recorder(c.sub("state"));
   MirroredState state(c);
-  // Long keys, so that their deletion takes several pieces where a plugin makes pieces.
+  // Use long keys, so that a plugin that splits large deletes has to split this one.
   const std::string prefix(150, 'p');
   constexpr int kKeys = 18000;
   for (int i = 0; i < kKeys; i += 6000) {

@@ -1,5 +1,5 @@
 // Cases about disks that fail.
-// Method: system calls fail by plan (interpose.hpp), or files are damaged while the instance is
+// Method: system calls fail on schedule (interpose.hpp), or files are damaged while the instance is
 // closed; then the statuses, the latch and what a reopen finds are checked.
 #include <algorithm>
 #include <cerrno>
@@ -92,14 +92,14 @@ void state_failure_latches(Context& c) {
   }
 }
 
-// The disk was full during the write, and has space again when the plugin looks at it.
+// The disk is full during the write, but has space again when the plugin checks.
 void log_full_for_a_moment(Context& c) {
   MirroredLog log(c);
   const Fault fault(log.driver.dir(), Kind::kWrite, 1, ENOSPC, false);
   KIT_STATUS(KVS_OK, log.driver.step(one_entry(1)));
 }
 
-// Each file in turn cannot grow at first.  The batch is so large that every file has to grow.
+// Makes each file in turn temporarily unable to grow. The batch is large enough to grow all files.
 void state_waits_for_space(Context& c) {
   std::vector<std::string> files;
   {
@@ -281,7 +281,7 @@ void flip(const std::string& path, uint64_t at) {
   f.seekp(static_cast<std::streamoff>(at)).put(static_cast<char>(byte ^ 9));
 }
 
-// Without zeros at the end, which a plugin may have written ahead.
+// Returns the file size without trailing zeros, which a plugin may have preallocated.
 uint64_t used_bytes(const std::string& path) {
   std::ifstream f(path, std::ios::binary);
   const std::string content(std::istreambuf_iterator<char>(f), {});
@@ -294,8 +294,8 @@ void damage_everywhere(Context& c, const std::string& dir, Detector&& detects_da
   Random random(c.seed);
   const auto files = data_files(dir);
   KIT_CHECK(!files.empty());
-  // Random damage rarely hits the description of a file, at the two ends of its first block.
-  std::vector<uint64_t> flips = {18, 47, 3885};  // SQLite: two versions, the type of a key
+  // Random damage rarely hits a file's metadata, at both ends of its first block.
+  std::vector<uint64_t> flips = {18, 47, 3885};  // SQLite: two version fields, a key's type
   for (uint64_t at = 3800; at < 4096; at += 26) flips.push_back(at);
   uint64_t detected = 0;
   for (const std::string& file : files) {
@@ -404,15 +404,14 @@ void state_damage(Context& c) {
     }
     found.api().view_close(view);
     KIT_CHECK_MSG(!wrong.has_value(), "a damaged value was served as valid");
-    // A key that damage made unreachable is missing: detected by the core's comparison of hashes,
-    // not here.
+    // Damage may make a key unreachable. The core detects that by comparing state hashes.
     KIT_CHECK_MSG(read == KVS_OK || read == KVS_E_CORRUPT || read == KVS_E_NOT_FOUND,
                   status_name(read));
     return read == KVS_E_CORRUPT;
   });
 }
 
-// Reads everything; the first status that is not OK.
+// Reads everything and returns the first error, if any.
 kvs_status read_all(StateDriver& state, uint64_t keys) {
   kvs_view* view = nullptr;
   kvs_status status = state.api().view_open(state.handle(), &view, nullptr);
@@ -433,7 +432,7 @@ void state_unreadable(Context& c) {
   for (uint64_t i = 0; i < kKeys; ++i) {
     state.write({put("key" + std::to_string(i), make_entry(1, i, 3000).data)});
   }
-  state.driver.reopen();  // from here on it has to be read
+  state.driver.reopen();  // force reads from disk
   KIT_STATUS(KVS_OK, read_all(state.driver, 1));
   {
     const Fault fault(state.driver.dir(), Kind::kRead, 1, EIO, true);
@@ -449,7 +448,7 @@ void state_unreadable(Context& c) {
   KIT_STATUS(KVS_E_CORRUPT, read_all(state.driver, kKeys));
 }
 
-// Each file of the log in `dir` missing in turn.
+// Removes each file of the log in `dir` in turn.
 void lose_each_file(Context& c, const std::string& dir, size_t entries) {
   for (const auto& e : fs::recursive_directory_iterator(dir)) {
     if (!e.is_regular_file() || e.file_size() == 0) continue;

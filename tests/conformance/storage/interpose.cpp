@@ -53,7 +53,7 @@ struct Recording {
   std::string dir;
   Recorder::Found found = Recorder::Found::kUnsynced;
   std::map<ino_t, std::string> durable;
-  std::map<ino_t, std::set<size_t>> written;  // numbers of pages
+  std::map<ino_t, std::set<size_t>> written;  // page numbers
   std::function<void()> hook;
 };
 Recording* recording = nullptr;
@@ -231,11 +231,11 @@ std::string durable_content(const fs::path& path) {
   return it == recording->durable.end() ? std::string() : it->second;
 }
 
-// `content`, with some of its pages as they are in `durable`.
+// Returns `content` with random pages reverted to `durable`.
 std::string tear(const std::string& durable, std::string content, std::mt19937_64* random) {
   std::string before = durable;
   before.resize(std::max(before.size(), content.size()));
-  const uint64_t percent = (*random)() % 101;  // of the pages that are lost
+  const uint64_t percent = (*random)() % 101;  // share of pages lost
   for (size_t begin = 0; begin < content.size(); begin += kPageBytes) {
     if ((*random)() % 100 >= percent) continue;
     const size_t size = std::min(kPageBytes, content.size() - begin);
@@ -343,7 +343,7 @@ void Recorder::torn_image(const std::string& target, uint64_t seed) const {
 
 }  // namespace kvstore::conformance::interpose
 
-// ---- the calls themselves
+// ---- intercepted calls
 
 namespace hooks = kvstore::conformance::interpose;
 

@@ -15,7 +15,7 @@ namespace kvstore::conformance::interpose {
 // fsync and fdatasync calls, and writes that are durable on return (O_DSYNC), so far.
 uint64_t sync_count();
 
-// kBackgroundWrite: a write by another thread than the one that made the Fault.
+// kBackgroundWrite: a write by any thread other than the one that created the Fault.
 enum class Kind { kSync, kWrite, kRead, kBackgroundWrite };
 
 // While this object exists, the n-th call of `kind` on files under `dir` fails with sys_errno (1 is
@@ -29,7 +29,7 @@ class Fault {
   uint64_t hits() const;
 };
 
-// Serialises statvfs reports no free space.
+// While this object exists, statvfs reports no free space.
 struct FullDisk {
   FullDisk();
   FullDisk(const FullDisk&) = delete;
@@ -37,8 +37,8 @@ struct FullDisk {
   ~FullDisk();
 };
 
-// While it lives, all calls on files under `dir` and records what each fsync made durable. Only one
-// may exist at a time. Create it before the plugin opens files in `dir`.
+// Serialises all calls on files under `dir` and records what each fsync made durable. Only one may
+// exist at a time. Create it before the plugin opens files in `dir`.
 class Recorder {
  public:
   // The initial files of `dir` are in the page cache. After a failed sync the kernel marks the

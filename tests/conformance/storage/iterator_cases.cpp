@@ -78,7 +78,7 @@ void batch_sizes(Context& c) {
   }
 }
 
-// Where a seek must continue.
+// Returns the pairs expected after a seek to `key`.
 Pairs after_seek(const Pairs& all, const std::string& key, bool reverse) {
   Pairs out;
   for (const auto& pair : all) {
@@ -102,8 +102,8 @@ void seek(Context& c) {
       IterDriver iter(state.driver.api(), view.handle(), scan);
       for (std::string key : {""s, "\0"s, "a"s, "a\0"s, "aa"s, "ab"s, "b"s, "bz"s, "\x7F"s, "\xFF"s,
                               "\xFF\xFF\xFF"s}) {
-        // In reverse a key below the lower bound counts as that bound, which the contract leaves to
-        // a pair that lies exactly there; both readings agree everywhere else.
+        // Skip reverse seeks below the lower bound. The contract leaves open whether a pair exactly
+        // at the bound is returned.
         if (reverse && key < lower) continue;
         iter.seek(key);
         KIT_CHECK(iter.rest() == after_seek(all, key, reverse));
@@ -142,7 +142,7 @@ void slices_live_until_next_call(Context& c) {
   kvs_pair pairs[64];
   uint32_t n = 0;
   KIT_STATUS(KVS_OK, state.driver.api().iter_next(iter, pairs, 64, 1u << 20, &n, nullptr));
-  // Other work must not disturb them.
+  // Other operations must not invalidate the returned pairs.
   for (int i = 0; i < 50; ++i) state.write({put("new" + std::to_string(i), std::string(300, 'w'))});
   (void)view.scan({});
   KIT_CHECK(view.get("key5").has_value());

@@ -29,7 +29,7 @@ struct Context {
   std::string config;                 // the plugin's options for every instance
   uint64_t seed = 1;
   bool persists = true;  // data survive a close
-  std::string self;      // this program, to start children with
+  std::string self;      // this program's path, for starting children
   std::string plugin_path;
 
   std::string sub(const std::string& name) const { return dir + "/" + name; }

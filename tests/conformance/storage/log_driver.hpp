@@ -10,14 +10,14 @@
 
 namespace kvstore::conformance {
 
-// Opens; the message of a failure goes to *message if given.
+// Opens a log. On failure, stores the error in *message if it is not null.
 kvs_status open_log(const PluginFile& plugin, const std::string& dir, const std::string& config,
                     uint32_t flags, kvs_log** out, std::string* message = nullptr);
 
-// Lifecycle: open from construction to destruction, whatever happens in between.
+// Opens the log on construction and closes it on destruction.
 class LogDriver {
  public:
-  // CREATE in a sub-directory of the case's, or in `dir` if that is absolute.
+  // Opens the log in `dir`. A relative path is resolved against the case's directory.
   explicit LogDriver(Context& context, const std::string& dir = "log",
                      uint32_t flags = KVS_STORAGE_CREATE);
   LogDriver(const LogDriver&) = delete;
@@ -32,7 +32,7 @@ class LogDriver {
   void reopen();
   void close();
 
-  // One step of the writer; the status is the plugin's.
+  // Runs one writer step and returns the plugin's status.
   kvs_status step(const LogStep& step, std::string* message = nullptr);
   kvs_log_state state();
   // Returns the whole log. Fails the case if it is inconsistent.

@@ -32,7 +32,7 @@ struct LogStep {
   std::optional<kvs_hard_state> hard;
   std::optional<uint64_t> truncate_from;
   std::vector<Entry> entries;
-  kvs_log_id id{};  // of compact and reset
+  kvs_log_id id{};  // for kCompact and kReset
 
   bool durable_on_return() const { return kind == kReset || (kind == kWrite && sync); }
 };
@@ -52,8 +52,8 @@ struct LogModel {
   static size_t part_count(const LogStep& step);
 };
 
-// Where `found`, read back after a crash, differs from what is allowed, or empty.  An older base is
-// allowed (a compaction may be lost), down to `oldest_base`.
+// Returns how the recovered log `found` differs from `expected`, or "". Its base may be as old as
+// `oldest_base`, because a crash may undo a compaction.
 std::string difference(const LogModel& expected, const LogModel& found, uint64_t oldest_base);
 
 // Entries with content derived from their position.

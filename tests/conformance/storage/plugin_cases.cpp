@@ -55,7 +55,7 @@ void tables_are_complete(Context& c) {
   }
 }
 
-// Opens whatever the plugin offers with a config, in its own directory.
+// Checks that every interface of the plugin rejects `config`.
 void expect_config(Context& c, const std::string& config, const char* named) {
   std::string message;
   if (c.plugin->log() != nullptr) {
@@ -185,7 +185,7 @@ void use_everything(Context& c, const std::string& name) {
 }
 
 void nothing_left_after_close(Context& c) {
-  use_everything(c, "1");  // libraries may keep things from the first use
+  use_everything(c, "1");  // libraries may keep resources after first use
   const size_t threads = count_entries("/proc/self/task");
   const size_t files = count_entries("/proc/self/fd");
   use_everything(c, "2");

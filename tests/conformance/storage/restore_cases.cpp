@@ -180,7 +180,7 @@ void old_files_go(Context& c) {
   KIT_CHECK_MSG(size() == after_first, "replaced states pile up on disk");
 }
 
-// A host abandons a restore that cannot be filled, but has to stop when one cannot be committed.
+// A host can abandon a restore whose put fails, but must stop if the commit fails.
 void put_meets_full_disk(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
@@ -215,7 +215,7 @@ kvs_restore* stage(StateDriver& state, int count) {
   return nullptr;
 }
 
-// A restore that waited would hold the space that it waits for.
+// Staging must not wait for space, because it holds the space that it would wait for.
 void staging_never_waits(Context& c) {
   StateDriver state(c);
   const interpose::FullDisk full;

@@ -186,7 +186,7 @@ Context make_context(const Arguments& a, const PluginFile& plugin, const PluginF
   return c;
 }
 
-// The message of a failure, or empty.
+// Returns the failure message, or "".
 std::string run_case(const Case& c, Context& context) {
   fs::create_directories(context.dir);
   try {
@@ -218,7 +218,7 @@ int run_child(const Arguments& a, const PluginFile& plugin) {
   usage("no child " + a.child);
 }
 
-// Runs one case in a fresh process; what went wrong, or empty.
+// Runs one case in a new process. Returns the failure message, or "".
 std::string run_in_subprocess(const Arguments& a, const Case& c, const std::string& dir) {
   const std::string self = fs::read_symlink("/proc/self/exe");
   std::vector<std::string> args = {

@@ -23,7 +23,7 @@ class Random {
   std::mt19937_64 engine_;
 };
 
-// Steps of a log's writer.  Each call gives the next step and expects it to be done.
+// Generates the steps of a log writer. The caller must apply every step.
 class LogScript {
  public:
   LogScript(uint64_t seed, bool with_resets) : random_(seed), with_resets_(with_resets) {}
@@ -39,12 +39,12 @@ class LogScript {
   uint64_t salt_ = 0;
 };
 
-// Writes of a state.
+// Generates the writes of a state.
 class StateScript {
  public:
   explicit StateScript(uint64_t seed) : random_(seed) {}
   Batch next();
-  // A new content to restore; the script continues from there.
+  // Returns new content to restore. The script continues from that content.
   StateModel next_restore();
   const StateModel& model() const { return model_; }
   Random& random() { return random_; }
@@ -63,7 +63,7 @@ class StateScript {
 std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
                                  const LogModel& found);
 
-// The same for a state: it must be that after some number of writes from `synced` to done + 1.
+// Checks a recovered state. It must match the model after `synced` to `done` + 1 writes.
 std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
                                    const StateModel& found);
 

@@ -116,7 +116,7 @@ void delete_range_bounds(Context& c) {
 
 void delete_range_of_many(Context& c) {
   MirroredState state(c);
-  constexpr int kKeys = 40000;  // more than any plugin should put into one piece
+  constexpr int kKeys = 40000;  // more than a plugin should handle in one chunk
   for (int i = 0; i < kKeys; i += 4000) {
     std::vector<Op> ops;
     for (int j = i; j < i + 4000; ++j)

@@ -28,7 +28,7 @@ struct Scan {
   uint64_t bytes_max = 1u << 20;
 };
 
-// A view, closed with the object.
+// A view that is closed on destruction.
 class ViewDriver {
  public:
   ViewDriver(const kvs_state_api& api, kvs_state* state);
@@ -47,7 +47,7 @@ class ViewDriver {
   kvs_view* view_ = nullptr;
 };
 
-// An iterator, closed with the object.
+// An iterator that is closed on destruction.
 class IterDriver {
  public:
   IterDriver(const kvs_state_api& api, kvs_view* view, const Scan& scan);
@@ -55,7 +55,7 @@ class IterDriver {
   IterDriver& operator=(const IterDriver&) = delete;
   ~IterDriver() { api_.iter_close(iter_); }
 
-  // Appends what comes next; false at the end.
+  // Appends the next batch. Returns false at the end.
   bool next(Pairs* out);
   void seek(const std::string& key);
   Pairs rest();
@@ -66,7 +66,7 @@ class IterDriver {
   kvs_iter* iter_ = nullptr;
 };
 
-// Lifecycle: open from construction to destruction, whatever happens in between.
+// Opens the state on construction and closes it on destruction.
 class StateDriver {
  public:
   explicit StateDriver(Context& context, const std::string& dir = "state",
@@ -94,7 +94,7 @@ class StateDriver {
   kvs_state* state_ = nullptr;
 };
 
-// A restore; aborted with the object unless committed.
+// A restore that is aborted on destruction unless committed.
 class RestoreDriver {
  public:
   explicit RestoreDriver(StateDriver& state);

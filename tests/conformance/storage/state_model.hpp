@@ -46,7 +46,7 @@ struct StateModel {
   void apply(const Batch& batch);
 };
 
-// Where they differ, or empty.
+// Describes the difference, or returns "".
 std::string difference(const StateModel& expected, const StateModel& found);
 
 }  // namespace kvstore::conformance

@@ -160,8 +160,7 @@ TEST_CASE("no thread and no descriptor is left after close") {
   unreached.set_peer(9, "127.0.0.1:1");
   unreached.stop();
   CHECK(entries("/proc/self/task") == threads);
-  CHECK(entries("/proc/self/fd") <=
-        fds + 2);  // what the open, stopped instance may hold for itself
+  CHECK(entries("/proc/self/fd") <= fds + 2);  // a stopped instance may keep two until closed
 }
 
 TEST_CASE("two instances in one process do not see each other's peers") {

@@ -181,7 +181,7 @@ kvs_status Node::send(kvs_node_id to, uint32_t lane, const std::string& text) {
   uint32_t accepted = 7;
   kvs_status s = api().send(transport_, to, lane, &m, 1, &accepted, nullptr);
   CHECK(accepted == (s == KVS_OK ? 1u : 0u));
-  if (s != KVS_OK) m.release(m.owner);  // still ours
+  if (s != KVS_OK) m.release(m.owner);  // ownership was not transferred
   return s;
 }
 

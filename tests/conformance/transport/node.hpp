@@ -55,7 +55,7 @@ struct Received {
 // Messages handed to a transport; counts their releases.
 class Outbox {
  public:
-  // Valid until the outbox dies.  Each part becomes one slice.
+  // Valid until the outbox is destroyed.  Each part becomes one slice.
   kvs_tx_message make(std::vector<std::string> parts);
   uint64_t made() const { return made_.load(); }
   uint64_t released() const { return released_.load(); }
@@ -151,7 +151,7 @@ class Node {
   std::atomic<uint64_t> late_{0};
 };
 
-// The handshake of a node as these tests write it.
+// Returns the test handshake payload of a node.
 std::string handshake_of(kvs_node_id id);
 
 // Two nodes, 1 and 2, that know each other and are connected both ways.

@@ -41,7 +41,7 @@ size_t writables(const Node& node, uint32_t lane) {
 TEST_CASE("with a blocked receiver, send returns BUSY and exactly one WRITABLE follows") {
   Pair pair(small_queue(), small_queue());
   pair.b.close_gate(KVS_LANE_LOG);
-  // The network between the two may take a while to fill: BUSY must stay at the end.
+  // The network buffers take time to fill, so continue until the lane stays BUSY.
   uint64_t taken = 0;
   for (int quiet = 0; quiet < 20;) {
     uint64_t n = fill(pair.a, 2, KVS_LANE_LOG);

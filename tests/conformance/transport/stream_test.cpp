@@ -1,5 +1,6 @@
-// Goal: a bulk stream arrives whole or is ended on both sides, at the receiver's pace.  Method:
-// senders and sinks that are slow, refuse, fail, give up or vanish.
+// Goal: a bulk stream flows at the receiver's pace, and either arrives intact or fails on both
+// sides.
+// Method: senders and sinks that are slow, reject, fail, abort or disappear.
 #include <atomic>
 #include <thread>
 

@@ -1,5 +1,5 @@
 // Goal: the installed headers and library are all that a program needs.
-// Method: calls of both kinds to a closed port; the errors are printed.
+// Method: synchronous and asynchronous calls to a closed port; the errors are printed.
 #include <iostream>
 
 #include <kvstore/client/async.hpp>

@@ -48,7 +48,7 @@ static void cut(kvs_log* l, size_t from) {
   l->count = from;
 }
 
-/* Only white space or an empty object: this plugin has no options. */
+/* Returns true unless `json` is blank or an empty object. This plugin accepts no options. */
 static int has_options(const kvs_slice* json) {
   size_t braces = 0;
   for (size_t i = 0; i < json->len; ++i) {

@@ -1,6 +1,5 @@
 // Goal: after a crash, an interrupted write is discarded, and damage is never mistaken for one.
-// Method: copies of the directory of an open log are what a killed process leaves; their bytes are
-// changed before they are opened.
+// Method: copy the directory of an open log to simulate a kill, then damage the copy and open it.
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -86,7 +85,7 @@ TEST_CASE("an interrupted write is discarded, and writing continues in its place
   for (int i = 0; i < 5; ++i) Fixture::append(*f.log);
   const uint64_t begin = begin_of_frame(5);
   const uint64_t sector = round_up(begin + 1, 512);
-  // Without its first sector, one in the middle, and the last one.
+  // Zero the frame's first sector, a middle one and the last one in turn.
   const std::string zeros(512, '\0');
   const uint64_t end = begin_of_frame(6);
   for (const auto& [at, bytes] : {std::pair{begin, sector - begin},

@@ -1,4 +1,4 @@
-# What storage-leveldb does beyond the contract of every storage: it makes LevelDB drop deleted pairs.
+# Tests specific to storage-leveldb: it makes LevelDB reclaim deleted pairs.
 set(plugin_dir ${CMAKE_SOURCE_DIR}/plugins/storage-leveldb)
 kvs_test(storage_leveldb_test LABEL conformance
   SOURCES reclaimer_test.cpp ${plugin_dir}/database.cpp ${plugin_dir}/env.cpp ${plugin_dir}/files.cpp

@@ -81,7 +81,7 @@ class Log {
   }
   kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
                   void* ctx) {
-    std::lock_guard lock(mutex_);  // sinks are leaves: calling one under a lock is allowed
+    std::lock_guard lock(mutex_);  // the ABI allows calling a sink under a lock
     if (first <= base_.index) return KVS_E_COMPACTED;
     if (first > last().index) return KVS_E_END;
     uint64_t bytes = 0;
@@ -218,7 +218,7 @@ struct View {
     data = state.data;
   }
   ~View() {
-    std::lock_guard lock(state.mutex);  // the writer looks at use_count() under it
+    std::lock_guard lock(state.mutex);  // the writer reads use_count() under this lock
     data.reset();
     --state.views;
   }

@@ -93,7 +93,7 @@ bool Peer::exchange_handshakes(const std::shared_ptr<Endpoint>& remote) {
   std::string theirs;
   kvs_error err = sdk::make_error();
   kvs_status s = remote->accept_handshake(shared_.self->handshake(), &theirs, &seen_as_, &err);
-  if (s == KVS_E_UNREACHABLE && err.message[0] == '\0') return false;  // it is just closing
+  if (s == KVS_E_UNREACHABLE && err.message[0] == '\0') return false;  // it is closing
   const uint32_t kind = s == KVS_OK ? KVS_PEER_REJECTED_HERE : KVS_PEER_REJECTED;
   if (s == KVS_OK) {
     std::string address = remote->address();

@@ -25,7 +25,7 @@ void TxStream::run() {
     lock.unlock();
     kvs_status s = work();
     lock.lock();
-    if (failed_ == KVS_OK) failed_ = s;  // unless the caller has given up meanwhile
+    if (failed_ == KVS_OK) failed_ = s;  // unless the call has already failed
     answered_ = true;
     changed_.notify_all();
   }

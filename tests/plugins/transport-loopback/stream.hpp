@@ -19,13 +19,13 @@ class TxStream {
   TxStream(Shared& shared, std::shared_ptr<Endpoint> remote);
   ~TxStream();  // waits for the receiver to return
 
-  // These return what the receiver said, TIMEOUT, or CLOSED after cancel(); a failed stream stays
+  // These return the receiver's status, TIMEOUT, or CLOSED after cancel(); a failed stream stays
   // failed.
   kvs_status open(kvs_node_id to, std::string header, uint64_t total, uint32_t timeout_ms,
                   kvs_error* err);
   kvs_status write(std::string chunk, uint32_t timeout_ms, kvs_error* err);
   kvs_status finish(uint32_t timeout_ms, kvs_error* err);
-  // The receiver is told to abort, unless it was told to finish; returns at once.
+  // Aborts the stream unless it was finished. Does not block.
   void leave();
   void cancel();
   // Whether the receiver has returned, so that the destructor will not block.
@@ -39,7 +39,7 @@ class TxStream {
 
   Shared& shared_;
   const std::shared_ptr<Endpoint> remote_;
-  std::shared_ptr<Endpoint::Receiver> receiver_;  // the thread's, once it runs
+  std::shared_ptr<Endpoint::Receiver> receiver_;  // owned by the thread once it runs
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   Work work_;

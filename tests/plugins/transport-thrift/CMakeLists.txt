@@ -1,4 +1,4 @@
-# What transport-thrift promises beyond the contract of every transport: its wire, its limits, its options.
+# Tests specific to transport-thrift: its wire format, limits and options.
 set(conformance_dir ${CMAKE_SOURCE_DIR}/tests/conformance/transport)
 set(plugin_dir ${CMAKE_SOURCE_DIR}/plugins/transport-thrift)
 kvs_test(transport_thrift_test LABEL conformance

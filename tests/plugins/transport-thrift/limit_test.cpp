@@ -114,7 +114,7 @@ TEST_CASE("a peer that acknowledges nothing is disconnected, and everything for 
   node.set_peer(2, server.address());
   REQUIRE(node.connected(2));
   server.reading.store(false);
-  // All the buffers on the way must be full before there is something unacknowledged.
+  // Data stays unacknowledged only once all buffers on the path are full.
   CHECK(node.wait([&] {
     while (node.send(2, KVS_LANE_LOG, std::string(64 << 10, 'x')) == KVS_OK) {
     }

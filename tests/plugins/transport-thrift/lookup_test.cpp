@@ -1,6 +1,5 @@
-// Goal: whatever a name server does, peers that can be reached are reached, and nothing else waits
-// for it.
-// Method: two instances and names whose lookups take as long as a case says.
+// Goal: a slow name server blocks neither reachable peers nor other work.
+// Method: two instances, and host names whose lookup times the test controls.
 #include <chrono>
 #include <thread>
 

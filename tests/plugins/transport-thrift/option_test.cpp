@@ -15,7 +15,7 @@ using conformance::NodeOptions;
 
 namespace {
 
-// Opens and closes; the message of a failure.
+// Opens and closes a transport. Returns the error message, if any.
 std::string try_open(const NodeOptions& options) {
   kvs_transport_events events{};
   events.struct_size = sizeof events;

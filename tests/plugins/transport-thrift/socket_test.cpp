@@ -82,7 +82,7 @@ TEST_CASE("IPv6 in brackets: works, or says that the host has no IPv6") {
 TEST_CASE("a wake-up interrupts connect") {
   WakeFd wake;
   wake.notify();
-  // A blackhole by definition (TEST-NET-1): without the wake-up this would last for its timeout.
+  // TEST-NET-1 is not routed, so without the wake-up this would block until the timeout.
   const auto found = sdk::HostAddresses("192.0.2.1", 9).find(std::chrono::seconds(0));
   REQUIRE(found.addresses.size() == 1);
   CHECK_THROWS_AS(connect_to(found.addresses[0], 60'000, wake.fd()), sdk::Error);

@@ -1,5 +1,5 @@
 // The other end of the wire, in two forms: Thrift's own client and server with the generated code,
-// which know nothing of the plugin's; and a bare socket for malformed traffic.
+// which are independent of the plugin; and a bare socket for malformed traffic.
 #pragma once
 
 #include <atomic>

@@ -71,7 +71,7 @@ TEST_CASE("many messages share a frame") {
         return KVS_OK;
       },
       &stats);
-  CHECK_MESSAGE(stats.find("\"frames_sent\":3,") != std::string::npos, stats);  // 4096 to a frame
+  CHECK_MESSAGE(stats.find("\"frames_sent\":3,") != std::string::npos, stats);  // 4096 per frame
 }
 
 TEST_CASE("a stock client's stream arrives, and the call order is enforced") {

@@ -10,7 +10,7 @@ namespace {
 // Clients have few requests open at a time, so even a stalled disk has little to wait for.
 constexpr size_t kQueuedWritesMax = 2'000;
 constexpr uint64_t kOneMessageBytes = 2 << 20;
-constexpr uint64_t kLookEvery = 64;  // steps
+constexpr uint64_t kLookEvery = 64;  // in steps
 
 class BoundedQueues final : public Invariant {
  public:

@@ -1,5 +1,5 @@
-// The configuration in force is the newest one in the log (§4.1): also after a truncation took a
-// newer one away, and after a restart.
+// The active configuration is the newest one in the log (§4.1), even after a truncation or a
+// restart.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

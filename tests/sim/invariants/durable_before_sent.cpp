@@ -1,5 +1,5 @@
-// No message claims anything that a power cut could undo: the term of a message, a vote and what an
-// acknowledgement claims are on the sender's disk when it leaves.
+// A message claims nothing that a power cut could undo. Its term, vote and acknowledged entries are
+// durable before it is sent.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"
@@ -15,7 +15,7 @@ class DurableBeforeSent final : public Invariant {
     const raft::testing::DurableLog& disk = node.log_disk().durable();
     const bool pre = message.type == raft::MessageType::kPreVote ||
                      (message.type == raft::MessageType::kPreVoteReply && !message.reject);
-    // A log that was reset to the state's mark is as good as a stored term: it stays with it.
+    // After a reset to the state's mark, the log's last term also counts as a stored term.
     const raft::Term stored = std::max(disk.hard_state.term, disk.last().term);
     if (!pre && message.term > stored) fail(checker, node, message, "its term");
     const bool votes = (message.type == raft::MessageType::kVoteReply && !message.reject) ||

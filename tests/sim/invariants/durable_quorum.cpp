@@ -1,6 +1,6 @@
 // An index is committed by a leader only when a quorum of the voters has it on disk, and only
-// through an entry of the leader's own term (§5.4.2).  A disk that was lost permanently counts as
-// one that has it: it may have acknowledged it before.
+// through an entry of the leader's own term (§5.4.2).  A lost disk counts towards the quorum,
+// because it may have acknowledged the entry earlier.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

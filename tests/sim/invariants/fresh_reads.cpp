@@ -1,5 +1,5 @@
 // A linearizable read is answered from a state that holds every write that was acknowledged before
-// the read began.  The checker of histories finds this too, but only at the end.
+// the read began.  The linearizability checker finds this too, but only at the end.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

@@ -26,7 +26,7 @@ class HistorySparesDisks final : public Invariant {
       }
       const raft::RaftNode& raft = cluster[i].raft();
       const node::AppliedReport& applied = cluster[i].node().applied();
-      // What was proposed before the leader knew is still applied.
+      // Commands proposed before the leader learnt of the full disk are still applied.
       const auto [known, is_new] =
           since_.try_emplace(i, Since{raft.term(), raft.log().last().index, UINT64_MAX});
       Since& since = known->second;
@@ -46,7 +46,7 @@ class HistorySparesDisks final : public Invariant {
   struct Since {
     raft::Term term;
     raft::Index last;
-    uint64_t least = 0;  // of history, from then on
+    uint64_t least = 0;  // smallest history size since then
   };
   std::map<size_t, Since> since_;
 };

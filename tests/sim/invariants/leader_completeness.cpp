@@ -1,4 +1,4 @@
-// Leader Completeness (§5.4): what was committed in an earlier term is in the log of every leader.
+// Leader Completeness (§5.4): every leader's log has all entries committed in earlier terms.
 #include <fmt/format.h>
 
 #include "sim/invariants.hpp"

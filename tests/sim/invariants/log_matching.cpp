@@ -1,6 +1,6 @@
-// Log Matching (§5.3): entries of equal index and term are the same, and so is what is before them.
-// An entry is compared with the first one seen under its index and term, together with the term of
-// its predecessor: by induction the whole prefixes are the same.
+// Log Matching (§5.3): entries of equal index and term are the same, and so are all earlier
+// entries. An entry is compared with the first one seen under its index and term, together with the
+// term of its predecessor: by induction the whole prefixes are the same.
 #include <map>
 #include <vector>
 

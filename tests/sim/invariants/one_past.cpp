@@ -1,5 +1,5 @@
-// Every revision shows the same items, and made the same changes, on every node and whenever it is
-// read: when it was the newest one, later, after snapshots and compactions.
+// A revision has the same items and changes on every node and at any time, including after
+// snapshots and compactions.
 #include <map>
 
 #include <fmt/format.h>
@@ -108,7 +108,7 @@ class OnePast final : public Invariant {
                                            node.name(), from, read.status().to_string()));
       return;
     }
-    if (read->more) found.erase(last);  // perhaps not all of it
+    if (read->more) found.erase(last);  // may be incomplete
     for (const auto& [revision, digest] : found) {
       auto [it, fresh] = changes_.emplace(revision, digest.sum());
       if (it->second == digest.sum()) continue;

@@ -1,5 +1,5 @@
-// A node votes for one candidate in a term, whatever happens to it in between.  A candidacy is a
-// vote for itself.
+// A node votes for at most one candidate per term, even across crashes. A candidate votes for
+// itself.
 #include <map>
 
 #include <fmt/format.h>

@@ -31,10 +31,10 @@ struct Client final : kv::WatchListener {
   WatchersMissNothing* owner = nullptr;
   std::string name;
   kv::Range range;
-  uint64_t next = 1;   // the first revision not seen whole
+  uint64_t next = 1;   // the first revision not fully received
   size_t seen = 0;     // changes of its range at `next` that were delivered
-  size_t node = 0;     // that serves it
-  bool ended = false;  // the watch is to be opened again
+  size_t node = 0;     // the serving node
+  bool ended = false;  // the watch must be reopened
   kv::Watcher* watcher = nullptr;
 
   void on_changes(std::span<const kv::ChangeView> changes, uint64_t revision) override;
@@ -75,7 +75,7 @@ class WatchersMissNothing final : public Invariant {
     if (draw() % 4 == 0) server.hub->report_progress();
   }
 
-  // The next change of the client's range from its place on; null when none is known.
+  // Returns the next change that the client should receive at `revision`, or null.
   const Told* expected(const Client& client, uint64_t revision) const {
     const auto at = told_.find(revision);
     if (at == told_.end()) return nullptr;
@@ -210,7 +210,7 @@ void Client::on_progress(uint64_t revision) {
 void Client::on_end(const Status& why, uint64_t revision) {
   ended = true;
   if (why.code() == Code::kCompacted) {
-    // It reads the current state, and continues from there.
+    // Like a real client, reread the current state and continue from there.
     owner->coverage().count(Fault::kWatchCompacted);
     next = std::max(next, revision + 1);
     seen = 0;

@@ -15,7 +15,7 @@
 namespace kvstore::history {
 namespace {
 
-// Keys that occur together in an operation, and their operations.
+// Groups the operations that are connected by shared keys.
 std::vector<std::vector<const Operation*>> groups_of(const History& history) {
   std::map<std::string, size_t> number_of;
   std::vector<size_t> parent;
@@ -58,7 +58,7 @@ History revisions_against_time(const History& history) {
             [](const Operation* a, const Operation* b) { return a->call_us < b->call_us; });
   std::sort(by_return.begin(), by_return.end(),
             [](const Operation* a, const Operation* b) { return a->return_us < b->return_us; });
-  const Operation* highest = nullptr;  // of those that have ended
+  const Operation* highest = nullptr;  // among completed operations
   size_t ended = 0;
   std::map<uint64_t, const Operation*> putters;
   for (const Operation* op : by_call) {

@@ -17,7 +17,7 @@ enum class Verdict : uint8_t {
 
 struct CheckOptions {
   uint64_t steps_max = 1'000'000;     // of the search, per group of keys
-  uint64_t shrink_steps = 2'000'000;  // spent on making a violation small
+  uint64_t shrink_steps = 2'000'000;  // for shrinking a counterexample
 };
 
 struct CheckResult {
@@ -27,8 +27,8 @@ struct CheckResult {
   History offending;
   std::string report;  // human-readable; empty when linearizable
   uint64_t steps = 0;
-  uint64_t operations = 0;  // that were checked
-  uint64_t groups = 0;      // of keys that were checked on their own
+  uint64_t operations = 0;  // number checked
+  uint64_t groups = 0;      // independently checked key groups
 
   explicit operator bool() const { return verdict == Verdict::kLinearizable; }
 };

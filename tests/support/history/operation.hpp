@@ -14,7 +14,7 @@ struct Step {
   enum class Kind : uint8_t {
     kExpect,  // the key's version is `version`; 0: it is absent
     kGet,     // with `exists`, `value` and `version` as answered
-    kPut,     // `value`; `version` is the one it was given, 0 while that is not known
+    kPut,     // writes `value`; `version` is the resulting version, or 0 if unknown
     kDelete,
   };
   Kind kind = Kind::kGet;
@@ -27,15 +27,14 @@ struct Step {
 };
 
 enum class Outcome : uint8_t {
-  kOk,       // answered: what its steps say was seen
+  kOk,       // succeeded; the steps hold the observed results
   kNotDone,  // answered with an error that rules out any effect, now and later
-  kUnknown,  // no response, or one that leaves it open: it may take effect at any later time, or
-             // never
+  kUnknown,  // no definite response: it may take effect at any later time, or never
 };
 
 struct Operation {
   uint64_t client = 0;   // does one operation at a time; one that got no response is not used again
-  std::string node;      // where it went; only for reports
+  std::string node;      // the target node; for reports only
   uint64_t call_us = 0;  // on one clock for the whole history, just before it was sent
   uint64_t return_us = 0;  // just after the response; meaningless when there was none
   Outcome outcome = Outcome::kUnknown;
@@ -59,9 +58,9 @@ Step put(std::string key, std::string value, uint64_t version = 0);
 Step remove(std::string key);
 Step expect(std::string key, uint64_t version);  // version 0: the key must not exist
 
-// One line: times, client, node, what was asked and what came back.
+// Formats the times, client, node, request and response as one line.
 std::string describe(const Operation& operation);
-// One line for each, by call time.
+// Formats one line per operation, ordered by call time.
 std::string describe(const History& history);
 
 }  // namespace kvstore::history

@@ -72,11 +72,11 @@ class Searcher {
   uint32_t number_of(std::map<std::string, uint32_t>* numbers, const std::string& text) const {
     return numbers->emplace(text, static_cast<uint32_t>(numbers->size() + 1)).first->second;
   }
-  // Whether `task` can be next in this state, which it changes.
+  // Applies `task` to `state`. Returns false if the task cannot come next.
   bool apply(size_t task, State* state) const;
   std::optional<bool> evaluate_expects(size_t task, State* state) const;
   bool see(const Action& get, Cell* cell) const;
-  // Whether it would change something in some state.
+  // Returns true if the task can modify a state.
   bool would_write(size_t task) const {
     return !reads_only_[task] && !(tasks_[task].answered && !tasks_[task].operation->held);
   }
@@ -96,7 +96,7 @@ class Searcher {
   // Tasks not done yet, by call time: a list through `after_` and `before_`; slot n is its head.
   std::vector<size_t> after_;
   std::vector<size_t> before_;
-  size_t left_ = 0;  // that must be done
+  size_t left_ = 0;  // required tasks not yet done
   uint64_t set_a_ = 0;
   uint64_t set_b_ = 0;
   std::vector<Frame> frames_;
@@ -139,13 +139,13 @@ Searcher::Searcher(const std::vector<Task>& tasks, uint64_t steps_max)
   before_[head] = last;
 }
 
-// Whether all expectations hold; nothing when the task cannot be next at all.  An expectation on a
-// value whose version is not known yet tells the version when it held.
+// Returns whether all expectations hold, or nullopt if the task cannot come next. An expectation
+// that held reveals the version of a value whose version was unknown.
 std::optional<bool> Searcher::evaluate_expects(size_t t, State* state) const {
   const Task& task = tasks_[t];
   const bool must_hold = !task.answered || task.operation->held;
   bool held = true;
-  bool open = false;  // it may hold or not
+  bool open = false;  // the outcome is undetermined
   for (const Action& action : actions_[t]) {
     if (action.kind != Step::Kind::kExpect) continue;
     Cell& cell = state->cells[action.key];
@@ -381,7 +381,8 @@ std::vector<Task> make_tasks(const std::vector<const Operation*>& operations) {
                                 puts[{step.key, step.value}] == 1;
       if (was_observed) {
         task.optional = false;
-        // A value that was seen before its put was called is a violation, not a put in the past.
+        // A read that returned before the put was called is a violation, so do not move the put
+        // earlier.
         task.return_us =
             std::max(task.call_us, std::min(task.return_us, observation->second.return_us));
         version = observation->second.version;

@@ -16,7 +16,7 @@ struct Task {
   uint64_t call_us = 0;
   uint64_t return_us = 0;  // UINT64_MAX: may take effect at any later time
   bool optional = false;   // need not take effect at all
-  bool answered = false;   // gets, held and revision say what was seen
+  bool answered = false;   // gets, held and revision are observed results
   // For each step the version of its put where it is known, else 0.
   std::vector<uint64_t> versions;
 };
@@ -24,7 +24,7 @@ struct Task {
 struct SearchResult {
   Verdict verdict = Verdict::kLinearizable;
   uint64_t steps = 0;
-  std::vector<size_t> longest;  // tasks in the longest order that was explained
+  std::vector<size_t> longest;  // the longest valid order found
 };
 
 // Wing and Gong's search: at each point every task that no other one must precede is tried; sets of

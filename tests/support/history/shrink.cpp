@@ -10,8 +10,8 @@
 namespace kvstore::history {
 namespace {
 
-// Whether taking `removed` away could on its own make `other` impossible to explain: it saw the
-// value or its version, or that the key was absent after a delete, or that an expectation failed.
+// Returns true if `other` may be unexplainable without `removed`: it observed the written value or
+// version, an absence after the delete, or a failed expectation.
 bool depends(const Operation& other, const Operation& removed) {
   for (const Step& gone : removed.steps) {
     const bool is_put = gone.kind == Step::Kind::kPut;

@@ -8,8 +8,8 @@
 
 namespace kvstore::history {
 
-// `operations` are one group and not linearizable; the result is a part of them and not
-// linearizable either.  Spends at most about `steps_max` steps of search.
+// Returns a non-linearizable subset of `operations`, which must be one non-linearizable group. Uses
+// at most approximately `steps_max` search steps.
 History shrink(const std::vector<const Operation*>& operations, uint64_t steps_max);
 
 }  // namespace kvstore::history

@@ -1,7 +1,7 @@
-# The library for LD_PRELOAD, and what a test needs to give it orders.
+# The LD_PRELOAD library and the class that controls it.
 add_library(kvs_io_faults_preload MODULE preload.c)
 target_link_libraries(kvs_io_faults_preload PRIVATE ${CMAKE_DL_LIBS})
-# Never instrumented: it is loaded before any runtime of a sanitizer.
+# Not instrumented, because it is loaded before the sanitizer runtime.
 target_compile_options(kvs_io_faults_preload PRIVATE -fno-sanitize=all)
 target_link_options(kvs_io_faults_preload PRIVATE -fno-sanitize=all)
 set_target_properties(kvs_io_faults_preload PROPERTIES PREFIX "" OUTPUT_NAME io-faults)

@@ -22,7 +22,7 @@ namespace kvstore::test {
 
 class IoFaults {
  public:
-  // Creates the file, all zero.  Throws std::runtime_error when that is impossible.
+  // Creates the file with no faults set. Throws std::runtime_error on failure.
   explicit IoFaults(std::filesystem::path file);
   ~IoFaults();
   IoFaults(const IoFaults&) = delete;
@@ -49,8 +49,8 @@ class IoFaults {
   void set_wall_offset(std::chrono::nanoseconds offset);
   // From now on the monotonic clock runs this fast: 2000 is double speed.
   void set_speed(int64_t permille);
-  // Ends every fault of disk and clock; the counters keep their values.  The monotonic clock keeps
-  // what it gained: time never goes back.
+  // Clears all disk and clock faults, but not the counters. The monotonic clock keeps its offset,
+  // so that it never goes back.
   void clear();
 
   const kvs_io_faults& seen() const { return *orders_; }

@@ -13,48 +13,48 @@
 enum { KVS_IO_FAULTS_PATH_MAX = 256 };
 
 typedef struct kvs_io_faults {
-  /* Only files whose absolute path contains this text; empty: none at all. */
+  /* Faults affect only files whose absolute path contains this text. Empty matches no file. */
   char path_part[KVS_IO_FAULTS_PATH_MAX];
 
   /* errno of write, pwrite, writev, pwritev, ftruncate and posix_fallocate; 0: they work. */
   int32_t write_errno;
   /* errno of fsync, fdatasync and sync_file_range; 0: they work. */
   int32_t sync_errno;
-  /* How many calls still fail, each of the two kinds; below 0: all. */
+  /* The number of writes and syncs that will still fail. Negative means all. */
   int64_t write_failures_left;
   int64_t sync_failures_left;
 
   /* Microseconds that each call waits first. */
   uint32_t write_delay_us;
   uint32_t sync_delay_us;
-  /* While not 0, writes and syncs do not return: a disk that stalls. */
+  /* While nonzero, writes and syncs block. */
   int32_t stalled;
   /* If n > 0, the process is killed (SIGKILL) instead of making its nth sync from now. Counts
    * down to 0. */
   int64_t syncs_until_kill;
-  /* Not 0: a sync reports success and does nothing.  For controls that have to lose data. */
+  /* If nonzero, syncs succeed without doing anything. For control cases that must lose data. */
   int32_t pretend_sync;
-  /* Not 0: writes of more than one byte (direct ones: of more than one sector) are cut to half, as
+  /* If nonzero, writes longer than one byte (one sector for direct I/O) are cut in half, as
    * POSIX allows. */
   int32_t short_writes;
 
   /* Nanoseconds added to CLOCK_REALTIME, whatever the path. */
   int64_t wall_offset_ns;
-  /* Speed of CLOCK_MONOTONIC and CLOCK_BOOTTIME in thousandths; 0: as they are.  Runs from the
-   * two bases, so that a change of speed causes no jump: base_real_ns is the true time of the
-   * change and base_shown_ns what the process saw then.  Read together: clock_changes is odd
-   * meanwhile. */
+  /* Speed of CLOCK_MONOTONIC and CLOCK_BOOTTIME in thousandths; 0 leaves them unchanged. To
+   * avoid a jump when the speed changes, base_real_ns and base_shown_ns hold the real and the
+   * apparent time of the change. clock_changes is a seqlock for these fields: it is odd during
+   * an update. */
   uint32_t clock_changes;
   int64_t monotonic_permille;
   int64_t base_real_ns, base_shown_ns;
 
   /* Counters. */
   uint64_t failed_writes, failed_syncs, delayed, pretended, shortened;
-  /* Calls inside a stall at this moment. */
+  /* The number of calls that are currently stalled. */
   int32_t waiting;
 
-  /* Milliseconds that each lookup of a host name takes, whatever the path; IP addresses take
-   * none. And how many lookups have begun. */
+  /* The delay of each host name lookup (IP addresses are not delayed), and the number of lookups
+   * started. path_part does not apply. */
   uint32_t lookup_delay_ms;
   uint64_t lookups;
 } kvs_io_faults;

@@ -35,7 +35,7 @@ __attribute__((constructor)) static void map_orders(void) {
                      : mmap(NULL, sizeof(kvs_io_faults), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
   if (mapped == MAP_FAILED) {
     fprintf(stderr, "io_faults: cannot map %s: %s\n", path, strerror(errno));
-    _exit(125); /* a fault that was never injected must not look like one that was survived */
+    _exit(125); /* otherwise a test would pass without its fault */
   }
   close(fd);
   g_orders = mapped;

@@ -28,31 +28,30 @@ struct DurableLog {
 };
 
 // Readers see every write.  A killed process leaves them in the page cache, where the next start
-// finds them; a power cut leaves the durable ones and, of the others, what the test says.
+// finds them; a power cut leaves the durable ones and as many others as the test chooses.
 class TestDisk {
  public:
   void write(LogWrite write) {
     visible_.apply(write);
     queue_.push_back(std::move(write));
   }
-  // Completes up to `count` of the queued writes; the highest sequence, 0 if nothing was queued.
-  // One that must be synced makes everything before it durable, too.
+  // Completes up to `count` queued writes and returns the highest sequence, or 0 if none was
+  // queued. A synced write also makes all earlier writes durable.
   uint64_t persist(size_t count = SIZE_MAX);
   bool idle() const { return queue_.empty(); }
   size_t queued() const { return queue_.size(); }
   // Writes that a power cut can undo.
   size_t unsynced() const { return cached_.size() + queue_.size(); }
 
-  // The process ends; the operating system keeps what it has.
+  // Simulates a process kill: the page cache survives.
   void kill();
   // Power loss: of the writes that are not durable the first `whole` survive and `parts` of the
   // next.
   void crash(size_t whole = 0, size_t parts = 0);
 
-  // Completes what is queued (its highest sequence is returned, as by persist), then empties the
-  // log.
+  // Completes the queued writes, then empties the log. Returns the same as persist().
   uint64_t reset(LogId base);
-  // A crash may bring back what is dropped.
+  // A crash may bring the compacted entries back.
   void compact(Index upto);
 
   EntriesLoaded load(const LoadRequest& request) const;
@@ -77,7 +76,7 @@ class TestDisk {
   DurableLog visible_;
   std::deque<LogWrite> cached_;  // in the page cache, oldest first
   std::deque<LogWrite> queue_;   // not completed; follows cached_
-  bool lossy_ = false;  // after lose_queued(): what does not follow the log's end is lost as well
+  bool lossy_ = false;           // after lose_queued(): non-contiguous writes are lost too
 };
 
 }  // namespace kvstore::raft::testing

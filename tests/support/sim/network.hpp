@@ -32,7 +32,7 @@ class Endpoint {
   virtual void on_disconnected(raft::NodeId peer) = 0;
   virtual void on_writable(raft::NodeId peer, node::Lane lane) = 0;
   virtual void on_rejected(const Status& why, raft::NodeId dialed) = 0;
-  // Takes a whole snapshot stream; `done` at most once.
+  // Receives a whole snapshot stream. Calls `done` at most once.
   virtual void on_stream(raft::NodeId from, const std::string& header, const std::string& bytes,
                          std::function<void(Status)> done) = 0;
 };
@@ -40,16 +40,16 @@ class Endpoint {
 struct NetworkFaults {
   uint64_t delay_min_us = kMs / 10;
   uint64_t delay_max_us = kMs;
-  uint64_t drop_percent = 0;  // of messages, dropped silently
+  uint64_t drop_percent = 0;  // messages dropped silently
   // Applies only to Raft messages, which assume nothing about the network. Requests rely on a
   // transport that neither duplicates nor reorders within a session.
   uint64_t duplicate_percent = 0;
   uint64_t reorder_percent = 0;
-  uint64_t lane_bytes_max = 64 << 20;     // then BUSY
-  uint64_t stream_flip_percent = 0;       // of streams arrive with a byte changed
+  uint64_t lane_bytes_max = 64 << 20;     // BUSY beyond this
+  uint64_t stream_flip_percent = 0;       // streams with a corrupted byte
   uint64_t stream_us_per_kib = 5;         // time that bulk streams take
   uint64_t stream_timeout_us = 0;         // how long a sender waits for the end; 0: forever
-  uint64_t silence_max_us = 2'000 * kMs;  // a cut connection is noticed within it
+  uint64_t silence_max_us = 2'000 * kMs;  // maximum time to detect a cut
 };
 
 struct NetworkCounts {
@@ -59,7 +59,7 @@ struct NetworkCounts {
   uint64_t reordered = 0;
   uint64_t cut = 0;        // lost at a partition
   uint64_t lane_full = 0;  // refused
-  uint64_t too_large = 0;  // for the receiver
+  uint64_t too_large = 0;  // above the receiver's limit
   uint64_t streams = 0;
   uint64_t streams_flipped = 0;
 };
@@ -70,7 +70,7 @@ class Network {
 
   NetworkFaults faults;
 
-  // From now on `endpoint` is reached at its address, until leave(); one per address.
+  // Makes `endpoint` reachable at its address until leave(). Addresses must be unique.
   void join(Endpoint* endpoint);
   // Breaks all connections of the endpoint.
   void leave(Endpoint* endpoint);
@@ -83,7 +83,7 @@ class Network {
 
   Status send(Endpoint* from, raft::NodeId to, node::Lane lane,
               std::vector<wire::EncodedMessage> messages);
-  // `done` exactly once, unless `from` left meanwhile.
+  // Calls `done` exactly once, unless `from` leaves first.
   void stream(Endpoint* from, raft::NodeId to, std::string header, std::string bytes,
               std::function<void(Status)> done);
 
@@ -108,7 +108,7 @@ class Network {
   uint64_t fullest_lane_bytes() const;
 
  private:
-  using Key = std::pair<std::string, raft::NodeId>;  // the dialling side's address, whom it dials
+  using Key = std::pair<std::string, raft::NodeId>;  // source address and target id
   struct LaneState {
     uint64_t bytes = 0;
     uint64_t last_arrival_us = 0;

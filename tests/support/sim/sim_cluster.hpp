@@ -16,7 +16,7 @@ namespace kvstore::sim {
 
 inline constexpr uint64_t kSecond = 1'000 * kMs;
 
-// Calls of clients: `outcome` is set once the node answered.
+// Client calls. `outcome` is set when the node responds.
 struct WriteCall {
   size_t node = 0;
   std::string key;
@@ -45,26 +45,26 @@ class SimCluster {
 
   World world;
   Network network;
-  kv::Limits limits;  // of nodes that are added
+  kv::Limits limits;  // for nodes added later
 
-  // A node with an empty disk that does not run yet.
+  // Adds a stopped node with an empty disk.
   size_t add_node();
   SimNode& operator[](size_t i) { return *nodes_[i]; }
   size_t size() const { return nodes_.size(); }
 
-  // n1 bootstraps, the others join: `count` running voters.  False when that takes too long.
+  // Forms a cluster of `count` voters, bootstrapped by n1. Returns false on timeout.
   bool form(size_t count);
   // cluster.add of node `joiner` through node `via`.
   ControlCallPtr add_member(size_t via, size_t joiner, bool learner = false);
   ControlCallPtr remove_member(size_t via, const std::string& name, bool force = false);
 
-  // The leader of the highest term that has committed in it, if any runs.
+  // Returns the running leader with the highest term that has committed in that term, if any.
   std::optional<size_t> leader();
   std::optional<size_t> some_follower();
   bool is_voter(size_t i);
   bool wait_for_leader(uint64_t limit_us = 20 * kSecond);
 
-  // Starts a call; the node runs.
+  // Starts a call. The node must be running.
   WritePtr put(size_t node, const std::string& key, const std::string& value,
                uint64_t timeout_ms = kTimeoutMs, bool may_forward = true);
   WritePtr propose(size_t node, const kv::Command& command, uint64_t timeout_ms = kTimeoutMs,
@@ -73,7 +73,7 @@ class SimCluster {
   ControlCallPtr control(size_t node, const std::string& verb, const std::string& json,
                          uint64_t timeout_ms = kTimeoutMs);
 
-  // Runs the world until the call is answered; its code, or kTimeout when it never is.
+  // Runs the simulation until the call completes. Returns its code, or kTimeout.
   template <typename Call>
   Code wait(const std::shared_ptr<Call>& call, uint64_t limit_us = 60 * kSecond) {
     bool answered = world.run_until(limit_us, [&] { return call->outcome.has_value(); });
@@ -90,7 +90,7 @@ class SimCluster {
 
   // Whether every running member applied the same index.
   bool converged();
-  // The states of running members that applied the same index are equal, pair by pair.
+  // Returns true if running members at the same applied index have identical states.
   bool states_agree();
 
  private:

@@ -40,7 +40,7 @@ SimNode::~SimNode() {
 void SimNode::wipe() {
   KVS_ASSERT(!running());
   if (id_ && config.bug == StorageBug::kWipeKeepsId) {
-    // The name and the cluster are all that is left.
+    // Only the node's identity and its cluster id survive.
     log_ = {};
     raft::LogWrite blank;
     blank.sequence = 1;
@@ -211,7 +211,7 @@ void SimNode::shut_down(uint64_t limit_us) {
   world_->run_until(limit_us,
                     [this] { return !running() || (node_->may_stop() && apply_queue_.empty()); });
   if (!running()) return;     // its disk failed meanwhile
-  world_->run_for(10 * kMs);  // what was sent arrives
+  world_->run_for(10 * kMs);  // deliver messages in flight
   if (!running()) return;
   enter([](node::Node& n) { n.fail(Status(Code::kClosed, "the node is shutting down")); });
   crash(Crash::kProcess);
@@ -401,7 +401,7 @@ void SimNode::persist() {
     report_persisted(log_.lose_queued());
     return;
   }
-  // Group commit: what was queued up to now, or a part of it.
+  // Group commit: persist all queued writes or a prefix of them.
   report_persisted(log_.persist(1 + world_->below(log_.queued() + 1)));
   if (!log_.idle()) schedule_persist();
 }
@@ -471,8 +471,8 @@ void SimNode::run_batch(node::ApplyBatch* batch) {
   }
 }
 
-// In one state write or as many as the configuration says.  One ends at a checkpoint, where the
-// state is hashed.
+// Applies the entries in groups of at most apply_group_max. A group also ends at a checkpoint,
+// where the state is hashed.
 std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEntry> entries) {
   std::vector<kv::CommandResult> results, some;
   while (!entries.empty()) {
@@ -483,7 +483,7 @@ std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEnt
     const bool found = checkpoint != group.end();
     const auto count = static_cast<size_t>(checkpoint - group.begin()) + (found ? 1 : 0);
     const Status applied = machine_->apply(entries.first(count), &some);
-    // Among others: the feature level rises only when every member supports it.
+    // This also checks that the feature level rises only when every member supports it.
     KVS_ASSERT(applied.ok());
     std::move(some.begin(), some.end(), std::back_inserter(results));
     entries = entries.subspan(count);

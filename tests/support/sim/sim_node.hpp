@@ -34,7 +34,7 @@ struct DiskFaults {
   bool fail_sync = false;
 };
 
-// What a power cut leaves of the state beyond its last sync.
+// The unsynced state writes that survive a power cut.
 enum class StateLoss {
   kToSync,     // nothing: the engine writes through a file that is synced as a whole
   kAnyPrefix,  // the batches up to any point: the state may be ahead of the log, or behind it
@@ -43,7 +43,7 @@ enum class StateLoss {
 // Planted bugs of a storage plugin or of its caller, to show that they would be found.
 enum class StorageBug {
   kNone,
-  kReportBeforeSync,  // writes are reported durable when they were only handed over
+  kReportBeforeSync,  // writes are reported durable before the sync
   kIgnoreWriteError,  // a failed write is reported durable
   kMarkOutsideBatch,  // the applied mark is stored before the data
   kCutTail,           // a restart drops the newest entry of the log
@@ -62,7 +62,7 @@ class Probe {
   virtual ~Probe() = default;
   virtual void on_send(SimNode&, const raft::Message&) {}
   virtual void on_applied(SimNode&, const raft::Entry&, const kv::CommandResult&) {}
-  // The store holds everything up to its mark: after a batch, an install or a start.
+  // Called after a batch, an install or a start, when the store is complete up to its mark.
   virtual void on_state(SimNode&) {}
   virtual void on_install(SimNode&) {}
   // The node stopped for this reason.
@@ -88,8 +88,8 @@ struct Staged final : node::StagedSnapshot {
   test::MemoryData data;
 };
 
-// Lifecycle: prepare() or wipe() makes a data directory, start() runs the node, crash() ends it at
-// once; what its disk held then decides what the next start() finds.
+// Lifecycle: wipe() creates a data directory, start() runs the node, and crash() stops it
+// immediately. The next start() recovers from the simulated disk.
 class SimNode final : public Endpoint,
                       private node::Clock,
                       private node::Executor,
@@ -99,7 +99,7 @@ class SimNode final : public Endpoint,
                       private node::SnapshotPort,
                       private node::ObserverPort {
  public:
-  enum class Crash { kProcess, kPower };  // a process crash keeps what the kernel has
+  enum class Crash { kProcess, kPower };  // a process crash keeps the page cache
 
   SimNode(World* world, Network* network, SimConfig config);
   ~SimNode() override;
@@ -121,7 +121,7 @@ class SimNode final : public Endpoint,
   void put_back(const DiskImage& image);
   // The entry that this member is known to hold, as persisted on this node.
   raft::Index saved_holding(raft::NodeId member) const;
-  // Makes the node the first member of a new cluster at its first start; or one of these.
+  // Makes the node create a cluster at its first start, alone or with the given configuration.
   void bootstrap(const wire::ClusterId& cluster);
   void bootstrap(const wire::ClusterId& cluster, const raft::Configuration& configuration);
 
@@ -134,7 +134,7 @@ class SimNode final : public Endpoint,
   void pause();
   void resume();
   bool paused() const { return paused_; }
-  // Since when it has run without a pause.
+  // The time of the last start or resume.
   uint64_t awake_since_us() const { return paused_ ? world_->now_us() : awake_since_us_; }
 
   Probe* probe = nullptr;
@@ -158,7 +158,7 @@ class SimNode final : public Endpoint,
   const wire::ClusterId& cluster() const { return cluster_; }
   const std::string& name() const { return config.name; }
   uint64_t snapshots_received() const { return snapshots_received_; }
-  // A snapshot is being received or installed; one is being sent.
+  // Whether a snapshot is being received or installed, and whether one is being sent.
   bool receiving() const { return receiving_; }
   bool streaming() const { return streams_ > 0; }
   // Whether the state has writes that a power cut could lose.
@@ -173,7 +173,7 @@ class SimNode final : public Endpoint,
   const raft::testing::TestDisk& log_disk() const { return log_; }
   // The clock against which this node's clients set deadlines.
   uint64_t clock_ms() { return now_ms(); }
-  // The value, even when it is stored in parts, with its modification revision; and all of them.
+  // A value, reassembled if it is stored in parts, and its modification revision.
   struct Found {
     std::string value;
     uint64_t revision = 0;
@@ -277,7 +277,7 @@ class SimNode final : public Endpoint,
   wire::ClusterId cluster_{};
   raft::testing::TestDisk log_;
   test::MemoryData durable_;          // the state as of its last sync
-  std::vector<StateWrite> unsynced_;  // since then, oldest first
+  std::vector<StateWrite> unsynced_;  // writes since that sync, oldest first
   test::MemoryData found_;            // what the next start reads
   std::vector<raft::Holding> holdings_;
   std::vector<raft::Entry> truncated_;  // for kIgnoreTruncation
@@ -302,7 +302,7 @@ class SimNode final : public Endpoint,
   bool persist_scheduled_ = false;
   bool apply_scheduled_ = false;
   std::deque<ApplyTask> apply_queue_;
-  uint64_t report_due_us_ = 0;  // of the newest report of the apply thread
+  uint64_t report_due_us_ = 0;  // delivery time of the latest apply report
   bool receiving_ = false;
   uint64_t snapshots_received_ = 0;
 };

@@ -1,4 +1,4 @@
-// Virtual time: a schedule of actions, run in order by one thread, and the only randomness.
+// Virtual time: a single-threaded schedule of actions, and the only source of randomness.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ class World {
     schedule_.push({now_us_ + delay_us, ++order_, std::move(action)});
   }
 
-  // Runs until `done` holds or the time is up; whether it held.
+  // Runs until `done` returns true. Returns false on timeout or after stop().
   bool run_until(uint64_t limit_us, const std::function<bool()>& done) {
     const uint64_t end_us = now_us_ + limit_us;
     while (!done()) {

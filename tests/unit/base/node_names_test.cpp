@@ -1,4 +1,4 @@
-// Goal: a log line names the nodes whose ids it has, and changes nothing else.
+// Goal: node ids in a log line are annotated with names, and nothing else changes.
 #include "base/node_names.hpp"
 
 #include <doctest/doctest.h>

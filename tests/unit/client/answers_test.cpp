@@ -16,7 +16,7 @@ using test::Reply;
 using test::ScriptedServer;
 using test::SeenRequest;
 
-// A server with one response for everything, and a client that gives up soon.
+// A server with a fixed response, and a client with a short timeout.
 struct Fixture {
   explicit Fixture(Reply reply)
       : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply.status)) {}

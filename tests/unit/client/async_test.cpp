@@ -44,7 +44,7 @@ Reply hung() {
   return {200, "", {}, Reply::Action::kHang};
 }
 
-// Something that several threads wait for.
+// A latch that several threads can wait on.
 class Gate {
  public:
   void open() {
@@ -190,7 +190,7 @@ TEST_CASE("a token ends a read that waits for its response, and a write with an 
     const auto result = call.get();
     REQUIRE_FALSE(result);
     CAPTURE(result.error().message);
-    // The write's request may not have left yet when the token is cancelled: then it did nothing.
+    // If the token is cancelled before the write is sent, the write has no effect.
     const bool unknown = result.error().kind == ErrorKind::kUnknownOutcome;
     CHECK((unknown ? write : result.error().kind == ErrorKind::kCancelled));
     CHECK(result.error().code == "cancelled");

@@ -1,7 +1,6 @@
-// Goal: a load test talks to real sockets as its configuration says, counts errors by kind and
-// never as latency, and its report and exit code say so.
-// Method: the whole program runs `bench` against scripted servers that answer, refuse, drop, hang
-// or send garbage.
+// Goal: a load test follows its configuration and counts errors by kind, never as latency. Its
+// report and exit code show the errors.
+// Method: run `bench` against scripted servers that respond, reject, drop, hang or send garbage.
 #include <algorithm>
 #include <atomic>
 #include <set>
@@ -189,7 +188,7 @@ TEST_CASE("an open loop sends at its rate, not as fast as it can") {
   const auto document = result.document();
   CHECK(document["loop"] == "open");
   CHECK(document["all"]["count"] == 40);
-  // The last of 40 is due after 195 ms, whatever the machine does in between.
+  // The last of 40 requests is due after 195 ms, regardless of machine speed.
   CHECK(document["seconds"].get<double>() >= 0.195);
 }
 

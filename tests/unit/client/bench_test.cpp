@@ -158,8 +158,8 @@ Histogram latencies_of_stall(double rate) {
 }
 
 TEST_CASE("a stall is charged to every request that it kept from being sent") {
-  // 500 requests a second of 1 ms each: half of the time is free, so the 250 requests that were due
-  // in the stall are worked off within another 500 ms.  Half of all requests see part of it.
+  // At 500 requests per second of 1 ms each, the server is half idle. The backlog of 250 requests
+  // clears in another 500 ms, so the stall delays half of all requests.
   const Histogram open = latencies_of_stall(500);
   CHECK(open.count() == 1000);
   CHECK(open.percentile(40) <= 2 * kMs);

@@ -18,7 +18,7 @@ struct CliResult {
   int code;
   std::string out, err;
 
-  // `out` as the one JSON document that it has to be.
+  // Parses `out`, which must be exactly one JSON document.
   nlohmann::json document() const {
     CAPTURE(out);
     auto parsed = nlohmann::json::parse(out, nullptr, false);

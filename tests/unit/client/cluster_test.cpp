@@ -20,7 +20,7 @@ using test::SeenRequest;
 const std::string kOurs = "11111111-1111-4111-8111-111111111111";
 const std::string kOther = "22222222-2222-4222-8222-222222222222";
 
-// `changes` counts the requests that were carried out.
+// `executed` counts the requests that were executed.
 ScriptedServer::Handler member_of(const std::string& cluster, int* executed,
                                   const bool* is_down = nullptr) {
   return [=](const SeenRequest& request) {

@@ -1,5 +1,5 @@
-// Goal: what each command prints as table and as JSON, and the exit code it ends with.
-// Method: the whole program runs inside the test against a scripted server.
+// Goal: each command prints the right table and JSON, and returns the right exit code.
+// Method: run the whole program inside the test against a scripted server.
 #include <doctest/doctest.h>
 
 #include "cli_fixture.hpp"

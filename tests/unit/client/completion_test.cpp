@@ -1,5 +1,6 @@
 // Goal: a shell that sources the completion script completes every command and option, and nothing
-// else. Method: bash runs the script's function on command lines; what it has to offer is read from
+// else.
+// Method: bash runs the script's function on command lines; the expected completions are read from
 // the program's own help.
 #include <algorithm>
 #include <array>

@@ -19,7 +19,7 @@ TEST_CASE("escape") {
   CHECK(escape("a\nb\tc\r\\") == "a\\nb\\tc\\r\\\\");
   CHECK(escape("\0\x1f\x7f"s) == "\\x00\\x1f\\x7f");
   CHECK(escape("\xc2\x9b") == "\\xc2\\x9b");                    // a control character in two bytes
-  CHECK(escape("\xff\xc3") == "\\xff\\xc3");                    // no UTF-8; cut in the middle
+  CHECK(escape("\xff\xc3") == "\\xff\\xc3");                    // invalid and truncated UTF-8
   CHECK(escape("\xc0\xaf") == "\\xc0\\xaf");                    // overlong
   CHECK(escape("\xed\xa0\x80") == "\\xed\\xa0\\x80");           // a surrogate
   CHECK(escape("\xf4\x90\x80\x80") == "\\xf4\\x90\\x80\\x80");  // above U+10FFFF

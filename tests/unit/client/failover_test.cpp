@@ -90,7 +90,7 @@ TEST_CASE("a name server that answers too late: nothing was sent, and the outcom
   CHECK(late.error().kind == ErrorKind::kUnreachable);
   CHECK(late.error().message.find("the name server does not answer") != std::string::npos);
   CHECK(server.requests().empty());
-  // The response that came too late serves the next call.
+  // The next call uses the result of the late lookup.
   while (names.waiting() != 0) std::this_thread::yield();
   names.hold();
   client.limit_calls({});

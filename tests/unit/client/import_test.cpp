@@ -1,5 +1,5 @@
-// Goal: import understands what kvstore-client, Consul and etcd export, whole or not at all.
-// Method: texts as the programs print them, and the same ones damaged.
+// Goal: import reads the exports of kvstore-client, Consul and etcd completely or not at all.
+// Method: intact and damaged copies of those programs' output.
 #include <fstream>
 
 #include "cli_fixture.hpp"
@@ -9,7 +9,7 @@ namespace kvstore::test::import_test {
 namespace {
 
 struct Reading {
-  std::string entries;  // "1 key=value ", in escapes where needed
+  std::string entries;  // "1 key=value ", escaped where needed
   std::string error;    // empty: none
 };
 

@@ -158,10 +158,10 @@ TEST_CASE("a batch that times out reports the outcome of each operation") {
     REQUIRE(batch);
     CHECK(batch->failed == 1);
     CHECK_FALSE(batch->results[0].error);
-    // An attempt whose response did not come, or that came to something else, may have done it.
+    // An attempt with a lost or different response may have applied the operation.
     CHECK(batch->results[1].error->kind == ErrorKind::kUnknownOutcome);
   }
-  // Without an id there is one attempt, and what it says counts.
+  // Without an id there is only one attempt, and its result is final.
   std::atomic<int> calls = 0;
   ScriptedServer server([&](const SeenRequest&) {
     ++calls;
@@ -274,7 +274,7 @@ TEST_CASE("a first attempt that is too old is sent again with a newer revision")
     switch (++calls) {
       case 1:
         return too_old("50");
-      case 2:  // of a server that lags behind
+      case 2:  // from a lagging server
         return too_old("50");
       case 3:
         return too_old("60");

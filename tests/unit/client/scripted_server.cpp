@@ -73,7 +73,7 @@ class ScriptedServer::Impl {
       stopped_ = true;
     }
     changed_.notify_all();
-    // Poco's accept loop looks at its stop flag only every 250 ms or after a connection: make some.
+    // Poco's accept loop checks its stop flag only every 250 ms or after a connection, so connect.
     std::atomic<bool> done = false;
     std::thread waker([&, address = socket_.address()] {
       while (!done) {

@@ -24,7 +24,7 @@ struct Reply {
   enum class Action {
     kAnswer,
     kDrop,     // read the request, then close the connection without a response
-    kHang,     // read the request and say nothing until the server is destroyed
+    kHang,     // read the request and stay silent until the server is destroyed
     kCutBody,  // announce the whole body, send half of it, close
   };
   int status = 200;

@@ -176,7 +176,7 @@ TEST_CASE("status describes an intact file and rejects any other") {
     CAPTURE(part);
     CHECK(table.out.find(part) != std::string::npos);
   }
-  // Cut anywhere: here after each tenth of it, and by one byte.
+  // Truncate at every tenth of the file, and by one byte.
   for (size_t i = 0; i <= 10; ++i) {
     const size_t size = i == 10 ? bytes.size() - 1 : bytes.size() * i / 10;
     write_file(dir.at("cut"), bytes.substr(0, size));

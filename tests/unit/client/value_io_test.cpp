@@ -62,7 +62,7 @@ TEST_CASE("put --file sends the content of a file whose reported size is wrong")
     body = request.body;
     return json_reply(200, "{}");
   });
-  // 0 and 4096 bytes, as the kernel says.
+  // The kernel reports sizes of 0 and 4096 bytes for these files.
   for (const char* path : {"/proc/version", "/sys/kernel/mm/transparent_hugepage/enabled"}) {
     const std::string content = read_file(path);
     CHECK(run_cli({"put", "k", "--file", path, "--server", server.url()}).code == 0);

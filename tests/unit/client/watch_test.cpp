@@ -40,7 +40,7 @@ Reply lines(std::string text) {
   return {200, std::move(text), {{"Content-Type", "application/x-ndjson"}}, Reply::Action::kAnswer};
 }
 
-// "5a 5b* 6c" until `last` was delivered.
+// Records changes as "5a 5b* 6c" until `last` is delivered.
 struct Log {
   std::string text;
   Result<WatchEnd> follow(Client& client, const WatchOptions& options, const std::string& last) {

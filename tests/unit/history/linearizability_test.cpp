@@ -1,4 +1,4 @@
-// Goal: the checker accepts what one register could have answered and refuses everything else.
+// Goal: the checker accepts exactly the histories that an atomic register could produce.
 // Method: fixed histories, one per rule, most of them once good and once bad.
 #include "support/history/linearizability.hpp"
 
@@ -50,7 +50,7 @@ TEST_CASE("an unknown write happens once, at any later time, or never") {
   CHECK(good(history));
   history.push_back(ok(102, 103, {absent("k")}));  // it cannot be undone
   CHECK(bad(history));
-  // Nor happen twice, nor before it was asked for.
+  // It also cannot take effect twice, or before it was called.
   CHECK(bad({unknown(1, {put("k", "a")}), ok(2, 3, {present("k", "a")}), ok(4, 5, {put("k", "b")}),
              ok(6, 7, {present("k", "a")})}));
   CHECK(bad({ok(1, 2, {present("k", "a")}), unknown(3, {put("k", "a")})}));

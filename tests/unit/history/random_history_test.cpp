@@ -1,7 +1,7 @@
 // Goal: no false alarm on long histories of a correct store, and no missed fault.
 // Method: a register that is really atomic is used by many overlapping clients, some of whose
-// responses are lost; the history must pass.  Then one response is replaced by one that was true
-// once but is not any more, and the history must not pass.
+// responses are lost; the history must pass.  Then one response is replaced by a stale one, and the
+// history must not pass.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -109,7 +109,7 @@ TEST_CASE("histories of an atomic store pass, with versions and without") {
   }
 }
 
-// Makes one late read answer with a value that was overwritten long before; whether there was one.
+// Makes one late read return a long-overwritten value. Returns false if no read is suitable.
 bool make_stale(History* history, std::mt19937_64& random) {
   for (int attempt = 0; attempt < 10'000; ++attempt) {
     const Operation& old = (*history)[random() % history->size()];

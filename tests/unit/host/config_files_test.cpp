@@ -28,7 +28,7 @@ std::string read(const std::string& name) {
   return text.str();
 }
 
-// Key, with "." and "[]", to its schema.
+// Maps each key path, written with "." and "[]", to its schema.
 void flatten(const Json& properties, const std::string& prefix, std::map<std::string, Json>* out) {
   for (const auto& [key, schema] : properties.items()) {
     if (schema.contains("properties")) {
@@ -146,7 +146,7 @@ TEST_CASE("whatever the configuration allows fits a message between nodes") {
   const auto largest = [&](const char* key) { return keys.at(key)["maximum"].get<uint64_t>(); };
   const uint64_t room = wire::kMessageBytesMax - wire::kMessageHeadBytesMax;
   CHECK(largest("raft.append_message_bytes_max") <= room);
-  // Compares and both branches, each with what the codec writes around keys and values.
+  // Allow for the encoding overhead of the compares and both branches.
   constexpr uint64_t kAroundOperation = 64;
   const uint64_t operations = 3 * largest("limits.txn_operations_max");
   CHECK(largest("limits.txn_bytes_max") + operations * kAroundOperation <= room);

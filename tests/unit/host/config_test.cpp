@@ -174,7 +174,7 @@ TEST_CASE("addresses") {
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "nowhere"}]})")
             .find("a.json: /apis/0/listen: ") == 0);
 
-  // The address to advertise may come from another source than the one to bind.
+  // The advertised address and the bind address may come from different sources.
   ConfigBuilder builder;
   REQUIRE(builder.add_text("a.json", R"({"node_id": "n", "bind_address": "0.0.0.0:7001"})").ok());
   REQUIRE(builder.set("--advertise-address", "advertise_address", "10.0.0.1:7001").ok());

@@ -36,7 +36,7 @@ struct OpenDir : test::TempDir {
   OpenDir() { std::filesystem::permissions(path(), std::filesystem::perms(0755)); }
 };
 
-// Whether fn is true in a child process without root's rights to read everything.
+// Runs `fn` in an unprivileged child process and returns its result.
 template <typename Fn>
 bool as_ordinary_user(Fn fn) {
   constexpr uid_t kNobody = 65534;
@@ -54,7 +54,7 @@ bool contains(const std::string& text, const std::string& part) {
   return text.find(part) != text.npos;
 }
 
-// The whole message, one line, which names the file.
+// Checks that the message is one line and names the file.
 void check_message(const Status& status, Code code, const std::string& file,
                    const std::string& what, const std::string& remedy) {
   INFO(status.to_string());

@@ -21,7 +21,7 @@ using host::parse_log_levels;
 
 namespace {
 
-// What `fn` writes to stderr.
+// Returns the stderr output of `fn`.
 template <typename Fn>
 std::string stderr_of(Fn fn) {
   std::fflush(stderr);
@@ -84,7 +84,7 @@ TEST_CASE("an unread log blocks no thread, and dropped lines are counted") {
   close(ends[1]);
   const uint64_t dropped_before = host::log_lines_dropped();
   const std::string line(1000, 'x');
-  // More than fits into the pipe, the lines that the thread has taken, and the queue.
+  // Write more than the pipe, the log thread's batch and the queue can hold.
   for (size_t bytes = 0; bytes < 3 * host::kLogBytesMax; bytes += line.size()) {
     log->write(LogLevel::kInfo, "m", line);
   }

@@ -40,7 +40,7 @@ TEST_CASE_FIXTURE(Fixture, "counters, gauges and histograms are exposed") {
   uint64_t counter = series(KVS_METRIC_COUNTER, "kvstore_things_total", R"(a="1",b="x\"y")");
   t->add(t->ctx, counter, 2);
   t->add(t->ctx, counter, -5);  // a counter only grows
-  t->set(t->ctx, counter, 9);   // and is not set
+  t->set(t->ctx, counter, 9);   // and cannot be set
   CHECK(shows(R"(kvstore_things_total{a="1",b="x\"y"} 2)"));
 
   uint64_t gauge = series(KVS_METRIC_GAUGE, "kvstore_level", nullptr);

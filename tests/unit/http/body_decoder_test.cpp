@@ -13,7 +13,7 @@ RequestHead head_of(const std::string& fields) {
   return head;
 }
 
-// What is left of the input when the body has ended, or nothing more can be decoded.
+// Decodes as much of the body as possible and returns the remaining input.
 std::string decode(BodyDecoder* decoder, const std::string& text, size_t cut, size_t step,
                    std::string* body) {
   std::string input;

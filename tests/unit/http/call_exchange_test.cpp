@@ -98,7 +98,7 @@ TEST_CASE("tasks of many threads never overlap") {
   Fixture f;
   const ExchangePtr handle = f.exchange->handle();
   f.exchange->resume();
-  int running = 0, done = 0;  // no atomics: a thread sanitizer would see an overlap, too
+  int running = 0, done = 0;  // not atomic, so that ThreadSanitizer detects overlaps
   bool overlap = false;
   {
     std::vector<std::thread> threads;
@@ -161,7 +161,7 @@ TEST_CASE("an exchange whose connection is gone keeps nothing") {
   const std::weak_ptr<CallExchange> itself = f.exchange;
   {
     const ExchangePtr handle = f.exchange->handle();
-    handle->post([owned, handle] {});  // which owns its own exchange
+    handle->post([owned, handle] {});  // the task owns its exchange
     f.exchange->cancel();
     f.exchange->resume();
     handle->post([owned, handle] {});

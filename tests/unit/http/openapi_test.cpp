@@ -31,7 +31,7 @@ std::set<std::string> routed() {
   return out;
 }
 
-// "/a/{b}" as "/a/*", and "/a/{b}/c" too: a route is open from its first parameter on.
+// Converts "/a/{b}" and "/a/{b}/c" to "/a/*", because routing stops at the first parameter.
 std::string as_pattern(const std::string& path) {
   const size_t open = path.find('{');
   return open == std::string::npos ? path : path.substr(0, open) + "*";

@@ -36,7 +36,7 @@ TEST_CASE("the end of a head") {
     size_t from_start = 0;
     CHECK_THROWS_AS(find_head_end(bare, &from_start), ApiError);
   }
-  const std::string_view frame("\0\0\1\2", 4);  // of the protocol between nodes
+  const std::string_view frame("\0\0\1\2", 4);  // a peer protocol frame
   size_t from_start = 0;
   CHECK_THROWS_AS(find_head_end(frame, &from_start), ApiError);
 }
@@ -56,7 +56,7 @@ TEST_CASE("fields of a request") {
   CHECK(head.find("Host") == "h");
   CHECK(head.find("x-empty") == "");
   CHECK(!head.find("X-None"));
-  // Nothing of one request stays for the next one.
+  // No state carries over to the next request.
   head.parse("GET http://other:80 HTTP/1.0\r\n\r\n");
   CHECK(head.method() == Method::kGet);
   CHECK(head.path() == "/");

@@ -1,5 +1,6 @@
-// Goal: the small texts of HTTP (escapes, numbers, durations, tags, JSON strings) are read and
-// written exactly. Method: tables of inputs and results.
+// Goal: HTTP text values (escapes, numbers, durations, tags, JSON strings) are read and written
+// exactly.
+// Method: tables of inputs and results.
 #include <set>
 
 #include <kvstore/sdk/text/duration.hpp>
@@ -172,7 +173,7 @@ TEST_CASE("digests distinguish requests, and chunk ids distinguish positions") {
   }
   CHECK(ids.size() == count);
   CHECK(piece_id(std::string(128, 'k'), one, 'u', UINT64_MAX, UINT64_MAX).size() <= 64);
-  // Nodes of different versions have to agree on them.
+  // Digests must be the same in every version.
   const RequestDigest fixed = DigestBuilder().add("a").add(7).sum();
   CHECK(fixed.low == 0x1388c69e4d7eafba);
   CHECK(fixed.high == 0x8ddc422d2e4d0196);

@@ -1,6 +1,6 @@
 // Goal: bodies of transactions and batches are read as the README says, and every error reports its
 // location.
-// Method: tables of documents; what the parser made of them, or what it refused.
+// Method: tables of documents with the expected result or error.
 #include "handlers/txn_document.hpp"
 
 #include <kvstore/sdk/slice.hpp>
@@ -41,7 +41,7 @@ std::string batch_refusal(const std::string& body) {
   return refusal_of([&] { parse_batch_document(body, config()); });
 }
 
-// An operation or compare at the second place of its list.
+// Returns a document with the operation or compare second in its list.
 std::string then_of(const std::string& op) {
   return R"({"then": [{"op": "get", "key": "x"}, )" + op + "]}";
 }

@@ -69,8 +69,8 @@ std::vector<std::string> sample_commands() {
   return out;
 }
 
-// Every truncation, one byte more, and every flipped bit: `reencode` returns the bytes of what it
-// accepted, or nothing.
+// Tries every truncation, an extra byte and every bit flip. `reencode` returns the re-encoded
+// input, or "" if it was rejected.
 void mutate(const std::string& good, const std::function<std::string(Bytes)>& reencode) {
   for (size_t size = 0; size < good.size(); size++) {
     std::string again = reencode(Bytes(good).substr(0, size));
@@ -130,7 +130,7 @@ TEST_CASE("results survive their encoding") {
 TEST_CASE("only a result with a reason uses format 2") {
   CommandResult result;
   CHECK(encode_result(result) == Bytes("\1\0\0\0\0\0\0\0\0", 9));
-  for (const Reason reason : {Reason::kLeaseNotFound, Reason{200}}) {  // 200: of a newer version
+  for (const Reason reason : {Reason::kLeaseNotFound, Reason{200}}) {  // 200: from a newer version
     result.set_status({Code::kNotFound, "any text", reason});
     std::string encoded = encode_result(result);
     CHECK(encoded[0] == 2);
@@ -162,7 +162,7 @@ TEST_CASE("damaged records never crash and are never misread") {
       return decoded ? encode_record(*decoded) : std::string();
     });
   }
-  // The bytes of an inline value are the rest of the record, so their number is free.
+  // An inline value is the rest of the record, so truncating it still gives a valid record.
   Record inline_value{3, 9, 4, 1, 5, 0, "value"};
   good = encode_record(inline_value);
   for (size_t size = 0; size + 5 < good.size(); size++)

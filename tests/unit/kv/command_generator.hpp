@@ -25,8 +25,8 @@ struct TimedCommand {
 class Generator {
  public:
   struct Options {
-    uint64_t more_keys = 0;        // beside the nine that are hard to order
-    uint64_t value_bytes_end = 3;  // above every size of a small value
+    uint64_t more_keys = 0;        // in addition to nine edge-case keys
+    uint64_t value_bytes_end = 3;  // exclusive size limit of small values
   };
 
   explicit Generator(uint64_t seed) : Generator(seed, Options()) {}
@@ -74,7 +74,7 @@ class Generator {
     grants_[id] = index_;
     return {id, ttl()};
   }
-  // Sometimes of the lease as it was granted last, sometimes the TTLs of some revisions.
+  // Sometimes names the latest grant of a lease, and sometimes the TTL leases of some revisions.
   LeaseEnd lease_end() {
     LeaseEnd end;
     for (uint64_t n = below(3); n > 0; n--) {
@@ -89,7 +89,7 @@ class Generator {
   }
   uint64_t sweep() { return time_ms_ - std::min<uint64_t>(time_ms_, below(200)); }
 
-  // Mostly first parts; sometimes a whole one and then the rest of it.
+  // Usually returns a first part; sometimes a full part, followed by the rest of the value.
   UploadPart part() {
     uint64_t upload = id();
     uint64_t& sent = sent_[upload];
@@ -183,8 +183,8 @@ class Generator {
   int large_ = 0;
   uint64_t transactions_ = 0;
   std::map<uint64_t, std::optional<Txn>> sent_requests_;
-  uint64_t index_ = 0;                   // of the command
-  std::map<uint64_t, uint64_t> grants_;  // by lease: index of the last one
+  uint64_t index_ = 0;                   // the command's log index
+  std::map<uint64_t, uint64_t> grants_;  // by lease: index of the last grant
   std::map<uint64_t, uint64_t> sent_;    // by upload: bytes, if all went well
 };
 

@@ -12,7 +12,7 @@ bool holds(Machine& m, Compare c) {
   return m.apply(txn({std::move(c)}, {})).succeeded;
 }
 
-// Whether =, !=, < and > hold, as a string of the operators that do.
+// Returns those of the operators =, !=, < and > that hold.
 std::string operators(Machine& m, Target target, const Range& range, uint64_t number,
                       const std::string& value = "") {
   std::string out;

@@ -118,7 +118,7 @@ TEST_CASE("the first key of a queue is found after the deleted ones") {
   Op take = del(prefix("q"), kOpPrev);
   take.limit = 1;
   for (const char* key : {"q1", "q2", "q3"}) CHECK(apply({take}).ops[0].items[0].key == key);
-  // Each time the scan, and then the deletion.
+  // Each round scans twice: for the read and for the delete.
   CHECK(store.begins == std::vector<std::string>{"q", "q1", "q1", "q2", "q2", "q3"});
   apply({put("q0", "")});
   CHECK(apply({take}).ops[0].items[0].key == "q0");

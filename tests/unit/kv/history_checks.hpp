@@ -22,8 +22,8 @@ struct PastOutcomes {
   }
 };
 
-// Every revision that can be read: items, pages of random ranges in both directions, counts,
-// values; and every change since the compacted revision.
+// Checks items, random pages in both directions, counts and values at every readable revision, and
+// every change since the compacted revision.
 PastOutcomes check_past(Machine& m, const Model& model,
                         const std::function<uint64_t(uint64_t)>& below);
 

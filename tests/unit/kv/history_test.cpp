@@ -118,8 +118,8 @@ TEST_CASE("damaged keys and changes of the history are refused") {
   for (size_t size = 0; size <= bytes.size() - change.before.size(); size++)
     CHECK_FALSE(decode_change(Bytes(bytes).substr(0, size)));
   CHECK(decode_change(std::string("\2\1\1k", 4)));
-  // Another format, no key, an unknown flag, neither a version before nor after, a deletion of
-  // nothing.
+  // Invalid: an unknown format, no key, an unknown flag, no version at all, and a delete of an
+  // absent key.
   for (const std::string& bad :
        {std::string("\1\1\1k", 4), std::string("\2\1\0", 3), std::string("\2\5\1k", 4),
         std::string("\2\0\1k", 4), std::string("\2\2\1k", 4), std::string("\2\0\1kv", 5)})
@@ -215,7 +215,7 @@ TEST_CASE("every version of a key is found with few reads") {
   Machine m;
   std::vector<Command> puts;
   for (uint64_t i = 1; i <= kVersions; i++) {
-    // Now and then the change is not the first one of its revision, or the revision has none of it.
+    // The key is not always first in its revision, and some revisions do not change it.
     puts.push_back(txn({put("other", ""), put("k", std::to_string(puts.size() + 1))}));
     if (i % 7 == 0) puts.push_back(txn({put("other", "")}));
     if (i % 5 == 0) puts.push_back(txn({put("k", std::to_string(puts.size() + 1))}));
@@ -237,7 +237,7 @@ TEST_CASE("every version of a key is found with few reads") {
     REQUIRE(view.reads <= kReadsMax);
   }
 
-  // All of them in their order, as a watch reads them, cost about two reads each.
+  // Reading all versions in order, as a watch does, costs about two reads each.
   view.reads = 0;
   uint64_t found = 0;
   auto read = read_changes(view, {1, 0}, {.range = key_range("k")}, [&](const ChangeView& c) {
@@ -426,7 +426,7 @@ TEST_CASE("large old values are read again when a batch is full of them") {
     m.apply(
         {put("k" + std::to_string(i), std::string(kPartBytes, static_cast<char>('a' + i % 26)))});
     std::string key = "k" + std::to_string(i);
-    // Refused by the size of its result, when it had already replaced the value.
+    // This is rejected for its result size after it has already replaced the value.
     overwrite.push_back(
         txn({put(key, "2"), get("big"), get("big"), get("big"), get("big"), get("big")}));
     overwrite.push_back(txn({compare_value(Compare::Op::kGt, key_range(key), "")},
@@ -513,7 +513,7 @@ TEST_CASE("a compaction removes a bounded number of changes at a time") {
   CHECK(m.machine->progress().oldest_change == 2);
   CHECK(m.table_size(kTableChanges) == 7);
   CHECK(value_at(m, "a", 3) == "compacted");
-  r = m.apply(Compact{1, 100});  // an older revision continues with what is left
+  r = m.apply(Compact{1, 100});  // an older revision resumes the pending removal
   CHECK(r.ops[0].count == 5);
   CHECK_FALSE(r.ops[0].more);
   CHECK(m.machine->compacted_revision() == 4);
@@ -568,7 +568,7 @@ TEST_CASE("a revision bump discards all earlier history") {
   CHECK(m.apply(BumpRevision{1000}).code == Code::kInvalid);
   CHECK(m.apply(BumpRevision{kBumpRevisionMax + 1}).code == Code::kInvalid);
   CHECK(m.machine->revision() == 1001);
-  m.apply(Compact{1001, 100});  // what lies before is removed
+  m.apply(Compact{1001, 100});  // removes all earlier changes
   CHECK(m.table_size(kTableDeletions) == 0);
   CHECK(m.table_size(kTableChanges) == 0);
   CHECK(m.apply(BumpRevision{1001}).code == Code::kOk);  // repeated

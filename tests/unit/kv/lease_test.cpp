@@ -13,10 +13,10 @@ constexpr uint64_t kTtlMs = 5000;
 
 // Counts the stored lease records and key index entries.
 size_t lease_pairs(Machine& m) {
-  return m.table_size(kTableSystem) - 1;  // beside the machine record
+  return m.table_size(kTableSystem) - 1;  // excluding the machine record
 }
 
-// The generation of the newest entry's grant.
+// Grants a lease and returns its generation.
 uint64_t grant(Machine& m, uint64_t id) {
   const CommandResult r = m.apply(LeaseGrant{id, kTtlMs});
   REQUIRE(r.code == Code::kOk);
@@ -70,7 +70,7 @@ TEST_CASE("a lease that ends leaves the other keys of its batch alone") {
   for (uint64_t i = 0; i < 100; i++)
     batch.push_back(txn({compare_value(Compare::Op::kEq, key_range(key(i)), value(i))},
                         {put(key(i), "new", kOpPrev)}));
-  m.reopen();  // memory that it kept from the larger batch would hide a mistake
+  m.reopen();  // memory kept from the larger batch could hide a bug
   const std::vector<CommandResult> results = m.apply(batch);
   CHECK(results[0].ops[0].count == 500);
   for (uint64_t i = 0; i < 100; i++) {
@@ -294,7 +294,7 @@ TEST_CASE("leases and TTLs are bounded together") {
   CHECK(m.apply({put_ttl("a", "1", kTtlMs), put_ttl("b", "1", kTtlMs)}).code == Code::kBusy);
   CHECK(m.apply({put_ttl("a", "1", kTtlMs)}).code == Code::kOk);
   CHECK(m.apply(LeaseGrant{kLeasesMax, kTtlMs}).code == Code::kBusy);
-  CHECK(m.apply({put_ttl("a", "1", kTtlMs)}).code == Code::kOk);  // in place of the one it had
+  CHECK(m.apply({put_ttl("a", "1", kTtlMs)}).code == Code::kOk);  // replaces its old lease
   CHECK(m.apply({put_ttl("b", "1", kTtlMs)}).code == Code::kBusy);
 }
 

@@ -17,13 +17,13 @@
 namespace kvstore::kv::test {
 
 struct ModelValue {
-  std::shared_ptr<const std::string> data = std::make_shared<std::string>();  // whole
+  std::shared_ptr<const std::string> data = std::make_shared<std::string>();  // all parts
   const std::string& bytes() const { return *data; }
   uint64_t upload_id = 0;
   uint64_t create_revision = 0;
   uint64_t mod_revision = 0;
   uint64_t version = 0;
-  uint64_t lease = 0;  // also a TTL's own
+  uint64_t lease = 0;  // may be a TTL's private lease
   uint64_t ttl_ms = 0;
   uint64_t granted_lease() const { return ttl_ms == 0 ? lease : 0; }
 };
@@ -51,7 +51,7 @@ struct ModelUpload {
   }
 };
 
-// The response to a request, in the order in which they came.
+// The stored result of a request. Results are kept in arrival order.
 struct ModelRequest {
   RequestId request;
   uint64_t time_ms = 0;
@@ -100,7 +100,7 @@ class Model {
   using Values = std::map<std::string, ModelValue>;
   Values values;
   std::map<uint64_t, ModelUpload> uploads;
-  std::map<uint64_t, LeaseRecord> leases;  // and those of TTLs
+  std::map<uint64_t, LeaseRecord> leases;  // including private leases
   uint64_t revision = 0;
   uint64_t compacted = 0;
   std::deque<ModelChange> changes;  // not removed yet, in order
@@ -233,7 +233,7 @@ class Model {
     return Code::kOk;
   }
 
-  // All keys at once: the random logs have fewer than one piece.
+  // Deletes all keys at once, because the random logs never exceed one chunk.
   CommandResult apply_end(const LeaseEnd& end) {
     CommandResult result;
     result.code =
@@ -428,9 +428,9 @@ class Model {
  private:
   const RequestLimits limits_;
   uint64_t now_ms_ = 0;
-  uint64_t index_ = 0;                // of the entry
-  uint64_t ttls_ = 0;                 // of the transaction
-  std::vector<std::string> touched_;  // by the transaction, in order of the first time
+  uint64_t index_ = 0;                // the current entry
+  uint64_t ttls_ = 0;                 // TTLs in the current transaction
+  std::vector<std::string> touched_;  // keys changed by the transaction, in order
 };
 
 }  // namespace kvstore::kv::test

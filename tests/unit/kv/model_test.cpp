@@ -1,4 +1,4 @@
-// Goal: whatever commands come, in whatever batches, the machine does what the data model says.
+// Goal: the state machine follows the data model for any commands and any batching.
 // Method: random commands over few keys and uploads, so that they conflict; a simple model that
 // never forgets gives the expected results, content, past and changes; the same log split into
 // other batches must leave the same bytes in the store.  KVS_SEED=n runs one seed alone.
@@ -28,7 +28,7 @@ std::vector<CommandResult> run(Machine& m, std::span<const LogEntry> rest, size_
   return all;
 }
 
-// The leases of the store, their index of keys, and what the machine reports are the model's.
+// Checks the stored leases, their key index and the reported lease changes against the model.
 void check_leases(Machine& m, const Model& model, std::map<uint64_t, LeaseChange>* reported) {
   const MemoryData data = m.store.data();
   size_t stored = 0, indexed = 0, leased = 0;
@@ -133,7 +133,7 @@ void count(const CommandResult& r, const Command& command, Outcomes* outcomes) {
 
 constexpr RequestLimits kRequestLimits = {.records_max = 6, .keep_ms = 300};
 constexpr size_t kCommands = 400;
-constexpr size_t kChunk = 80;  // after which content and past are compared
+constexpr size_t kChunk = 80;  // commands between comparisons with the model
 
 void check_seed(uint64_t seed, Outcomes* outcomes) {
   INFO("seed=" << seed);

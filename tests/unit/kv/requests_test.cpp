@@ -1,5 +1,5 @@
-// Goal: a request under an id takes effect once, its retries get the first response, another
-// request under the id is refused, and what is kept for this stays within its bounds.
+// Goal: a request with an id takes effect once, retries get the first response, a different request
+// with that id is rejected, and stored results stay within their limits.
 // Method: one case per rule; machines are opened again and their stores replaced between a request
 // and its retry; limits are small except where the real ones are reached.
 #include "kv/apply/requests.hpp"
@@ -170,7 +170,7 @@ TEST_CASE("large results are kept without values, or without items, and say so")
   CHECK(again.ops[0].items[0].value.empty());
   CHECK(again.ops[0].items[0].value_bytes == value.size());
   CHECK(again.ops[1].items[0].mod_revision == 2);
-  // The longest key of a single operation costs nothing.
+  // Even the longest key does not cause the result of a single operation to be shortened.
   const std::string key(kKeyBytesMax, 'y');
   const Txn long_key = put_once("long", key, "small");
   m.apply(long_key);
@@ -200,7 +200,7 @@ TEST_CASE("responses expire by log time, a few per command, except the newest") 
   m.time_ms = 1099;
   m.apply({put("k", "x")});
   CHECK(m.machine->progress().request_records == 10);
-  m.time_ms = 1100;  // the first one's time is over; a transaction without an id removes it, too
+  m.time_ms = 1100;  // the first record expires; any transaction removes it
   m.apply({put("k", "x")});
   CHECK(m.machine->progress().request_records == 9);
   CHECK_FALSE(m.apply(put_once("id0", "k", "v")).replayed);
@@ -212,7 +212,7 @@ TEST_CASE("responses expire by log time, a few per command, except the newest") 
   for (int i = 0; i < 10; i++) m.apply(Checkpoint{});
   CHECK(m.machine->progress().request_records == 1);
   CHECK(m.apply(put_once("id0", "k", "v")).replayed);
-  m.time_ms = 100;  // an older time counts as the newest
+  m.time_ms = 100;  // time never goes back
   m.apply(put_once("new", "k", "v"));
   CHECK(m.machine->progress().request_records == 2);
   m.apply(Checkpoint{});
@@ -237,7 +237,7 @@ TEST_CASE("a retry that comes after its response was dropped is refused, never e
     CHECK(late.message.find("knew only revision 1") != std::string::npos);
   }
   CHECK(m.item("k").value == "theirs");
-  // Without a revision there is no way to tell.
+  // Without a revision, a retry is indistinguishable from a new request.
   CHECK(m.apply(since(0, mine)).code == Code::kOk);
 }
 

@@ -52,7 +52,7 @@ TEST_CASE("equal states have equal hashes, however they were written") {
 
 TEST_CASE("any difference changes the hash") {
   const uint64_t base = hash_of({{0, "ab", "c"}, {0, "d", ""}}).hash;
-  CHECK(base != hash_of({{0, "a", "bc"}, {0, "d", ""}}).hash);  // the border of key and value
+  CHECK(base != hash_of({{0, "a", "bc"}, {0, "d", ""}}).hash);  // the key/value boundary
   CHECK(base != hash_of({{0, "ab", "cd"}}).hash);
   CHECK(base != hash_of({{0, "ab", "c"}}).hash);
   CHECK(base != hash_of({{0, "ab", "c"}, {2, "d", ""}}).hash);  // the table

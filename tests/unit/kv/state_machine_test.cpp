@@ -1,5 +1,5 @@
-// Goal: the machine around the transactions: marks, configurations, time, restart, and stopping at
-// what it cannot understand or trust.
+// Goal: the state machine handles marks, configurations, time and restarts, and stops on unknown or
+// damaged data.
 // Method: entries of every kind into a machine over a memory store, damaged where a case says so.
 #include "kv/commands/validate.hpp"
 #include "kv_testing.hpp"

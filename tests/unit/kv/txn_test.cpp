@@ -246,7 +246,7 @@ TEST_CASE("the ranges of a transaction look at a bounded number of keys") {
   }
   CHECK_FALSE(m.has("c"));
   CHECK(m.has("a1"));
-  // A compare that fails early looks no further, and a limit ends a range.
+  // A scan stops at the first failing key of a compare, or at the limit of a range.
   const auto absent = compare(Compare::Target::kVersion, Compare::Op::kEq, all(), 0);
   CHECK_FALSE(m.apply(txn({absent}, {count(all())}, {count(prefix("b"))})).succeeded);
   CHECK(m.apply({get(all(), kOpKeysOnly, 5), count(prefix("a"))}).code == Code::kOk);
@@ -299,7 +299,7 @@ TEST_CASE("from feature level 4 on, the ranges of a transaction read a bounded n
     CHECK(r.message.find("16777216 bytes of keys and values") != std::string::npos);
   }
   CHECK(m.apply({get(prefix("k1"), kOpCountOnly)}).code == Code::kOk);
-  // A deleted range has its own limit.
+  // A range delete has its own limit.
   CHECK(m.apply({del(all())}).code == Code::kOk);
   CHECK_FALSE(m.has("k0"));
 }

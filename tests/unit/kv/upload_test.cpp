@@ -14,7 +14,7 @@ void upload(Machine& m, uint64_t id) {
   REQUIRE(r[1].code == Code::kOk);
 }
 
-// What remains in the store besides user keys and the machine record.
+// Counts the stored parts and system records, excluding the machine record.
 size_t leftovers(Machine& m) {
   return m.table_size(kTableParts) + m.table_size(kTableSystem) - 1;
 }

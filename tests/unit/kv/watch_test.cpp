@@ -202,7 +202,7 @@ TEST_CASE_FIXTURE(Fixture, "a stalled watcher ends at its limit while others con
     m.apply({put("k", std::string(300, 'v'))});
     run();
   }
-  // One was taken; the third missed one is above the bound.
+  // One batch was delivered. The third undelivered one exceeds the limit.
   CHECK(slow.take() == "1+k=vvvvvvvv,|end busy 1");
   CHECK(fast.batches == 6);
   CHECK_FALSE(elsewhere.has_ended);

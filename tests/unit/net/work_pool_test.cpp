@@ -1,5 +1,5 @@
 // Goal: all work is done, even while some of it blocks every thread, and nothing runs after stop().
-// Method: work that waits for other work behind it.
+// Method: work that waits for work queued after it.
 #include "net/work_pool.hpp"
 
 #include <atomic>
@@ -42,7 +42,7 @@ TEST_CASE("work of many threads is done") {
 }
 
 TEST_CASE("work behind blocked threads is done by new ones") {
-  // Many times: the threads may block before, while or after the rest is submitted.
+  // Repeat, because the threads may block before, while or after the rest is submitted.
   for (int round = 0; round < 50; ++round) {
     constexpr int kBlocked = 3;
     WorkPool pool("test", 2);

@@ -1,4 +1,4 @@
-// Whether a function ends the process by an assertion: it runs in a child.
+// Runs a function in a child process and reports whether it aborts.
 #pragma once
 
 #include <csignal>

@@ -1,7 +1,7 @@
 // Goal: the C++ wrapper of an API plugin works, and its proxy passes every engine call through both
 // ways, catching each misuse by the plugin and each contract violation by the engine.
-// Method: an API plugin whose calls of the engine the test makes itself, against an engine that
-// completes when told to; bugs of the host run in a child process that must abort.
+// Method: the test calls a fake engine as a plugin would, and triggers the completions; bugs of the
+// host run in a child process that must abort.
 #include "plugin/api.hpp"
 
 #include <string>

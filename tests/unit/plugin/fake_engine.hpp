@@ -1,4 +1,4 @@
-// An engine for API plugins under test: keeps what it is given, completes when the test says so.
+// A fake engine for API plugins. It records calls and completes them on demand.
 #pragma once
 
 #include <string>

@@ -45,7 +45,7 @@ class FakeHost {
   const kvs_host* raw() const { return &host_; }
   void step_ns(uint64_t step) { step_ns_ = step; }
 
-  // Reports at PLUGIN_BUG so far, joined by newlines; forgets them.
+  // Returns and clears the PLUGIN_BUG reports, joined by newlines.
   std::string take_bugs() {
     std::lock_guard lock(mutex_);
     std::string all;

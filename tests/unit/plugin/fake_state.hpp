@@ -43,7 +43,7 @@ struct FakeView {
   int applied_calls = 0;
 };
 struct FakeIter {
-  std::vector<std::pair<std::string, std::string>> pairs;  // in the direction of the walk
+  std::vector<std::pair<std::string, std::string>> pairs;  // in iteration order
   size_t next = 0;
   bool reverse = false;
   bool keys_only = false;

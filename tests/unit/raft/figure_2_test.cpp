@@ -21,7 +21,7 @@ TEST_CASE("Figure 2, persistent state: term and vote survive a restart, and so d
   CHECK(node.disk().durable().hard_state.voted_for == kNoNode);  // a new term, no vote in it
 }
 
-// Found after a kill -9, a vote and entries may be in the page cache alone.
+// After kill -9, the recovered vote and entries may be only in the page cache.
 TEST_CASE("Figure 2, persistent state: recovered state is written before the node answers") {
   TestDisk disk;
   disk.write({.sequence = 1,
@@ -38,7 +38,7 @@ TEST_CASE("Figure 2, persistent state: recovered state is written before the nod
     for (LogWrite& write : out.log_writes) disk.write(std::move(write));
     return out;
   };
-  // Neither the entry is acknowledged nor the vote repeated.
+  // The node neither acknowledges the entry nor repeats the vote.
   CHECK(node.durable_index() == Index{});
   CHECK(receive(NodeFixture::vote_request(3, 2, {{2}, {2}})).messages.empty());
   CHECK(receive(NodeFixture::append(3, 2, {{2}, {2}}, {})).messages.empty());
@@ -149,7 +149,7 @@ TEST_CASE("Figure 2, RequestVote receiver 2: one vote per term, first come, firs
   node.receive(NodeFixture::vote_request(3, 1, {}));
   REQUIRE(node.sent(Type::kVoteReply, 3));
   CHECK(node.sent(Type::kVoteReply, 3)->reject);
-  node.receive(NodeFixture::vote_request(2, 1, {}));  // the reply was lost: the same one again
+  node.receive(NodeFixture::vote_request(2, 1, {}));  // retry after a lost reply
   REQUIRE(node.sent(Type::kVoteReply, 2));
   CHECK_FALSE(node.sent(Type::kVoteReply, 2)->reject);
 }
@@ -246,7 +246,7 @@ TEST_CASE("Figure 2, candidates: a majority of votes makes a leader, a repeated 
   node.persist();
   node.receive(NodeFixture::message(Type::kVoteReply, 2, 1));
   node.receive(NodeFixture::message(Type::kVoteReply, 2, 1));
-  node.receive(NodeFixture::message(Type::kVoteReply, 9, 1));  // no member
+  node.receive(NodeFixture::message(Type::kVoteReply, 9, 1));  // not a member
   CHECK(node.node().role() == Role::kCandidate);
   node.receive(NodeFixture::message(Type::kVoteReply, 5, 1));
   CHECK(node.node().role() == Role::kLeader);

@@ -1,4 +1,4 @@
-// Goal: a member that lost what it acknowledged is noticed, also after a change of leader.
+// Goal: a member that lost acknowledged entries is detected, even after a change of leader.
 // Method: feed messages directly to single nodes.
 #include <doctest/doctest.h>
 
@@ -21,7 +21,7 @@ TEST_CASE("a peer that lost what it acknowledged is no longer counted") {
   Message rejection = NodeFixture::message(Type::kAppendReply, 2, node.node().term().value);
   rejection.reject = true;
   rejection.rejected = {1};
-  // A response from before the acknowledgement is only late.
+  // A rejection sent before the acknowledgement is merely late.
   rejection.read_round = 0;
   node.receive(rejection);
   CHECK_FALSE(node.node().peers()[0].reverted);
@@ -32,7 +32,7 @@ TEST_CASE("a peer that lost what it acknowledged is no longer counted") {
   REQUIRE(node.sent(Type::kHeartbeat, 2) != nullptr);
   CHECK(node.sent(Type::kHeartbeat, 2)->reverted);
   CHECK_FALSE(node.sent(Type::kHeartbeat, 3)->reverted);
-  // Its acknowledgements commit nothing, those of the other one do.
+  // Only the other peer's acknowledgements count towards a commit.
   const ProposeResult proposed = node.propose();
   CHECK(node.sent(Type::kAppend, 2) == nullptr);
   node.acknowledge(2, proposed.id.index.value, 1'000);
@@ -69,7 +69,7 @@ TEST_CASE("a re-elected leader knows what a peer acknowledged in an earlier term
   rejection.from = {3};  // this one never had it
   node.receive(rejection);
   CHECK_FALSE(node.node().peers()[1].reverted);
-  // A response to an append of the earlier term, given by a node that had reached this one.
+  // A node in the current term rejects an append from the earlier term.
   Message late = NodeFixture::message(Type::kAppendReply, 2, node.node().term().value);
   late.reject = true;
   node.receive(late);
@@ -94,7 +94,7 @@ TEST_CASE("a member knows from its leader what the others acknowledged") {
   heartbeat.read_round = 1;
   heartbeat.holding = {{3}, {5}};
   node.receive(heartbeat);
-  heartbeat.holding = {{9}, {5}};  // no member
+  heartbeat.holding = {{9}, {5}};  // not a member
   node.receive(heartbeat);
   heartbeat.holding = {{1}, {5}};
   node.receive(heartbeat);

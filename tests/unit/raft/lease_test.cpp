@@ -88,7 +88,7 @@ TEST_CASE("no lease during a leadership transfer, nor in that term after Timeout
     answer(node, 2, 500);
     answer(node, 3, 500);
   }
-  CHECK_FALSE(node.node().transferring());  // it did not take over, but may yet
+  CHECK_FALSE(node.node().transferring());  // the target may still take over
   CHECK(node.node().role() == Role::kLeader);
   CHECK(node.node().lease().round == 0);
 }
@@ -123,7 +123,7 @@ TEST_CASE("a follower says with every response what it promises") {
 TEST_CASE("a promise outlives a higher term that a late response shows") {
   for (bool promises : {true, false}) {
     NodeFixture node(voters({1, 2, 3}), {}, {}, promises ? promising() : test_options());
-    node.tick(10);  // those of the start
+    node.tick(10);  // wait out the startup promise
     node.receive(heartbeat(2, 1));
     node.persist();
     Message late = NodeFixture::message(Type::kVoteReply, 3, 5);
@@ -166,9 +166,9 @@ TEST_CASE("a restarted node does not vote until any earlier promise has expired"
 TEST_CASE("heartbeats bring back the token of a response from before a confirmed round") {
   Leading node;
   answer(node, 2, 0, 77);
-  node.tick(2);  // a round begins: node 2 is known to have said 77
+  node.tick(2);  // a round begins with node 2's token 77
   REQUIRE(node.sent(Type::kHeartbeat, 2));
-  CHECK(node.sent(Type::kHeartbeat, 2)->token == 0);  // which no quorum has confirmed
+  CHECK(node.sent(Type::kHeartbeat, 2)->token == 0);  // not confirmed by a quorum yet
   node.propose();
   node.tick(2);
   CHECK(node.sent(Type::kHeartbeat, 2)->token == 0);

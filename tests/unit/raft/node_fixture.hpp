@@ -1,4 +1,4 @@
-// One RaftNode with its disk, for tests that speak to it directly.
+// One RaftNode with its disk, for tests that drive it directly.
 #pragma once
 
 #include <algorithm>
@@ -63,8 +63,8 @@ class NodeFixture {
     out = Output();
   }
 
-  // Steps, carries the log writes to the disk and applies what was committed; what else came out is
-  // in `out`, which is emptied first.
+  // Steps the node, queues its log writes and applies committed entries. Replaces `out` with the
+  // output of the step.
   void step(Event event) {
     out = Output();
     node_->step(std::move(event), &out);
@@ -102,7 +102,7 @@ class NodeFixture {
       if (member.id != options_.id) acknowledge(member.id.value, noop.value);
     }
   }
-  // Elected, with nothing but the election done.
+  // Elects the node without persisting or replicating its no-op.
   void elect() {
     step(Campaign{});
     for (const Member& member : node().configuration().members)

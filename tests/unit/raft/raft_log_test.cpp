@@ -66,7 +66,7 @@ TEST_CASE("raft log: compaction keeps the term at the new base") {
   CHECK_FALSE(log.term_at({2}));
   CHECK(log.term_at({3}) == Term{2});
   CHECK(log.term_at({4}) == Term{2});
-  log.compact({2});  // older: nothing
+  log.compact({2});  // below the base: no effect
   CHECK(log.base() == LogId{{2}, {3}});
   log.compact({5});
   CHECK(log.base() == log.last());

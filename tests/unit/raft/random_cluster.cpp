@@ -333,7 +333,7 @@ void RandomCluster::change_membership() {
 void RandomCluster::sync_and_compact(SimNode& node) {
   node.synced = node.state;
   node.unsynced.clear();
-  // The log is kept until the state is durable, and what is compacted of it must be durable too.
+  // Compact only entries that are durable in both the state and the log.
   const DurableLog& durable = node.disk.durable();
   const Index upto = std::min(node.synced.at.index, durable.last().index);
   if (node.installing || upto <= durable.base.index || !durable.contains(durable.at(upto).id))
@@ -356,8 +356,7 @@ void RandomCluster::propose() {
   step(node, std::move(batch));
 }
 
-// A process is stopped and continues later without knowing it: what it believed may have become
-// wrong.
+// Pauses the process. It resumes unaware that its state may be stale.
 void RandomCluster::pause(SimNode& node) {
   node.paused_until = now_ + below(800);
   after_on(0, node.options.id, [this](SimNode& later) { read(later); });
@@ -446,7 +445,7 @@ void RandomCluster::heal() {
 }
 
 bool RandomCluster::has_converged() {
-  run_until(now_ + 300);  // what was proposed is given time to be applied
+  run_until(now_ + 300);  // let pending proposals be applied
   SimNode* leader = nullptr;
   for (auto& [id, node] : nodes_) {
     if (!node.raft || node.raft->role() != Role::kLeader) continue;

@@ -21,7 +21,7 @@ namespace kvstore::raft::testing {
 // Time is counted in units; a node ticks about every kTick of them.
 inline constexpr uint64_t kTick = 10;
 
-// What the state machine holds at one index.
+// The state at one applied index.
 struct AppliedState {
   LogId at;
   Configuration configuration;
@@ -48,8 +48,8 @@ class RandomCluster {
  public:
   explicit RandomCluster(uint64_t seed);
 
-  // Faults for a while, then none.  Throws Violation when an invariant breaks or the healed cluster
-  // does not converge.
+  // Injects faults for a while, then heals the cluster.  Throws Violation when an invariant breaks
+  // or the healed cluster does not converge.
   void run();
 
  private:
@@ -65,8 +65,7 @@ class RandomCluster {
   uint64_t below(uint64_t bound) { return random_.next() % bound; }
   bool chance(uint64_t percent) { return below(100) < percent; }
   void after(uint64_t delay, std::function<void()> action);
-  // Runs `action` on the node unless it was restarted meanwhile; at the end of a pause if it is in
-  // one.
+  // Runs `action` after `delay`, or when the node's pause ends. A restart cancels it.
   void after_on(uint64_t delay, NodeId id, std::function<void(SimNode&)> action);
   void run_until(uint64_t time);
 

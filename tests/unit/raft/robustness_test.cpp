@@ -38,10 +38,10 @@ bool aborts(const std::function<void()>& action) {
   return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
 }
 
-// A leader and a follower between which appends pass one after the other, each entry for a while;
-// all other messages arrive at once.
+// A link between a leader and a follower that carries appends serially, at a fixed time per entry.
+// Other messages arrive immediately.
 struct SlowLink {
-  static constexpr size_t kTicksPerEntry = 20;  // above every interval at which something is resent
+  static constexpr size_t kTicksPerEntry = 20;  // longer than any retransmission interval
 
   NodeFixture& leader;
   NodeFixture& follower;
@@ -243,7 +243,7 @@ TEST_CASE("random messages neither crash a follower nor undo what is committed")
       for (uint32_t n = random.below(3); n > 0; --n)
         message.entries.push_back(
             make_entry(1 + random.below(4), message.log.index.value + 1 + message.entries.size()));
-      // Not as a second leader of the node's own term, which is a reason to stop.
+      // Avoid a second leader in the node's own term, which would stop the node.
       const bool leads = message.type == Type::kAppend || message.type == Type::kHeartbeat;
       if (node.node().role() == Role::kLeader) led = node.node().term();
       if (leads && message.term == led) continue;
@@ -325,7 +325,7 @@ TEST_CASE("entries loaded for the state machine before a snapshot was installed 
   Options options = test_options();
   options.entry_cache_bytes = 0;
   NodeFixture node(voters({1, 2, 3}), {{1}, {}, {2}}, entries_of({1, 1}), options);
-  node.step(EntriesLoaded{kNoNode, {1}, Code::kBusy, {}});  // the start asked for them
+  node.step(EntriesLoaded{kNoNode, {1}, Code::kBusy, {}});  // requested at startup
   node.tick();
   REQUIRE(node.out.loads.size() == 1);
   const EntriesLoaded late = node.disk().load(node.out.loads[0]);
@@ -386,7 +386,7 @@ TEST_CASE("a response to an older load for a peer leaves the newer one outstandi
   REQUIRE(node.out.loads.size() == 1);
   CHECK(node.out.loads[0].first == Index{2});
   const EntriesLoaded first = node.disk().load(node.out.loads[0]);
-  node.acknowledge(3, 4);  // the peer is further than that
+  node.acknowledge(3, 4);  // the peer is already past these entries
   REQUIRE(node.out.loads.size() == 1);
   CHECK(node.out.loads[0].first == Index{5});
   node.step(first);
@@ -412,7 +412,7 @@ TEST_CASE("entries that were compacted while they were loaded for a peer are not
   REQUIRE(node.out.loads.size() == 1);
   const EntriesLoaded loaded = node.disk().load(node.out.loads[0]);
   REQUIRE(loaded.first == Index{2});
-  node.step(LogCompacted{{2}});  // the entry before the first one is not known any more
+  node.step(LogCompacted{{2}});  // compacts the preceding entry
   node.step(loaded);
   CHECK(node.sent(Type::kAppend, 3) == nullptr);
   CHECK(node.out.send_snapshots == std::vector<NodeId>{{3}});
@@ -434,7 +434,7 @@ TEST_CASE("a slow link is not filled with copies of what is in flight") {
   }
   leader.persist();
   link.take_from_leader();
-  // Three times as long as without any copy.
+  // Allow three times the time needed without retransmissions.
   for (size_t i = 0; i < 3 * kEntries * SlowLink::kTicksPerEntry; ++i) link.tick();
   CHECK(follower.node().log().last() == leader.node().log().last());
   CHECK(leader.node().commit_index() == leader.node().log().last().index);
@@ -472,7 +472,7 @@ TEST_CASE("write tracker: truncation discards some durable entries and reset dis
   WriteTracker tracker({5});
   tracker.truncate_from({3});
   CHECK(tracker.durable() == Index{2});
-  tracker.add(Index{30}, 1);  // a longer log than the snapshot's, which is gone
+  tracker.add(Index{30}, 1);  // a log longer than the snapshot that replaces it
   tracker.add(Index{30}, 1);
   tracker.reset({20});
   CHECK(tracker.durable() == Index{20});

@@ -89,7 +89,7 @@ void SafetyChecker::check_leader(const RaftNode& node) {
   require(leader->second == node.id(), "election safety: {} and {} lead term {}",
           leader->second.value, node.id().value, node.term().value);
   if (!first) return;
-  // Leader Completeness, of what was committed in earlier terms.
+  // Leader Completeness for entries committed in earlier terms.
   for (auto entry = committed_.rbegin(); entry != committed_.rend(); ++entry) {
     if (entry->second.commit_term >= node.term()) continue;
     const Index index{entry->first};

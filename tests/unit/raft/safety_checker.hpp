@@ -42,7 +42,7 @@ class SafetyChecker {
 
   struct Committed {
     Term entry_term;
-    Term commit_term;  // of the node that knew it first
+    Term commit_term;  // term of the first node to see the commit
   };
   struct Life {
     Term term;

@@ -230,7 +230,7 @@ TEST_CASE("thesis 5: a snapshot beyond the log or in conflict with it replaces s
     REQUIRE(node.out.snapshot_decision == SnapshotDecision::kInstall);
     CHECK(node.node().term() == Term{3});
     node.persist();
-    // Meanwhile nothing is appended, and another snapshot has to come again.
+    // During the install, appends and further snapshots are not accepted.
     node.receive(NodeFixture::append(2, 3, {{1}, {4}}, {make_entry(3, 5)}));
     CHECK_FALSE(node.sent(Type::kAppendReply));
     CHECK(node.sent(Type::kHeartbeatReply, 2));

@@ -1,5 +1,5 @@
-// Goal: a directory that was found damaged says so, why, and what to do.
-// Method: a temporary directory, marked and not.
+// Goal: a directory marked as damaged reports the cause and the remedy.
+// Method: a temporary directory, with and without the mark.
 #include "runtime/damage_mark.hpp"
 
 #include <doctest/doctest.h>

@@ -21,7 +21,7 @@ struct Fixture {
     INFO(s.to_string());
     REQUIRE(s.ok());
   }
-  // 0 when it cannot be read.
+  // Returns 0 if the revision cannot be read.
   uint64_t revision_of(kvs_reader* reader, kvs_status expected = KVS_OK) {
     uint64_t revision = 0;
     CHECK(node.engine()->read_revision(reader, &revision, nullptr) == expected);
@@ -33,7 +33,7 @@ struct Fixture {
     return u;
   }
   void close(kvs_upload* u) { node.engine()->upload_close(u); }
-  // "k=" and what a get of k, then what a scan of everything delivers; "(compacted)".
+  // Returns the results of a get of "k" and of a full scan as text, or "(compacted)".
   std::string seen_by(kvs_reader* reader) {
     std::string out;
     auto append = [](void* ctx, const kvs_item* it) noexcept -> kvs_status {
@@ -78,7 +78,7 @@ TEST_CASE_FIXTURE(Fixture, "calls with KVS_CALL_MORE begin at calls_end()") {
   const kvs_engine* engine = node.engine();
   engine->calls_end(engine->ctx);
   for (Pending& put : puts) CHECK(put.wait().status == KVS_OK);
-  engine->calls_end(engine->ctx);  // with nothing to begin
+  engine->calls_end(engine->ctx);  // harmless without deferred calls
   CHECK(node.get("k7") == "v");
 }
 
@@ -124,7 +124,7 @@ TEST_CASE_FIXTURE(Fixture, "reads: linearizable, stale, and at a future revision
   CHECK(revision_of(at_once.reader) >= put.revision);
   node.engine()->read_close(at_once.reader);
 
-  // It waits for the write that makes the revision.
+  // The read waits for the write that creates the revision.
   stale.min_revision = put.revision + 1;
   Pending waiting = node.open(stale, 60'000);
   CHECK_FALSE(waiting.has_ended());
@@ -195,7 +195,7 @@ TEST_CASE_FIXTURE(Fixture, "reads at old revisions, until they are compacted") {
     CHECK(seen_by(newest.reader) == "k=2;k=2,l=3");
     node.engine()->read_close(newest.reader);
   }
-  // Those that had begun continue; one that had not finds its revision gone.
+  // Readers already in use continue. An unused one finds its revision compacted.
   CHECK(seen_by(second.reader) == "k=2;k=2");
   CHECK(seen_by(unused.reader) == "(compacted)");
   for (Pending* read : {&first, &second, &unused}) node.engine()->read_close(read->reader);
@@ -239,7 +239,7 @@ TEST_CASE_FIXTURE(Fixture, "uploads of an announced size") {
   std::string value(2 * kMiB + 5, 'x');
   value[kMiB] = 'y';
   kvs_upload* u = upload(value.size());
-  // Chunks need not fit the parts; the value is invisible until a transaction names it.
+  // Chunks need not align with parts; the value is invisible until a transaction names it.
   for (size_t at = 0; at < value.size(); at += 700'000) {
     CHECK_FALSE(node.put_upload("big", u).wait().status == KVS_OK);  // not complete
     REQUIRE(node.write_chunk(u, value.substr(at, 700'000)).wait().status == KVS_OK);
@@ -313,7 +313,7 @@ TEST_CASE_FIXTURE(Fixture, "a transaction under a request id takes effect once")
   CHECK(other.status == KVS_E_CONFLICT);
   CHECK(other.committed == KVS_COMMITTED_NO);
   CHECK(node.get("k") == "v");
-  // What a replay may leave out.
+  // A replay may omit large values.
   node.request_id = "large";
   REQUIRE(node.put("l", std::string(5000, 'l')).wait().status == KVS_OK);
   node.request_id = "replaces";
@@ -466,7 +466,7 @@ TEST_CASE_FIXTURE(Fixture, "one client cannot take every upload slot") {
   CHECK(open("10.0.0.1:9", &none) == KVS_E_BUSY);
   CHECK(open("10.0.0.2:1", &first) == KVS_OK);
   CHECK(open("10.0.0.2:2", &second) == KVS_OK);
-  // Both have two.
+  // Each client now has two uploads.
   for (const char* address : {"10.0.0.1:9", "10.0.0.2:9"})
     CHECK(open(address, &none) == KVS_E_BUSY);
   const std::string chunk(kMiB, 'c');

@@ -1,5 +1,5 @@
 // Goal: damage to acknowledged.json neither accuses a healthy member nor stops the node.
-// Method: every single bit of the file is flipped; reading it fails.
+// Method: flip every bit of the file in turn, and make reads fail.
 #include "runtime/holdings_file.hpp"
 
 #include <filesystem>

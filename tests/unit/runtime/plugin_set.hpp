@@ -1,4 +1,4 @@
-// The plugins that the tests of the runtime run on, and the host that they get.
+// The plugins and the plugin host for the runtime tests.
 #pragma once
 
 #include <kvstore/abi/host.h>
@@ -18,7 +18,7 @@ struct PluginSet {
 };
 const PluginSet& plugins();
 
-// The state engine of the plugin at the path that this variable names; loaded once for each.
+// Returns the state plugin whose path is in this environment variable. Each is loaded once.
 const kvs_state_api* state_plugin(const char* variable);
 
 }  // namespace kvstore::test

@@ -124,7 +124,7 @@ TEST_CASE_FIXTURE(Fixture, "an emptied log under a state forgot its votes and is
   Status s = recover_all().status();
   CHECK(s.code() == Code::kCorrupt);
   CHECK(s.message().find("the log was lost") != std::string::npos);
-  // With a term of its own it is an install that was cut short on a new node.
+  // With a stored term, this is an interrupted snapshot install on a new node.
   set_hard(2, 0, 0);
   CHECK(recover_all().ok());
 }

@@ -60,7 +60,7 @@ nlohmann::json status_of(TestServer& node) {
   return nlohmann::json::parse(node.control("cluster.status", "{}", 20'000).wait().json);
 }
 
-// Stores in memory that live as long as the test: what a data directory holds.
+// In-memory stores that stand in for a data directory throughout the test.
 struct Stores {
   plugin::LogStore log =
       plugin::LogStore::open(test::plugins().log, test::runtime_host(), options(), {true, "memory"})
@@ -128,7 +128,7 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   a.options.node.bootstrap = true;
   const std::string& dir = a.options.data_dir;
   place(dir, file);
-  plan_revision(dir, saved_state(), 100);  // of another file
+  plan_revision(dir, saved_state(), 100);  // a plan for a different file
   CHECK(a.start().message().find("does not belong to") != std::string::npos);
   a.stop();
   fs::remove(dir + "/" + wire::kRestorePlanName);
@@ -191,7 +191,7 @@ TEST_CASE("a directory that belongs to a cluster cannot be restored into") {
   CHECK(is_placed(node.options.data_dir));
 }
 
-// Each prefix of the steps of restore_file.hpp, then a whole start with another id.
+// Runs each prefix of the steps in restore_file.hpp, then a full start with a different id.
 TEST_CASE("the next start recovers from a crash between any two steps") {
   TempDir dir;
   place(dir.path(), saved_state());

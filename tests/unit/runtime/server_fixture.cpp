@@ -106,7 +106,7 @@ void Pending::read_done(void* user, const kvs_result* r, kvs_reader* rd) noexcep
     }
   }
   (*state)->reader = rd;
-  (*state)->promise.set_value(std::move(a));  // throws, and so aborts, the second time
+  (*state)->promise.set_value(std::move(a));  // a second call throws and aborts
 }
 
 void Pending::refuse(void* user, kvs_status status, const char* message) {

@@ -45,13 +45,13 @@ class Pending {
   static void read_done(void* user, const kvs_result* r, kvs_reader* rd) noexcept;
   // The argument `user` of the call.
   void* user();
-  // The call was refused at once: its completion will not come.
+  // Records a synchronous failure, after which no completion arrives.
   static void refuse(void* user, kvs_status status, const char* message);
   Answer wait();
   bool has_ended() const {
     return future_.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
   }
-  kvs_reader* reader = nullptr;  // of a read that succeeded, after wait()
+  kvs_reader* reader = nullptr;  // set by wait() after a successful read
 
  private:
   struct State {
@@ -76,7 +76,7 @@ class TestServer {
 
   // The request id for subsequent transactions. Empty means none.
   std::string request_id;
-  // Calls of the engine; each returns at once.
+  // Asynchronous engine calls.
   Pending txn(const kvs_txn& txn, uint64_t timeout_ms = 0, uint32_t flags = 0);
   Pending put(const std::string& key, const std::string& value, uint64_t timeout_ms = 0,
               uint32_t flags = 0);
@@ -84,10 +84,10 @@ class TestServer {
   Pending open(const kvs_read_options& options, uint64_t timeout_ms = 0);
   Pending control(const std::string& verb, const std::string& json, uint64_t timeout_ms = 0);
   Pending write_chunk(kvs_upload* upload, const std::string& chunk);
-  // OK with `out`, or why not.
+  // Sets `out` on success.
   kvs_status open_upload(uint64_t total_bytes, kvs_upload** out);
 
-  // A snapshot, in reads of at most `piece` bytes, to its end; the status of what ended it.
+  // A downloaded snapshot and the status that ended the download.
   struct Blob {
     kvs_status status = KVS_OK;
     std::string message;
@@ -98,7 +98,7 @@ class TestServer {
   Blob read_blob(kvs_blob* blob, uint64_t piece, uint64_t limit = UINT64_MAX);
   Blob snapshot(uint64_t piece = 1 << 20);
 
-  // A linearizable read of one key to its end; "(status)" when it fails.
+  // Reads one key linearizably and waits for the result. Returns "(status)" on failure.
   std::string get(const std::string& key);
 
  private:
@@ -108,7 +108,7 @@ class TestServer {
 };
 
 kvs_read_options linearizable();
-// Waits as long as it takes, up to a limit that only a broken product reaches.
+// Polls until `done` returns true, with a generous timeout.
 bool eventually(const std::function<bool()>& done);
 
 }  // namespace kvstore::test

@@ -145,8 +145,7 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   CHECK(status(b)["cluster_id"] == "");
   b.stop();
   a.stop();
-  // The stores of the memory plugin do not outlive it: the directory knows, and does not start
-  // again.
+  // The memory stores are lost on stop. The node detects this and refuses to restart.
   CHECK_FALSE(a.start().ok());
   a.options.name = "other";
   CHECK(a.start().code() == Code::kInvalid);

@@ -1,6 +1,6 @@
 // Goal: a running node exports its state as one consistent file while writes continue, within its
 // bounds, and ends cleanly.
-// Method: real servers over the engine's table; files are read back by the reader of files.
+// Method: real servers over the engine's table; files are read back by SnapshotFileReader.
 #include <atomic>
 #include <map>
 

@@ -1,5 +1,5 @@
-// Goal: watches over the engine's table: complete, in order, with credit, ended as the header says,
-// and silent once closed, whichever thread closes.
+// Goal: engine watches deliver all changes in order, respect credit, end as api.h specifies, and
+// are silent after any thread closes them.
 // Method: servers with real threads over in-memory plugins behind the checking proxy, which aborts
 // on a batch without credit or a call after the end; watchers only record events.
 #include <condition_variable>
@@ -46,7 +46,7 @@ class Watching {
     if (kvs_watch* handle = std::exchange(handle_, nullptr)) node_->engine()->watch_close(handle);
   }
   void close_in_next_call() { close_inside_ = true; }
-  // Before open(): what each call does first.
+  // Sets an action to run at the start of each callback. Call before open().
   void run_in_calls(std::function<void()> action) { action_ = std::move(action); }
 
   std::string text() const {
@@ -215,7 +215,7 @@ TEST_CASE_FIXTURE(Fixture, "a stopping node ends its watches") {
   REQUIRE(watching.open("k", 1, 100) == KVS_OK);
   put("k", "1");
   REQUIRE(watching.says("1+k=1;"));
-  // As an API plugin does it: closed between drain and stop, here on the thread that is told.
+  // Close between drain and stop, as an API plugin does; here from inside the callback.
   watching.close_in_next_call();
   node.stop();
   CHECK(watching.text() == "1+k=1;end -40 1");

@@ -34,7 +34,7 @@ struct TempDir : kvstore::test::TempDir {
 
 constexpr EngineTag kOurs{"ours", KVS_LOG_ID, 2};
 
-// Opens, finishing the creation if there is one; the status.
+// Opens the directory, completes any pending creation and returns the status.
 kvs_status open(const std::string& dir, uint32_t flags, const EngineTag& tag,
                 std::string* message) {
   kvs_storage_options options{};

@@ -1,4 +1,4 @@
-// Damage for decoders: every truncation, an extra byte, and every flipped bit of good bytes.
+// Generates damaged inputs for decoders: every truncation, an extra byte and every bit flip.
 #pragma once
 
 #include <string>

@@ -36,7 +36,7 @@ void check_damage(const std::string& good, Decode decode) {
     CHECK(decode(shared(bad)).status().code() == Code::kCorrupt);
 }
 
-// The good frame, changed, with its checksum made right again.
+// Applies `change` to a valid frame and recomputes its checksum.
 template <typename Change>
 SharedBytes forged(std::string frame, Change change) {
   frame.resize(frame.size() - sizeof(uint32_t));

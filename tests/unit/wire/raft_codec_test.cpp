@@ -93,7 +93,7 @@ void check_equal(const Message& a, const Message& b) {
   }
 }
 
-// The message that `good` decodes to after its header was changed and its checksum recomputed.
+// Encodes `m`, checks that decoding rejects it as corrupt, and returns the error message.
 std::string refusal(const Message& m) {
   auto decoded = decode(join(encode_message(m)));
   CHECK(decoded.status().code() == Code::kCorrupt);

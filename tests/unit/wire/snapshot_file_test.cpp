@@ -39,7 +39,7 @@ Tables data() {
   return tables;
 }
 
-// The file in the pieces in which it is made: the header, the start of the stream, its frames.
+// Returns the file as the writer produces it: the header, the stream's start and its frames.
 std::vector<std::string> pieces_of(const SnapshotFileHeader& header, const Tables& tables) {
   MemoryStore store;
   MemoryData content;
@@ -158,7 +158,7 @@ TEST_CASE("a foreign file is distinguished from a newer format") {
   CHECK(got.status.message().find("format 2") != std::string::npos);
   std::string large = newer;
   large[8] = 1;
-  large[15] = 1;  // a header of 16 MiB is not waited for
+  large[15] = 1;  // a 16 MiB header is rejected immediately
   CHECK(read(large, 100).status.message().find("exceeds the limit of 1048576") !=
         std::string::npos);
 }

@@ -328,7 +328,7 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
     CHECK(take_configuration(reader, &received).ok());
     CHECK((received.meta.configuration == h.meta.configuration));
   }
-  // Twice, with the right checksum.
+  // Duplicate the configuration frame, with a valid checksum.
   std::string twice = stream.substr(0, kStreamStartBytes + frame);
   const uint32_t first = chain_checksum(0, kConfigurationFrame, h.stream_configuration());
   Encoder e(&twice);
@@ -338,7 +338,7 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
   e.raw(h.stream_configuration());
   CHECK(read(twice, twice.size()).status.message().find("not at the beginning") !=
         std::string::npos);
-  // A stream without one does not complete a header that needs it.
+  // A header that needs a configuration frame is rejected if the stream has none.
   SnapshotReader bare([](auto) { return Status(); });
   REQUIRE(bare.feed(write({})).ok());
   REQUIRE(bare.finish().ok());
