@@ -12,7 +12,7 @@ foreach(dir host client plugins/api-http plugins/transport-thrift plugins/storag
             plugins/log-file plugins/net tests)
   add_subdirectory(${dir})
 endforeach()
-# What people run: everything but the tests.
+# Everything except the tests.
 add_custom_target(kvstore DEPENDS kvstore-server kvstore-client storage-leveldb storage-sqlite
   log-file transport-thrift api-http)
 include(cmake/KvsInstall.cmake)

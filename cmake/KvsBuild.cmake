@@ -23,13 +23,13 @@ find_package(nlohmann_json REQUIRED)
 
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
-  # The sloppiness that ccache's manual asks for with precompiled headers.
+  # ccache requires these sloppiness settings for precompiled headers.
   set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros ${KVS_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
 endif()
 
-# Of test programs alone, not of what they test: -O2 takes twice as long to compile them.
+# Applies to test code only. -O2 takes twice as long to compile it.
 set(KVS_TEST_OPTIMISATION -Og)
 
 set(KVS_SANITIZE "" CACHE STRING "Sanitizers for every target, e.g. address,undefined or thread")
@@ -41,14 +41,14 @@ if(KVS_SANITIZE)
   add_compile_options(-fsanitize=${KVS_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${KVS_SANITIZE})
   if(KVS_SANITIZE MATCHES thread)
-    # ThreadSanitizer does not know fences; Asio has none that its own locks do not make superfluous.
+    # ThreadSanitizer does not support fences. Asio's own locks make its fences redundant.
     add_compile_definitions(BOOST_ASIO_DISABLE_FENCED_BLOCK)
   endif()
 endif()
 
 set(KVS_WARNINGS -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
 set(KVS_CXX_WARNINGS ${KVS_WARNINGS} -Wnon-virtual-dtor)
-if(CMAKE_UNITY_BUILD) # it takes a class of a source file for one of a header
+if(CMAKE_UNITY_BUILD) # gcc treats the included source files as headers
   list(APPEND KVS_CXX_WARNINGS -Wno-subobject-linkage)
 endif()
 
@@ -57,12 +57,12 @@ if(KVS_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
   add_link_options(-fsanitize=fuzzer-no-link)
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -gline-tables-only")
-  # The project's warnings are for the project's compiler.
+  # The project's warning flags are specific to gcc.
   set(KVS_WARNINGS "")
   set(KVS_CXX_WARNINGS "")
 endif()
 
-# kvs_unchecked_enums(TARGET): for code of libraries' headers that keeps foreign numbers in enums.
+# kvs_unchecked_enums(TARGET): for third-party headers that store out-of-range values in enums.
 function(kvs_unchecked_enums target)
   if(KVS_SANITIZE)
     target_compile_options(${target} PRIVATE -fno-sanitize=enum)
@@ -89,7 +89,7 @@ if(KVS_PRECOMPILE)
   foreach(kind std json test)
     file(CONFIGURE OUTPUT pch/${kind}.cpp CONTENT "" @ONLY)
     add_library(kvs_pch_${kind} OBJECT ${CMAKE_CURRENT_BINARY_DIR}/pch/${kind}.cpp)
-    # By its name on the include path: an absolute one would keep caches of other clones from hits.
+    # Use the include path, because an absolute path would prevent ccache hits across clones.
     target_include_directories(kvs_pch_${kind} PRIVATE ${CMAKE_CURRENT_LIST_DIR})
     target_precompile_headers(kvs_pch_${kind} PRIVATE <pch/${kind}.hpp>)
     target_link_libraries(kvs_pch_${kind} PRIVATE nlohmann_json::nlohmann_json)
@@ -101,9 +101,9 @@ if(KVS_PRECOMPILE)
   target_compile_options(kvs_pch_test PRIVATE ${KVS_TEST_OPTIMISATION})
 endif()
 
-# kvs_precompile(TARGET std|json|test): includes cmake/pch/<kind>.hpp in the target's files.  A target
-# with C files stays as it is: CMake has no header to reuse for them.  Poco's definitions change the
-# standard headers, so its users compile the header for themselves.
+# kvs_precompile(TARGET std|json|test): includes cmake/pch/<kind>.hpp in the target's files.  A
+# target with C files is skipped, because CMake has no header to reuse for them.  Poco's definitions
+# change the standard headers, so its users compile the header for themselves.
 function(kvs_precompile target kind)
   get_target_property(sources ${target} SOURCES)
   get_target_property(libraries ${target} LINK_LIBRARIES)
@@ -162,11 +162,11 @@ function(kvs_test name)
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE kvs_test_main ${ARG_LINK})
   kvs_warnings(${name})
-  if(KVS_SANITIZE) # gcc 12 takes what a sanitizer inserts for uninitialised reads
+  if(KVS_SANITIZE) # gcc 12 reports false uninitialised reads in instrumented code
     target_compile_options(${name} PRIVATE -Wno-maybe-uninitialized)
   endif()
   kvs_precompile(${name} test)
-  # glibc overwrites freed memory with this byte, so that its use shows without a sanitizer, too.
+  # glibc overwrites freed memory with this byte, which exposes use after free without a sanitizer.
   list(APPEND ARG_ENV MALLOC_PERTURB_=165)
   kvs_discover_tests(${area} PROGRAM ${name} ENV ${ARG_ENV}
     PROPERTIES LABELS ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT})

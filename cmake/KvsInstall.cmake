@@ -1,5 +1,5 @@
-# `cmake --install`: the usual prefix layout.  The daemon finds its plugins in ../lib/kvstore/plugins
-# from its own place, so the tree can be moved as a whole.
+# `cmake --install`: the usual prefix layout.  The daemon finds its plugins in
+# ../lib/kvstore/plugins relative to its executable, so the tree can be moved as a whole.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 

@@ -91,7 +91,7 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
   RequestId request = options.request;
   if (request.id.empty() && impl_->uses_request_ids()) request = random_request_id();
   // A retry starts again at the first chunk, so it must carry that chunk's revision.  With a later
-  // one, the cluster would take an expired id for a new one and delete keys written since.
+  // one, the cluster would mistake an expired id for a new one and delete keys written since.
   uint64_t first_revision = 0;
   DeleteRangeResult result;
   const auto fail = [&](Error error) {

@@ -1,4 +1,4 @@
-// For the targets that speak JSON.
+// Precompiled header for targets that use JSON.
 #pragma once
 #include <nlohmann/json.hpp>
 

@@ -1,4 +1,4 @@
-// For the test programs.
+// Precompiled header for test programs.
 #pragma once
 #include <thread>
 

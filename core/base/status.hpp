@@ -58,7 +58,7 @@ enum class Reason : uint8_t {
   kAddressTaken = 9,        // CONFLICT
   kNoContact = 10,          // CONFLICT: the node does not respond, or rejects this one
   kQuorumLoss = 11,         // CONFLICT: too few voters would remain
-  kChangeInProgress = 12,   // BUSY: of the membership or the leadership
+  kChangeInProgress = 12,   // BUSY: a membership or leadership change
   kMarkedDamaged = 13,      // CORRUPT: an earlier run marked the data directory
 };
 

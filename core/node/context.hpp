@@ -1,4 +1,5 @@
-// What all parts of a node share: options, ports, the Raft state machine and the applied progress.
+// State shared by all parts of a node: options, ports, the Raft state machine and the applied
+// progress.
 //
 // The context knows none of the parts, so a test can run any part on a context with fake ports.
 #pragma once

@@ -18,7 +18,7 @@ namespace {
 constexpr const char* kName = "acknowledged.json";
 constexpr const char* kChecksumKey = "crc32c";
 
-// A damaged index would spread to all members, and they would refuse a healthy one for good.
+// A damaged index would spread to all members, which would permanently reject a healthy node.
 std::string checksum_of(const nlohmann::json& indexes) {
   return fmt::format("{:08x}", crc32c(0, indexes.dump()));
 }

@@ -205,7 +205,7 @@ void WatchService::run() {
 bool WatchService::wait(bool more, std::vector<Command>* commands) {
   std::unique_lock lock(mutex_);
   const auto has_work = [&] {
-    // Before every check: advanced() clears the flag even when the revision is not new.
+    // Set the flag before every check: advanced() clears it even if the revision is not new.
     sleeping_.store(true);
     return stopping_ || !commands_.empty() || (hub_.size() != 0 && revision_.load() > seen_);
   };

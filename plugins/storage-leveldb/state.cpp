@@ -268,7 +268,7 @@ void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   // can abandon a restore, but cannot continue with a failed state.
   next_->db().write(&batch_, false);
   batch_.clear();
-  // The same for background work, if it might not fit: two memory tables and one merge.
+  // Also finish background work now if it might not fit. It needs two memory tables and one merge.
   const Options& options = state_.options();
   const uint64_t needed = 2 * options.write_buffer_bytes + 25 * options.max_file_bytes;
   if (sdk::free_bytes(next_->dir().path()) < needed) next_->db().finish_background_work();

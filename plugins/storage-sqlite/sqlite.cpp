@@ -58,7 +58,7 @@ bool lacks_schema(int code, const char* message) {
           std::strstr(message, "unsupported file format") != nullptr);
 }
 
-// The file can be written, but the version in its header forbids it.
+// Returns true if the file is writable but the version in its header forbids writes.
 bool has_bad_write_version(int code, sqlite3* db, const std::string& path) {
   return code == SQLITE_READONLY && sqlite3_db_readonly(db, "main") == 1 &&
          ::access(path.c_str(), W_OK) == 0;
@@ -73,7 +73,7 @@ uint64_t row_sum(uint64_t seed, std::string_view a, std::string_view b) {
 Statement::Statement(Connection& connection, const std::string& sql) : connection_(&connection) {
   int code = sqlite3_prepare_v3(connection.raw(), sql.c_str(), static_cast<int>(sql.size() + 1),
                                 SQLITE_PREPARE_PERSISTENT, &stmt_, nullptr);
-  // The statements are fixed, so one that does not compile has met a damaged schema.
+  // The statements are fixed, so a compile error means that the schema is damaged.
   if (code == SQLITE_ERROR) code = SQLITE_CORRUPT;
   if (code != SQLITE_OK) connection.fail(code, "prepare");
 }

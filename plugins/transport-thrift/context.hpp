@@ -23,7 +23,7 @@ inline constexpr int32_t kStreamKind = 255;  // lanes use their own number
 class Refused : public sdk::Error {
  public:
   using sdk::Error::Error;
-  uint32_t event_kind = KVS_PEER_REJECTED;  // what the host that dialled is told
+  uint32_t event_kind = KVS_PEER_REJECTED;  // the event reported to the dialling host
 };
 
 // Validates a status received from another node, so that the host never sees an undefined value.

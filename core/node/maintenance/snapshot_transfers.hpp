@@ -18,7 +18,7 @@ class SnapshotTransfers {
   // Returns true if the caller must install the snapshot and then call finish_install(). Otherwise
   // `decided` has been called. Requires that no install is in progress.
   bool begin_install(raft::SnapshotStaged staged, std::function<void(Status)> decided);
-  // Passes `status` to the `decided` of the install in progress, if there is one.
+  // Passes `status` to the `decided` callback of the install in progress, if there is one.
   void finish_install(const Status& status);
 
  private:

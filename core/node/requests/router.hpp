@@ -40,7 +40,7 @@ class Router {
   void submit(std::vector<ProposalPtr> proposals);
   void read(std::vector<ReadPtr> reads);
   void control(ControlPtr control);
-  // Routes the requests again that were waiting for a leader.
+  // Resubmits the requests that were waiting for a leader.
   void resubmit_waiting();
 
   // Requests from other nodes. They are never forwarded again.

@@ -27,7 +27,7 @@ class Health {
     std::string why;    // includes the remedy; empty if there is a leader
   };
   MissingLeader missing_leader() const;
-  // `no_leader` is missing_leader().why. It is logged if it lasts.
+  // `no_leader` is missing_leader().why. It is logged if it persists.
   void tick(uint64_t now_ms, const std::string& no_leader);
 
  private:

@@ -56,7 +56,7 @@ class SpaceWait {
  public:
   static constexpr int kRetriesWithSpace = 5;
 
-  // With `waits`, nothing is repeated while that flag is false.
+  // If `waits` is given, writes are retried only while it is true.
   explicit SpaceWait(const std::string& path, const std::atomic<bool>* waits = nullptr)
       : path_(path), waits_(waits) {}
 

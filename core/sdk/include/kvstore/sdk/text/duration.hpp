@@ -1,4 +1,4 @@
-// Durations as the API and the command line write them.
+// The duration syntax of the API and the command line.
 #pragma once
 
 #include <cstdint>
