@@ -162,6 +162,12 @@ Status Membership::bind(const MemberInfo& member) {
   return Status();
 }
 
+Status Membership::add_at_stale_address(const MemberInfo& member) {
+  if (Status s = check_labels(member.name, member.address); !s.ok()) return s;
+  admissions_.push_back({member.name, member.address, false});
+  return bind(member);
+}
+
 Status Membership::move(raft::NodeId id, const std::string& address) {
   const MemberInfo* member = find(id);
   if (member != nullptr) {

@@ -63,6 +63,9 @@ class Membership {
   // Changes a member's address. NOT_FOUND if there is no such member; CONFLICT if the address is
   // taken.
   Status move(raft::NodeId id, const std::string& address);
+  // Adds a member without an admission, although its address is still recorded for another member
+  // that is gone. Requires an unused name and id. INVALID if the name or address is malformed.
+  Status add_at_stale_address(const MemberInfo& member);
   // Records the address at which a member was reached. Unlike move(), accepts an address that is
   // still recorded for another member, which must have moved too. INVALID if the address is
   // malformed; NOT_FOUND if there is no such member.

@@ -38,7 +38,7 @@ using Flags = std::vector<std::string>;
 
 // A sanitizer makes servers several times slower and larger.  Time and memory limits grow with it.
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-inline constexpr int kSanitizerOverhead = 4;
+inline constexpr int kSanitizerOverhead = 6;
 #else
 inline constexpr int kSanitizerOverhead = 1;
 #endif

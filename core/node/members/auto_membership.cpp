@@ -43,10 +43,16 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
           configuration->remove(replaced);
           membership->remove(replaced);
         }
-        if (!admitted) {
+        // Two replacements that swapped their addresses must not wait for each other.
+        const MemberInfo* owner = membership->find_address(member.address);
+        const bool is_stale = replaced && owner != nullptr &&
+                              silent_.silent_ms(owner->id) >= ctx_.options().membership.replace_ms;
+        if (!admitted && !is_stale) {
           if (Status s = membership->admit({member.name, member.address, false}); !s.ok()) return s;
         }
-        if (Status s = membership->bind(member); !s.ok()) return s;
+        const Status added =
+            is_stale ? membership->add_at_stale_address(member) : membership->bind(member);
+        if (!added.ok()) return added;
         configuration->set({.id = member.id, .voter = false, .auto_promote = auto_promote});
         return voters->check(*configuration);
       },

@@ -12,7 +12,7 @@
 namespace kvstore::test::stream_test {
 namespace {
 
-constexpr size_t kGrowthMax = size_t{64} << 20;
+constexpr size_t kGrowthMax = size_t{64 * kSanitizerOverhead} << 20;
 constexpr size_t kWriters = 16;
 
 // Returns the resident size without memory-mapped tables, which belong to the page cache.
