@@ -69,7 +69,6 @@ void write_deliver(Protocol& out, FrameTransport& transport,
   out.writeStructEnd();
   out.writeMessageEnd();
   transport.writeEnd();
-  transport.flush();
 }
 
 void read_deliver(TProtocol& in, FrameTransport& transport, kvs_node_id from, uint32_t lane,

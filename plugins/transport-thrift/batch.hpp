@@ -25,8 +25,8 @@ struct QueuedMessage {
   uint32_t bytes;  // total size of all parts
 };
 
-// Writes and flushes one deliver call with these messages (1..kBatchMessagesMax). Throws
-// TException.
+// Writes one deliver call with these messages (1..kBatchMessagesMax) to the transport's buffer. The
+// caller flushes it. Throws only if the buffer must grow and cannot.
 void write_deliver(Protocol& out, FrameTransport& transport,
                    std::span<const QueuedMessage> messages);
 

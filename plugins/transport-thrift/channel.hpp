@@ -37,10 +37,13 @@ class Channel {
     }
   }
 
-  // Throws TException.
-  void deliver(std::span<const QueuedMessage> messages) {
+  // Encodes the messages as one frame, which must be flushed before the next one is encoded.
+  void encode(std::span<const QueuedMessage> messages) {
     write_deliver(*protocol_, *transport_, messages);
   }
+  // See FrameTransport.
+  bool try_flush() noexcept { return transport_->try_flush(); }
+  void flush() { transport_->flush(); }
 
   // Makes every pending and later call fail at once.
   void interrupt() noexcept;

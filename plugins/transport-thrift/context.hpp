@@ -59,11 +59,12 @@ struct Counters {
   std::atomic<uint64_t> messages_sent{0}, messages_received{0};
   std::atomic<uint64_t> frames_sent{0}, frames_received{0};
   std::atomic<uint64_t> bytes_sent{0}, bytes_received{0};
-  std::atomic<uint64_t> messages_dropped{0};    // accepted, then dropped with their session
-  std::atomic<uint64_t> sends_refused{0};       // BUSY
-  std::atomic<uint64_t> sessions{0};            // sessions started
-  std::atomic<uint64_t> handshakes_refused{0};  // on either side
-  std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, handshake timeout, limit
+  std::atomic<uint64_t> frames_sent_directly{0};  // without a sender thread
+  std::atomic<uint64_t> messages_dropped{0};      // accepted, then dropped with their session
+  std::atomic<uint64_t> sends_refused{0};         // BUSY
+  std::atomic<uint64_t> sessions{0};              // sessions started
+  std::atomic<uint64_t> handshakes_refused{0};    // on either side
+  std::atomic<uint64_t> connections_closed{0};    // incoming: bad frame, handshake timeout, limit
 };
 
 class Context {

@@ -4,8 +4,10 @@
 #include <cstdlib>
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include <arpa/inet.h>
+#include <sys/socket.h>
 
 namespace kvstore::transport_thrift {
 
@@ -16,12 +18,12 @@ using apache::thrift::transport::TFramedTransport;
 using apache::thrift::transport::TSocket;
 using apache::thrift::transport::TTransportException;
 
-constexpr uint32_t kWriteBufferBytes = 64 << 10;
-constexpr uint32_t kKeepBytes = 4 << 20;  // larger buffers are freed after use
-constexpr uint32_t kReadAheadBytes = 16 << 10;
+constexpr uint32_t kPrefix = sizeof(uint32_t);
+constexpr uint32_t kKeepBytes = 4 << 20;              // larger buffers are freed after use
 constexpr uint32_t kHttpResponsePrefix = 0x48545450;  // "HTTP" read as a frame size
 constexpr int kNoLimit = 0x7fffffff;
-constexpr uint32_t kFrameBytesMin = 4 << 10;  // makes a frame's memory more likely to be reused
+// Large enough for control messages to reuse a frame, but small, because the host may keep frames.
+constexpr uint32_t kFrameBytesMin = 256;
 
 std::shared_ptr<TConfiguration> limits(uint32_t message_bytes_max) {
   return std::make_shared<TConfiguration>(static_cast<int>(message_bytes_max), kNoLimit);
@@ -49,12 +51,12 @@ void Frame::release(void* frame) noexcept {
 }
 
 FrameTransport::FrameTransport(int fd, sdk::Host host, uint32_t frame_bytes_max)
-    : TFramedTransport(adopt(fd), kWriteBufferBytes, kKeepBytes, limits(frame_bytes_max)),
+    : TFramedTransport(adopt(fd), kBufferBytes, kKeepBytes, limits(frame_bytes_max)),
       socket_(std::static_pointer_cast<TSocket>(transport_)),
       fd_(fd),
       host_(host),
       frame_bytes_max_(frame_bytes_max),
-      ahead_(new uint8_t[kReadAheadBytes]) {}
+      ahead_(new uint8_t[kBufferBytes]) {}
 
 FrameTransport::~FrameTransport() = default;
 
@@ -84,14 +86,14 @@ void FrameTransport::arm_send() {
 
 // Reads up to `n` bytes and returns the count, or 0 at the end of the connection.
 uint32_t FrameTransport::receive(uint8_t* to, uint32_t n) {
-  if (ahead_begin_ == ahead_end_ && n < kReadAheadBytes) {
+  if (ahead_begin_ == ahead_end_ && n < kBufferBytes) {
     arm_receive();
     ahead_begin_ = 0;
-    ahead_end_ = socket_->read(ahead_.get(), kReadAheadBytes);
+    ahead_end_ = socket_->read(ahead_.get(), kBufferBytes);
     bytes_read_ += ahead_end_;
   }
   if (ahead_begin_ == ahead_end_) {
-    if (n < kReadAheadBytes) return 0;
+    if (n < kBufferBytes) return 0;
     arm_receive();
     uint32_t got = socket_->read(to, n);
     bytes_read_ += got;
@@ -159,21 +161,38 @@ uint32_t FrameTransport::readEnd() {
   return 0;
 }
 
+// Fills in the size prefix of the written frame. Returns the size including the prefix.
+uint32_t FrameTransport::finish_frame() noexcept {
+  const auto total = static_cast<uint32_t>(wBase_ - wBuf_.get());
+  const uint32_t size = htonl(total - kPrefix);
+  std::memcpy(wBuf_.get(), &size, kPrefix);
+  return total;
+}
+
+bool FrameTransport::try_flush() noexcept {
+  const uint32_t total = finish_frame();
+  const ssize_t result = ::send(fd_, wBuf_.get(), total, MSG_DONTWAIT | MSG_NOSIGNAL);
+  const uint32_t sent = result < 0 ? 0 : static_cast<uint32_t>(result);
+  if (sent < total) {
+    flushed_bytes_ = sent;
+    return false;
+  }
+  wBase_ = wBuf_.get() + kPrefix;
+  return true;
+}
+
 void FrameTransport::flush() {
-  constexpr uint32_t kPrefix = sizeof(uint32_t);
   uint8_t* begin = wBuf_.get();
-  auto total = static_cast<uint32_t>(wBase_ - begin);
-  uint32_t size = htonl(total - kPrefix);
-  std::memcpy(begin, &size, kPrefix);
+  const uint32_t total = finish_frame();
   wBase_ = begin + kPrefix;
-  for (uint32_t sent = 0; sent < total;) {
+  for (uint32_t sent = std::exchange(flushed_bytes_, 0); sent < total;) {
     arm_send();
     uint32_t n = socket_->write_partial(begin + sent, total - sent);
     if (n == 0) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
     sent += n;
   }
   if (wBufSize_ > bufReclaimThresh_) {
-    wBufSize_ = kWriteBufferBytes;
+    wBufSize_ = kBufferBytes;
     wBuf_.reset(new uint8_t[wBufSize_]);
     setWriteBuffer(wBuf_.get(), wBufSize_);
     wBase_ += kPrefix;

@@ -7,6 +7,7 @@
 // - The frame size is checked before any allocation, and a message cannot span frames.
 // - Reads and writes share one absolute deadline.
 // - One socket read can receive several small frames.
+// - A frame can be sent without blocking, and finished later if the socket is full.
 //
 // Concurrency: one thread at a time.
 #pragma once
@@ -22,6 +23,9 @@
 #include <thrift/transport/TSocket.h>
 
 namespace kvstore::transport_thrift {
+
+// A frame of up to this size is encoded without an allocation and can be received with one read.
+inline constexpr uint32_t kBufferBytes = 64 << 10;
 
 // The bytes of one received frame; the header and the bytes are one allocation.
 class Frame {
@@ -69,6 +73,10 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   // Returns true if the remote end sent an HTTP response.
   bool is_http() const noexcept { return http_; }
 
+  // Sends as much of the written frame as the socket accepts without blocking. Returns true if that
+  // was all of it. Otherwise flush() must follow, which also reports a broken connection.
+  bool try_flush() noexcept;
+  // Sends the written frame, or the rest of it. Blocks, and throws TException.
   void flush() override;
   uint32_t readEnd() override;
   uint32_t readSlow(uint8_t* buf, uint32_t len) override;
@@ -79,6 +87,7 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
  private:
   uint32_t receive(uint8_t* to, uint32_t n);
   void prepare_frame(uint32_t size);
+  uint32_t finish_frame() noexcept;
   int remaining_ms() const;
   void arm_receive();
   void arm_send();
@@ -93,6 +102,7 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   bool in_frame_ = false;
   bool http_ = false;
   uint64_t bytes_read_ = 0;
+  uint32_t flushed_bytes_ = 0;  // the part of the written frame that try_flush() has sent
   std::unique_ptr<Frame, FrameRelease> frame_;
   std::unique_ptr<uint8_t[]> ahead_;  // read ahead: [ahead_begin_, ahead_end_)
   uint32_t ahead_begin_ = 0;

@@ -1,13 +1,21 @@
 #include "lane.hpp"
 
+#include <algorithm>
 #include <string>
 #include <utility>
+
+#include <pthread.h>
 
 namespace kvstore::transport_thrift {
 namespace {
 
 // Overhead charged per message, so that the number of empty messages is also bounded.
 constexpr uint64_t kMessageCost = sizeof(QueuedMessage) + 16;
+
+// The largest cost of a batch that is sent directly. kMessageCost exceeds the overhead on the wire,
+// so such a batch fits in the channel's buffer.
+constexpr uint32_t kDirectBytesMax = kBufferBytes;
+static_assert(kDirectBytesMax / kMessageCost <= kBatchMessagesMax);
 
 uint64_t charge(const QueuedMessage& m) {
   return m.bytes + kMessageCost;
@@ -25,6 +33,18 @@ uint64_t total_bytes(const kvs_tx_message& m, uint64_t max) {
     total += m.parts[i].len;
   }
   return total;
+}
+
+// Returns the number of leading messages that form the next frame: at least one.
+size_t next_frame_count(std::span<const QueuedMessage> messages, uint64_t bytes_max) {
+  size_t count = 0;
+  uint64_t bytes = 0;
+  for (const QueuedMessage& m : messages) {
+    bytes += m.bytes + kMessagePrefixBytes;
+    if (count == kBatchMessagesMax || (count != 0 && bytes > bytes_max)) break;
+    ++count;
+  }
+  return count;
 }
 
 }  // namespace
@@ -57,6 +77,7 @@ void Lane::close() {
     owes_writable_ = false;
     idle_.wait(lock, [this] { return !writing_; });
     dropped.swap(queue_);
+    encoded_count_ = 0;
     bytes_ = 0;
   }
   for (const QueuedMessage& m : dropped) release(m);
@@ -96,33 +117,58 @@ kvs_status Lane::take(const kvs_tx_message& m, kvs_error* err) {
 
 kvs_status Lane::send(const kvs_tx_message* m, uint32_t n, uint32_t* accepted, kvs_error* err) {
   kvs_status status = KVS_OK;
+  bool wake = false;
   {
     std::lock_guard lock(mutex_);
     if (channel_ == nullptr || failed_) {
       return sdk::fail(err, KVS_E_UNREACHABLE, "the peer is not connected");
     }
-    bool wake = queue_.empty() && !writing_;
+    const bool idle = queue_.empty() && !writing_;
     while (status == KVS_OK && *accepted < n) {
       status = take(m[*accepted], err);
       if (status == KVS_OK) ++*accepted;
     }
-    if (wake && *accepted != 0) work_.notify_one();
+    if (idle && *accepted != 0) wake = !send_directly();
   }
+  if (wake) work_.notify_one();
   if (status == KVS_E_BUSY) context_.counters.sends_refused++;
   return status;
 }
 
+// Tries to send the whole queue as one frame, without blocking. Returns false if the thread must
+// take over. Events and failures are left to it, because send() must not call back.
+// Requires mutex_, and that the lane was idle before these messages.
+bool Lane::send_directly() {
+  // The host sends forwarded requests one per call. Only the queue combines them into frames.
+  if (lane_ == KVS_LANE_CLIENT) return false;
+  if (owes_writable_) return false;
+  if (bytes_ > std::min(kDirectBytesMax, context_.settings.batch_bytes_max)) return false;
+  channel_->encode(queue_);
+  if (!channel_->try_flush()) {
+    encoded_count_ = queue_.size();
+    return false;
+  }
+  count_sent(queue_);
+  context_.counters.frames_sent_directly++;
+  for (const QueuedMessage& m : queue_) release(m);
+  queue_.clear();
+  bytes_ = 0;
+  return true;
+}
+
 void Lane::run() {
+  ::pthread_setname_np(::pthread_self(), "peer-send");
   Messages messages;
   std::unique_lock lock(mutex_);
   for (;;) {
     work_.wait(lock, [this] { return stopping_ || (channel_ && !failed_ && !queue_.empty()); });
     if (stopping_) return;
     messages.swap(queue_);
+    const size_t encoded_count = std::exchange(encoded_count_, 0);
     std::shared_ptr<Channel> channel = channel_;
     writing_ = true;
     lock.unlock();
-    bool ok = write_all(*channel, messages);
+    bool ok = write_all(*channel, messages, encoded_count);
     messages.clear();
     channel.reset();
     lock.lock();
@@ -137,38 +183,43 @@ void Lane::run() {
   }
 }
 
-// Writes the messages in one or more frames. Releases all of them, even on failure.
-bool Lane::write_all(Channel& channel, Messages& messages) {
+// Writes the messages in one or more frames. The first `encoded_count` of them are already in the
+// channel's buffer. Releases all of them, even on failure.
+bool Lane::write_all(Channel& channel, std::span<const QueuedMessage> messages,
+                     size_t encoded_count) {
   bool ok = true;
-  for (size_t begin = 0; begin < messages.size();) {
-    size_t end = begin;
-    uint64_t wire_bytes = 0;
-    uint64_t charged = 0;
-    do {
-      wire_bytes += messages[end].bytes + kMessagePrefixBytes;
-      charged += charge(messages[end]);
-      ++end;
-    } while (end < messages.size() && end - begin < kBatchMessagesMax &&
-             wire_bytes + messages[end].bytes + kMessagePrefixBytes <=
-                 context_.settings.batch_bytes_max);
+  for (bool encoded = encoded_count != 0; !messages.empty(); encoded = false) {
+    const auto frame = messages.first(
+        encoded ? encoded_count : next_frame_count(messages, context_.settings.batch_bytes_max));
+    messages = messages.subspan(frame.size());
     if (ok) {
       try {
-        channel.deliver({messages.data() + begin, end - begin});
-        context_.counters.frames_sent++;
-        context_.counters.messages_sent += end - begin;
-        context_.counters.bytes_sent += wire_bytes;
+        if (!encoded) channel.encode(frame);
+        channel.flush();
+        count_sent(frame);
       } catch (const std::exception& e) {
         context_.host.log(KVS_LEVEL_INFO,
                           "lane " + std::to_string(lane_) + ": cannot write: " + e.what());
         ok = false;
       }
     }
-    if (!ok) context_.counters.messages_dropped += end - begin;
-    for (size_t i = begin; i < end; ++i) release(messages[i]);
+    if (!ok) context_.counters.messages_dropped += frame.size();
+    uint64_t charged = 0;
+    for (const QueuedMessage& m : frame) {
+      charged += charge(m);
+      release(m);
+    }
     account_written(charged);
-    begin = end;
   }
   return ok;
+}
+
+void Lane::count_sent(std::span<const QueuedMessage> frame) {
+  uint64_t bytes = 0;
+  for (const QueuedMessage& m : frame) bytes += m.bytes + kMessagePrefixBytes;
+  context_.counters.frames_sent++;
+  context_.counters.messages_sent += frame.size();
+  context_.counters.bytes_sent += bytes;
 }
 
 void Lane::account_written(uint64_t bytes) {

@@ -1,5 +1,7 @@
 // The outgoing queue for one lane of one peer, and the thread that sends its messages.
 //
+// On an idle CONTROL or LOG lane, send() writes small batches itself, without blocking. The
+// thread sends everything else, including the rest of a frame that the socket did not accept.
 // Messages queued during one write form the next frame. Batching uses no timers.
 //
 // Lifecycle: start(), one open() and close() for each session, then stop().
@@ -13,6 +15,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <span>
 #include <thread>
 #include <vector>
 
@@ -52,7 +55,9 @@ class Lane {
   using Messages = std::vector<QueuedMessage>;
 
   void run();
-  bool write_all(Channel& channel, Messages& messages);
+  bool send_directly();
+  bool write_all(Channel& channel, std::span<const QueuedMessage> messages, size_t encoded_count);
+  void count_sent(std::span<const QueuedMessage> frame);
   void account_written(uint64_t bytes);
   kvs_status take(const kvs_tx_message& m, kvs_error* err);
 
@@ -64,10 +69,12 @@ class Lane {
   std::condition_variable work_;
   std::condition_variable idle_;
   Messages queue_;
+  size_t encoded_count_ =
+      0;  // leading messages of queue_ that are in the channel's unflushed frame
   std::shared_ptr<Channel> channel_;  // null: no session
   uint64_t session_ = 0;
-  uint64_t bytes_ = 0;  // total cost of the messages queued or being written
-  bool writing_ = false;
+  uint64_t bytes_ = 0;    // total cost of the messages queued or being written
+  bool writing_ = false;  // the thread is using the channel
   bool failed_ = false;
   bool owes_writable_ = false;
   bool stopping_ = false;

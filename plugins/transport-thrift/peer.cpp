@@ -4,6 +4,7 @@
 #include <utility>
 
 #include <poll.h>
+#include <pthread.h>
 
 #include "node_text.hpp"
 
@@ -116,6 +117,7 @@ void Peer::emit(uint32_t kind, uint64_t session, kvs_status why, uint32_t lane,
 }
 
 void Peer::run() {
+  ::pthread_setname_np(::pthread_self(), "peer-link");
   while (!closed()) {
     interrupt_.wake().drain();
     Channels channels;

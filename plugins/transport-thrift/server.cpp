@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include <poll.h>
+#include <pthread.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -64,6 +65,7 @@ void Server::reap() {
 }
 
 void Server::run() {
+  ::pthread_setname_np(::pthread_self(), "peer-accept");
   while (!stopping_.load()) {
     pollfd polled[2] = {{listen_fd_, POLLIN, 0}, {wake_.fd(), POLLIN, 0}};
     if (poll(polled, 2, -1) < 0) continue;  // EINTR
@@ -118,6 +120,7 @@ void Server::add(int fd) {
   c.incoming = std::move(incoming);
   try {
     c.thread = std::thread([this, &c] {
+      ::pthread_setname_np(::pthread_self(), "peer-recv");
       c.incoming->run();
       c.done.store(true);
       wake_.notify();

@@ -4,7 +4,7 @@
 // - numeric IPv6 addresses on hosts without IPv6 routes
 // - socket options that detect dead peers
 //
-// Reads and writes use Thrift's TSocket.
+// Blocking reads and writes use Thrift's TSocket.
 #pragma once
 
 #include <cstdint>

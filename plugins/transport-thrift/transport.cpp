@@ -159,6 +159,7 @@ std::string Transport::stats() const {
   nlohmann::json out = {{"messages_sent", c.messages_sent.load()},
                         {"messages_received", c.messages_received.load()},
                         {"frames_sent", c.frames_sent.load()},
+                        {"frames_sent_directly", c.frames_sent_directly.load()},
                         {"frames_received", c.frames_received.load()},
                         {"bytes_sent", c.bytes_sent.load()},
                         {"bytes_received", c.bytes_received.load()},
