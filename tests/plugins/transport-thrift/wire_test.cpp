@@ -27,10 +27,16 @@ TEST_CASE("a stock Thrift server reads what the plugin sends") {
   Node node({.id = 1});
   node.set_peer(2, server.address());
   REQUIRE(node.connected(2));
+  uint32_t lane = 0;
+  SUBCASE("directly") {
+    lane = KVS_LANE_LOG;
+  }
+  SUBCASE("through the queue") {
+    lane = KVS_LANE_CLIENT;
+  }
   kvs_tx_message m[2] = {node.outbox().make({"he", "llo"}), node.outbox().make({})};
   uint32_t accepted = 0;
-  REQUIRE(conformance::api().send(node.raw(), 2, KVS_LANE_CLIENT, m, 2, &accepted, nullptr) ==
-          KVS_OK);
+  REQUIRE(conformance::api().send(node.raw(), 2, lane, m, 2, &accepted, nullptr) == KVS_OK);
   std::string all;
   CHECK(node.wait([&] {
     all.clear();
