@@ -28,7 +28,7 @@ void Encoder::bytes(Bytes b) {
   raw(b);
 }
 
-bool Decoder::take(size_t count, Bytes* out) {
+inline bool Decoder::take(size_t count, Bytes* out) {
   if (!ok_ || count > in_.size()) {
     ok_ = false;
     return false;
@@ -60,8 +60,9 @@ uint64_t Decoder::u64() {
 uint64_t Decoder::varint() {
   uint64_t v = 0;
   for (unsigned shift = 0; shift < 64; shift += 7) {
-    uint8_t byte = u8();
-    if (!ok_) return 0;
+    Bytes next;
+    if (!take(1, &next)) return 0;
+    const auto byte = static_cast<uint8_t>(next[0]);
     uint64_t bits = byte & 0x7fu;
     if (shift == 63 && bits > 1) break;  // does not fit 64 bits
     v |= bits << shift;
