@@ -21,18 +21,18 @@ class BoundedQueue {
   // Returns false when the queue is closed or full; `item` is then untouched.  An item larger than
   // bytes_max is accepted when the queue is empty, so that nothing waits forever.
   bool push(T&& item, size_t bytes) {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (closed_ || items_.size() >= items_max_) return false;
     if (!items_.empty() && bytes_ + bytes > bytes_max_) return false;
-    return put(std::move(item), bytes);
+    return put(lock, std::move(item), bytes);
   }
 
   // Like push(), but ignores the limits.  Use it for items that are bounded elsewhere.  Returns
   // false only if the queue is closed.
   bool push_unbounded(T&& item, size_t bytes = 0) {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (closed_) return false;
-    return put(std::move(item), bytes);
+    return put(lock, std::move(item), bytes);
   }
 
   // Waits for items and swaps all of them into `out` (cleared first).  False once closed and empty.
@@ -70,10 +70,12 @@ class BoundedQueue {
   }
 
  private:
-  bool put(T&& item, size_t bytes) {
+  bool put(std::unique_lock<std::mutex>& lock, T&& item, size_t bytes) {
     items_.push_back(std::move(item));
     bytes_ += bytes;
-    if (items_.size() == 1) ready_.notify_one();
+    const bool was_empty = items_.size() == 1;
+    lock.unlock();  // otherwise the consumer wakes up only to wait for the mutex
+    if (was_empty) ready_.notify_one();
     return true;
   }
   bool swap_out(std::vector<T>* out) {

@@ -6,15 +6,15 @@
 #include <thread>
 #include <utility>
 
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <pthread.h>
 
 namespace kvstore::node::runtime {
 
 struct RaftThread::Impl {
-  explicit Impl(uint64_t tick) : tick_ms(tick), loop(1), timer(loop) {}
+  explicit Impl(uint64_t tick) : tick_ms(tick), loop(1) {}
 
   struct Inbox {
     std::vector<std::function<void()>> work;
@@ -35,7 +35,7 @@ struct RaftThread::Impl {
       held = held || more;
       wake = !more && !std::exchange(armed, true);
     }
-    if (wake) boost::asio::post(loop, [this] { run_inbox(); });
+    if (wake) wake_loop();
     return true;
   }
 
@@ -44,13 +44,22 @@ struct RaftThread::Impl {
       std::lock_guard lock(mutex);
       if (!held || std::exchange(armed, true)) return;
     }
-    boost::asio::post(loop, [this] { run_inbox(); });
+    wake_loop();
   }
 
+  void wake_loop() {
+    boost::asio::post(loop, [this] {
+      std::lock_guard lock(node_mutex);
+      run_inbox();
+    });
+  }
+
+  // The caller holds node_mutex.
   void run_inbox() {
     Inbox taken;
     {
       std::lock_guard lock(mutex);
+      if (stopped) return;
       std::swap(taken, inbox);
       armed = held = false;
     }
@@ -67,31 +76,27 @@ struct RaftThread::Impl {
     if (after_flush) after_flush();
   }
 
-  void arm_timer() {
-    timer.async_wait([this](const boost::system::error_code& error) {
-      if (error) return;
+  // A steady_timer would make Asio wait in epoll, which takes more system calls per wake-up.
+  void run() {
+    pthread_setname_np(pthread_self(), "kvs-raft");
+    const auto guard = boost::asio::make_work_guard(loop);
+    const std::chrono::milliseconds tick(tick_ms);
+    for (auto next = std::chrono::steady_clock::now() + tick;; next += tick) {
+      loop.run_until(next);
+      if (loop.stopped()) return;
+      std::lock_guard lock(node_mutex);
+      run_inbox();  // the loop runs nothing if the tick was already due
       node->tick();
       finish_round();
       // Ticks missed during a stall or pause are skipped rather than run in a burst.
-      auto next = timer.expiry() + std::chrono::milliseconds(tick_ms);
-      auto now = std::chrono::steady_clock::now();
-      timer.expires_at(next < now ? now + std::chrono::milliseconds(tick_ms) : next);
-      arm_timer();
-    });
-  }
-
-  void run() {
-    pthread_setname_np(pthread_self(), "kvs-raft");
-    timer.expires_after(std::chrono::milliseconds(tick_ms));
-    arm_timer();
-    auto guard = boost::asio::make_work_guard(loop);
-    loop.run();
+      if (const auto now = std::chrono::steady_clock::now(); next + tick < now) next = now;
+    }
   }
 
   const uint64_t tick_ms;
   boost::asio::io_context loop;
-  boost::asio::steady_timer timer;
   std::thread thread;
+  std::mutex node_mutex;  // held during each round; precedes `mutex`
   Node* node = nullptr;
   std::function<void()> after_flush;
   std::mutex mutex;
@@ -108,6 +113,7 @@ RaftThread::~RaftThread() {
 }
 
 void RaftThread::start(Node* node, std::function<void()> after_flush) {
+  std::lock_guard lock(impl_->node_mutex);
   impl_->node = node;
   impl_->after_flush = std::move(after_flush);
   impl_->thread = std::thread([impl = impl_.get()] { impl->run(); });
@@ -122,6 +128,7 @@ void RaftThread::stop() {
   }
   impl_->loop.stop();
   if (impl_->thread.joinable()) impl_->thread.join();
+  std::lock_guard last_round(impl_->node_mutex);  // it may run on another thread
   for (ProposalPtr& p : rest.proposals) p->fail(Code::kClosed, "the node stopped", Committed::kNo);
   for (ReadPtr& r : rest.reads) r->fail(Code::kClosed, "the node stopped");
   for (ControlPtr& c : rest.controls) c->finish(Code::kClosed, "the node stopped");
@@ -129,6 +136,13 @@ void RaftThread::stop() {
 
 void RaftThread::post(std::function<void()> work) {
   impl_->put([&](Impl::Inbox* inbox) { inbox->work.push_back(std::move(work)); });
+}
+
+void RaftThread::dispatch(std::function<void()> work) {
+  std::unique_lock lock(impl_->node_mutex, std::try_to_lock);
+  if (!lock || impl_->node == nullptr) return post(std::move(work));
+  impl_->put([&](Impl::Inbox* inbox) { inbox->work.push_back(std::move(work)); }, /*more=*/true);
+  impl_->run_inbox();
 }
 
 void RaftThread::post_messages(std::vector<IncomingMessage> messages) {

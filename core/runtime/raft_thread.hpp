@@ -3,7 +3,8 @@
 // Lifecycle: start() attaches the Node; stop() joins the thread. Work posted before start() waits.
 // Work posted after stop() is dropped, and requests fail with CLOSED.
 // Concurrency: any thread may post. A post wakes the loop only if the inbox was empty. The loop
-// runs the whole inbox and then flushes the Node once.
+// runs the whole inbox and then flushes the Node once; this is a round. Rounds never overlap.
+// The label [raft-thread] means "inside a round", on whichever thread runs it.
 #pragma once
 
 #include <cstdint>
@@ -31,6 +32,9 @@ class RaftThread : public Executor {
   void stop();
 
   void post(std::function<void()> work) override;
+  // Like post(), but if no round is running, runs one on the calling thread. This saves a wake-up.
+  // Only the host's own threads may call it, holding no lock, and never from inside a round.
+  void dispatch(std::function<void()> work);
   void post_messages(std::vector<IncomingMessage> messages);
   // If `more` is set, waking the thread is deferred to end_calls(). Other events may wake it
   // earlier.

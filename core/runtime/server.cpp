@@ -340,20 +340,22 @@ Status Server::Impl::build_node() {
                                              watches.get(), &clock, options.metrics_text, on_fatal},
                                options.limits);
   log_thread = std::make_unique<LogThread>(
-      &log_store,
-      LogThread::Callbacks{[this](uint64_t sequence) {
-                             raft_thread.post([this, sequence] { node->on_persisted(sequence); });
-                           },
-                           [this](raft::EntriesLoaded loaded) {
-                             raft_thread.post([this, loaded = std::move(loaded)]() mutable {
-                               node->on_loaded(std::move(loaded));
-                             });
-                           },
-                           on_fatal});
+      &log_store, LogThread::Callbacks{
+                      [this](uint64_t sequence) {
+                        raft_thread.dispatch([this, sequence] { node->on_persisted(sequence); });
+                      },
+                      [this](raft::EntriesLoaded loaded) {
+                        raft_thread.post([this, loaded = std::move(loaded)]() mutable {
+                          node->on_loaded(std::move(loaded));
+                        });
+                      },
+                      on_fatal});
   apply_thread = std::make_unique<ApplyThread>(
       &state_store, machine.get(),
       ApplyThread::Callbacks{
-          [this](const AppliedReport& r) { raft_thread.post([this, r] { node->on_applied(r); }); },
+          [this](const AppliedReport& r) {
+            raft_thread.dispatch([this, r] { node->on_applied(r); });
+          },
           [this](uint64_t revision) { watches->advanced(revision); },
           [this](raft::LogId durable) {
             raft_thread.post([this, durable] { node->on_state_synced(durable); });
