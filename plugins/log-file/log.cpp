@@ -25,8 +25,12 @@ constexpr sdk::EngineTag kTag{"file", KVS_LOG_ID, 1};
 constexpr const char* kSegments = "/file-log";
 // Writes without KVS_LOG_SYNC are buffered in memory up to this size.
 constexpr uint64_t kUnsyncedBytesMax = 1u << 20;
-// The active segment is extended with zeros in steps of this size.
-constexpr uint64_t kExtendBytes = 4u << 20;
+// The active segment is extended with zeros in steps of this size.  Writes wait for each step.
+constexpr uint64_t kExtendBytes = 256u << 10;
+// Preallocation writes every byte twice, which pays only for frames below this size.
+constexpr uint64_t kSmallFrameBytes = 64u << 10;
+// Nothing is preallocated on a disk with less free space.
+constexpr uint64_t kExtendFreeBytesMin = 32u << 20;
 
 // Returns the segment numbers in ascending order.  Removes files that do not belong to the log.
 std::vector<uint32_t> list_segments(const std::string& dir) {
@@ -228,7 +232,7 @@ void Log::flush() {
     tail_begin_ += full;
     frame_ = 0;
   }
-  extend();
+  if (header.records_bytes < kSmallFrameBytes) extend();
 }
 
 // Preallocates space.  Overwriting it changes no file metadata, so it is cheaper than appending.
@@ -236,7 +240,7 @@ void Log::extend() {
   const uint64_t bytes = std::min(kExtendBytes, segment_bytes_);
   BlockFile& file = active().file();
   if (file.size() >= std::min(tail_end() + bytes / 2, segment_bytes_)) return;
-  if (sdk::free_bytes(path_) < 8 * bytes) return;  // the disk is nearly full
+  if (sdk::free_bytes(path_) < kExtendFreeBytesMin) return;
   BlockBuffer zeros;
   zeros.resize(bytes);
   file.write(file.size(), zeros);
