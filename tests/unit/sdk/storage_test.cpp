@@ -128,6 +128,8 @@ TEST_CASE("a data directory knows its engine, interface and format") {
   CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 1}, &message) == KVS_E_INCOMPATIBLE);
   CHECK(message.find("upgrade") != std::string::npos);
   CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 3}, &message) == KVS_OK);
+  CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 3, 3}, &message) == KVS_E_INCOMPATIBLE);
+  CHECK(message.find("needs at least 3") != std::string::npos);
 }
 
 TEST_CASE("a damaged marker is CORRUPT, whatever the flags") {

@@ -23,9 +23,10 @@ namespace kvstore::sdk {
 
 // The expected content of the ENGINE marker.
 struct EngineTag {
-  const char* engine;     // "leveldb"
-  const char* interface;  // KVS_LOG_ID or KVS_STATE_ID
-  unsigned format;        // the plugin's own on-disk format; a newer one is refused
+  const char* engine;       // "leveldb"
+  const char* interface;    // KVS_LOG_ID or KVS_STATE_ID
+  unsigned format;          // the plugin's own on-disk format; a newer one is refused
+  unsigned format_min = 1;  // the oldest format that the plugin can read
 };
 
 // The constructor checks the directory and locks it for the lifetime of the object.  The caller
@@ -35,7 +36,7 @@ struct EngineTag {
 // - INVALID or UNSUPPORTED for bad options.
 // - NOT_FOUND if there is no instance and CREATE is not set.
 // - BUSY if the directory is open elsewhere.
-// - INCOMPATIBLE for a different engine or interface, or a newer format.
+// - INCOMPATIBLE for a different engine or interface, or an unsupported format.
 // - CORRUPT if the marker is unreadable.
 // - IO.
 class DataDir {
@@ -104,6 +105,12 @@ class DataDir {
       throw Error(KVS_E_INCOMPATIBLE, path_ + " has format " + fields["format"] +
                                           ", but this plugin supports only up to " +
                                           std::to_string(tag_.format) + ": upgrade the plugin");
+    }
+    if (format < tag_.format_min) {
+      throw Error(KVS_E_INCOMPATIBLE, path_ + " has format " + fields["format"] +
+                                          ", but this plugin needs at least " +
+                                          std::to_string(tag_.format_min) +
+                                          ": use the older plugin, or rebuild the node");
     }
   }
 
