@@ -19,19 +19,23 @@ constexpr uint64_t kShrinkPages = 1024;
 constexpr std::chrono::milliseconds kCheckpointWait{50};
 
 // The column "space" holds the table number of the state interface.
-// Table kv holds the pairs, each with a checksum.  Table meta has three rows: 1 is the applied mark
-// (term, index), 2 the core's blob, and 3 a counter that gives a sync something to write.
+// Table kv holds the pairs, each with a checksum.  A row has either a value or the id of a row in
+// table large, because SQLite reads a whole row of kv to compare its key.
+// Table meta has three rows: 1 is the applied mark (term, index), 2 the core's blob, and 3 a
+// counter that gives a sync something to write.
 constexpr const char* kSchema = R"sql(
-  CREATE TABLE IF NOT EXISTS kv(space INTEGER, key BLOB, value BLOB, sum INTEGER,
+  CREATE TABLE IF NOT EXISTS kv(space INTEGER, key BLOB, value BLOB, sum INTEGER, large_id INTEGER,
                                 PRIMARY KEY(space, key)) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS meta(id INTEGER PRIMARY KEY, a INTEGER, b INTEGER, blob BLOB, sum INTEGER);
+  CREATE TABLE IF NOT EXISTS large(id INTEGER PRIMARY KEY, bytes BLOB);
 )sql";
 enum MetaRow : uint64_t { kMarkRow = 1, kBlobRow = 2, kSyncRow = 3 };
 
-constexpr const char* kPutPair = "REPLACE INTO kv(space,key,value,sum) VALUES(?1,?2,?3,?4)";
 constexpr const char* kPutMeta = "REPLACE INTO meta(id,a,b,blob,sum) VALUES(?1,?2,?3,?4,?5)";
 constexpr const char* kSelectMeta = "SELECT a,b,blob,sum FROM meta WHERE id=?1";
-constexpr const char* kSelectValue = "SELECT value,sum FROM kv WHERE space=?1 AND key=?2";
+// A missing large value reads as empty, and so fails the checksum.
+const std::string kValueAndSum = "coalesce(value,(SELECT bytes FROM large WHERE id=large_id)),sum";
+const std::string kSelectValue = "SELECT " + kValueAndSum + " FROM kv WHERE space=?1 AND key=?2";
 
 uint64_t meta_sum(uint64_t id, uint64_t a, uint64_t b, std::string_view blob) {
   const uint64_t fields[2] = {a, b};
@@ -56,14 +60,6 @@ void get_meta(Statement& s, uint64_t id) {
   }
 }
 
-void put_pair(Statement& s, uint32_t table, std::string_view key, std::string_view value) {
-  s.bind(1, static_cast<uint64_t>(table));
-  s.bind(2, key);
-  s.bind(3, value);
-  s.bind(4, pair_sum(table, key, value));
-  s.run();
-}
-
 kvs_log_id read_mark(Statement& s) {
   Resetter resetter(s);
   get_meta(s, kMarkRow);
@@ -77,8 +73,8 @@ std::string read_blob(Statement& s) {
 }
 
 std::string scan_sql(const ScanShape& shape) {
-  std::string sql = shape.keys_only ? "SELECT key FROM kv" : "SELECT key,value,sum FROM kv";
-  sql += " WHERE space=?1 AND key>=?2";
+  std::string sql = shape.keys_only ? "SELECT key" : "SELECT key," + kValueAndSum;
+  sql += " FROM kv WHERE space=?1 AND key>=?2";
   if (shape.bounded) sql += " AND key<?3";
   return sql + (shape.reverse ? " ORDER BY key DESC" : " ORDER BY key");
 }
@@ -87,10 +83,6 @@ std::string scan_sql(const ScanShape& shape) {
 
 sdk::Error corrupt_state(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "sqlite state: " + what);
-}
-
-uint64_t pair_sum(uint64_t table, std::string_view key, std::string_view value) {
-  return row_sum(table, key, value);
 }
 
 // ---- reader
@@ -154,10 +146,7 @@ Generation::Generation(sdk::GenerationDir dir, const Options& options, bool crea
   Options writer_options = options_;
   writer_options.wal_checkpoint_bytes = options_.wal_bytes_max;
   prepare_writer(*writer_, dir_.path(), writer_options, kSchema, create);
-  put_ = Statement(*writer_, kPutPair);
-  delete_ = Statement(*writer_, "DELETE FROM kv WHERE space=?1 AND key=?2");
-  delete_range_ = Statement(*writer_, "DELETE FROM kv WHERE space=?1 AND key>=?2 AND key<?3");
-  delete_from_ = Statement(*writer_, "DELETE FROM kv WHERE space=?1 AND key>=?2");
+  pairs_ = std::make_unique<PairWriter>(*writer_);
   put_mark_ = Statement(*writer_, kPutMeta);
   put_meta_ = Statement(*writer_, kPutMeta);
   select_value_ = Statement(*writer_, kSelectValue);
@@ -176,13 +165,9 @@ Generation::Generation(sdk::GenerationDir dir, const Options& options, bool crea
 
 void Generation::apply(const kvs_kv_op& op) {
   const std::string_view key = sdk::view(op.key);
-  if (op.kind == KVS_KV_PUT) return put_pair(put_, op.table, key, sdk::view(op.value));
-  const bool to_end = op.kind == KVS_KV_DELETE_RANGE && op.value.len == 0;
-  Statement& s = op.kind == KVS_KV_DELETE ? delete_ : to_end ? delete_from_ : delete_range_;
-  s.bind(1, static_cast<uint64_t>(op.table));
-  s.bind(2, key);
-  if (op.kind == KVS_KV_DELETE_RANGE && !to_end) s.bind(3, sdk::view(op.value));
-  s.run();
+  if (op.kind == KVS_KV_PUT) return pairs_->put(op.table, key, sdk::view(op.value));
+  if (op.kind == KVS_KV_DELETE) return pairs_->erase(op.table, key);
+  pairs_->erase_range(op.table, key, sdk::view(op.value));
 }
 
 void Generation::put_applied(const kvs_applied& applied) {
@@ -292,13 +277,13 @@ StagedGeneration::StagedGeneration(const std::string& dir, const Options& option
   connection_->exec("PRAGMA temp_store=MEMORY");
   connection_->exec("PRAGMA cache_size=-" + std::to_string(options.cache_bytes / 1024));
   connection_->exec(kSchema);
-  put_ = Statement(*connection_, kPutPair);
+  pairs_ = std::make_unique<PairWriter>(*connection_);
   connection_->exec("BEGIN IMMEDIATE");
 }
 
 void StagedGeneration::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   for (uint32_t i = 0; i < n; ++i)
-    put_pair(put_, table, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
+    pairs_->put(table, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
   // Commit in every call, so that a full disk is reported here and not by restore_commit.  The host
   // can abandon a restore, but cannot continue with a failed state.
   connection_->exec("COMMIT");
@@ -312,7 +297,7 @@ void StagedGeneration::finish(const AppliedMark& mark) {
     put_meta(meta, kBlobRow, 0, 0, mark.meta);
   }
   connection_->exec("COMMIT");
-  put_ = Statement();
+  pairs_.reset();
   connection_.reset();
   // Sync after closing the connection: closing another descriptor would release SQLite's locks.
   sdk::sync_file(dir_ + kFile);

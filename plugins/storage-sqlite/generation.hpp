@@ -12,6 +12,7 @@
 #include <kvstore/abi/state.h>
 #include <kvstore/sdk/generations.hpp>
 
+#include "pair_writer.hpp"
 #include "reader_pool.hpp"
 #include "sqlite.hpp"
 
@@ -22,9 +23,6 @@ struct AppliedMark {
   kvs_log_id at{};
   std::string meta;
 };
-
-// Returns the checksum of a row of table kv.
-uint64_t pair_sum(uint64_t table, std::string_view key, std::string_view value);
 
 // Returns a CORRUPT error for the state.
 sdk::Error corrupt_state(const std::string& what);
@@ -94,7 +92,8 @@ class Generation {
 
   std::mutex writer_mutex_;  // guards the writer connection and its statements
   std::unique_ptr<Connection> writer_;
-  Statement put_, delete_, delete_range_, delete_from_, put_mark_, put_meta_, select_value_;
+  std::unique_ptr<PairWriter> pairs_;
+  Statement put_mark_, put_meta_, select_value_;
   uint64_t syncs_ = 0;
 
   std::mutex checkpoint_mutex_;  // guards the checkpoint connection
@@ -114,7 +113,7 @@ class StagedGeneration {
  private:
   const std::string dir_;
   std::unique_ptr<Connection> connection_;
-  Statement put_;
+  std::unique_ptr<PairWriter> pairs_;
 };
 
 }  // namespace kvstore::storage_sqlite

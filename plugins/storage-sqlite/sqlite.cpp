@@ -191,6 +191,14 @@ void Connection::exec(const std::string& sql) {
   if (code != SQLITE_OK) fail(code, sql.c_str());
 }
 
+bool Connection::changed_rows() const {
+  return sqlite3_changes(db_) != 0;
+}
+
+uint64_t Connection::last_rowid() const {
+  return static_cast<uint64_t>(sqlite3_last_insert_rowid(db_));
+}
+
 void Connection::keep_wal(bool keep) {
   sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep ? 1 : 0, nullptr);
 }

@@ -21,7 +21,7 @@ namespace kvstore::storage_sqlite {
 class Connection;
 
 // A prepared statement.  Parameters are numbered from 1 and columns from 0; bound bytes are
-// borrowed until reset(), column bytes until the next step() or reset().
+// borrowed while the statement runs, column bytes until the next step() or reset().
 class Statement {
  public:
   Statement() = default;
@@ -75,6 +75,10 @@ class Connection {
   // `fn` again.
   template <typename Fn>
   void transact(Fn&& fn);
+  // Returns true if the last INSERT, UPDATE or DELETE changed any row.
+  bool changed_rows() const;
+  // Returns the rowid of the last inserted row.
+  uint64_t last_rowid() const;
   // Sets whether commits sync the write-ahead file.
   void set_full_sync(bool full);
   // Keeps the write-ahead file if this connection is the last one to close.

@@ -8,7 +8,8 @@
 namespace kvstore::storage_sqlite {
 namespace {
 
-constexpr sdk::EngineTag kTag{"sqlite", KVS_STATE_ID, 1};
+constexpr sdk::EngineTag kTag{
+    .engine = "sqlite", .interface = KVS_STATE_ID, .format = 2, .format_min = 2};
 
 using AtLimit = StateReaderPool::AtLimit;
 

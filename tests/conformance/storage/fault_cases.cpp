@@ -376,7 +376,8 @@ void log_damage_after_kill(Context& c) {
 void state_damage(Context& c) {
   MirroredState state(c);
   for (uint64_t i = 0; i < 800; ++i) {
-    state.write({put("key" + std::to_string(i), make_entry(1, i, 300).data)}, i % 200 == 199);
+    const size_t bytes = i % 40 == 0 ? 10000 : 300;  // a plugin may store large values separately
+    state.write({put("key" + std::to_string(i), make_entry(1, i, bytes).data)}, i % 200 == 199);
   }
   state.driver.close();
   damage_everywhere(c, c.sub("state"), [&](const std::string& dir) {

@@ -34,6 +34,7 @@ std::recursive_mutex& mutex() {
   return m;
 }
 thread_local bool inside = false;  // this thread is running the suite's own I/O
+thread_local uint64_t read_by_thread = 0;
 
 struct FaultPlan {
   std::string dir;
@@ -205,7 +206,12 @@ ssize_t do_pwrite(int fd, const void* data, size_t n, off64_t at) {
 }
 
 template <typename Call>
-ssize_t do_read(int fd, Call&& call) {
+ssize_t do_read(int fd, Call&& system_call) {
+  const auto call = [&] {
+    const ssize_t n = system_call();
+    if (n > 0) read_by_thread += static_cast<uint64_t>(n);
+    return n;
+  };
   if (!active()) return call();
   std::lock_guard lock(mutex());
   if (int e = injected(Kind::kRead, path_of(fd)); e != 0) {
@@ -263,6 +269,10 @@ void copy_tree(const std::string& from, const std::string& to, Fn&& content) {
 
 uint64_t sync_count() {
   return syncs.load();
+}
+
+uint64_t bytes_read() {
+  return read_by_thread;
 }
 
 Fault::Fault(const std::string& dir, Kind kind, uint64_t n, int sys_errno, bool sticky) {

@@ -14,6 +14,8 @@ namespace kvstore::conformance::interpose {
 
 // fsync and fdatasync calls, and writes that are durable on return (O_DSYNC), so far.
 uint64_t sync_count();
+// Bytes that the calling thread has read so far.
+uint64_t bytes_read();
 
 // kBackgroundWrite: a write by any thread other than the one that created the Fault.
 enum class Kind { kSync, kWrite, kRead, kBackgroundWrite };

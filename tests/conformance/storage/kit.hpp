@@ -43,6 +43,7 @@ struct Case {
   Needs needs;
   bool persistent_only;
   void (*run)(Context& context);
+  const char* only_for = nullptr;  // a plugin's id, if the case goes beyond the contract
 };
 
 // A child process that works until it is killed, acknowledging steps on standard output.

@@ -158,6 +158,7 @@ Arguments parse(int argc, char** argv) {
 }
 
 bool applies(const Case& c, const PluginFile& plugin, bool persists) {
+  if (c.only_for != nullptr && std::strcmp(c.only_for, plugin.manifest().id) != 0) return false;
   if (c.persistent_only && !persists) return false;
   switch (c.needs) {
     case Needs::kAny:
