@@ -86,14 +86,25 @@ void Database::write(WriteBatch* batch, bool sync) {
   reclaimer_->on_write(batch->written());
 }
 
+void Database::skip_wal() {
+  std::lock_guard lock(writes_);
+  env_.skip_wal(true);
+}
+
 void Database::sync() {
-  // Sync most of the data without blocking writers.  The empty write below then blocks them only
-  // while it syncs the remainder.
-  check(env_.sync_current_wal());
-  leveldb::WriteOptions options;
-  options.sync = true;
-  leveldb::WriteBatch nothing;
-  check(db_->Write(options, &nothing));
+  std::lock_guard lock(writes_);
+  if (env_.skips_wal()) {
+    // A null batch waits until the previous memtable is in a table, and then starts a new memtable
+    // and a new write-ahead file.  After two of them, every write is in a table.
+    check(db_->Write({}, nullptr));
+    check(db_->Write({}, nullptr));
+    env_.skip_wal(false);
+  } else {
+    leveldb::WriteOptions options;
+    options.sync = true;
+    leveldb::WriteBatch nothing;
+    check(db_->Write(options, &nothing));
+  }
 }
 
 void Database::finish_background_work() {

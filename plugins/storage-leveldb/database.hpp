@@ -57,7 +57,10 @@ class Database {
   ~Database();
 
   void write(WriteBatch* batch, bool sync);
-  // Makes all completed writes durable.
+  // Until the next sync(), writes bypass the write-ahead file and cannot be synced individually.
+  // A crash still leaves a prefix of the writes, because LevelDB stores whole memtables in order.
+  void skip_wal();
+  // Makes all completed writes durable.  Writers wait for it.
   void sync();
   // Completes the background work that earlier writes cause, and throws if it failed.
   void finish_background_work();

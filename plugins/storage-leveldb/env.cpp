@@ -10,6 +10,7 @@
 #include <kvstore/sdk/file.hpp>
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -114,14 +115,16 @@ class WalRecord {
 // A write-ahead file that is synced before it is closed.  After a failure, all operations fail.
 class WalFile : public leveldb::WritableFile {
  public:
-  WalFile(leveldb::WritableFile* target, WalRecord record, WalLatch* latch)
-      : target_(target), record_(std::move(record)), latch_(latch) {}
+  WalFile(leveldb::WritableFile* target, WalRecord record, WalLatch* latch,
+          const std::atomic<bool>* skips)
+      : target_(target), record_(std::move(record)), latch_(latch), skips_(skips) {}
   // When LevelDB switches files, it destroys this object before it writes to the new file.
   ~WalFile() override {
     if (!closed_) Close();
   }
 
   Status Append(const Slice& data) override {
+    if (*skips_) return latch_->status();
     bytes_ += data.size();
     return guarded([&] { return target_->Append(data); });
   }
@@ -151,6 +154,7 @@ class WalFile : public leveldb::WritableFile {
   std::unique_ptr<leveldb::WritableFile> target_;
   WalRecord record_;
   WalLatch* latch_;
+  const std::atomic<bool>* skips_;
   uint64_t bytes_ = 0;
   bool closed_ = false;
 };
@@ -259,7 +263,7 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
   std::unique_ptr<WalFile> wrapped;
   status = latch_.note(guarded_status([&] {
     WalRecord record(name, &waits_);
-    wrapped = std::make_unique<WalFile>(target.release(), std::move(record), &latch_);
+    wrapped = std::make_unique<WalFile>(target.release(), std::move(record), &latch_, &skips_wal_);
   }));
   if (!status.ok()) return status;
   {
@@ -329,6 +333,7 @@ void SafeEnv::wait_until_idle() {
 }
 
 void SafeEnv::run_background() {
+  pthread_setname_np(pthread_self(), "leveldb-compact");
   std::unique_lock lock(mutex_);
   for (;;) {
     ready_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });

@@ -56,6 +56,9 @@ class SafeEnv : public leveldb::EnvWrapper {
   // Sets whether writes block while the disk is full (the default).  Turn this off to close the
   // database, and during a restore, because the live database may need the space.
   void wait_for_space(bool on) { waits_ = on; }
+  // While this is on, appends to write-ahead files are discarded.  See Database::skip_wal().
+  void skip_wal(bool on) { skips_wal_ = on; }
+  bool skips_wal() const { return skips_wal_; }
 
   // Makes all completed writes to the current write-ahead file durable.  Uses a separate
   // descriptor, so writers are not blocked.  If LevelDB switches files concurrently, the switch
@@ -69,6 +72,7 @@ class SafeEnv : public leveldb::EnvWrapper {
   void run_background();
 
   std::atomic<bool> waits_{true};
+  std::atomic<bool> skips_wal_{false};
   WalLatch latch_;
   std::mutex mutex_;
   std::condition_variable ready_;

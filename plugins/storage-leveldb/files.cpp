@@ -57,33 +57,32 @@ class Writer : public leveldb::WritableFile {
  public:
   Writer(std::string name, sdk::Fd fd, const std::atomic<bool>* waits)
       : name_(std::move(name)), fd_(std::move(fd)), waits_(waits) {}
-  ~Writer() override { Flush(); }
+  ~Writer() override { write_buffer(); }
 
   Status Append(const Slice& data) override {
-    if (buffer_.size() + data.size() <= kBufferBytes) {
-      buffer_.append(data.data(), data.size());
-      return Status::OK();
-    }
-    Status status = Flush();
-    return status.ok() ? write({data.data(), data.size()}) : status;
+    buffer_.append(data.data(), data.size());
+    return buffer_.size() < kBufferBytes ? Status::OK() : write_buffer();
   }
-  Status Flush() override {
-    Status status = write(buffer_);
-    buffer_.clear();
-    return status;
-  }
+  // LevelDB flushes a table after every block, but reads it only after closing it.
+  Status Flush() override { return name_.ends_with(".ldb") ? Status::OK() : write_buffer(); }
   Status Sync() override {
-    Status status = Flush();
+    Status status = write_buffer();
     if (status.ok() && ::fdatasync(fd_.get()) != 0) status = error_of(name_, errno);
     return status;
   }
   Status Close() override {
-    Status status = Flush();
+    Status status = write_buffer();
     fd_ = sdk::Fd();
     return status;
   }
 
  private:
+  Status write_buffer() {
+    Status status = write(buffer_);
+    buffer_.clear();
+    return status;
+  }
+
   Status write(std::string_view data) {
     sdk::SpaceWait space(name_, waits_);
     while (!data.empty()) {

@@ -7,6 +7,8 @@
 
 #include <kvstore/sdk/file.hpp>
 
+#include <pthread.h>
+
 #include "database.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -69,6 +71,7 @@ bool Reclaimer::wait(uint64_t ms) {
 }
 
 void Reclaimer::run() {
+  pthread_setname_np(pthread_self(), "leveldb-reclaim");
   while (wait(kCheckIntervalMs)) {
     if (!due(stored("", kLastKey))) continue;
     std::vector<Written::Range> ranges;

@@ -17,20 +17,13 @@ sdk::Error corrupt(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
 }
 
-kvs_log_id applied_of(Database& db, const Snapshot* snapshot) {
+kvs_log_id applied_of(Database& db) {
   std::string value;
   kvs_log_id at{};
-  if (!db.get(kAppliedKey, snapshot, &value) || !decode_applied(value, &at)) {
+  if (!db.get(kAppliedKey, nullptr, &value) || !decode_applied(value, &at)) {
     throw corrupt("the applied mark is missing or damaged");
   }
   return at;
-}
-
-bool has_ranges(const kvs_kv_batch& batch) {
-  for (uint64_t i = 0; i < batch.op_count; ++i) {
-    if (batch.ops[i].kind == KVS_KV_DELETE_RANGE) return true;
-  }
-  return false;
 }
 
 }  // namespace
@@ -39,7 +32,8 @@ State::State(const kvs_host* host, const kvs_storage_options& options)
     : host_(host),
       dir_(options, kTag),
       options_(parse_options(options.config_json, Role::kState)),
-      generations_(dir_.path(), kTag.engine) {
+      generations_(dir_.path(), kTag.engine),
+      write_back_(options_.write_buffer_bytes / 2, latch_.get()) {
   const uint64_t number = generations_.current();
   if (number == 0 && !dir_.is_new()) throw corrupt("CURRENT is missing in " + dir_.path());
   generations_.remove_others(number);
@@ -53,75 +47,47 @@ State::State(const kvs_host* host, const kvs_storage_options& options)
     current_->dir().keep();
     generations_.set_current(current_->dir().number());
   }
-  recover(*current_);
+  Database& db = current_->db();
+  finish_interrupted_write(db);
+  std::string meta;
+  db.get(kMetaKey, nullptr, &meta);
+  attach(current_, applied_of(db), std::move(meta));
   if (dir_.is_new()) dir_.finish_create();
 }
 
-void State::recover(Generation& generation) {
-  std::string redo;
-  if (generation.db().get(kRedoKey, nullptr, &redo)) apply_redo(generation.db(), redo, false);
-  applied_ = applied_of(generation.db(), nullptr);
-}
-
-std::shared_ptr<Generation> State::current() const {
-  std::lock_guard lock(mutex_);
-  return current_;
+void State::attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied,
+                   std::string meta) {
+  write_back_.attach({generation, &generation->db()}, applied, std::move(meta));
+  generation_number_ = generation->dir().number();
+  applied_ = applied;
+  current_ = std::move(generation);
 }
 
 void State::write(const kvs_kv_batch& batch) {
   sdk::check_kv_batch(batch, applied_);
   const kvs_applied applied = sdk::copy_options(batch.applied);
-  const bool sync = (batch.flags & KVS_KV_SYNC) != 0;
-  Database& db = current_->db();
-  BatchBuilder builder(db, has_ranges(batch));
-  for (uint64_t i = 0; i < batch.op_count; ++i) {
-    if (!builder.add(batch.ops[i])) return write_in_pieces(batch, applied, sync);
-  }
-  builder.add_applied(applied.at, applied.meta);
-  db.write(builder.batch(), sync);
-  std::lock_guard lock(mutex_);
+  write_back_.write({batch.ops, batch.op_count}, applied);
   applied_ = applied.at;
-}
-
-void State::write_in_pieces(const kvs_kv_batch& batch, const kvs_applied& applied, bool sync) {
-  const std::string record = encode_redo(batch, applied);
-  std::lock_guard lock(mutex_);
-  WriteBatch intent;
-  intent.put(to_leveldb(kRedoKey), record);
-  current_->db().write(&intent, false);
-  apply_redo(current_->db(), record, sync);
-  applied_ = applied.at;
-}
-
-kvs_log_id State::sync() {
-  std::shared_ptr<Generation> generation;
-  kvs_log_id at;
-  {
-    std::lock_guard lock(mutex_);
-    generation = current_;
-    at = applied_;
-  }
-  generation->db().sync();
-  return at;
+  if ((batch.flags & KVS_KV_SYNC) != 0) write_back_.sync();
 }
 
 kvs_status State::get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                            void* ctx) {
   sdk::check_table(table);
-  std::string value;
+  const Layers layers = write_back_.current();
+  std::string scratch;
   for (uint32_t i = 0; i < n; ++i) {
-    const bool found =
-        current_->db().get(table_key(table, sdk::view(keys[i]), &scratch_), nullptr, &value);
-    const kvs_slice slice = found ? sdk::slice(value) : kvs_slice{nullptr, 0};
-    const kvs_status status = sink(ctx, i, found ? 1 : 0, &slice);
+    const ChangeBuffer::Value value = layers.get(table, sdk::view(keys[i]), &scratch);
+    const kvs_slice slice = value ? sdk::slice(*value) : kvs_slice{nullptr, 0};
+    const kvs_status status = sink(ctx, i, value ? 1 : 0, &slice);
     if (status != KVS_OK) return status;
   }
   return KVS_OK;
 }
 
 std::string State::stats() {
-  std::shared_ptr<Generation> generation = current();
-  Database& db = generation->db();
+  const Layers layers = write_back_.current();
+  Database& db = *layers.db;
   uint64_t files = 0;
   for (int level = 0; level < 7; ++level) {
     files += db.property(("leveldb.num-files-at-level" + std::to_string(level)).c_str());
@@ -132,18 +98,12 @@ std::string State::stats() {
   uint64_t bytes = 0;
   db.raw().GetApproximateSizes(&all, 1, &bytes);
   return nlohmann::json{{"engine", "leveldb"},
-                        {"generation", generation->dir().number()},
+                        {"generation", generation_number_.load()},
                         {"table_files", files},
                         {"table_bytes", bytes},
                         {"memory_bytes", db.property("leveldb.approximate-memory-usage")},
                         {"failed", latch_->is_set()}}
       .dump();
-}
-
-std::shared_ptr<Generation> State::pin(std::optional<Snapshot>* snapshot) {
-  std::lock_guard lock(mutex_);
-  snapshot->emplace(current_->db().raw());
-  return current_;
 }
 
 std::shared_ptr<Generation> State::new_generation() {
@@ -152,8 +112,9 @@ std::shared_ptr<Generation> State::new_generation() {
 }
 
 void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied) {
+  write_back_.flush();
   std::string meta(sdk::view(applied.meta));
-  if (meta.empty()) current_->db().get(kMetaKey, nullptr, &meta);
+  if (meta.empty()) meta = *write_back_.current().meta;
   WriteBatch batch;
   batch.put(to_leveldb(kAppliedKey), encode_applied(applied.at));
   if (!meta.empty()) batch.put(to_leveldb(kMetaKey), meta);
@@ -161,92 +122,42 @@ void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied)
   next->db().write(&batch, true);
   // Keep this generation even if the update of CURRENT fails: it may have taken effect.
   next->dir().keep();
-  kvs_status status =
-      latch_->write(nullptr, [&] { generations_.set_current(next->dir().number()); });
+  const kvs_status status = latch_->write(nullptr, [&] {
+    generations_.set_current(next->dir().number());
+    current_->dir().discard();  // removed as soon as no view uses it
+    attach(std::move(next), applied.at, std::move(meta));
+  });
   if (status != KVS_OK) latch_->check();
-  {
-    std::lock_guard lock(mutex_);
-    current_->dir().discard();
-    current_.swap(next);
-    applied_ = applied.at;
-  }
-  // Unless a view still uses it, the old generation is removed here, outside the lock.
 }
 
 // ---- views
 
 kvs_status View::applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx) {
-  *at = applied_of(generation_->db(), &*snapshot_);
+  *at = layers_.applied;
   if (meta == nullptr) return KVS_OK;
-  value_.clear();
-  generation_->db().get(kMetaKey, &*snapshot_, &value_);
-  const kvs_slice slice = sdk::slice(value_);
+  const kvs_slice slice = sdk::slice(*layers_.meta);
   return meta(ctx, &slice);
 }
 
 kvs_status View::get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx) {
   sdk::check_table(table);
-  if (!generation_->db().get(table_key(table, key, &key_), &*snapshot_, &value_)) {
-    return KVS_E_NOT_FOUND;
-  }
-  const kvs_slice slice = sdk::slice(value_);
+  const ChangeBuffer::Value value = layers_.get(table, key, &scratch_);
+  if (!value) return KVS_E_NOT_FOUND;
+  const kvs_slice slice = sdk::slice(*value);
   return sink(ctx, &slice);
-}
-
-Iter::Iter(View& view, const kvs_iter_options& options)
-    : view_(view),
-      table_(options.table),
-      reverse_((options.flags & KVS_ITER_REVERSE) != 0),
-      keys_only_((options.flags & KVS_ITER_KEYS_ONLY) != 0),
-      upper_(range_end(options.table, sdk::view(options.upper))),
-      it_(view.iterate()) {
-  table_key(options.table, sdk::view(options.lower), &lower_);
-  if (reverse_) {
-    position(upper_, false);
-  } else {
-    position(lower_, true);
-  }
-}
-
-void Iter::position(const std::string& target, bool inclusive) {
-  it_->Seek(target);
-  if (!reverse_) return;
-  if (!it_->Valid()) {
-    check(it_->status());
-    it_->SeekToLast();
-  } else if (!inclusive || it_->key() != leveldb::Slice(target)) {
-    it_->Prev();
-  }
-}
-
-void Iter::seek(std::string_view key) {
-  std::string target;
-  table_key(table_, key, &target);
-  if (reverse_) {
-    const bool beyond = target >= upper_;
-    position(beyond ? upper_ : target, !beyond);
-  } else {
-    position(target < lower_ ? lower_ : target, true);
-  }
-}
-
-bool Iter::in_range() const {
-  if (!it_->Valid()) return false;
-  return reverse_ ? it_->key().compare(lower_) >= 0 : it_->key().compare(upper_) < 0;
 }
 
 kvs_status Iter::next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n) {
   sdk::require(cap > 0, "cap is 0");
   *n = 0;
   pairs_.clear();
-  while (in_range()) {
-    const std::string_view key = to_view(it_->key()).substr(1);
-    const std::string_view value = keys_only_ ? std::string_view() : to_view(it_->value());
+  for (; it_.valid(); it_.next()) {
+    const std::string_view key = it_.key();
+    const std::string_view value = keys_only_ ? std::string_view() : it_.value();
     if (!pairs_.fits(key.size() + value.size(), cap, bytes_max)) break;
     pairs_.add(key, value);
-    reverse_ ? it_->Prev() : it_->Next();
   }
-  check(it_->status());
+  it_.check_status();
   if (pairs_.count() == 0) return KVS_E_END;
   pairs_.export_to(out);
   *n = pairs_.count();
@@ -260,7 +171,7 @@ void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   for (uint32_t i = 0; i < n; ++i) {
     batch_.put(to_leveldb(table_key(table, sdk::view(pairs[i].key), &key_)),
                to_leveldb(sdk::view(pairs[i].value)));
-    if (batch_.bytes() < BatchBuilder::kChunkBytes) continue;
+    if (batch_.bytes() < kChunkBytes) continue;
     next_->db().write(&batch_, false);
     batch_.clear();
   }

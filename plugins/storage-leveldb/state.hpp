@@ -1,9 +1,9 @@
 // kvstore.state/1 on LevelDB databases, one per generation.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 
 #include <kvstore/abi/state.h>
@@ -13,6 +13,7 @@
 #include <kvstore/sdk/pair_buffer.hpp>
 
 #include "database.hpp"
+#include "write_back.hpp"
 
 namespace kvstore::storage_leveldb {
 
@@ -40,13 +41,12 @@ class State {
   State(const kvs_host* host, const kvs_storage_options& options);
 
   void write(const kvs_kv_batch& batch);
-  kvs_log_id sync();
+  kvs_log_id sync() { return write_back_.sync(); }
   kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
                       void* ctx);
   std::string stats();
 
-  // Returns the current generation, and stores a snapshot of it in `snapshot`.
-  std::shared_ptr<Generation> pin(std::optional<Snapshot>* snapshot);
+  Layers view() const { return write_back_.view(); }
 
   std::shared_ptr<Generation> new_generation();
   // Makes a restored generation current.  If the update of CURRENT fails, it is unknown which
@@ -58,9 +58,7 @@ class State {
   const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 
  private:
-  void recover(Generation& generation);
-  void write_in_pieces(const kvs_kv_batch& batch, const kvs_applied& applied, bool sync);
-  std::shared_ptr<Generation> current() const;
+  void attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied, std::string meta);
 
   const kvs_host* host_;
   sdk::DataDir dir_;
@@ -68,53 +66,45 @@ class State {
   sdk::Generations generations_;
   std::shared_ptr<sdk::FailureLatch> latch_ = std::make_shared<sdk::FailureLatch>();
 
-  // Held only briefly, except by write_in_pieces(), so that no view sees a partial write.
-  mutable std::mutex mutex_;
+  std::atomic<uint64_t> generation_number_{0};
+  // Only the writer uses these two.
   std::shared_ptr<Generation> current_;
   kvs_log_id applied_{};
-
-  std::string scratch_;  // used only by the writer
+  WriteBack write_back_;
 };
 
 // A point-in-time view of the state.  Not thread-safe.
 class View {
  public:
-  explicit View(State& state) : latch_(state.latch()) { generation_ = state.pin(&snapshot_); }
+  explicit View(State& state) : latch_(state.latch()), layers_(state.view()) {}
 
   kvs_status applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx);
   kvs_status get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx);
-  std::unique_ptr<leveldb::Iterator> iterate() { return generation_->db().iterate(&*snapshot_); }
+  const Layers& layers() const { return layers_; }
   sdk::FailureLatch& latch() { return *latch_; }
 
  private:
   std::shared_ptr<sdk::FailureLatch> latch_;
-  // Order matters: the snapshot must be destroyed before the generation.
-  std::shared_ptr<Generation> generation_;
-  std::optional<Snapshot> snapshot_;
-  std::string key_;
-  std::string value_;
+  const Layers layers_;
+  std::string scratch_;
 };
 
 // An iterator over a view.  Not thread-safe.
 class Iter {
  public:
-  Iter(View& view, const kvs_iter_options& options);
+  Iter(View& view, const kvs_iter_options& options)
+      : view_(view),
+        keys_only_((options.flags & KVS_ITER_KEYS_ONLY) != 0),
+        it_(view.layers(), options) {}
 
   kvs_status next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n);
-  void seek(std::string_view key);
+  void seek(std::string_view key) { it_.seek(key); }
   sdk::FailureLatch& latch() { return view_.latch(); }
 
  private:
-  void position(const std::string& target, bool inclusive);
-  bool in_range() const;
-
   View& view_;
-  const uint32_t table_;
-  const bool reverse_;
   const bool keys_only_;
-  std::string lower_;  // inclusive, with the table prefix
-  std::string upper_;  // exclusive, with the table prefix
-  std::unique_ptr<leveldb::Iterator> it_;
+  MergingIterator it_;
   sdk::PairBuffer pairs_;
 };
 

@@ -6,57 +6,51 @@
 #include "state_format.hpp"
 
 namespace kvstore::storage_leveldb {
+namespace {
 
-bool BatchBuilder::add(const kvs_kv_op& op) {
-  if (op.kind == KVS_KV_DELETE_RANGE) return delete_range(op);
-  const std::string_view key = table_key(op.table, sdk::view(op.key), &key_);
-  if (op.kind == KVS_KV_PUT) {
-    batch_.put(to_leveldb(key), to_leveldb(sdk::view(op.value)));
-    if (has_ranges_) pending_.emplace(key);
-  } else {
-    batch_.remove(to_leveldb(key));
-  }
-  flush_if_full();
-  return true;
-}
-
-bool BatchBuilder::delete_range(const kvs_kv_op& op) {
-  const std::string begin(table_key(op.table, sdk::view(op.key), &key_));
+// Passes each stored key in the range of `op` to `visit`.  Returns false as soon as `visit` does.
+template <typename Visit>
+bool for_each_key(Database& db, const kvs_kv_op& op, Visit visit) {
+  std::string begin;
+  table_key(op.table, sdk::view(op.key), &begin);
   const std::string end = range_end(op.table, sdk::view(op.value));
-  // Keys put by earlier operations of this batch are not in the database yet.
-  for (auto it = pending_.lower_bound(begin); it != pending_.end() && *it < end;) {
-    batch_.remove(*it);
-    it = pending_.erase(it);
-  }
-  auto it = db_.iterate(nullptr);
+  auto it = db.iterate(nullptr);
   for (it->Seek(begin); it->Valid() && it->key().compare(end) < 0; it->Next()) {
-    if (!remove(to_view(it->key()))) return false;
+    if (!visit(it->key())) return false;
   }
   check(it->status());
   return true;
 }
 
-bool BatchBuilder::remove(std::string_view key) {
-  if (flush_ == nullptr && range_deletions_ == kChunkDeletions) return false;
-  ++range_deletions_;
-  batch_.remove(to_leveldb(key));
-  flush_if_full();
+// Without a redo record, returns false and writes nothing if the changes need more than one batch.
+bool try_write(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
+               std::string_view meta, bool has_redo_record) {
+  WriteBatch batch;
+  const auto remove = [&](const leveldb::Slice& key) {
+    batch.remove(key);
+    if (batch.bytes() < kChunkBytes) return true;
+    if (!has_redo_record) return false;
+    db.write(&batch, false);
+    batch.clear();
+    return true;
+  };
+  std::string key;
+  for (const kvs_kv_op& op : ops) {
+    table_key(op.table, sdk::view(op.key), &key);
+    if (op.kind == KVS_KV_PUT) {
+      batch.put(key, to_leveldb(sdk::view(op.value)));
+    } else if (op.kind == KVS_KV_DELETE) {
+      batch.remove(key);
+    } else if (!for_each_key(db, op, remove)) {
+      return false;
+    }
+  }
+  batch.put(to_leveldb(kAppliedKey), encode_applied(applied));
+  if (!meta.empty()) batch.put(to_leveldb(kMetaKey), to_leveldb(meta));
+  if (has_redo_record) batch.remove(to_leveldb(kRedoKey));
+  db.write(&batch, false);
   return true;
 }
-
-void BatchBuilder::flush_if_full() {
-  if (flush_ == nullptr || batch_.bytes() < kChunkBytes) return;
-  flush_(&batch_);
-  batch_.clear();
-  pending_.clear();  // they are in the database now
-}
-
-void BatchBuilder::add_applied(const kvs_log_id& at, const kvs_slice& meta) {
-  batch_.put(to_leveldb(kAppliedKey), encode_applied(at));
-  if (meta.len > 0) batch_.put(to_leveldb(kMetaKey), to_leveldb(sdk::view(meta)));
-}
-
-namespace {
 
 void append_bytes(std::string* out, const kvs_slice& s) {
   char length[8];
@@ -85,13 +79,11 @@ class RedoReader {
   std::string_view rest_;
 };
 
-}  // namespace
-
-std::string encode_redo(const kvs_kv_batch& batch, const kvs_applied& applied) {
-  std::string out = encode_applied(applied.at);
-  append_bytes(&out, applied.meta);
-  for (uint64_t i = 0; i < batch.op_count; ++i) {
-    const kvs_kv_op& op = batch.ops[i];
+std::string encode_redo(std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
+                        std::string_view meta) {
+  std::string out = encode_applied(applied);
+  append_bytes(&out, sdk::slice(meta));
+  for (const kvs_kv_op& op : ops) {
     out.push_back(static_cast<char>(op.kind));
     out.push_back(static_cast<char>(op.table));
     append_bytes(&out, op.key);
@@ -100,26 +92,35 @@ std::string encode_redo(const kvs_kv_batch& batch, const kvs_applied& applied) {
   return out;
 }
 
-void apply_redo(Database& db, const std::string& record, bool sync) {
+}  // namespace
+
+void write_changes(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
+                   std::string_view meta) {
+  if (try_write(db, ops, applied, meta, false)) return;
+  WriteBatch intent;
+  intent.put(to_leveldb(kRedoKey), encode_redo(ops, applied, meta));
+  db.write(&intent, false);
+  try_write(db, ops, applied, meta, true);
+}
+
+void finish_interrupted_write(Database& db) {
+  std::string record;
+  if (!db.get(kRedoKey, nullptr, &record)) return;
   RedoReader in(record);
   kvs_log_id at{};
   at.term = in.number();
   at.index = in.number();
   const kvs_slice meta = in.bytes();
-  BatchBuilder builder(db, true, [&db](WriteBatch* piece) { db.write(piece, false); });
+  std::vector<kvs_kv_op> ops;
   while (!in.at_end()) {
     const std::string_view head = in.take(2);
-    kvs_kv_op op{};
+    kvs_kv_op& op = ops.emplace_back();
     op.kind = static_cast<uint32_t>(head[0]);
     op.table = static_cast<uint32_t>(head[1]);
     op.key = in.bytes();
     op.value = in.bytes();
-    if (!builder.add(op))
-      throw sdk::Error(KVS_E_INTERNAL, "leveldb state: cannot apply the redo record");
   }
-  builder.add_applied(at, meta);
-  builder.batch()->remove(to_leveldb(kRedoKey));
-  db.write(builder.batch(), sync);
+  try_write(db, ops, at, sdk::view(meta), true);
 }
 
 }  // namespace kvstore::storage_leveldb

@@ -212,10 +212,13 @@ void state_found_is_synced(Context& c, Found how) {
   }
   const interpose::Recorder recorder(killed, on_disk, how);
   StateDriver found(c, killed, 0);
-  KIT_CHECK(found.sync().index == done);
+  // The kill may have lost unsynced writes.  Those that it left must become durable.
+  const uint64_t kept = found.sync().index;
+  KIT_CHECK(kept <= done);
+  KIT_CHECK(verify_recovered_state(c.seed, kept, kept, found.contents()).empty());
   recorder.power_image(c.sub("after"));
   StateDriver after(c, c.sub("after"), 0);
-  const std::string wrong = verify_recovered_state(c.seed, done, done, after.contents());
+  const std::string wrong = verify_recovered_state(c.seed, kept, kept, after.contents());
   KIT_CHECK_MSG(wrong.empty(), wrong);
 }
 

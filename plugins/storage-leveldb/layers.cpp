@@ -1,0 +1,129 @@
+#include "layers.hpp"
+
+#include <algorithm>
+
+#include <kvstore/sdk/slice.hpp>
+
+#include "state_format.hpp"
+
+namespace kvstore::storage_leveldb {
+
+ChangeBuffer::Value Layers::get(uint32_t table, std::string_view key, std::string* scratch) const {
+  ChangeBuffer::Value value;
+  if (active->find(table, key, sequence, &value)) return value;
+  if (previous->find(table, key, sequence, &value)) return value;
+  std::string stored_key;
+  if (!db->get(table_key(table, key, &stored_key), snapshot.get(), scratch)) return std::nullopt;
+  return *scratch;
+}
+
+MergingIterator::MergingIterator(const Layers& layers, const kvs_iter_options& options)
+    : table_(options.table),
+      reverse_((options.flags & KVS_ITER_REVERSE) != 0),
+      lower_(sdk::view(options.lower)),
+      upper_(sdk::view(options.upper)),
+      cursors_{{{*layers.active, table_, layers.sequence, reverse_},
+                {*layers.previous, table_, layers.sequence, reverse_}}},
+      deleted_{layers.active->deleted_ranges(table_, {lower_, upper_}, layers.sequence),
+               layers.previous->deleted_ranges(table_, {lower_, upper_}, layers.sequence)},
+      stored_(layers.db->iterate(layers.snapshot.get())) {
+  seek_all({lower_, upper_});
+}
+
+void MergingIterator::seek(std::string_view key) {
+  KeyRange keys{lower_, upper_};
+  target_ = key;
+  if (!reverse_) {
+    keys.begin = std::max(lower_, target_);
+  } else if (keys.ends_after(target_)) {
+    target_.push_back('\0');  // the smallest key after `key`
+    keys.end = target_;
+  }
+  seek_all(keys);
+}
+
+void MergingIterator::seek_all(KeyRange keys) {
+  for (ChangeBuffer::Cursor& cursor : cursors_) cursor.seek(keys);
+  std::string begin;
+  seek_database(reverse_ ? range_end(table_, keys.end) : table_key(table_, keys.begin, &begin));
+  skip_deleted();
+}
+
+// Moves to the first stored key at or after `boundary`, or in reverse to the last one before it.
+void MergingIterator::seek_database(std::string_view boundary) {
+  stored_->Seek(to_leveldb(boundary));
+  if (!reverse_ || !stored_->status().ok()) return;
+  stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
+}
+
+void MergingIterator::next() {
+  skip_key();
+  skip_deleted();
+}
+
+std::string_view MergingIterator::value() const {
+  return layer_ == kDatabase ? to_view(stored_->value()) : *cursors_[layer_].value();
+}
+
+bool MergingIterator::has_key(size_t layer) const {
+  if (layer != kDatabase) return cursors_[layer].valid();
+  return stored_->Valid() && stored_->key()[0] == static_cast<char>(table_) &&
+         KeyRange{lower_, upper_}.contains(key_of(layer));
+}
+
+std::string_view MergingIterator::key_of(size_t layer) const {
+  return layer == kDatabase ? to_view(stored_->key()).substr(1) : cursors_[layer].key();
+}
+
+// Returns the newest of the layers whose key comes first.
+size_t MergingIterator::nearest_layer() const {
+  size_t nearest = kNone;
+  for (size_t layer = 0; layer <= kDatabase; ++layer) {
+    if (!has_key(layer)) continue;
+    if (nearest == kNone ||
+        (reverse_ ? key_of(layer) > key_of(nearest) : key_of(layer) < key_of(nearest))) {
+      nearest = layer;
+    }
+  }
+  return nearest;
+}
+
+// Returns a range that a newer layer deleted and that contains the current key, or null.
+const KeyRange* MergingIterator::hiding_range() const {
+  for (size_t layer = 0; layer < layer_; ++layer) {
+    for (const KeyRange& range : deleted_[layer]) {
+      if (range.contains(key())) return &range;
+    }
+  }
+  return nullptr;
+}
+
+// Moves all layers past the current key.
+void MergingIterator::skip_key() {
+  const std::string_view current = key();
+  for (size_t layer = layer_; layer <= kDatabase; ++layer) {
+    if (layer != layer_ && (!has_key(layer) || key_of(layer) != current)) continue;
+    if (layer != kDatabase) {
+      cursors_[layer].next();
+    } else {
+      reverse_ ? stored_->Prev() : stored_->Next();
+    }
+  }
+}
+
+// Stops at the nearest key that exists.
+void MergingIterator::skip_deleted() {
+  while ((layer_ = nearest_layer()) != kNone) {
+    const KeyRange* range = hiding_range();
+    if (range == nullptr && (layer_ == kDatabase || cursors_[layer_].value())) return;
+    if (layer_ != kDatabase) {
+      skip_key();
+    } else {
+      std::string begin;
+      seek_database(reverse_ ? table_key(table_, range->begin, &begin)
+                             : range_end(table_, range->end));
+    }
+  }
+}
+
+}  // namespace kvstore::storage_leveldb

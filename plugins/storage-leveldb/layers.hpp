@@ -1,0 +1,75 @@
+// Reads the state through its three layers: two change buffers and the database below them.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <kvstore/abi/state.h>
+
+#include "change_buffer.hpp"
+#include "database.hpp"
+
+namespace kvstore::storage_leveldb {
+
+// The state after one batch.  A copy keeps showing that state.
+struct Layers {
+  // Returns the key's value, which is valid as long as this object and `scratch`.
+  ChangeBuffer::Value get(uint32_t table, std::string_view key, std::string* scratch) const;
+
+  uint64_t sequence = 0;  // counts the batches since the state was opened
+  kvs_log_id applied{};
+  std::shared_ptr<const std::string> meta;
+
+  std::shared_ptr<ChangeBuffer> active;
+  std::shared_ptr<ChangeBuffer> previous;
+  std::shared_ptr<Database> db;
+  // Has everything that is older than `previous`, and may have `previous` too.  It must be released
+  // before `db`.
+  std::shared_ptr<const Snapshot> snapshot;
+};
+
+// Iterates in one direction over the pairs of one table.  Must not outlive the layers.
+class MergingIterator {
+ public:
+  // Starts at the first pair within the bounds of `options`.
+  MergingIterator(const Layers& layers, const kvs_iter_options& options);
+
+  // Moves to the first pair at or after `key` (in reverse: at or before it) within the bounds.
+  void seek(std::string_view key);
+  void next();
+  bool valid() const { return layer_ != kNone; }
+  // Both are valid until the iterator moves.
+  std::string_view key() const { return key_of(layer_); }
+  std::string_view value() const;
+  // Throws if a read has failed.  The pairs since the last call must not be used then.
+  void check_status() const { check(stored_->status()); }
+
+ private:
+  // Layers are numbered from the newest to the oldest.
+  static constexpr size_t kDatabase = 2;
+  static constexpr size_t kNone = 3;
+
+  void seek_all(KeyRange keys);
+  void seek_database(std::string_view boundary);
+  bool has_key(size_t layer) const;
+  std::string_view key_of(size_t layer) const;
+  size_t nearest_layer() const;
+  const KeyRange* hiding_range() const;
+  void skip_key();
+  void skip_deleted();
+
+  const uint32_t table_;
+  const bool reverse_;
+  const std::string lower_;
+  const std::string upper_;
+  std::string target_;  // the bound that the last seek() moved
+  std::array<ChangeBuffer::Cursor, kDatabase> cursors_;
+  std::array<std::vector<KeyRange>, kDatabase> deleted_;
+  std::unique_ptr<leveldb::Iterator> stored_;
+  size_t layer_ = kNone;  // the layer of the current pair
+};
+
+}  // namespace kvstore::storage_leveldb
