@@ -12,6 +12,7 @@ foreach(dir host client plugins/api-http plugins/transport-thrift plugins/storag
             plugins/log-file plugins/net tests)
   add_subdirectory(${dir})
 endforeach()
+add_subdirectory(bench EXCLUDE_FROM_ALL)
 # Everything except the tests.
 add_custom_target(kvstore DEPENDS kvstore-server kvstore-client storage-leveldb storage-sqlite
   log-file transport-thrift api-http)
