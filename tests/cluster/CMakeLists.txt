@@ -6,6 +6,7 @@ find_package(Poco REQUIRED COMPONENTS Foundation Net)
 add_executable(cluster_test
   cluster.cpp node.cpp backup_test.cpp crash_test.cpp flow_test.cpp history_test.cpp import_test.cpp lock_test.cpp refusal_test.cpp requests_test.cpp txn_test.cpp two_clusters_test.cpp
   values_test.cpp watch_test.cpp
+  cost/cost_test.cpp cost/system_calls.cpp
   faults/disk.cpp faults/machine.cpp faults/network.cpp faults/packet_network.cpp
   faults/proxy_network.cpp faults/fault_cluster.cpp faults/nemesis.cpp faults/roster.cpp faults/workload.cpp
   faults/damage.cpp
@@ -33,6 +34,13 @@ kvs_warnings(cluster_test)
 kvs_precompile(cluster_test test)
 add_dependencies(cluster_test
   kvstore-server kvstore-client log-file storage-leveldb storage-sqlite transport-thrift api-http)
+
+add_library(kvs_count_allocations MODULE cost/count_allocations.c)
+target_link_libraries(kvs_count_allocations PRIVATE ${CMAKE_DL_LIBS})
+kvs_warnings(kvs_count_allocations)
+add_dependencies(cluster_test kvs_count_allocations)
+target_compile_definitions(cluster_test PRIVATE
+  KVS_COUNT_ALLOCATIONS_LIBRARY="$<TARGET_FILE:kvs_count_allocations>")
 
 # Clusters run one at a time: two cores are too few for several elections at once.  COST starts them
 # first, so that the other tests run beside them.

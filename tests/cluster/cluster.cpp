@@ -51,8 +51,8 @@ bool test_failed() {
   return g_failed || std::uncaught_exceptions() > 0;
 }
 
-Cluster::Cluster(const std::string& case_name) {
-  std::string name = (fs::temp_directory_path() / ("kvs-" + case_name + "-XXXXXX")).string();
+Cluster::Cluster(const std::string& case_name, const fs::path& parent_dir) {
+  std::string name = (parent_dir / ("kvs-" + case_name + "-XXXXXX")).string();
   REQUIRE(::mkdtemp(name.data()) != nullptr);
   dir_ = name;
 }

@@ -152,7 +152,8 @@ class Node {
 
 class Cluster {
  public:
-  explicit Cluster(const std::string& case_name);
+  explicit Cluster(const std::string& case_name, const std::filesystem::path& parent_dir =
+                                                     std::filesystem::temp_directory_path());
   ~Cluster();
   Cluster(const Cluster&) = delete;
   Cluster& operator=(const Cluster&) = delete;

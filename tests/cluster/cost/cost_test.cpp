@@ -1,0 +1,225 @@
+// Goal: the work that a PUT or a GET causes on the leader and on a follower does not grow
+// unnoticed.
+// Method: sends requests in lockstep to three nodes, and compares counts per request with limits.
+// README.md explains what is counted, and what keeps the counts stable on a busy machine.
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <deque>
+#include <fstream>
+
+#include <Poco/Net/HTTPResponse.h>
+#include <Poco/Net/SocketStream.h>
+#include <Poco/Net/StreamSocket.h>
+#include <doctest/doctest.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include "cost/system_calls.hpp"
+#include "faults/machine.hpp"
+#include "support/cluster.hpp"
+
+namespace kvstore::test::cost_test {
+namespace {
+
+enum Kind : size_t { kFutexCalls, kSystemCalls, kSyncs, kSwitches, kAllocations, kKinds };
+const std::string kKindNames[] = {"futex", "system calls", "sync writes", "switches",
+                                  "allocations"};
+const std::string kRoleNames[] = {"leader", "follower"};
+
+using Counts = std::array<double, kKinds>;
+using Costs = std::array<Counts, 2>;  // of the leader and a follower
+
+struct Scenario {
+  std::string method;
+  size_t connections;
+  Counts limits[2];
+};
+
+// Limits per request: the leader's, then a follower's.
+// clang-format off
+const Scenario kScenarios[] = {
+    //            futex  system  sync    switches  allocations
+    //            calls  calls   writes
+    {"PUT",  1, {{54,    88,     1.25,   21,       135},
+                 {34,    57,     1.25,   14,       100}}},
+    {"PUT", 64, {{1.8,   5,      0.1,    0.7,      40},
+                 {1.4,   2.4,    0.1,    0.5,      15}}},
+    {"GET",  1, {{26,    47,     0,      15,       68},
+                 {10,    17,     0,      4.5,      30}}},
+    {"GET", 64, {{1.6,   4.5,    0,      0.7,      23},
+                 {0.5,   0.9,    0,      0.25,     1.6}}},
+};
+// clang-format on
+
+constexpr bool kIsSanitized = kSanitizerOverhead > 1;
+constexpr char kMemoryDir[] = "/dev/shm";
+constexpr size_t kConnectionsMax = 64;
+constexpr size_t kValueBytes = 256;
+constexpr size_t kSamples = kIsSanitized ? 8 : 24;
+
+// Confines this thread and its new children to one core, on which a wake-up does not preempt.
+class OneCore {
+ public:
+  OneCore() {
+    REQUIRE(::sched_getaffinity(0, sizeof old_cores_, &old_cores_) == 0);
+    cpu_set_t one{};
+    CPU_SET(static_cast<size_t>(::sched_getcpu()), &one);
+    REQUIRE(::sched_setaffinity(0, sizeof one, &one) == 0);
+    WARN(::sched_setscheduler(0, SCHED_BATCH, &kNoPriority) == 0);
+  }
+  ~OneCore() {
+    ::sched_setscheduler(0, old_policy_, &kNoPriority);
+    ::sched_setaffinity(0, sizeof old_cores_, &old_cores_);
+  }
+
+ private:
+  static constexpr sched_param kNoPriority{};
+  const int old_policy_ = ::sched_getscheduler(0);
+  cpu_set_t old_cores_{};
+};
+
+// Keep-alive connections, each with its own key.
+class Clients {
+ public:
+  explicit Clients(const Node& node) {
+    for (size_t i = 0; i < kConnectionsMax; ++i) {
+      Poco::Net::StreamSocket socket(Poco::Net::SocketAddress("127.0.0.1", node.http_port()));
+      socket.setReceiveTimeout(Poco::Timespan(60, 0));
+      streams_.emplace_back(socket);
+    }
+  }
+
+  // Sends one request on each connection, and then reads all responses.
+  void burst(const std::string& method, size_t connections) {
+    const std::string body = method == "PUT" ? pattern(kValueBytes, 1) : "";
+    const std::string rest =
+        " HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: application/octet-stream\r\n"
+        "Content-Length: " +
+        std::to_string(body.size()) + "\r\n\r\n" + body;
+    for (size_t i = 0; i < connections; ++i) {
+      streams_[i] << method << " /api/v1/kv/key" << i << rest;
+    }
+    for (size_t i = 0; i < connections; ++i) streams_[i].flush();
+    for (size_t i = 0; i < connections; ++i) {
+      Poco::Net::HTTPResponse response;
+      response.read(streams_[i]);
+      REQUIRE_MESSAGE(response.getStatus() / 100 == 2, response.getReason());
+      std::string ignored(static_cast<size_t>(response.getContentLength()), '\0');
+      streams_[i].read(ignored.data(), response.getContentLength());
+    }
+  }
+
+ private:
+  std::deque<Poco::Net::SocketStream> streams_;
+};
+
+std::string allocations_file(const Node& node) {
+  return node.data_dir().string() + ".allocations";
+}
+
+Counts untraced_totals(const Node& node) {
+  Counts totals{};
+  for (const pid_t thread : threads_of(node.pid())) {
+    constexpr std::string_view kField = "voluntary_ctxt_switches:";
+    std::ifstream status("/proc/" + std::to_string(thread) + "/status");
+    for (std::string line; std::getline(status, line);) {
+      if (line.starts_with(kField)) totals[kSwitches] += std::stod(line.substr(kField.size()));
+    }
+  }
+  uint64_t count = 0;
+  std::ifstream(allocations_file(node)).read(reinterpret_cast<char*>(&count), sizeof count);
+  totals[kAllocations] = static_cast<double>(count);
+  return totals;
+}
+
+Counts traced_totals(const SystemCallCounter& counter) {
+  return {static_cast<double>(counter.futex_calls()), static_cast<double>(counter.calls()),
+          static_cast<double>(counter.synchronous_writes())};
+}
+
+// Adds the growth of `totals` per request to `costs`.  Takes the lower quartile of the samples,
+// because timers and interrupted bursts only add work.
+void sample(Clients* clients, const Scenario& scenario, Costs* costs,
+            const std::function<Costs()>& totals) {
+  const size_t bursts = scenario.connections == 1 ? 4 : 1;
+  std::vector<Costs> readings = {totals()};
+  while (readings.size() <= kSamples) {
+    for (size_t i = 0; i < bursts; ++i) clients->burst(scenario.method, scenario.connections);
+    readings.push_back(totals());
+  }
+  for (size_t role = 0; role < costs->size(); ++role) {
+    for (size_t kind = 0; kind < kKinds; ++kind) {
+      std::array<double, kSamples> growth;
+      for (size_t i = 0; i < kSamples; ++i) {
+        growth[i] = readings[i + 1][role][kind] - readings[i][role][kind];
+      }
+      std::ranges::sort(growth);
+      (*costs)[role][kind] +=
+          growth[kSamples / 4] / static_cast<double>(bursts * scenario.connections);
+    }
+  }
+}
+
+// Measures twice, because tracing causes context switches.
+Costs measure(Cluster& cluster, Clients* clients, const Scenario& scenario) {
+  Costs costs{};
+  sample(clients, scenario, &costs, [&] {
+    return Costs{untraced_totals(cluster[0]), untraced_totals(cluster[1])};
+  });
+  // Without tracing, the third node would be faster, and the measured follower would fall behind.
+  const SystemCallCounter leader(cluster[0].pid()), follower(cluster[1].pid()),
+      third(cluster[2].pid());
+  sample(clients, scenario, &costs, [&] {
+    return Costs{traced_totals(leader), traced_totals(follower)};
+  });
+  return costs;
+}
+
+void check(const Scenario& scenario, size_t role, const Counts& counts) {
+  const Counts& limits = scenario.limits[role];
+  const std::string label =
+      scenario.method + " x" + std::to_string(scenario.connections) + " " + kRoleNames[role];
+  std::printf("%-16s", label.c_str());
+  for (size_t kind = 0; kind < kKinds; ++kind) {
+    std::printf(" | %s %7.3f/%-4g", kKindNames[kind].c_str(), counts[kind], limits[kind]);
+  }
+  std::printf("\n");
+  for (size_t kind = 0; kind < kKinds; ++kind) {
+    if (kIsSanitized && (kind != kSyncs || scenario.connections > 1)) continue;
+    INFO(label << ": " << kKindNames[kind] << " per request");
+    CHECK(counts[kind] <= limits[kind]);
+    // A counter that does not work would satisfy every limit.
+    if (scenario.method == "PUT" && role == 0) CHECK(counts[kind] > 0);
+  }
+}
+
+TEST_CASE("cost-per-request") {
+  const OneCore one_core;
+  if (::access(kMemoryDir, W_OK) != 0) return note_skipped("/dev/shm is not writable");
+  Cluster cluster("cost", kMemoryDir);
+  for (int i = 0; i < 3; ++i) {
+    Node& node = cluster.make_node();
+    node.set("checked=false");
+    node.set("apis.0.options.event_loops=1");
+    node.set("raft.election_timeout_ms=30000");
+    node.set("raft.disk_stall_ms=30000");
+    node.set("limits.disk_reserve_bytes=0");
+    node.set("limits.request_timeout_ms=30000");
+    node.set_environment("KVS_ALLOCATIONS_FILE", allocations_file(node));
+    if (!kIsSanitized) node.set_environment("LD_PRELOAD", KVS_COUNT_ALLOCATIONS_LIBRARY);
+  }
+  cluster.boot();
+  REQUIRE(&cluster.leader() == &cluster[0]);
+  if (!SystemCallCounter(cluster[0].pid()).is_attached())
+    return note_skipped("ptrace is forbidden");
+  Clients clients(cluster[0]);
+  clients.burst("PUT", kConnectionsMax);
+  for (const Scenario& scenario : kScenarios) {
+    const Costs costs = measure(cluster, &clients, scenario);
+    for (size_t role = 0; role < costs.size(); ++role) check(scenario, role, costs[role]);
+  }
+}
+
+}  // namespace
+}  // namespace kvstore::test::cost_test
