@@ -258,10 +258,20 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
             {},
             "belongs to cluster " + cluster + ", not to " + cluster_->id()};
   }
+  Exchange result = read_response(request, response_head, in, deadline, extension);
+  if (!complete && result.end == ExchangeEnd::kResponded) {
+    result.response.headers.emplace_back("Connection", "close");
+  }
+  return result;
+}
+
+Exchange HttpConnection::read_response(const HttpRequest& request,
+                                       const Poco::Net::HTTPResponse& response_head,
+                                       std::istream& in, Deadline deadline,
+                                       Clock::duration extension) {
   Exchange result;
   result.response.status = static_cast<int>(response_head.getStatus());
   result.response.headers = copy_headers(response_head);
-  if (!complete) result.response.headers.emplace_back("Connection", "close");
 
   bool too_large = false;
   const ValueSink collect = [&](uint64_t, std::string_view bytes) {
@@ -284,6 +294,7 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
     result.message = "the response ended";
     return result;
   }
+  const auto rearm = [&] { session_->set_deadline(deadline); };
   uint64_t total = 0;
   const Download download =
       receive_body(in, to_sink ? request.sink : collect, rearm, deadline, extension, total);

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <iosfwd>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,6 +18,10 @@
 #include "cancel.hpp"
 #include "cluster_pin.hpp"
 #include "endpoint.hpp"
+
+namespace Poco::Net {
+class HTTPResponse;
+}
 
 namespace kvstore::client {
 
@@ -89,6 +94,9 @@ class HttpConnection {
  private:
   class Session;
   Exchange run(const HttpRequest& request, Deadline deadline);
+  // Reads the body that follows `response_head`.  Progress extends `deadline` by `extension`.
+  Exchange read_response(const HttpRequest& request, const Poco::Net::HTTPResponse& response_head,
+                         std::istream& in, Deadline deadline, Clock::duration extension);
 
   Endpoint endpoint_;
   std::shared_ptr<ClusterPin> cluster_;
