@@ -25,8 +25,8 @@ const std::size_t kOpenapiFragmentCount = sizeof kOpenapiFragments / sizeof kOpe
 add_library(api_http STATIC
   api_error.cpp context.cpp engine.cpp exchange.cpp instance.cpp options.cpp params.cpp
   load.cpp request_metrics.cpp router.cpp service.cpp web_access.cpp
-  text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_text.cpp text/key_range.cpp text/percent.cpp
-  text/put_body.cpp text/request_digest.cpp text/scalar.cpp text/watch_text.cpp
+  text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_scanner.cpp text/json_text.cpp text/key_range.cpp
+  text/percent.cpp text/put_body.cpp text/request_digest.cpp text/scalar.cpp text/watch_text.cpp
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
   handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_upload.cpp handlers/kv_write.cpp
   handlers/metrics.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp

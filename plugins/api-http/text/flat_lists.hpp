@@ -11,24 +11,17 @@
 #include <vector>
 
 #include "api_error.hpp"
+#include "text/json_scanner.hpp"
 
 namespace kvstore::http {
-
-struct FlatValue {
-  enum class Kind : uint8_t { kString, kUnsigned, kBoolean, kOther };
-  Kind kind = Kind::kOther;
-  std::string text;
-  uint64_t number = 0;
-  bool boolean = false;
-};
 
 // One object in a list. The caller takes the fields that it knows; any remaining field is an error.
 // Errors are thrown as ApiError(400), and start with the field's path, such as "then[3].value".
 class FlatObject {
  public:
-  explicit FlatObject(std::string path) : path_(std::move(path)) {}
+  explicit FlatObject(std::string path);
 
-  void add(std::string name, FlatValue value);
+  void add(std::string name, JsonScalar value);
 
   const std::string& path() const { return path_; }
   bool has(std::string_view name) const;
@@ -44,10 +37,10 @@ class FlatObject {
   ApiError error(std::string_view field, std::string_view what) const;
 
  private:
-  std::optional<FlatValue> take(std::string_view name);
+  std::optional<JsonScalar> take(std::string_view name);
 
   std::string path_;
-  std::vector<std::pair<std::string, FlatValue>> fields_;
+  std::vector<std::pair<std::string, JsonScalar>> fields_;
 };
 
 struct FlatList {
@@ -58,6 +51,6 @@ struct FlatList {
 
 // Parses the whole body and calls on_object for each object, in order. Throws ApiError(400), and
 // propagates exceptions from on_object.
-void parse_flat_lists(std::string_view body, std::vector<FlatList> lists);
+void parse_flat_lists(std::string_view body, const std::vector<FlatList>& lists);
 
 }  // namespace kvstore::http
