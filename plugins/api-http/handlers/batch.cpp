@@ -28,6 +28,8 @@ constexpr size_t kInFlightMax = 64;
 constexpr uint64_t kConditionalOpsMax = 64;
 // Default timeout of a batch.
 constexpr uint64_t kBatchDeadlineMs = 10'000;
+// Enough for the result of a put or a delete without `prev`.
+constexpr size_t kUsualOutcomeBytes = 60;
 
 // Executes one batch on the exchange's thread. The completion of a transaction stores the results
 // of its own operations, and posts the remaining work to that thread.
@@ -236,6 +238,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     if (result.succeeded == 0) return record_conditions(unit, result);
     for (size_t n = 0; n < unit.size(); ++n) {
       std::string& out = outcomes_[unit[n]].text;
+      out.reserve(kUsualOutcomeBytes);
       out.append("{\"status\":200,");
       if (result.replayed != 0) out.append("\"replayed\":true,");
       append_op_result(ops_[unit[n]].op, result, n, &budget_, &out);

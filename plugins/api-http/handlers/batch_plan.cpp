@@ -42,6 +42,7 @@ std::vector<BatchWave> plan_batch(const std::vector<BatchOp>& ops, const BatchBo
   std::vector<BatchWave> waves;
   std::vector<OpenUnits> open;
   std::unordered_map<std::string_view, size_t> newest;  // the last wave that uses each key
+  newest.reserve(ops.size());
   for (uint32_t i = 0; i < ops.size(); ++i) {
     const bool writes = ops[i].op.writes();
     const auto [found, is_new] = newest.try_emplace(ops[i].op.range.key, 0);

@@ -6,6 +6,7 @@ namespace kvstore::http {
 
 UnitTxn::UnitTxn(const std::vector<BatchOp>& ops, const BatchUnit& unit,
                  const IdempotentRequest* idempotent) {
+  then_.reserve(unit.size());
   for (const uint32_t i : unit) {
     then_.push_back(ops[i].op.to_abi());
     if (ops[i].is_conditional()) add_condition(ops[i]);

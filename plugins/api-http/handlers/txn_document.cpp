@@ -24,11 +24,8 @@ constexpr OpType kOpTypes[] = {
 std::optional<std::string> take_base64(FlatObject& object, std::string_view name) {
   const auto text = object.take_string(name);
   if (!text) return std::nullopt;
-  std::string bytes;
-  sdk::Base64Decoder decoder;
-  if (!decoder.feed(*text, &bytes) || !decoder.finish()) {
-    throw object.error(name, "not valid base64");
-  }
+  auto bytes = sdk::base64_decode(*text);
+  if (!bytes) throw object.error(name, "not valid base64");
   return bytes;
 }
 
@@ -38,7 +35,7 @@ std::optional<std::string> take_bytes(FlatObject& object, const std::string& nam
   const std::string encoded = name + "_base64";
   if (object.has(name) && object.has(encoded))
     throw object.error(encoded, "cannot be combined with " + name);
-  const std::string field = object.has(encoded) ? encoded : name;
+  const std::string& field = object.has(encoded) ? encoded : name;
   auto bytes = object.has(encoded) ? take_base64(object, encoded) : object.take_string(name);
   if (bytes && bytes->size() > config.max_key_bytes) {
     ApiError error =

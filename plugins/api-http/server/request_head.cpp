@@ -1,7 +1,7 @@
 #include "server/request_head.hpp"
 
 #include <algorithm>
-#include <cstring>
+#include <array>
 #include <string>
 
 #include <kvstore/sdk/text/ascii.hpp>
@@ -39,22 +39,38 @@ ApiError refused(int status, const std::string& message) {
   return error;
 }
 
-bool is_token_char(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-         (c != '\0' && std::strchr("!#$%&'*+-.^_`|~", c) != nullptr);
-}
+// The ASCII letters and digits, and some punctuation.
+class NameAlphabet {
+ public:
+  constexpr explicit NameAlphabet(std::string_view punctuation) {
+    for (size_t c = 0; c < has_.size(); ++c) {
+      has_[c] = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+    }
+    for (const char c : punctuation) has_[static_cast<uint8_t>(c)] = true;
+  }
+
+  bool has_all(std::string_view text) const {
+    return std::ranges::all_of(text, [this](char c) { return has_[static_cast<uint8_t>(c)]; });
+  }
+
+ private:
+  std::array<bool, 256> has_{};
+};
 
 bool is_token(std::string_view text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), is_token_char);
+  static constexpr NameAlphabet kAllowed("!#$%&'*+-.^_`|~");
+  return !text.empty() && kAllowed.has_all(text);
 }
 
 // RFC 9112, 3.2: a server must reject a Host field that is not a valid host and port.
 bool is_host(std::string_view text) {
-  constexpr std::string_view kAllowed = "-._~%!$&'()*+,;=[]:";
-  return std::all_of(text.begin(), text.end(), [&](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           kAllowed.find(c) != std::string_view::npos;
-  });
+  static constexpr NameAlphabet kAllowed("-._~%!$&'()*+,;=[]:");
+  return kAllowed.has_all(text);
+}
+
+// Most clients use the standard spelling, and an exact comparison is faster.
+bool is_same_name(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && (a == b || sdk::equal_ignoring_case(a, b));
 }
 
 Method method_of(std::string_view name) {
@@ -115,9 +131,9 @@ void RequestHead::take_request_line(std::string_view line) {
         414, "the request line exceeds the limit of " + std::to_string(kTargetBytesMax) + " bytes");
   }
   const size_t first = line.find(' '), last = line.rfind(' ');
-  const bool two_spaces = first != last && std::count(line.begin(), line.end(), ' ') == 2;
-  if (!two_spaces || !is_token(line.substr(0, first)) ||
-      line.find_first_of("\t\v\f") != std::string_view::npos) {
+  const auto is_blank = [](char c) { return c == ' ' || c == '\t' || c == '\v' || c == '\f'; };
+  const bool two_spaces = first != last && std::ranges::count_if(line, is_blank) == 2;
+  if (!two_spaces || !is_token(line.substr(0, first))) {
     throw refused(400, "the request line is malformed");
   }
   method_ = method_of(line.substr(0, first));
@@ -147,7 +163,7 @@ void RequestHead::refuse_duplicates() const {
   uint32_t seen = 0;
   for (const auto& [name, value] : fields_) {
     for (size_t i = 0; i < std::size(kSingleFields); ++i) {
-      if (!sdk::equal_ignoring_case(name, kSingleFields[i])) continue;
+      if (!is_same_name(name, kSingleFields[i])) continue;
       if ((seen >> i & 1) != 0) {
         throw refused(400, "header field " + std::string(kSingleFields[i]) + " is given twice");
       }
@@ -173,13 +189,14 @@ void RequestHead::take_target(std::string_view target) {
 
 void RequestHead::take_connection() {
   const auto connection = find("Connection");
+  const auto host = find("Host");
   if (http_1_1_) {
     keep_alive_ = !connection || !sdk::equal_ignoring_case(*connection, "close");
-    if (!find("Host")) throw refused(400, "header field Host is missing");
+    if (!host) throw refused(400, "header field Host is missing");
   } else {
     keep_alive_ = connection && sdk::equal_ignoring_case(*connection, "keep-alive");
   }
-  if (const auto host = find("Host"); host && !is_host(*host)) {
+  if (host && !is_host(*host)) {
     throw refused(400, "header field Host is malformed");
   }
 }
@@ -216,7 +233,7 @@ void RequestHead::take_expect() {
 
 std::optional<std::string_view> RequestHead::find(std::string_view name) const {
   for (const Field& field : fields_) {
-    if (sdk::equal_ignoring_case(field.name, name)) return field.value;
+    if (is_same_name(field.name, name)) return field.value;
   }
   return std::nullopt;
 }

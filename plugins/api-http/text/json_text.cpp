@@ -51,7 +51,7 @@ void append_json_string(std::string_view text, std::string* out) {
 
 void append_number(uint64_t n, std::string* out) {
   char digits[20];
-  out->append(digits, std::to_chars(digits, digits + sizeof digits, n).ptr);
+  out->append(std::string_view(digits, std::to_chars(digits, digits + sizeof digits, n).ptr));
 }
 
 void append_key(std::string_view key, std::string* out) {
