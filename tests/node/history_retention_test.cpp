@@ -104,7 +104,7 @@ TEST_CASE("a single large revision is compacted when nothing else is left") {
   CHECK(due(retention, kStartMs) == 7);
 }
 
-TEST_CASE("compacted history is removed in chunks, which grow with the backlog") {
+TEST_CASE("compacted history is removed in chunks, which are larger while it exceeds its limit") {
   HistoryRetention retention({10, 0, 1 << 30});
   kv::Progress state = at(50'000, kStartMs);
   retention.on_applied(state);
@@ -117,10 +117,10 @@ TEST_CASE("compacted history is removed in chunks, which grow with the backlog")
   compact = retention.due(kStartMs);
   REQUIRE(compact);
   CHECK(compact->revision == 49'990);
-  CHECK(compact->changes_max == kv::kCompactChangesMax);
-  state.oldest_change = 49'000;
+  CHECK(compact->changes_max == 1'000);
+  state.history_bytes = (1 << 30) + 1;
   retention.on_applied(state);
-  CHECK(retention.due(kStartMs)->changes_max == 1'000);
+  CHECK(retention.due(kStartMs)->changes_max == kv::kCompactChangesMax);
   state.oldest_change = 49'991;
   retention.on_applied(state);
   CHECK_FALSE(retention.due(kStartMs).has_value());

@@ -8,7 +8,6 @@ namespace {
 
 // Small batches keep each entry quick to apply. Large ones are used when removal falls behind.
 constexpr uint64_t kChangesDefault = 1'000;
-constexpr uint64_t kBacklogRevisions = 10'000;
 // A compaction of only a few revisions waits this long for more to accumulate.
 constexpr uint64_t kBatchDelayMs = 10'000;
 
@@ -63,9 +62,7 @@ std::optional<kv::Compact> HistoryRetention::due(uint64_t leader_time_ms) {
   const uint64_t aged = aged_out(now_ms);
   kv::Compact compact{state_.compacted_revision, kChangesDefault};
   if (state_.removal_pending()) {
-    const uint64_t behind = state_.compacted_revision - state_.oldest_change;
-    if (behind >= kBacklogRevisions || state_.history_bytes > limits_.bytes_max)
-      compact.changes_max = kv::kCompactChangesMax;
+    if (state_.history_bytes > limits_.bytes_max) compact.changes_max = kv::kCompactChangesMax;
     return compact;
   }
   const uint64_t beyond_count = state_.revision - std::min(state_.revision, limits_.keep_revisions);
