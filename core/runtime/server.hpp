@@ -72,8 +72,7 @@ class Server {
   // directory unchanged.
   Status start();
   void stop();
-  // Returns a static string that names the current step of stop(). Thread-safe and
-  // async-signal-safe.
+  // Returns a static string that names the current step of stop(). Thread-safe.
   const char* stop_step() const noexcept;
 
   // Returns the address of each API instance, by name. Valid after start().

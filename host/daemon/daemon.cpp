@@ -2,10 +2,14 @@
 
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <functional>
+#include <future>
+#include <mutex>
+#include <thread>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
@@ -31,8 +35,8 @@
 namespace kvstore::host {
 namespace {
 
-constexpr unsigned kStopSecondsMax = 5;
-constexpr unsigned kFinalMessageSecondsMax = 1;
+constexpr std::chrono::seconds kStopTimeout{5};
+constexpr std::chrono::seconds kFinalMessageTimeout{1};
 
 constexpr int kStderrMsMax = 1'000;
 
@@ -45,7 +49,7 @@ int report_error(const std::string& message, int exit_code) {
   return exit_code;
 }
 
-// The log, for signal handlers.
+// The log, for signal handlers and the watchdog.
 std::atomic<const LogOutput*> active_log{nullptr};
 
 void flush_log() {
@@ -84,35 +88,45 @@ int list_plugins(const Config& config, Services* services) {
   return exit_code;
 }
 
-// The server being stopped, for the SIGALRM handler.
-std::atomic<const node::runtime::Server*> stopping_server{nullptr};
+// Exits the process if a shutdown takes too long, so that a supervisor never waits on a hung one.
+// This is safe because all acknowledged writes are on disk.
+class StopWatchdog {
+ public:
+  ~StopWatchdog() { finished_.set_value(); }
 
-void print_error_from_handler(const char* text) {
-  const ssize_t ignored = write(STDERR_FILENO, text, std::strlen(text));
-  static_cast<void>(ignored);
-}
+  // Stops the server.  The time limit applies from this call until the watchdog is destroyed.
+  void stop(node::runtime::Server* server) {
+    server_ = server;
+    thread_ = std::jthread([this, finished = finished_.get_future()] {
+      if (finished.wait_for(kStopTimeout) == std::future_status::timeout) exit_with_reason();
+    });
+    server->stop();
+    const std::lock_guard lock(mutex_);
+    server_ = nullptr;
+  }
 
-void on_stop_timeout(int) {
-  // stderr may be on the stalled disk.  If the writes below block, a second alarm exits.
-  signal(SIGALRM, [](int) { _exit(1); });
-  alarm(kFinalMessageSecondsMax);
-  print_error_from_handler("kvstore-server: stopping took too long, exiting; still waiting for ");
-  print_error_from_handler(stopping_server.load()->stop_step());
-  print_error_from_handler("\n");
-  flush_log();
-  _exit(1);
-}
+ private:
+  [[noreturn]] void exit_with_reason() {
+    const std::lock_guard lock(mutex_);
+    const char* step = server_ != nullptr ? server_->stop_step() : "the final cleanup";
+    // stderr may be on the stalled disk, so another thread writes to it.
+    const auto reported = std::async(std::launch::async, [step] {
+      report_error(fmt::format("stopping took too long, exiting; still waiting for {}", step), 1);
+      flush_log();
+    });
+    reported.wait_for(kFinalMessageTimeout);
+    _exit(1);
+  }
 
-// Stops the server, and exits the process if that takes too long, so that a supervisor never waits
-// on a hung shutdown.  This is safe because all acknowledged writes are on disk.
+  std::mutex mutex_;
+  const node::runtime::Server* server_ = nullptr;  // null after it has stopped
+  std::promise<void> finished_;
+  std::jthread thread_;
+};
+
 void stop_with_timeout(node::runtime::Server* server) {
-  stopping_server = server;
-  struct sigaction action {};
-  action.sa_handler = on_stop_timeout;
-  action.sa_flags = SA_NODEFER;
-  sigaction(SIGALRM, &action, nullptr);
-  alarm(kStopSecondsMax);
-  server->stop();
+  static StopWatchdog watchdog;  // also covers the cleanup until main() returns
+  watchdog.stop(server);
 }
 
 // Raises the soft open file limit to the hard limit and returns the limit in effect.  Connections
