@@ -83,6 +83,7 @@ struct Server::Impl : ObserverPort {
   Status check_stores_are_new();
   Status finish_first_start();
   Status restore_cluster();
+  void build_workers();
   Status build_node();
   void start_threads();
   Status start_apis();
@@ -316,20 +317,8 @@ Status Server::Impl::restore_cluster() {
   return remove_restore_file(options.data_dir);
 }
 
-Status Server::Impl::build_node() {
-  // Open the state machine first. It rejects data from a newer version before recover() can change
-  // the log.
-  Result<std::unique_ptr<kv::StateMachine>> opened =
-      kv::StateMachine::open(&state_store, options.node.feature_level_max);
-  if (!opened) return opened.status();
-  machine = std::move(*opened);
-  Result<raft::Restored> restored =
-      recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
-  if (!restored) return restored.status();
-  options.node.raft.id = identity.id;
-  if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
-  if (Status s = raft::check_restored(options.node.raft, *restored); !s.ok()) return s;
-
+// Creates the parts that do the node's I/O. start_threads() starts them.
+void Server::Impl::build_workers() {
   auto on_fatal = [this](const Status& why) { fatal(why); };
   kv::WatchLimits watch_limits;
   watch_limits.lag_bytes_max = options.limits.watch_lag_bytes_max;
@@ -374,6 +363,23 @@ Status Server::Impl::build_node() {
   };
   parts.fatal = on_fatal;
   snapshots = std::make_unique<SnapshotStreams>(std::move(parts));
+}
+
+Status Server::Impl::build_node() {
+  // Open the state machine first. It rejects data from a newer version before recover() can change
+  // the log.
+  Result<std::unique_ptr<kv::StateMachine>> opened =
+      kv::StateMachine::open(&state_store, options.node.feature_level_max);
+  if (!opened) return opened.status();
+  machine = std::move(*opened);
+  Result<raft::Restored> restored =
+      recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
+  if (!restored) return restored.status();
+  options.node.raft.id = identity.id;
+  if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
+  if (Status s = raft::check_restored(options.node.raft, *restored); !s.ok()) return s;
+
+  build_workers();
 
   Start start;
   start.options = options.node;
