@@ -205,17 +205,22 @@ Status check_raft(const Config& c) {
   return Status();
 }
 
-// Checks constraints that involve several keys.  Runs after all sources are merged.
-Status check_consistency(const Config& c) {
-  if (Status s = check_reachable(c); !s.ok()) return s;
-  if (c.bootstrap && !c.initial_members.empty()) {
-    return bad("/initial_members",
-               "cannot be combined with bootstrap, which creates a single-node cluster; remove one "
-               "of them");
-  }
-  if (Status s = check_apis(c); !s.ok()) return s;
-  return check_raft(c);
+Status check_bootstrap(const Config& c) {
+  if (!c.bootstrap || c.initial_members.empty()) return Status();
+  return bad("/initial_members",
+             "cannot be combined with bootstrap, which creates a single-node cluster; remove one "
+             "of them");
 }
+
+// Constraints that involve several keys.  They are checked after all sources are merged.
+struct Constraint {
+  const char* key;  // an error names the source of this top-level key
+  Status (*check)(const Config&);
+};
+constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
+                                       {"initial_members", check_bootstrap},
+                                       {"apis", check_apis},
+                                       {"raft", check_raft}};
 
 void fill_names(Config* c) {
   for (ApiChoice& api : c->apis) {
@@ -347,10 +352,8 @@ struct ConfigBuilder::Document {
   void note(const Json& keys, const std::string& source) {
     for (const auto& [key, unused] : keys.items()) sources[key] = source;
   }
-  // Returns the source of the key named in a "/key/...: message" error.
-  std::string source_of(const std::string& message) const {
-    size_t end = message.find_first_of("/:", 1);
-    auto it = sources.find(message.substr(1, end - 1));
+  std::string source_of(const std::string& key) const {
+    auto it = sources.find(key);
     return it == sources.end() ? "defaults" : it->second;
   }
 };
@@ -431,8 +434,8 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   }
   Config config = read_config(document_->json);
   fill_names(&config);
-  if (Status status = check_consistency(config); !status.ok()) {
-    return bad(document_->source_of(status.message()), status.message());
+  for (const auto& [key, check] : kConstraints) {
+    if (Status s = check(config); !s.ok()) return bad(document_->source_of(key), s.message());
   }
   if (config.data_dir.empty()) config.data_dir = "data/" + config.node_id;
   if (config.plugin_dir.empty()) {
