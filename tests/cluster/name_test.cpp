@@ -14,7 +14,7 @@ TEST_CASE("a-slow-name-server") {
   for (size_t i = 0; i < 3; ++i) {
     Node& node = cluster.make_node();
     node.set_advertised("localhost:" + std::to_string(node.raft_port()));
-    faults.push_back(std::make_unique<IoFaults>(cluster.dir() / (node.name() + ".orders")));
+    faults.push_back(std::make_unique<IoFaults>(cluster.dir() / (node.name() + ".control")));
     node.set_environment("LD_PRELOAD", IoFaults::library());
     node.set_environment("KVS_IO_FAULTS", faults.back()->file());
     faults.back()->delay_lookups(std::chrono::seconds(5));

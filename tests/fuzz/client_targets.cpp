@@ -115,11 +115,11 @@ void seed_client_answer(Seeds* out) {
 // ---- line streams
 
 // The events that a watch delivered, one string per change.
-struct Told {
+struct Delivered {
   std::vector<std::string> changes;
   bool ended = false;
   uint64_t next = 0;
-  bool operator==(const Told&) const = default;
+  bool operator==(const Delivered&) const = default;
 };
 
 class Watching {
@@ -129,33 +129,33 @@ class Watching {
 
   // Feeds `text` in chunks of `piece_bytes`. Returns false once the watch has ended.
   bool feed(Bytes text, size_t piece_bytes) {
-    while (!text.empty() && !told_.ended) {
+    while (!text.empty() && !delivered_.ended) {
       const Bytes piece = text.substr(0, piece_bytes);
       text.remove_prefix(piece.size());
       const uint64_t before = lines_.next();
-      told_.ended = !lines_.feed(piece);
+      delivered_.ended = !lines_.feed(piece);
       KVS_ASSERT(lines_.next() >= before);
       KVS_ASSERT(!lines_.error() || !lines_.error()->message.empty() ||
                  !lines_.error()->code.empty());
     }
-    told_.next = lines_.next();
-    return !told_.ended;
+    delivered_.next = lines_.next();
+    return !delivered_.ended;
   }
   client::ChangeLines& lines() { return lines_; }
-  const Told& told() const { return told_; }
+  const Delivered& delivered() const { return delivered_; }
 
  private:
   bool note(const client::Change& change) {
     KVS_ASSERT(change.revision >= newest_);
     newest_ = change.revision;
-    told_.changes.push_back(std::to_string(change.revision) + (change.more ? "+" : ".") +
-                            change.item.key + "=" + change.item.value);
-    return told_.changes.size() < most_;
+    delivered_.changes.push_back(std::to_string(change.revision) + (change.more ? "+" : ".") +
+                                 change.item.key + "=" + change.item.value);
+    return delivered_.changes.size() < most_;
   }
 
   const size_t most_;
   uint64_t newest_ = 0;
-  Told told_;
+  Delivered delivered_;
   const client::ChangeSink sink_ = [this](const client::Change& c) { return note(c); };
   client::ChangeLines lines_;
 };
@@ -199,7 +199,7 @@ void run_lost_watch(Bytes text, size_t lost_after) {
   for (const auto& [revision, line] : lines) {
     if (revision >= from) KVS_ASSERT(resumed.feed(line, 1000));
   }
-  KVS_ASSERT(whole.told() == resumed.told());
+  KVS_ASSERT(whole.delivered() == resumed.delivered());
 }
 
 // Input: one byte that selects where the connection is cut, then the lines.
@@ -209,7 +209,7 @@ void run_client_watch(Bytes input) {
     Watching at_once(most), in_pieces(most);
     static_cast<void>(at_once.feed(input, std::max<size_t>(1, input.size())));
     static_cast<void>(in_pieces.feed(input, 1 + cut % 16));
-    KVS_ASSERT(at_once.told() == in_pieces.told());
+    KVS_ASSERT(at_once.delivered() == in_pieces.delivered());
     KVS_ASSERT(at_once.lines().error().has_value() == in_pieces.lines().error().has_value());
   }
   run_lost_watch(input, input.size() * cut / 256);

@@ -8,7 +8,7 @@ kvs_library(kvs_sim
           invariants/durable_quorum.cpp invariants/election_safety.cpp invariants/fresh_reads.cpp
           invariants/leader_append_only.cpp invariants/leader_completeness.cpp
           invariants/log_matching.cpp invariants/monotonic_indexes.cpp
-          invariants/nobody_reverted.cpp invariants/one_past.cpp
+          invariants/no_false_reversion.cpp invariants/one_past.cpp
           invariants/one_change_at_a_time.cpp invariants/one_vote_per_term.cpp
           invariants/state_machine_safety.cpp invariants/watchers_miss_nothing.cpp
   LINK kvs_sim_support kvs_history)

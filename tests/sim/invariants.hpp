@@ -26,7 +26,7 @@ std::unique_ptr<Invariant> bounded_queues();
 std::unique_ptr<Invariant> held_entries_stay();
 std::unique_ptr<Invariant> history_spares_disks();
 std::unique_ptr<Invariant> configuration_follows_log();
-std::unique_ptr<Invariant> nobody_reverted();
+std::unique_ptr<Invariant> no_false_reversion();
 std::unique_ptr<Invariant> live_majority();
 std::unique_ptr<Invariant> watchers_miss_nothing();
 

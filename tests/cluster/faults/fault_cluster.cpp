@@ -17,7 +17,7 @@ FaultCluster::FaultCluster(const std::string& case_name, const FaultClusterOptio
       node.set_data_dir(disks_.back()->path() / "data");
       node.set("limits.disk_reserve_bytes=" + std::to_string(options.disk_reserve_bytes));
     }
-    faults_.push_back(std::make_unique<IoFaults>(cluster_.dir() / (node.name() + ".orders")));
+    faults_.push_back(std::make_unique<IoFaults>(cluster_.dir() / (node.name() + ".control")));
     faults_.back()->aim_at(node.data_dir());
     node.set_environment("LD_PRELOAD", IoFaults::library());
     node.set_environment(KVS_IO_FAULTS_ENV, faults_.back()->file());

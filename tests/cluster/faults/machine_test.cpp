@@ -89,7 +89,7 @@ int run_under(const IoFaults& faults, const std::string& command) {
 
 TEST_CASE("injected-faults-affect-only-target-files") {
   Cluster scratch("io-faults");
-  IoFaults faults(scratch.dir() / "orders");
+  IoFaults faults(scratch.dir() / "control");
   faults.aim_at(scratch.dir() / "aimed");
   const std::string aimed = (scratch.dir() / "aimed").string();
   const std::string other = (scratch.dir() / "other").string();
@@ -117,7 +117,7 @@ TEST_CASE("injected-faults-affect-only-target-files") {
 
 TEST_CASE("timed-waits-follow-the-injected-clock") {
   Cluster scratch("io-faults-clock");
-  IoFaults faults(scratch.dir() / "orders");
+  IoFaults faults(scratch.dir() / "control");
   REQUIRE(::setenv("KVS_IO_FAULTS", faults.file().c_str(), 1) == 0);
   void* library = ::dlopen(faults.library().c_str(), RTLD_NOW | RTLD_LOCAL);
   ::unsetenv("KVS_IO_FAULTS");

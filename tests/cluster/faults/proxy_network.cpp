@@ -78,7 +78,7 @@ ProxyNetwork::ProxyNetwork() : thread_([this] { run(); }) {}
 ProxyNetwork::~ProxyNetwork() {
   stopping_ = true;
   thread_.join();
-  for (const Door& door : doors_) ::close(door.listener);
+  for (const Proxy& proxy : proxies_) ::close(proxy.listener);
   for (Connection& connection : connections_) {
     ::close(connection.flows[0].in);
     ::close(connection.flows[0].out);
@@ -90,8 +90,8 @@ void ProxyNetwork::attach(Node& node) {
   const uint16_t behind = node.raft_port();
   node.set_advertised("127.0.0.1:" + std::to_string(port));
   const std::lock_guard lock(mutex_);
-  doors_.push_back({&node, listen_on(port), port, behind});
-  links_.assign(doors_.size(), std::vector<Link>(doors_.size()));
+  proxies_.push_back({&node, listen_on(port), port, behind});
+  links_.assign(proxies_.size(), std::vector<Link>(proxies_.size()));
 }
 
 void ProxyNetwork::set_link(size_t from, size_t to, const Link& link) {
@@ -99,11 +99,11 @@ void ProxyNetwork::set_link(size_t from, size_t to, const Link& link) {
   links_.at(from).at(to) = link;
 }
 
-std::optional<size_t> ProxyNetwork::dialler(uint16_t port, uint16_t door_port) const {
-  const std::string inode = socket_inode(port, door_port);
+std::optional<size_t> ProxyNetwork::dialler(uint16_t port, uint16_t proxy_port) const {
+  const std::string inode = socket_inode(port, proxy_port);
   if (inode.empty() || inode == "0") return std::nullopt;
-  for (size_t i = 0; i < doors_.size(); ++i) {
-    const pid_t pid = doors_[i].node->pid();
+  for (size_t i = 0; i < proxies_.size(); ++i) {
+    const pid_t pid = proxies_[i].node->pid();
     if (pid != 0 && has_socket(pid, inode)) return i;
   }
   return std::nullopt;
@@ -111,14 +111,14 @@ std::optional<size_t> ProxyNetwork::dialler(uint16_t port, uint16_t door_port) c
 
 void ProxyNetwork::open(size_t number) {
   const std::lock_guard lock(mutex_);
-  const Door& door = doors_[number];
+  const Proxy& proxy = proxies_[number];
   sockaddr_in peer{};
   socklen_t size = sizeof peer;
-  const int in = ::accept4(door.listener, reinterpret_cast<sockaddr*>(&peer), &size,
+  const int in = ::accept4(proxy.listener, reinterpret_cast<sockaddr*>(&peer), &size,
                            SOCK_CLOEXEC | SOCK_NONBLOCK);
   if (in < 0) return;
   const int out = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const sockaddr_in behind = loopback(door.behind);
+  const sockaddr_in behind = loopback(proxy.behind);
   if (::connect(out, reinterpret_cast<const sockaddr*>(&behind), sizeof behind) != 0) {
     ::close(in);
     ::close(out);
@@ -128,7 +128,7 @@ void ProxyNetwork::open(size_t number) {
   const int on = 1;
   ::setsockopt(in, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   ::setsockopt(out, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  Connection connection{dialler(ntohs(peer.sin_port), door.port), number, {}, false};
+  Connection connection{dialler(ntohs(peer.sin_port), proxy.port), number, {}, false};
   if (connection.from) ++recognised_;
   connection.flows[0].in = connection.flows[1].out = in;
   connection.flows[0].out = connection.flows[1].in = out;
@@ -188,9 +188,9 @@ void ProxyNetwork::run() {
     std::vector<pollfd> watched;
     {
       const std::lock_guard lock(mutex_);
-      for (const Door& door : doors_) watched.push_back({door.listener, POLLIN, 0});
+      for (const Proxy& proxy : proxies_) watched.push_back({proxy.listener, POLLIN, 0});
     }
-    const size_t doors = watched.size();
+    const size_t proxies = watched.size();
     bool pending = false;
     for (const Connection& connection : connections_) {
       if (link_of(connection).cut) continue;
@@ -200,7 +200,7 @@ void ProxyNetwork::run() {
       }
     }
     ::poll(watched.data(), watched.size(), pending ? kStepMs : 50);
-    for (size_t i = 0; i < doors; ++i) {
+    for (size_t i = 0; i < proxies; ++i) {
       if (watched[i].revents != 0) open(i);
     }
     for (auto it = connections_.begin(); it != connections_.end();) {

@@ -23,7 +23,7 @@ class ProxyNetwork final : public Network {
 
   void attach(Node& node) override;
   void set_link(size_t from, size_t to, const Link& link) override;
-  size_t size() const override { return doors_.size(); }
+  size_t size() const override { return proxies_.size(); }
   std::string cannot() const override { return "no loss and no duplication of packets"; }
 
   // The number of connections whose source node was identified.
@@ -31,7 +31,7 @@ class ProxyNetwork final : public Network {
 
  private:
   using Time = std::chrono::steady_clock::time_point;
-  struct Door {
+  struct Proxy {
     Node* node;
     int listener;
     uint16_t port;    // the proxy's port
@@ -52,15 +52,15 @@ class ProxyNetwork final : public Network {
   };
 
   void run();
-  void open(size_t door);
-  std::optional<size_t> dialler(uint16_t port, uint16_t door_port) const;
+  void open(size_t proxy);
+  std::optional<size_t> dialler(uint16_t port, uint16_t proxy_port) const;
   Link link_of(const Connection& connection);
   void read_into(Flow& flow, const Link& link, bool& broken);
   void write_from(Flow& flow, bool& broken);
   void serve(Connection& connection);
 
-  std::mutex mutex_;  // guards doors_ and links_
-  std::vector<Door> doors_;
+  std::mutex mutex_;  // guards proxies_ and links_
+  std::vector<Proxy> proxies_;
   std::vector<std::vector<Link>> links_;
   std::list<Connection> connections_;  // proxy thread only
   std::atomic<uint64_t> recognised_ = 0;

@@ -151,10 +151,10 @@ constexpr size_t kKinds = 3;
 
 // Crash images of all kinds, taken before every `every`-th call that changes a file while `work`
 // runs, and after it.
-std::vector<std::string> pictures(Context& c, const std::string& label,
-                                  interpose::Recorder& recorder, const std::function<void()>& work,
-                                  size_t every = 1) {
-  constexpr size_t kPicturesMax = 400;
+std::vector<std::string> crash_images(Context& c, const std::string& label,
+                                      interpose::Recorder& recorder,
+                                      const std::function<void()>& work, size_t every = 1) {
+  constexpr size_t kImagesMax = 400;
   std::vector<std::string> dirs;
   size_t calls = 0;
   auto take = [&] {
@@ -165,7 +165,7 @@ std::vector<std::string> pictures(Context& c, const std::string& label,
     for (const char* kind : {"-kill", "-power", "-torn"}) dirs.push_back(name + kind);
   };
   recorder.set_hook([&] {
-    if (calls++ % every == 0 && dirs.size() < kPicturesMax) take();
+    if (calls++ % every == 0 && dirs.size() < kImagesMax) take();
   });
   work();
   recorder.set_hook(nullptr);
@@ -216,7 +216,7 @@ void crash_in_log_step(Context& c, const LogStep& step) {
   for (uint64_t term = 1; term <= 4; ++term) log.append(20, term, 50);
   log.vote(5, 2);
   const std::vector<LogModel> allowed = stages(log.model, step);
-  const auto dirs = pictures(c, "picture", recorder, [&] { log.apply(step); });
+  const auto dirs = crash_images(c, "image", recorder, [&] { log.apply(step); });
   expect_logs(c, dirs, allowed, step.durable_on_return());
 }
 
@@ -273,7 +273,7 @@ void crash_in_state_write(Context& c) {
   MirroredState state(c);
   fill_before_crash(state);
   const StateModel before = state.model;
-  const auto dirs = pictures(c, "picture", recorder, [&] {
+  const auto dirs = crash_images(c, "image", recorder, [&] {
     state.write({del_range("key1", "key2"), put("key15", "again"),
                  put("big", std::string(40000, 'b')), del("key3")},
                 true, "new meta");
@@ -297,7 +297,7 @@ void crash_in_large_delete(Context& c) {
   const auto work = [&] {
     state.write({put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays")}, true);
   };
-  const auto dirs = pictures(c, "picture", recorder, work, 60);
+  const auto dirs = crash_images(c, "image", recorder, work, 60);
   expect_states(c, dirs, before, state.model, true);
 }
 
@@ -311,7 +311,7 @@ void crash_in_restore(Context& c) {
   next.meta = "restored";
   for (uint64_t i = 0; i < 100; ++i)
     next.tables[i % 3]["r" + std::to_string(i)] = make_entry(1, i, 300).data;
-  const auto dirs = pictures(c, "picture", recorder, [&] {
+  const auto dirs = crash_images(c, "image", recorder, [&] {
     RestoreDriver restore(state.driver);
     restore.put(next);
     KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
@@ -323,7 +323,7 @@ void crash_in_restore(Context& c) {
 void crash_in_creation(Context& c) {
   if (c.plugin->log() != nullptr) {
     interpose::Recorder recorder(c.sub("log"));
-    const auto dirs = pictures(c, "made-log", recorder, [&] { LogDriver log(c); });
+    const auto dirs = crash_images(c, "made-log", recorder, [&] { LogDriver log(c); });
     for (const std::string& dir : dirs) {
       kvs_log* log = nullptr;
       const kvs_status status = open_log(*c.plugin, dir, c.config, 0, &log);
@@ -335,7 +335,7 @@ void crash_in_creation(Context& c) {
   }
   if (c.plugin->state() != nullptr) {
     interpose::Recorder recorder(c.sub("state"));
-    const auto dirs = pictures(c, "made-state", recorder, [&] { StateDriver state(c); });
+    const auto dirs = crash_images(c, "made-state", recorder, [&] { StateDriver state(c); });
     for (const std::string& dir : dirs) {
       kvs_state* state = nullptr;
       const kvs_status status = open_state(*c.plugin, dir, c.config, 0, &state);

@@ -12,7 +12,7 @@ TEST_CASE("both hosts see the other side's handshake and how the connection was 
   auto check = [](const Node& node, kvs_node_id self, kvs_node_id other) {
     bool incoming = false;
     bool dialed = false;
-    for (const Greeting& g : node.greetings()) {
+    for (const SeenHandshake& g : node.seen_handshakes()) {
       CHECK(g.remote == handshake_of(other));
       CHECK(!g.remote_address.empty());
       CHECK(g.dialed == (g.incoming ? 0 : other));
@@ -49,9 +49,9 @@ TEST_CASE(
   CHECK(a.events(KVS_PEER_CONNECTED).empty());
 
   // A repeated rejection produces one event or a few, not one per attempt.
-  size_t attempts = b.greetings().size();
-  CHECK(b.wait([&] { return b.greetings().size() >= attempts + 3; }));
-  CHECK(a.events(KVS_PEER_REJECTED).size() < b.greetings().size());
+  size_t attempts = b.seen_handshakes().size();
+  CHECK(b.wait([&] { return b.seen_handshakes().size() >= attempts + 3; }));
+  CHECK(a.events(KVS_PEER_REJECTED).size() < b.seen_handshakes().size());
 
   // Once admitted, the peer connects automatically.
   welcome.store(true);
@@ -114,7 +114,7 @@ TEST_CASE("handshakes are opaque bytes of up to 4 KiB") {
   a.set_handshake(handshake);
   a.set_peer(b);
   CHECK(a.connected(2));
-  CHECK(b.greetings().front().remote == handshake);
+  CHECK(b.seen_handshakes().front().remote == handshake);
   kvs_slice too_large{reinterpret_cast<const uint8_t*>(handshake.data()), 4097};
   handshake.push_back('!');
   too_large.data = reinterpret_cast<const uint8_t*>(handshake.data());
@@ -125,9 +125,9 @@ TEST_CASE("a provisional peer learns who answers, and is replaced by the real on
   const kvs_node_id provisional = (1ull << 63) | 5;
   Node b({.id = 2}), a({.id = 1});
   a.set_peer(provisional, b.address());
-  CHECK(a.wait([&] { return !a.greetings().empty(); }));
-  CHECK(a.greetings().front().dialed == provisional);
-  CHECK(a.greetings().front().remote == handshake_of(2));
+  CHECK(a.wait([&] { return !a.seen_handshakes().empty(); }));
+  CHECK(a.seen_handshakes().front().dialed == provisional);
+  CHECK(a.seen_handshakes().front().remote == handshake_of(2));
   CHECK(a.remove_peer(provisional) == KVS_OK);
   a.set_peer(b);
   CHECK(a.connected(2));

@@ -201,9 +201,9 @@ std::vector<Event> Node::events(uint32_t kind) const {
   return out;
 }
 
-std::vector<Greeting> Node::greetings() const {
+std::vector<SeenHandshake> Node::seen_handshakes() const {
   std::lock_guard lock(mutex_);
-  return greetings_;
+  return seen_handshakes_;
 }
 
 std::vector<std::string> Node::received(kvs_node_id from, uint32_t lane) const {
@@ -267,7 +267,7 @@ kvs_status Node::on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* pe
   std::string remote(sdk::view(h->remote));
   {
     std::lock_guard lock(self.mutex_);
-    self.greetings_.push_back(
+    self.seen_handshakes_.push_back(
         {h->incoming != 0, h->dialed, *peer, remote, std::string(sdk::view(h->remote_address))});
     self.changed_.notify_all();
   }

@@ -30,7 +30,7 @@ struct Event {
   std::string message;
 };
 
-struct Greeting {
+struct SeenHandshake {
   bool incoming;
   kvs_node_id dialed;
   kvs_node_id peer_before;  // what *peer held when on_handshake was called
@@ -110,7 +110,7 @@ class Node {
 
   // Recorded callbacks, returned as copies. Thread-safe.
   std::vector<Event> events(uint32_t kind = 0) const;
-  std::vector<Greeting> greetings() const;
+  std::vector<SeenHandshake> seen_handshakes() const;
   std::vector<std::string> received(kvs_node_id from, uint32_t lane) const;
   uint64_t received_count(kvs_node_id from, uint32_t lane) const;
   std::vector<std::shared_ptr<Received>> streams() const;
@@ -142,7 +142,7 @@ class Node {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   std::vector<Event> events_;
-  std::vector<Greeting> greetings_;
+  std::vector<SeenHandshake> seen_handshakes_;
   std::map<std::pair<kvs_node_id, uint32_t>, std::vector<std::string>> received_;
   std::map<std::pair<kvs_node_id, uint32_t>, uint64_t> received_count_;
   std::vector<std::shared_ptr<Received>> streams_;

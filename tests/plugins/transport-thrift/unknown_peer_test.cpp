@@ -127,7 +127,7 @@ TEST_CASE(
   CHECK(StockClient(node.address()).hello(-1).status == KVS_E_INVALID);
   CHECK(StockClient(node.address()).hello(KVS_LANE_LOG, std::string(4097, 'h')).status ==
         KVS_E_INVALID);
-  CHECK(node.greetings().empty());
+  CHECK(node.seen_handshakes().empty());
   check_healthy(node);
 }
 

@@ -24,7 +24,7 @@ std::vector<std::unique_ptr<Invariant>> all_invariants() {
                     history_spares_disks,
                     live_majority,
                     configuration_follows_log,
-                    nobody_reverted,
+                    no_false_reversion,
                     watchers_miss_nothing}) {
     all.push_back(make());
   }

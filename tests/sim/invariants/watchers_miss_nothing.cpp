@@ -13,7 +13,7 @@ namespace kvstore::sim {
 namespace {
 
 // One change, as first reported by any node.
-struct Told {
+struct AppliedChange {
   std::string key;
   uint64_t digest = 0;
 };
@@ -76,21 +76,21 @@ class WatchersMissNothing final : public Invariant {
   }
 
   // Returns the next change that the client should receive at `revision`, or null.
-  const Told* expected(const Client& client, uint64_t revision) const {
-    const auto at = told_.find(revision);
-    if (at == told_.end()) return nullptr;
+  const AppliedChange* expected(const Client& client, uint64_t revision) const {
+    const auto at = applied_changes_.find(revision);
+    if (at == applied_changes_.end()) return nullptr;
     size_t left = client.seen;
-    for (const Told& told : at->second) {
-      if (kv::KeyInterval(client.range).contains(told.key) && left-- == 0) return &told;
+    for (const AppliedChange& applied : at->second) {
+      if (kv::KeyInterval(client.range).contains(applied.key) && left-- == 0) return &applied;
     }
     return nullptr;
   }
   // The first revision from `from` on that changed the range; 0: none is known.
   uint64_t next_change(const Client& client, uint64_t from) const {
     const kv::KeyInterval interval(client.range);
-    for (auto at = told_.lower_bound(from); at != told_.end(); ++at) {
-      for (const Told& told : at->second) {
-        if (interval.contains(told.key)) return at->first;
+    for (auto at = applied_changes_.lower_bound(from); at != applied_changes_.end(); ++at) {
+      for (const AppliedChange& applied : at->second) {
+        if (interval.contains(applied.key)) return at->first;
       }
     }
     return 0;
@@ -130,7 +130,7 @@ class WatchersMissNothing final : public Invariant {
     options.range.kind = kv::Range::Kind::kAll;
     auto read = kv::read_changes(**view, {from, 0}, options, [&](const kv::ChangeView& change) {
       if (unknown_.count(change.revision) == 0) return true;
-      told_[change.revision].push_back({std::string(change.now.key), digest_of(change)});
+      applied_changes_[change.revision].push_back({std::string(change.now.key), digest_of(change)});
       return true;
     });
     if (!read) violated(fmt::format("{}: {}", node.name(), read.status().to_string()));
@@ -181,8 +181,8 @@ class WatchersMissNothing final : public Invariant {
   }
 
   Checker* checker_ = nullptr;
-  std::map<uint64_t, std::vector<Told>> told_;  // by revision
-  uint64_t learnt_ = 0;                         // the newest revision of all nodes
+  std::map<uint64_t, std::vector<AppliedChange>> applied_changes_;  // by revision
+  uint64_t learnt_ = 0;         // the newest revision of all nodes
   std::set<uint64_t> unknown_;  // revisions up to learnt_ that no node has reported yet
   std::map<size_t, Server> servers_;
   std::vector<std::unique_ptr<Client>> clients_;
@@ -192,9 +192,9 @@ class WatchersMissNothing final : public Invariant {
 void Client::on_changes(std::span<const kv::ChangeView> changes, uint64_t revision) {
   for (const kv::ChangeView& change : changes) {
     if (change.revision != next) reach(change.revision - 1);
-    const Told* told = owner->expected(*this, change.revision);
-    if (change.revision != next || told == nullptr || told->key != change.now.key ||
-        told->digest != digest_of(change)) {
+    const AppliedChange* applied = owner->expected(*this, change.revision);
+    if (change.revision != next || applied == nullptr || applied->key != change.now.key ||
+        applied->digest != digest_of(change)) {
       return owner->violated(fmt::format("{} was told of {} at revision {}, which is not next",
                                          name, change.now.key, change.revision));
     }

@@ -6,7 +6,7 @@
 //   node.set_environment("KVS_IO_FAULTS", faults.file());
 //   ...
 //   faults.aim_at(node.data_dir());
-//   faults.orders().stalled = 1;
+//   faults.stall(true);
 //
 // One file per process; it survives restarts of the process.  Set from one thread.
 #pragma once
@@ -16,7 +16,7 @@
 #include <filesystem>
 #include <string>
 
-#include "orders.h"
+#include "control.h"
 
 namespace kvstore::test {
 
@@ -35,15 +35,15 @@ class IoFaults {
   void aim_at(const std::filesystem::path& part);
   void fail_syncs(int error, int64_t count);
   void fail_writes(int error, int64_t count);
-  void stall(bool on) { set(orders_->stalled, on ? 1 : 0); }
-  void pretend_syncs(bool on) { set(orders_->pretend_sync, on ? 1 : 0); }
-  void shorten_writes(bool on) { set(orders_->short_writes, on ? 1 : 0); }
+  void stall(bool on) { set(control_->stalled, on ? 1 : 0); }
+  void pretend_syncs(bool on) { set(control_->pretend_sync, on ? 1 : 0); }
+  void shorten_writes(bool on) { set(control_->short_writes, on ? 1 : 0); }
   // Kills the process (SIGKILL) at its nth sync from now, before it syncs. 0 disables this.
-  void kill_at_sync(int64_t nth) { set(orders_->syncs_until_kill, nth); }
+  void kill_at_sync(int64_t nth) { set(control_->syncs_until_kill, nth); }
   void delay_syncs(std::chrono::microseconds delay);
   // Delays each host name lookup by `time`, until clear().
   void delay_lookups(std::chrono::milliseconds time) {
-    set(orders_->lookup_delay_ms, time.count());
+    set(control_->lookup_delay_ms, time.count());
   }
   // Sets the offset of the wall clock from the real time.
   void set_wall_offset(std::chrono::nanoseconds offset);
@@ -53,9 +53,9 @@ class IoFaults {
   // so that it never goes back.
   void clear();
 
-  const kvs_io_faults& seen() const { return *orders_; }
+  const kvs_io_faults& seen() const { return *control_; }
   // The number of calls that are currently stalled.
-  int waiting() const { return __atomic_load_n(&orders_->waiting, __ATOMIC_ACQUIRE); }
+  int waiting() const { return __atomic_load_n(&control_->waiting, __ATOMIC_ACQUIRE); }
 
  private:
   template <typename T, typename V>
@@ -64,7 +64,7 @@ class IoFaults {
   }
 
   std::filesystem::path file_;
-  kvs_io_faults* orders_ = nullptr;
+  kvs_io_faults* control_ = nullptr;
 };
 
 }  // namespace kvstore::test

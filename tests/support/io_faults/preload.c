@@ -1,5 +1,5 @@
 /* A library for LD_PRELOAD that makes files fail, wait or lie, and clocks run wrong, as set in
- * the file named by KVS_IO_FAULTS (orders.h).  It sits between the program and the C library, so
+ * the file named by KVS_IO_FAULTS (control.h).  It sits between the program and the C library, so
  * it sees LevelDB and SQLite as well as the program's own calls; the kernel and the data stay
  * untouched. */
 #define _GNU_SOURCE
@@ -22,11 +22,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "orders.h"
+#include "control.h"
 
-static kvs_io_faults* g_orders;
+static kvs_io_faults* g_control;
 
-__attribute__((constructor)) static void map_orders(void) {
+__attribute__((constructor)) static void map_control(void) {
   const char* path = getenv(KVS_IO_FAULTS_ENV);
   if (path == NULL) return;
   const int fd = open(path, O_RDWR | O_CLOEXEC);
@@ -38,11 +38,11 @@ __attribute__((constructor)) static void map_orders(void) {
     _exit(125); /* otherwise a test would pass without its fault */
   }
   close(fd);
-  g_orders = mapped;
+  g_control = mapped;
 }
 
-#define LOAD(field) __atomic_load_n(&g_orders->field, __ATOMIC_ACQUIRE)
-#define COUNT(field) (void)__atomic_add_fetch(&g_orders->field, 1, __ATOMIC_RELAXED)
+#define LOAD(field) __atomic_load_n(&g_control->field, __ATOMIC_ACQUIRE)
+#define COUNT(field) (void)__atomic_add_fetch(&g_control->field, 1, __ATOMIC_RELAXED)
 
 /* The next definition of a function in the order of libraries; looked up once. */
 #define NEXT(name)                              \
@@ -58,7 +58,7 @@ static void nap(long us) {
 }
 
 static bool is_concerned(int fd) {
-  if (g_orders == NULL || LOAD(path_part[0]) == '\0') return false;
+  if (g_control == NULL || LOAD(path_part[0]) == '\0') return false;
   char link[64], path[PATH_MAX];
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   const int saved = errno;
@@ -66,11 +66,11 @@ static bool is_concerned(int fd) {
   errno = saved;
   if (bytes <= 0 || path[0] != '/') return false;
   path[bytes] = '\0';
-  return strstr(path, g_orders->path_part) != NULL;
+  return strstr(path, g_control->path_part) != NULL;
 }
 
 static bool any_order(void) {
-  return g_orders != NULL &&
+  return g_control != NULL &&
          (LOAD(write_errno) != 0 || LOAD(sync_errno) != 0 || LOAD(write_delay_us) != 0 ||
           LOAD(sync_delay_us) != 0 || LOAD(stalled) != 0 || LOAD(pretend_sync) != 0 ||
           LOAD(short_writes) != 0 || LOAD(syncs_until_kill) != 0);
@@ -84,7 +84,7 @@ static void wait_as_ordered(uint32_t delay_us) {
   if (LOAD(stalled) == 0) return;
   COUNT(waiting);
   while (LOAD(stalled) != 0) nap(2000);
-  (void)__atomic_sub_fetch(&g_orders->waiting, 1, __ATOMIC_RELAXED);
+  (void)__atomic_sub_fetch(&g_control->waiting, 1, __ATOMIC_RELAXED);
 }
 
 static bool takes_failure(int64_t* left) {
@@ -100,7 +100,7 @@ static bool write_fails(int fd) {
   if (!any_order() || !is_concerned(fd)) return false;
   wait_as_ordered(LOAD(write_delay_us));
   const int code = LOAD(write_errno);
-  if (code == 0 || !takes_failure(&g_orders->write_failures_left)) return false;
+  if (code == 0 || !takes_failure(&g_control->write_failures_left)) return false;
   COUNT(failed_writes);
   errno = code;
   return true;
@@ -112,11 +112,11 @@ static enum sync_fate fate_of_sync(int fd) {
   if (!any_order() || !is_concerned(fd)) return SYNC_REAL;
   wait_as_ordered(LOAD(sync_delay_us));
   if (LOAD(syncs_until_kill) > 0 &&
-      __atomic_sub_fetch(&g_orders->syncs_until_kill, 1, __ATOMIC_ACQ_REL) == 0) {
+      __atomic_sub_fetch(&g_control->syncs_until_kill, 1, __ATOMIC_ACQ_REL) == 0) {
     (void)kill(getpid(), SIGKILL);
   }
   const int code = LOAD(sync_errno);
-  if (code != 0 && takes_failure(&g_orders->sync_failures_left)) {
+  if (code != 0 && takes_failure(&g_control->sync_failures_left)) {
     COUNT(failed_syncs);
     errno = code;
     return SYNC_FAILS;
@@ -133,7 +133,7 @@ static ssize_t written(int fd, ssize_t result) {
 }
 
 static size_t shortened(int fd, size_t bytes) {
-  if (g_orders == NULL || LOAD(short_writes) == 0 || bytes < 2 || !is_concerned(fd)) return bytes;
+  if (g_control == NULL || LOAD(short_writes) == 0 || bytes < 2 || !is_concerned(fd)) return bytes;
   COUNT(shortened);
   if ((fcntl(fd, F_GETFL) & O_DIRECT) == 0) return bytes / 2;
   /* A short direct write must end on a sector boundary, so that the next one is aligned. */
@@ -207,7 +207,7 @@ int getaddrinfo(const char* host, const char* service, const struct addrinfo* hi
   struct in6_addr ip;
   const bool is_name = host != NULL && !only_numbers && inet_pton(AF_INET, host, &ip) != 1 &&
                        inet_pton(AF_INET6, host, &ip) != 1;
-  if (g_orders != NULL && is_name) {
+  if (g_control != NULL && is_name) {
     COUNT(lookups);
     for (uint32_t ms = 0; ms < LOAD(lookup_delay_ms); ms += 10) nap(10000);
   }
@@ -251,7 +251,7 @@ static int64_t real_time(int64_t shown) {
 int clock_gettime(clockid_t clock, struct timespec* time) {
   NEXT(clock_gettime)
   const int result = next(clock, time);
-  if (result != 0 || g_orders == NULL) return result;
+  if (result != 0 || g_control == NULL) return result;
   if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) {
     const int64_t offset = LOAD(wall_offset_ns);
     if (offset != 0) show(time, in_ns(time) + offset);
@@ -268,7 +268,7 @@ int pthread_cond_clockwait(pthread_cond_t* condition, pthread_mutex_t* mutex, cl
                            const struct timespec* deadline) {
   NEXT(pthread_cond_clockwait)
   struct timespec real = *deadline;
-  if (g_orders != NULL && clock == CLOCK_MONOTONIC) show(&real, real_time(in_ns(deadline)));
+  if (g_control != NULL && clock == CLOCK_MONOTONIC) show(&real, real_time(in_ns(deadline)));
   return next(condition, mutex, clock, &real);
 }
 

@@ -2,8 +2,8 @@
  * map.  The library reads it at every call, so that faults come and go while the process runs.
  * Values are read and written one by one, without a lock: set the details first, and the
  * enabling field last.  All zero: no fault. */
-#ifndef KVS_TESTS_IO_FAULTS_ORDERS_H
-#define KVS_TESTS_IO_FAULTS_ORDERS_H
+#ifndef KVS_TESTS_IO_FAULTS_CONTROL_H
+#define KVS_TESTS_IO_FAULTS_CONTROL_H
 
 #include <stdint.h>
 

@@ -7,9 +7,9 @@
 namespace kvstore::sim {
 namespace {
 
-class NobodyReverted final : public Invariant {
+class NoFalseReversion final : public Invariant {
  public:
-  const char* name() const override { return "nobody reverted"; }
+  const char* name() const override { return "no false reversion"; }
 
   void on_change(Checker& checker, size_t node, const ObservedState&,
                  const ObservedState& now) override {
@@ -24,8 +24,8 @@ class NobodyReverted final : public Invariant {
 
 }  // namespace
 
-std::unique_ptr<Invariant> nobody_reverted() {
-  return std::make_unique<NobodyReverted>();
+std::unique_ptr<Invariant> no_false_reversion() {
+  return std::make_unique<NoFalseReversion>();
 }
 
 }  // namespace kvstore::sim
