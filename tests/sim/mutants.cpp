@@ -31,6 +31,7 @@ struct Mutant {
   StorageBug storage = StorageBug::kNone;
   int core = 0;
   RunResult (*run)(const RunOptions&) = sim::run;
+  uint64_t known_seed = 0;  // tried first; 0: none
 };
 
 const std::vector<Mutant>& mutants() {
@@ -79,13 +80,19 @@ std::string find(const Mutant& mutant, uint64_t seed) {
   return shown.substr(0, std::min(shown.find(" (node"), shown.find('\n')));
 }
 
+// Returns whether this seed finds the bug, and prints the violation if so.
+bool try_seed(const Mutant& mutant, uint64_t seed) {
+  const std::string found = find(mutant, seed);
+  if (found.empty()) return false;
+  fmt::print("{:<46}{:>7}  {}\n", mutant.name, seed, found.substr(0, 110));
+  std::fflush(stdout);
+  return true;
+}
+
 bool hunt(const Mutant& mutant, uint64_t seeds) {
+  if (mutant.known_seed != 0 && try_seed(mutant, mutant.known_seed)) return true;
   for (uint64_t seed = 1; seed <= seeds; ++seed) {
-    std::string found = find(mutant, seed);
-    if (found.empty()) continue;
-    fmt::print("{:<46}{:>7}  {}\n", mutant.name, seed, found.substr(0, 110));
-    std::fflush(stdout);
-    return true;
+    if (try_seed(mutant, seed)) return true;
   }
   fmt::print("{:<46}{:>7}  NOT FOUND\n", mutant.name, seeds);
   std::fflush(stdout);
@@ -95,7 +102,7 @@ bool hunt(const Mutant& mutant, uint64_t seeds) {
 int hunt_all(uint64_t seeds, const std::string& only) {
   size_t missed = 0;
   size_t tried = 0;
-  fmt::print("{:<46}{:>7}  {}\n", "bug", "seeds", "found by");
+  fmt::print("{:<46}{:>7}  {}\n", "bug", "seed", "found by");
   std::fflush(stdout);
   for (const Mutant& mutant : mutants()) {
     if (!only.empty() && only != mutant.name) continue;

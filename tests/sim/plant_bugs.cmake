@@ -42,6 +42,8 @@ foreach(line IN LISTS lines)
     endif()
     math(EXPR number "${number} + 1")
     string(APPEND rows "{\"${bug}\", StorageBug::kNone, ${number}, ${run}},\n")
+  elseif(line MATCHES "^seed ([0-9]+)$")
+    string(REGEX REPLACE "},\n$" ", ${CMAKE_MATCH_1}},\n" rows "${rows}") # extends the last row
   elseif(line MATCHES "^in (.+)")
     set(file "${CMAKE_MATCH_1}")
   elseif(line MATCHES "^- (.+)")
