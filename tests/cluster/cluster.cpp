@@ -199,7 +199,7 @@ void Cluster::put(const std::string& key, const std::string& value) {
 }
 
 std::string Cluster::get(Node& node, const std::string& key) {
-  const auto result = node.client(std::chrono::seconds(15)).get(key);
+  const auto result = node.client(std::chrono::seconds(15 * kSanitizerOverhead)).get(key);
   REQUIRE_MESSAGE(result, node.name() << ": " << result.error().message);
   return result->item.value;
 }
@@ -209,11 +209,11 @@ std::map<std::string, std::string> Cluster::read_all(Node& node, const std::stri
   client::ListOptions options;
   options.prefix = prefix;
   options.limit = 0;
-  const auto result =
-      node.client(std::chrono::seconds(30)).list(options, [&](const client::Item& item) {
-        out[item.key] = item.value;
-        return true;
-      });
+  const auto result = node.client(std::chrono::seconds(30 * kSanitizerOverhead))
+                          .list(options, [&](const client::Item& item) {
+                            out[item.key] = item.value;
+                            return true;
+                          });
   REQUIRE_MESSAGE(result, node.name() << ": " << result.error().message);
   return out;
 }

@@ -138,7 +138,7 @@ TEST_CASE("unread-responses") {
   cluster.boot(1);
   Node& node = cluster[0];
   const std::string value = pattern(size_t{32} << 20, 1);
-  REQUIRE(node.client(std::chrono::seconds(60)).put("big", value));
+  REQUIRE(node.client(kTransferTimeout).put("big", value));
   const size_t before = resident_bytes(node);
   Crowd crowd(node, node.http_port(), 200);
   crowd.send("GET /api/v1/kv/big?raw=true HTTP/1.1\r\nHost: localhost\r\n\r\n");

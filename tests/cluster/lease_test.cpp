@@ -121,6 +121,13 @@ TEST_CASE("leases-survive-failover-restart-and-snapshot") {
   auto client = cluster.client();
   const milliseconds ttl(15'000);
   REQUIRE(client.grant_lease(ttl, 77));
+  // On a slow machine, the snapshot may take longer than the TTL.
+  std::jthread renewer([renewing = cluster.client()](const std::stop_token& stop) mutable {
+    while (!stop.stop_requested()) {
+      (void)renewing.keep_alive(77);
+      std::this_thread::sleep_for(milliseconds(200));
+    }
+  });
   REQUIRE(client.put("leased", "v", {}, lease_of(77)));
   Timed own{"own", Clock::now(), ttl, {}};
   REQUIRE(client.put(own.key, "v", {}, ttl_of(ttl)));
@@ -131,6 +138,8 @@ TEST_CASE("leases-survive-failover-restart-and-snapshot") {
   });
   late.start();
   cluster.wait_caught_up({&late});
+  renewer.request_stop();
+  renewer.join();
   const Timed leased{"leased", Clock::now(), ttl, {}};
   REQUIRE(client.keep_alive(77));
   // Kill all nodes, then make the one that got its leases from a snapshot the leader.

@@ -1,7 +1,7 @@
 // test::Node: one server process.
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
-#include <iterator>
 #include <random>
 
 #include <Poco/Exception.h>
@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "support/cluster.hpp"
+#include "support/read_stream.hpp"
 
 namespace kvstore::test {
 namespace {
@@ -92,14 +93,15 @@ uint16_t free_port() {
 }
 
 std::string pattern(size_t bytes, uint32_t seed) {
-  std::string out(bytes, '\0');
+  std::string out(bytes + sizeof(uint64_t), '\0');
   uint64_t state = seed * 0x9E3779B97F4A7C15u + 1;
-  for (size_t i = 0; i < bytes; ++i) {
+  for (size_t i = 0; i < bytes; i += sizeof state) {
     state ^= state << 13;
     state ^= state >> 7;
     state ^= state << 17;
-    out[i] = static_cast<char>(state);
+    std::memcpy(&out[i], &state, sizeof state);
   }
+  out.resize(bytes);
   return out;
 }
 
@@ -126,7 +128,7 @@ Node::~Node() {
 
 std::string Node::log() const {
   std::ifstream in(log_file(), std::ios::binary);
-  return {std::istreambuf_iterator<char>(in), {}};
+  return read_stream(in);
 }
 
 void Node::set(const std::string& key_value) {
@@ -241,19 +243,31 @@ client::Client Node::client(milliseconds timeout) const {
   return std::move(*client);
 }
 
+std::string Node::read_raw(const std::string& key) const {
+  std::string value;
+  const auto result =
+      client(kTransferTimeout).get(key, {}, [&](uint64_t offset, std::string_view part) {
+        if (offset == 0) value.clear();
+        value += part;
+        return true;
+      });
+  REQUIRE_MESSAGE(result, name() << ": " << result.error().message);
+  return value;
+}
+
 HttpAnswer Node::http(const std::string& method, const std::string& target, const std::string& body,
                       const std::map<std::string, std::string>& headers) const {
   HttpAnswer answer;
   try {
     Poco::Net::HTTPClientSession session(host_, http_port_);
-    session.setTimeout(Poco::Timespan(30, 0));
+    session.setTimeout(Poco::Timespan(30 * kSanitizerOverhead, 0));
     Poco::Net::HTTPRequest request(method, target, Poco::Net::HTTPMessage::HTTP_1_1);
     for (const auto& [name, value] : headers) request.set(name, value);
     request.setContentLength64(static_cast<int64_t>(body.size()));
     session.sendRequest(request) << body;
     Poco::Net::HTTPResponse response;
     std::istream& in = session.receiveResponse(response);
-    answer.body.assign(std::istreambuf_iterator<char>(in), {});
+    answer.body = read_stream(in);
     answer.status = static_cast<int>(response.getStatus());
     for (const auto& [name, value] : response) answer.headers[Poco::toLower(name)] = value;
   } catch (const Poco::Exception& e) {

@@ -50,8 +50,12 @@ uint64_t gauge(const Node& node, const std::string& name) {
 
 void check_slow_clients(const std::string& engine) {
   Cluster cluster("slow-clients-" + engine);
-  cluster.boot(1, engine);
-  Node& node = cluster[0];
+  Node& node = cluster.make_node(engine);
+  // No timeout may end a stalled transfer, however slow the machine is.
+  for (const std::string phase : {"request", "header", "body", "send"}) {
+    node.set("apis.0.options." + phase + "_timeout_ms=600000");
+  }
+  cluster.boot();
   const std::string large = pattern(8 * kMiB, 1);
   cluster.put("large", large);
   cluster.put("small", "1");
@@ -79,9 +83,9 @@ void check_slow_clients(const std::string& engine) {
   cluster.wait_until("the uploads",
                      [&] { return gauge(node, "kvstore_engine_uploads_open") == 64; });
   const std::string value = pattern(3 * kMiB, 2);
-  auto client = node.client(kWaitTimeout);
+  auto client = node.client(kTransferTimeout);
   CHECK(client.put("quick", value));
-  CHECK(cluster.get(node, "quick") == value);
+  CHECK((node.read_raw("quick") == value));
 }
 
 }  // namespace

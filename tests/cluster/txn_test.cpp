@@ -118,7 +118,7 @@ TEST_CASE("transactions-through-a-follower") {
 TEST_CASE("a-range-of-more-than-one-transaction") {
   Cluster cluster("large-range");
   cluster.boot(1);
-  auto client = cluster.client(std::chrono::seconds(60));
+  auto client = cluster.client(kTransferTimeout);
   for (int piece = 0; piece < 11; ++piece) {
     std::vector<client::Operation> puts;
     for (int i = 0; i < 1000; ++i) {

@@ -10,18 +10,6 @@ namespace {
 
 constexpr size_t kLimit = size_t{64} << 20;
 
-std::string read_raw(Node& node, const std::string& key) {
-  std::string value;
-  const auto result = node.client(std::chrono::seconds(60))
-                          .get(key, {}, [&](uint64_t offset, std::string_view part) {
-                            if (offset == 0) value.clear();
-                            value += part;
-                            return true;
-                          });
-  REQUIRE_MESSAGE(result, node.name() << ": " << result.error().message);
-  return value;
-}
-
 TEST_CASE("the-largest-value-through-any-node") {
   Cluster cluster("large-values");
   cluster.make_node("default");
@@ -31,11 +19,11 @@ TEST_CASE("the-largest-value-through-any-node") {
   for (size_t i = 0; i < 3; ++i) {
     CAPTURE(i);
     const std::string value = pattern(kLimit, static_cast<uint32_t>(i) + 1);
-    const auto put = cluster[i].client(std::chrono::seconds(60)).put("big", value);
+    const auto put = cluster[i].client(kTransferTimeout).put("big", value);
     REQUIRE_MESSAGE(put, put.error().message);
     for (size_t reader = 0; reader < 3; ++reader) {
       CAPTURE(reader);
-      CHECK((read_raw(cluster[reader], "big") == value));
+      CHECK((cluster[reader].read_raw("big") == value));
     }
   }
 }
@@ -44,7 +32,7 @@ TEST_CASE("one-byte-more-is-413") {
   Cluster cluster("too-large");
   cluster.boot(1);
   const std::string value(kLimit + 1, 'x');
-  const auto put = cluster[0].client(std::chrono::seconds(60)).put("big", value);
+  const auto put = cluster[0].client(kTransferTimeout).put("big", value);
   REQUIRE_FALSE(put);
   CHECK(put.error().http_status == 413);
   CHECK(put.error().message.find("67108864") != std::string::npos);
@@ -66,7 +54,7 @@ TEST_CASE("sizes-around-the-boundaries") {
     for (size_t i = 0; i < 2; ++i) {
       const auto put = cluster[i].client(std::chrono::seconds(20)).put("sized", value);
       REQUIRE_MESSAGE(put, put.error().message);
-      CHECK((read_raw(cluster[1 - i], "sized") == value));
+      CHECK((cluster[1 - i].read_raw("sized") == value));
       CHECK((cluster.get(cluster[i], "sized") == value));
     }
   }
@@ -79,7 +67,7 @@ TEST_CASE("a-large-value-does-not-stop-small-writes") {
   REQUIRE(before);
   Load load(cluster, "load/", 4);
   const std::string value = pattern(kLimit, 9);
-  const auto put = cluster.client(std::chrono::seconds(60)).put("big", value);
+  const auto put = cluster.client(kTransferTimeout).put("big", value);
   REQUIRE_MESSAGE(put, put.error().message);
   const uint64_t count = load.acknowledged_count();
   cluster.wait_until("small writes", [&] { return load.acknowledged_count() > count + 20; });
@@ -88,7 +76,7 @@ TEST_CASE("a-large-value-does-not-stop-small-writes") {
   REQUIRE(after);
   CHECK(after->term == before->term);
   load.verify(cluster.read_all(cluster[1], "load/"));
-  CHECK((read_raw(cluster[2], "big") == value));
+  CHECK((cluster[2].read_raw("big") == value));
 }
 
 }  // namespace

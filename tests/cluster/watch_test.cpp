@@ -14,7 +14,7 @@ namespace {
 
 uint64_t wanted_changes() {
   const char* text = std::getenv("KVS_WATCH_CHANGES");
-  return text != nullptr ? std::strtoull(text, nullptr, 10) : 20'000;
+  return text != nullptr ? std::strtoull(text, nullptr, 10) : 20'000 / kRoundsDivisor;
 }
 
 // Watches all changes from revision 1, on its own thread.

@@ -32,21 +32,18 @@
 
 #include <sys/types.h>
 
+#include "support/sanitizer.hpp"
+
 namespace kvstore::test {
 
 using Flags = std::vector<std::string>;
-
-// A sanitizer makes servers several times slower and larger.  Time and memory limits grow with it.
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-inline constexpr int kSanitizerOverhead = 6;
-#else
-inline constexpr int kSanitizerOverhead = 1;
-#endif
 
 // Polls until `done` returns true. Returns false after `limit`.
 bool poll_until(std::chrono::milliseconds limit, const std::function<bool()>& done);
 
 inline constexpr std::chrono::milliseconds kWaitTimeout{60'000};
+// The client timeout for a request that transfers many megabytes.
+inline constexpr std::chrono::seconds kTransferTimeout{60 * kSanitizerOverhead};
 
 // Whether an assertion of the running case has failed so far.
 bool test_failed();
@@ -128,6 +125,8 @@ class Node {
 
   // A client that talks to this node only.
   client::Client client(std::chrono::milliseconds timeout = std::chrono::seconds(5)) const;
+  // Reads a value without the cost of JSON and base64. Fails the test on an error.
+  std::string read_raw(const std::string& key) const;
   // One plain request, as curl would send it; status 0 when there is no response.
   HttpAnswer http(const std::string& method, const std::string& target,
                   const std::string& body = "",

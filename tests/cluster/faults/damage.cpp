@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "support/cluster.hpp"
+#include "support/read_stream.hpp"
 
 namespace kvstore::test {
 namespace {
@@ -14,7 +15,7 @@ namespace fs = std::filesystem;
 std::string read_all(const fs::path& file) {
   std::ifstream in(file, std::ios::binary);
   if (!in) throw std::runtime_error("cannot read " + file.string());
-  return {std::istreambuf_iterator<char>(in), {}};
+  return read_stream(in);
 }
 
 void write_all(const fs::path& file, const std::string& content) {

@@ -33,6 +33,7 @@ struct DamageFixture {
       Node& node = cluster.make_node(engine);
       node.set("state_sync.interval_ms=200");
       node.set("raft.trailing_entries=50");
+      node.set("limits.disk_reserve_bytes=2097152");  // the ballast file is copied and damaged too
       // Small enough for LevelDB to have table files, too.
       if (engine == "default") node.set("state.options.write_buffer_bytes=65536");
     }
@@ -60,7 +61,7 @@ struct DamageFixture {
       if (!cluster[i].is_running()) continue;
       CAPTURE(cluster[i].name());
       CHECK((cluster.read_all(cluster[i], "k/") == data));
-      CHECK((cluster.get(cluster[i], "large") == pattern(1'200'000, 5)));
+      CHECK((cluster[i].read_raw("large") == pattern(1'200'000, 5)));
     }
   }
 };

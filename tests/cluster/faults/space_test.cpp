@@ -130,7 +130,7 @@ TEST_CASE("a-stalled-reader-does-not-block-writes") {
                                        .disk_bytes = kDiskBytes,
                                        .disk_reserve_bytes = uint64_t{64} << 20});
   Node& node = faults.node(0);
-  REQUIRE(node.client(seconds(60)).put("big", pattern(size_t{32} << 20, 1)));
+  REQUIRE(node.client(kTransferTimeout).put("big", pattern(size_t{32} << 20, 1)));
   Poco::Net::StreamSocket reader(Poco::Net::SocketAddress("127.0.0.1", node.http_port()));
   const std::string request = "GET /api/v1/kv/big?raw=true HTTP/1.1\r\nHost: localhost\r\n\r\n";
   reader.sendBytes(request.data(), static_cast<int>(request.size()));

@@ -200,8 +200,10 @@ class Player {
 void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
   Cluster cluster(asked == Asked::kLeader ? "golden-leader" : "golden-follower");
   for (int i = 0; i < 3; ++i) {
+    Node& node = cluster.make_node();
     // A loaded machine must not change the leader: the recorded responses name it.
-    cluster.make_node().set("raft.election_timeout_ms=3000");
+    node.set("raft.election_timeout_ms=3000");
+    node.set("apis.0.options.watch_heartbeat_ms=1000");  // one exchange waits for a heartbeat
   }
   cluster.boot();
   if (cluster.leader().name() != "node1") {
