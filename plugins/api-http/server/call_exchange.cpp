@@ -20,13 +20,11 @@ void CallExchange::change(Fn&& fn) {
     fn();
     if (busy_) return;
     busy_ = !responded_ && !tasks_.empty();
-    if (!busy_) connection = connection_;
+    // Submit under the lock: after cancel(), the server may stop and destroy the pool.
+    if (busy_) return pool_->submit(shared_from_this());
+    connection = connection_;
   }
-  if (connection != nullptr) {
-    connection->wake();
-  } else {
-    pool_->submit(shared_from_this());
-  }
+  if (connection != nullptr) connection->wake();
 }
 
 void CallExchange::set_response(Response response) {
