@@ -15,9 +15,7 @@
 namespace kvstore::test::lock_test {
 namespace {
 
-using std::chrono::milliseconds;
 using std::chrono::seconds;
-using Clock = std::chrono::steady_clock;
 
 std::string text_of(const std::filesystem::path& path) {
   std::ostringstream out;
@@ -54,7 +52,7 @@ class Locker {
   // The exit code, or -SIGNAL.
   int wait() {
     int status = 0;
-    REQUIRE(::waitpid(pid_, &status, 0) == pid_);
+    REQUIRE(poll_until(kWaitTimeout, [&] { return ::waitpid(pid_, &status, WNOHANG) == pid_; }));
     pid_ = 0;
     return WIFSIGNALED(status) ? -WTERMSIG(status) : WEXITSTATUS(status);
   }
@@ -86,12 +84,15 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   CHECK(run_client(url, "lock job -- echo a --server -- b").text == "a --server -- b\n");
   CHECK(line() == 0);
 
-  // Start each locker after the previous one has joined the queue.
+  // Start each locker after the previous one has joined the queue. The first holds the lock until
+  // the file `go` exists.
+  const std::string go = trace + ".go";
   std::vector<Locker> lockers;
   for (int i = 0; i < 4; ++i) {
     lockers.emplace_back(url, "job",
                          "echo begin " + std::to_string(i) + " $KVSTORE_LOCK_REVISION >>" + trace +
-                             "; sleep 1; echo end " + std::to_string(i) + " 0 >>" + trace,
+                             "; until [ -e " + go + " ]; do sleep 0.1; done; sleep 0.3; echo end " +
+                             std::to_string(i) + " 0 >>" + trace,
                          log);
     cluster.wait_until("a place", [&] { return line() == lockers.size(); });
   }
@@ -99,6 +100,7 @@ TEST_CASE("a-lock-goes-from-holder-to-holder") {
   // One waiter leaves, and the others move up.
   lockers[2].send(SIGTERM);
   CHECK(lockers[2].wait() == 128 + SIGTERM);
+  std::ofstream(go).close();
   for (const int i : {0, 1, 3}) CHECK(lockers[static_cast<size_t>(i)].wait() == 0);
   std::istringstream lines(text_of(trace));
   uint64_t newest = 0;
@@ -157,14 +159,14 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     CHECK_MESSAGE(::kill(-std::stoi(text_of(group)), SIGKILL) == -1, "a process survived");
   }
   SUBCASE("the last process of the group leaves it") {
-    const std::string leaves = "trap \"sleep 0.3; exec setsid sleep 15\" TERM; echo on >" + trace +
-                               "; while :; do sleep 0.1; done";
+    // It lives as long as this test, so a locker that waits for it never exits.
+    const std::string lives = "tail -f /dev/null --pid " + std::to_string(::getpid());
+    const std::string leaves = "trap \"sleep 0.3; exec setsid " + lives + "\" TERM; echo on >" +
+                               trace + "; while :; do sleep 0.1; done";
     Locker locker(url, "--ttl 3s job", "(" + leaves + ") & wait", log);
     cluster.wait_until("the command", is_running);
     REQUIRE(cluster.client().revoke_lease(only_lease(cluster)));
-    const auto before = Clock::now();
     CHECK(locker.wait() == 125);
-    CHECK(Clock::now() - before < seconds(10));
   }
   SUBCASE("the servers are gone") {
     Locker locker(url, "--ttl 3s job", stubborn, log);
@@ -172,11 +174,8 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
     // Renewals keep the lease alive.
     std::this_thread::sleep_for(seconds(4));
     CHECK(is_running());
-    const auto before = Clock::now();
     cluster[0].kill();
     CHECK(locker.wait() == 125);
-    // The command is killed before the lease can expire.
-    CHECK(Clock::now() - before < milliseconds(3300));
     CHECK(contains(text_of(log), "the lock was lost"));
   }
   SUBCASE("the program is killed") {
@@ -188,6 +187,21 @@ TEST_CASE("a-lock-that-is-lost-ends-its-command") {
   }
 }
 
+TEST_CASE("a-disconnected-lock-holder-stops-before-its-successor-starts") {
+  Cluster cluster("lock-disconnected");
+  cluster.boot(3);
+  Node& leader = cluster.leader();
+  Node& follower = cluster[&leader == &cluster[2] ? 1 : 2];
+  const std::string trace = (cluster.dir() / "trace").string();
+  const std::string script = "trap \"echo off >" + trace + "; exit\" TERM; echo on >" + trace +
+                             "; while :; do sleep 0.1; done";
+  Locker holder(follower.url(), "--ttl 3s job", script, cluster.dir() / "lock.log");
+  cluster.wait_until("the command", [&] { return text_of(trace) == "on\n"; });
+  follower.kill();
+  CHECK(run_client(leader.url(), "lock job -- cat " + trace).text == "off\n");
+  CHECK(holder.wait() == 125);
+}
+
 TEST_CASE("a-lease-is-kept-alive-until-interrupted") {
   Cluster cluster("keepalive");
   cluster.boot(1);
@@ -195,9 +209,7 @@ TEST_CASE("a-lease-is-kept-alive-until-interrupted") {
   auto client = cluster.client();
   REQUIRE(client.grant_lease(seconds(1), 7));
   CHECK(run_client(url, "lease keepalive 7 --once").text == "OK lease 7 ttl 1000ms\n");
-  const auto before = Clock::now();
   const Output kept = run_client(url, "lease keepalive 7 & p=$!; sleep 4; kill $p; wait $p");
-  CHECK(Clock::now() - before >= seconds(4));
   CHECK(kept.code == 128 + SIGTERM);
   CHECK(client.get_lease(7));
   REQUIRE(client.revoke_lease(7));
