@@ -13,7 +13,7 @@ namespace kvstore::test::stream_test {
 namespace {
 
 constexpr size_t kGrowthMax = size_t{64 * kSanitizerOverhead} << 20;
-constexpr size_t kWriters = 16;
+constexpr size_t kKeysPerTxn = 100;
 
 // Returns the resident size without memory-mapped tables, which belong to the page cache.
 size_t own_bytes(const Node& node) {
@@ -29,22 +29,14 @@ std::string key_of(size_t i) {
 }
 
 void fill(Cluster& cluster, size_t keys) {
-  std::atomic<size_t> next{0};
-  std::atomic<size_t> failed{0};
-  std::vector<std::thread> threads;
-  for (size_t t = 0; t < kWriters; ++t) {
-    threads.emplace_back([&] {
-      client::Client client = cluster.client();
-      for (size_t i; (i = next++) < keys;) {
-        bool done = false;
-        for (int attempt = 0; attempt < 5 && !done; ++attempt)
-          done = client.put(key_of(i), std::string(100, 'v')).ok();
-        if (!done) ++failed;
-      }
-    });
+  client::Client client = cluster.client(kTransferTimeout);
+  for (size_t i = 0; i < keys;) {
+    client::Txn txn;
+    while (i < keys && txn.then_ops.size() < kKeysPerTxn) {
+      txn.then_ops.push_back(client::Operation::put(key_of(i++), std::string(100, 'v')));
+    }
+    REQUIRE(client.txn(txn));
   }
-  for (std::thread& thread : threads) thread.join();
-  REQUIRE(failed == 0);
 }
 
 }  // namespace
@@ -64,7 +56,7 @@ TEST_CASE("a-long-list-is-a-stream") {
     const size_t before = own_bytes(node);
     size_t most = before, seen = 0;
     bool ordered = true;
-    client::Client client = node.client(std::chrono::minutes(1));
+    client::Client client = node.client(kTransferTimeout);
     const auto result = client.stream(options, [&](const client::Item& item) {
       ordered = ordered && item.key == key_of(reverse ? keys - 1 - seen : seen) &&
                 item.value.size() == 100;

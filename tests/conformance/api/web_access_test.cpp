@@ -96,7 +96,7 @@ TEST_CASE("a page of an allowed origin reads responses, errors and streams") {
               kConsole + "\r\n");
   for (const Answer& answer :
        {asked, stream.receive_head(), f.fetch("PUT", "/api/v1/kv/k", "v", kConsole),
-        f.fetch("GET", "/api/v1/watch?key=k&from_revision=1&wait=10s", "", kConsole),
+        f.fetch("GET", "/api/v1/watch?key=k&from_revision=1&wait=10ms", "", kConsole),
         f.fetch("GET", "/api/v1/kv/none", "", kConsole), f.fetch("GET", "/none", "", kConsole)}) {
     CAPTURE(answer.status);
     CHECK(answer.header("access-control-allow-origin") == "https://console.example:8443");

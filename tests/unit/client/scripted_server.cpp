@@ -15,6 +15,8 @@
 #include <Poco/String.h>
 #include <Poco/ThreadPool.h>
 
+#include "support/read_stream.hpp"
+
 namespace kvstore::test {
 namespace {
 
@@ -129,9 +131,7 @@ class ScriptedServer::Impl {
     seen.path = target.substr(0, mark);
     seen.query = without_timeout(target.substr(std::min(mark + 1, target.size())));
     for (const auto& [name, value] : request) seen.headers[Poco::toLower(name)] = value;
-    if (read_body) {
-      seen.body.assign(std::istreambuf_iterator<char>(request.stream()), {});
-    }
+    if (read_body) seen.body = kvstore::test::read_stream(request.stream());
     const std::lock_guard lock(mutex_);
     seen_.push_back(seen);
     return handler_(seen);
