@@ -134,11 +134,20 @@ function(kvs_library name)
   kvs_precompile(${name} ${ARG_PCH})
 endfunction()
 
+# kvs_scale_timeout(VARIABLE): in a list of test properties, multiplies TIMEOUT under a sanitizer.
+function(kvs_scale_timeout variable)
+  if(KVS_SANITIZE AND "${${variable}}" MATCHES "(.*TIMEOUT;)([0-9]+)(.*)")
+    math(EXPR seconds "${CMAKE_MATCH_2} * 6") # kSanitizerOverhead in tests/support/sanitizer.hpp
+    set(${variable} "${CMAKE_MATCH_1}${seconds}${CMAKE_MATCH_3}" PARENT_SCOPE)
+  endif()
+endfunction()
+
 # kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] PROPERTIES ...): one CTest entry
 # AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
 function(kvs_discover_tests area)
   cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;PROPERTIES" ${ARGN})
   list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+  kvs_scale_timeout(ARG_PROPERTIES)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "
     include([=[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/KvsDiscoverTests.cmake]=])
@@ -162,9 +171,6 @@ function(kvs_test name)
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE kvs_test_main ${ARG_LINK})
   kvs_warnings(${name})
-  if(KVS_SANITIZE) # gcc 12 reports false uninitialised reads in instrumented code
-    target_compile_options(${name} PRIVATE -Wno-maybe-uninitialized)
-  endif()
   kvs_precompile(${name} test)
   # glibc overwrites freed memory with this byte, which exposes use after free without a sanitizer.
   list(APPEND ARG_ENV MALLOC_PERTURB_=165)

@@ -1,5 +1,8 @@
 add_compile_definitions(DOCTEST_CONFIG_SUPER_FAST_ASSERTS) # much less code for each assertion
 add_compile_options(${KVS_TEST_OPTIMISATION})
+if(KVS_SANITIZE) # gcc 12 gives false warnings for instrumented code; the other presets keep -Werror
+  list(APPEND KVS_CXX_WARNINGS -Wno-error -Wno-maybe-uninitialized)
+endif()
 add_library(kvs_test_main STATIC support/main.cpp)
 target_include_directories(kvs_test_main PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/core)
 
@@ -9,4 +12,11 @@ add_subdirectory(support/raft)
 add_subdirectory(support/sim)
 foreach(group unit grouping datadriven conformance abi plugins node sim cluster fuzz install tidy)
   add_subdirectory(${group})
+endforeach()
+
+# Under a sanitizer, tests are not optimised, except for those that compute much.
+foreach(program api_test cluster_test grouping_test kv_test node_cluster_test raft_random_test storage-conformance)
+  if(KVS_SANITIZE AND TARGET ${program})
+    kvs_optimise_lightly(${program})
+  endif()
 endforeach()

@@ -46,8 +46,3 @@ if(KVS_NGINX)
     ${CMAKE_CURRENT_SOURCE_DIR}/proxy/through-nginx ${KVS_NGINX} $<TARGET_FILE:kvstore-server>)
   set_tests_properties(cluster.through-nginx PROPERTIES ${properties})
 endif()
-
-if(KVS_SANITIZE) # without optimisation, the instrumented clients take more CPU time than the servers
-  kvs_optimise_lightly(cluster_test)
-  target_compile_options(cluster_test PRIVATE -Wno-maybe-uninitialized)
-endif()

@@ -40,7 +40,7 @@ fuzz_part(fuzz_client
 set(parts fuzz_core fuzz_host fuzz_http fuzz_thrift fuzz_storage fuzz_client transport-thrift-wire)
 
 add_executable(fuzz_replay replay_main.cpp)
-target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core)
+target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core ${CMAKE_SOURCE_DIR}/tests)
 target_link_libraries(fuzz_replay PRIVATE ${parts})
 target_compile_definitions(fuzz_replay PRIVATE KVS_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 kvs_warnings(fuzz_replay)

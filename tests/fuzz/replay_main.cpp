@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "support/sanitizer.hpp"
 #include "target.hpp"
 
 namespace kvstore::fuzz {
@@ -143,7 +144,7 @@ bool parse(int argc, char** argv, Arguments* out) {
   out->target = find_target(argv[1] + (is_test_case ? kTestCase.size() : 0));
   if (out->target == nullptr) return false;
   if (is_test_case) {
-    out->mutations = out->target->mutations;
+    out->mutations = out->target->mutations / kvstore::test::kRoundsDivisor;
     out->paths.push_back(fs::path(KVS_FUZZ_CORPUS) / out->target->name);
   }
   for (int i = 2; i < argc; ++i) {

@@ -14,6 +14,7 @@
 
 #include "kv/read/state_hash.hpp"
 #include "plugin/state_store.hpp"
+#include "support/sanitizer.hpp"
 #include "support/temp_dir.hpp"
 #include "unit/kv/command_generator.hpp"
 #include "unit/runtime/plugin_set.hpp"
@@ -182,7 +183,8 @@ uint64_t number_from(const char* variable, uint64_t fallback) {
 TEST_CASE("neither results nor the state depend on how the log is split into groups") {
   using Clock = std::chrono::steady_clock;
   const uint64_t first = number_from("KVS_GROUPING_FIRST", 1);
-  const uint64_t seeds = number_from("KVS_GROUPING_SEEDS", kDefaultSeeds);
+  const uint64_t seeds =
+      number_from("KVS_GROUPING_SEEDS", kDefaultSeeds / kvstore::test::kRoundsDivisor);
   const auto end = Clock::now() + std::chrono::seconds(number_from("KVS_GROUPING_SECONDS", 0));
   Refusals refusals = {{"keys in its ranges: narrow", 0},
                        {"bytes of keys and values in its ranges", 0},

@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "sim_testing.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::sim::random_test {
 namespace {
@@ -159,7 +160,8 @@ class Run {
 TEST_CASE("random faults lose nothing that was acknowledged") {
   uint64_t only = number_from("KVS_SIM_SEED", 0);
   uint64_t first = only != 0 ? only : 1;
-  uint64_t count = only != 0 ? 1 : number_from("KVS_SIM_SEEDS", 300);
+  uint64_t count =
+      only != 0 ? 1 : number_from("KVS_SIM_SEEDS", 300 / kvstore::test::kRoundsDivisor);
   size_t done = 0;
   for (uint64_t seed = first; seed < first + count; ++seed) {
     INFO("KVS_SIM_SEED=" << seed);

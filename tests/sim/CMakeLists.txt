@@ -20,8 +20,10 @@ target_compile_definitions(sim_test PRIVATE
   KVS_SIM_REGRESSIONS="${CMAKE_CURRENT_SOURCE_DIR}/regressions.txt")
 kvs_warnings(sim_test)
 kvs_precompile(sim_test std)
+set(properties LABELS sim TIMEOUT 900)
+kvs_scale_timeout(properties)
 add_test(NAME sim.seeds COMMAND sim_test)
-set_tests_properties(sim.seeds PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim.seeds PROPERTIES ${properties})
 
 # Copies of the core's libraries with the planted bugs.  The linker prefers their objects to the
 # members of the original libraries.
@@ -58,5 +60,5 @@ list(TRANSFORM storage_bugs REPLACE "^ +{\"([^\"]+)\".*" "\\1")
 foreach(bug ${core_bugs} ${storage_bugs})
   string(REGEX REPLACE "[^A-Za-z0-9_]+" "-" case "${bug}")
   add_test(NAME sim.finds-${case} COMMAND sim_mutants --only ${bug})
-  set_tests_properties(sim.finds-${case} PROPERTIES LABELS sim TIMEOUT 600)
+  set_tests_properties(sim.finds-${case} PROPERTIES ${properties})
 endforeach()

@@ -19,11 +19,12 @@
 #include <unistd.h>
 
 #include "sim/run.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::sim {
 namespace {
 
-constexpr uint64_t kDefaultSeeds = 300;
+constexpr uint64_t kDefaultSeeds = 300 / kvstore::test::kRoundsDivisor;
 constexpr size_t kFailuresMax = 10;  // stop after this many
 
 std::string program;

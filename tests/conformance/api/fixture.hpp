@@ -22,6 +22,7 @@
 
 #include "fake_engine.hpp"
 #include "http_client.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::conformance {
 
@@ -188,7 +189,7 @@ class ApiFixture {
   // Waits for another thread to make the condition true. Fails the test after a long timeout.
   template <typename Condition>
   static void eventually(Condition&& condition) {
-    for (int i = 0; i < 20000; ++i) {
+    for (int i = 0; i < 20000 * kvstore::test::kSanitizerOverhead; ++i) {
       if (condition()) return;
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }

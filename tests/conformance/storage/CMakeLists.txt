@@ -6,6 +6,7 @@ add_executable(storage-conformance
   iterator_cases.cpp restore_cases.cpp concurrency_cases.cpp durability_cases.cpp crash_cases.cpp
   fault_cases.cpp random_cases.cpp space_cases.cpp)
 target_link_libraries(storage-conformance PRIVATE kvstore::sdk Threads::Threads ${CMAKE_DL_LIBS})
+target_include_directories(storage-conformance PRIVATE ${CMAKE_SOURCE_DIR}/tests)
 # Plugins bind to the program's own fsync, write, ... (interpose.cpp).
 set_target_properties(storage-conformance PROPERTIES ENABLE_EXPORTS ON)
 kvs_warnings(storage-conformance)

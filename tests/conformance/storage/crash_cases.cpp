@@ -19,6 +19,7 @@
 #include "plugin_file.hpp"
 #include "scripts.hpp"
 #include "state_driver.hpp"
+#include "support/sanitizer.hpp"
 
 extern char** environ;
 
@@ -297,7 +298,7 @@ void crash_in_large_delete(Context& c) {
   const auto work = [&] {
     state.write({put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays")}, true);
   };
-  const auto dirs = crash_images(c, "image", recorder, work, 60);
+  const auto dirs = crash_images(c, "image", recorder, work, 60 * kvstore::test::kRoundsDivisor);
   expect_states(c, dirs, before, state.model, true);
 }
 

@@ -24,6 +24,7 @@
 
 #include "kit.hpp"
 #include "plugin_file.hpp"
+#include "support/sanitizer.hpp"
 
 extern char** environ;
 
@@ -93,7 +94,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kCaseTimeoutSeconds = 300;
+constexpr int kCaseTimeoutSeconds = 300 * kvstore::test::kSanitizerOverhead;
 
 struct Arguments {
   std::string plugin, other, config, include, test_case, dir, case_name, child;

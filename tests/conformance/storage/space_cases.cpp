@@ -7,6 +7,7 @@
 
 #include "log_driver.hpp"
 #include "state_driver.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::conformance {
 namespace {
@@ -28,7 +29,7 @@ uint64_t bytes_below(const std::string& dir) {
 
 void wait_until_small(const std::string& dir) {
   uint64_t left = 0;
-  for (int i = 0; i < 600; ++i) {
+  for (int i = 0; i < 600 * kvstore::test::kSanitizerOverhead; ++i) {
     left = bytes_below(dir);
     if (left <= kLeftBytesMax) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(100));

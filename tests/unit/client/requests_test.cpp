@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "scripted_server.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::client::requests_test {
 namespace {
@@ -19,7 +20,7 @@ using test::SeenRequest;
 Client connect(const ScriptedServer& server) {
   ClientOptions options;
   options.servers = {server.url()};
-  options.timeout = std::chrono::minutes(1);
+  options.timeout = std::chrono::minutes(1) * kvstore::test::kSanitizerOverhead;
   auto client = Client::create(options);
   REQUIRE(client);
   return std::move(*client);

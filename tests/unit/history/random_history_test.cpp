@@ -10,6 +10,7 @@
 #include <doctest/doctest.h>
 
 #include "history_testing.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::history::random_history_test {
 namespace {
@@ -100,7 +101,7 @@ History without_numbers(History history) {
 }
 
 TEST_CASE("histories of an atomic store pass, with versions and without") {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  for (uint64_t seed = 1; seed <= 20 / kvstore::test::kRoundsDivisor; ++seed) {
     History history = Store(seed).run(2'000);
     CheckResult result = check(history);
     CHECK_MESSAGE(result, "seed " << seed << ": " << result.report);
@@ -129,7 +130,7 @@ bool make_stale(History* history, std::mt19937_64& random) {
 }
 
 TEST_CASE("one stale read among thousands is found and shown") {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  for (uint64_t seed = 1; seed <= 20 / kvstore::test::kRoundsDivisor; ++seed) {
     std::mt19937_64 random(seed);
     History history = Store(seed).run(2'000);
     REQUIRE(make_stale(&history, random));

@@ -8,6 +8,7 @@
 
 #include "command_generator.hpp"
 #include "history_checks.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::kv::test::model_test {
 namespace {
@@ -182,7 +183,9 @@ TEST_CASE("random logs give the model's results, however they are split into bat
     check_seed(std::strtoull(seed, nullptr, 10), &outcomes);
     return;
   }
-  for (uint64_t seed = 1; seed <= 100; seed++) check_seed(seed, &outcomes);
+  for (uint64_t seed = 1; seed <= 100 / kvstore::test::kRoundsDivisor; seed++)
+    check_seed(seed, &outcomes);
+  if (kvstore::test::kRoundsDivisor > 1) return;  // the coverage below needs all seeds
   for (Code code : {Code::kOk, Code::kInvalid, Code::kNotFound, Code::kConflict}) {
     CAPTURE(code_name(code));
     CHECK(outcomes.codes[code] > 100);

@@ -10,6 +10,8 @@
 
 #include <doctest/doctest.h>
 
+#include "support/sanitizer.hpp"
+
 namespace kvstore::raft::testing::random_cluster_test {
 
 namespace {
@@ -23,7 +25,7 @@ uint64_t number_from(const char* variable, uint64_t otherwise) {
 
 TEST_CASE("random clusters stay safe and converge") {
   uint64_t first = 1;
-  uint64_t last = number_from("KVS_RAFT_SEEDS", 300);
+  uint64_t last = number_from("KVS_RAFT_SEEDS", 300 / kvstore::test::kRoundsDivisor);
   if (std::getenv("KVS_RAFT_SEED") != nullptr) first = last = number_from("KVS_RAFT_SEED", 1);
   for (uint64_t seed = first; seed <= last; ++seed) {
     INFO("replay with KVS_RAFT_SEED=" << seed);
