@@ -110,11 +110,12 @@ class StopWatchdog {
     const std::lock_guard lock(mutex_);
     const char* step = server_ != nullptr ? server_->stop_step() : "the final cleanup";
     // stderr may be on the stalled disk, so another thread writes to it.
-    const auto reported = std::async(std::launch::async, [step] {
+    const std::jthread reporter([step] {
       report_error(fmt::format("stopping took too long, exiting; still waiting for {}", step), 1);
       flush_log();
+      _exit(1);
     });
-    reported.wait_for(kFinalMessageTimeout);
+    std::this_thread::sleep_for(kFinalMessageTimeout);
     _exit(1);
   }
 
