@@ -80,9 +80,14 @@ TEST_CASE("a watcher that does not read costs no processor time") {
   Watcher w(api, "?prefix=a", kLines);
   REQUIRE(api.engine.watches.deliver(0, one(2, "a", std::string(16 << 20, 'x')), 2));
   std::this_thread::sleep_for(std::chrono::milliseconds(200));
-  const std::clock_t before = std::clock();
-  std::this_thread::sleep_for(std::chrono::milliseconds(500));
-  CHECK(std::clock() - before < CLOCKS_PER_SEC / 5);
+  // Under a sanitizer, the server may still be busy with the value.
+  bool idle = false;
+  for (int i = 0; i < kvstore::test::kSanitizerOverhead && !idle; ++i) {
+    const std::clock_t before = std::clock();
+    std::this_thread::sleep_for(std::chrono::milliseconds(500));
+    idle = std::clock() - before < CLOCKS_PER_SEC / 5;
+  }
+  CHECK(idle);
 }
 
 TEST_CASE("a watch from now is rejected while the current revision is unavailable") {

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "cli_fixture.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::cli::commands_test {
 namespace {
@@ -19,8 +20,8 @@ using test::SeenRequest;
 CliResult run_with(const Reply& reply, std::vector<std::string> arguments,
                    const std::string& input = "", bool colours = false) {
   ScriptedServer server([&](const SeenRequest&) { return reply; });
-  for (const char* option : {"--timeout", "300ms", "--server"}) arguments.push_back(option);
-  arguments.push_back(server.url());
+  const std::string timeout = std::to_string(300 * kvstore::test::kSanitizerOverhead) + "ms";
+  arguments.insert(arguments.end(), {"--timeout", timeout, "--server", server.url()});
   return run_cli(std::move(arguments), input, colours);
 }
 
