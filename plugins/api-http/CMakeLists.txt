@@ -41,10 +41,6 @@ target_link_libraries(api_http PUBLIC kvstore_net kvstore::sdk nlohmann_json::nl
 set_target_properties(api_http PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(api_http PRIVATE -fno-gnu-unique -fno-semantic-interposition)
-# The unity build exhausts the default inlining budget of GCC, so that even string moves become calls.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT KVS_SANITIZE)
-  target_compile_options(api_http PRIVATE --param=inline-unit-growth=200)
-endif()
 kvs_warnings(api_http)
 kvs_precompile(api_http json)
 
