@@ -95,13 +95,13 @@ class Settings {
     return setting && setting->origin == origin ? setting : std::nullopt;
   }
 
-  // Returns the KEY.PATH=VALUE arguments of --set or KVSTORE_SET.
+  // Returns the KEY.PATH=VALUE arguments of both --set and KVSTORE_SET.
   std::vector<Setting> assignments() const {
     std::vector<Setting> all;
     for (const std::string& text : app_.get_option("--set")->results()) {
       all.push_back({"--set", text, Origin::kFlag});
     }
-    if (const auto list = from_environment("KVSTORE_SET"); list && all.empty()) {
+    if (const auto list = from_environment("KVSTORE_SET")) {
       for (const std::string& text : split(list->value, ';')) {
         all.push_back({list->source, text, list->origin});
       }

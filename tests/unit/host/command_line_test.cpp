@@ -87,7 +87,7 @@ TEST_CASE_FIXTURE(Fixture, "flags over environment over file over defaults") {
           .value()
           .config;
   CHECK(c.node_id == "flag");
-  CHECK(c.cluster_name == "file");  // --set replaces KVSTORE_SET as a whole
+  CHECK(c.cluster_name == "environment");  // --set overrides only the keys that it names
   CHECK(c.raft.heartbeat_ms == 33);
   CHECK(c.limits.readers_max == 7);
   CHECK(!c.bootstrap);
