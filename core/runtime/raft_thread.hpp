@@ -1,4 +1,4 @@
-// The thread that owns the Node: an Asio loop with a tick timer and an inbox.
+// The thread that owns the Node: an Asio loop with periodic ticks and an inbox.
 //
 // Lifecycle: start() attaches the Node; stop() joins the thread. Work posted before start() waits.
 // Work posted after stop() is dropped, and requests fail with CLOSED.

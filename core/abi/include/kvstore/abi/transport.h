@@ -203,8 +203,8 @@ typedef struct kvs_transport_api {
   kvs_status (*peer_remove)(kvs_transport* t, kvs_node_id id, kvs_error* err) KVS_NOEXCEPT;
 
   /* Queues messages for one peer and lane.  Sets *accepted to the number of leading messages that
-   * were accepted.  Returns OK if all were, and the reason otherwise.  Never blocks and never calls
-   * back.
+   * were accepted.  Returns OK if all were, and the reason otherwise.  Never blocks and delivers no
+   * events.  It may send and release accepted messages before it returns.
    * Called for everything the core sends.
    * Threads: [raft-thread], also [any-thread]; concurrent calls for one lane are ordered by the
    * plugin.
