@@ -122,8 +122,10 @@ void MergingIterator::skip_deleted() {
       std::string begin;
       seek_database(reverse_ ? table_key(table_, range->begin, &begin)
                              : range_end(table_, range->end));
+      if (!stored_->status().ok()) break;  // the seek may not have left the range
     }
   }
+  layer_ = kNone;
 }
 
 }  // namespace kvstore::storage_leveldb
