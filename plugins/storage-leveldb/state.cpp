@@ -112,7 +112,6 @@ std::shared_ptr<Generation> State::new_generation() {
 }
 
 void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied) {
-  write_back_.flush();
   std::string meta(sdk::view(applied.meta));
   if (meta.empty()) meta = *write_back_.current().meta;
   WriteBatch batch;

@@ -39,8 +39,10 @@ void WriteBack::attach(std::shared_ptr<Database> db, const kvs_log_id& applied, 
                 .db = db,
                 .snapshot = std::make_shared<Snapshot>(db->raw())};
   std::lock_guard writing(writing_);
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
+  wait_for_flush(lock, rotated_);
   std::swap(layers_, layers);
+  rotated_ = flushed_ = layers_.sequence;
   writer_ = std::this_thread::get_id();
 }
 
@@ -70,6 +72,7 @@ kvs_log_id WriteBack::sync() {
   return applied;
 }
 
+// Returns when LevelDB has all earlier writes.
 void WriteBack::flush() {
   std::unique_lock lock(mutex_);
   const uint64_t sequence = layers_.sequence;

@@ -1,8 +1,8 @@
 // Collects the state's writes in memory, and flushes them to LevelDB on a background thread.
 //
 // A flush writes each changed key once and in key order, which costs LevelDB much less than many
-// small batches.  It is atomic, so a crash leaves the state after some flush.  The
-// host applies the rest again from its log.
+// small batches.  It is atomic, so a crash leaves the state after some flush.  The host applies the
+// rest again from its log.
 #pragma once
 
 #include <atomic>
@@ -36,14 +36,12 @@ class WriteBack {
   // Syncs the remaining writes, unless the disk is full or the latch is set.
   ~WriteBack();
 
-  // Continues with the content of another database.  All writes must have been flushed.
+  // Continues with the content of another database.  Drops the writes in the active buffer.
   void attach(std::shared_ptr<Database> db, const kvs_log_id& applied, std::string meta);
   // Waits only if both buffers are full.
   void write(std::span<const kvs_kv_op> ops, const kvs_applied& applied);
   // Makes all earlier writes durable, and returns their applied mark.
   kvs_log_id sync();
-  // Returns when LevelDB has all earlier writes.
-  void flush();
 
   Layers current() const;
   // Like current(), for a reader that may keep the result.  Throws BUSY if other such readers keep
@@ -51,6 +49,7 @@ class WriteBack {
   Layers view() const;
 
  private:
+  void flush();
   void rotate();
   void wait_for_flush(std::unique_lock<std::mutex>& lock, uint64_t sequence);
   void run();
