@@ -1,8 +1,12 @@
 #include "state_batch.hpp"
 
+#include <algorithm>
+#include <vector>
+
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
+#include "change_buffer.hpp"
 #include "state_format.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -22,6 +26,27 @@ bool for_each_key(Database& db, const kvs_kv_op& op, Visit visit) {
   return true;
 }
 
+// Adds a PUT or a DELETE.  `key` is a reusable buffer.
+void add_change(const kvs_kv_op& op, WriteBatch* batch, std::string* key) {
+  table_key(op.table, sdk::view(op.key), key);
+  if (op.kind == KVS_KV_PUT) {
+    batch->put(*key, to_leveldb(sdk::view(op.value)));
+  } else {
+    batch->remove(*key);
+  }
+}
+
+bool is_range(const kvs_kv_op& op) {
+  return op.kind == KVS_KV_DELETE_RANGE;
+}
+
+bool is_in_any(std::span<const kvs_kv_op> ranges, const kvs_kv_op& op) {
+  return std::ranges::any_of(ranges, [&](const kvs_kv_op& range) {
+    return range.table == op.table &&
+           KeyRange{sdk::view(range.key), sdk::view(range.value)}.contains(sdk::view(op.key));
+  });
+}
+
 // Without a redo record, returns false and writes nothing if the changes need more than one batch.
 bool try_write(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                std::string_view meta, bool has_redo_record) {
@@ -36,11 +61,8 @@ bool try_write(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& a
   };
   std::string key;
   for (const kvs_kv_op& op : ops) {
-    table_key(op.table, sdk::view(op.key), &key);
-    if (op.kind == KVS_KV_PUT) {
-      batch.put(key, to_leveldb(sdk::view(op.value)));
-    } else if (op.kind == KVS_KV_DELETE) {
-      batch.remove(key);
+    if (!is_range(op)) {
+      add_change(op, &batch, &key);
     } else if (!for_each_key(db, op, remove)) {
       return false;
     }
@@ -97,10 +119,21 @@ std::string encode_redo(std::span<const kvs_kv_op> ops, const kvs_log_id& applie
 void write_changes(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                    std::string_view meta) {
   if (try_write(db, ops, applied, meta, false)) return;
-  WriteBatch intent;
-  intent.put(to_leveldb(kRedoKey), encode_redo(ops, applied, meta));
-  db.write(&intent, false);
-  try_write(db, ops, applied, meta, true);
+  // Keep the record small: until it is compacted away, scans of its neighbours have to read it.
+  const std::span ranges(ops.begin(), std::ranges::find_if_not(ops, is_range));
+  std::vector<kvs_kv_op> redo(ranges.begin(), ranges.end());
+  WriteBatch first;
+  std::string key;
+  for (const kvs_kv_op& op : ops.subspan(ranges.size())) {
+    if (op.kind == KVS_KV_PUT && is_in_any(ranges, op)) {
+      redo.push_back(op);
+    } else {
+      add_change(op, &first, &key);
+    }
+  }
+  first.put(to_leveldb(kRedoKey), encode_redo(redo, applied, meta));
+  db.write(&first, false);
+  try_write(db, redo, applied, meta, true);
 }
 
 void finish_interrupted_write(Database& db) {
@@ -120,7 +153,10 @@ void finish_interrupted_write(Database& db) {
     op.key = in.bytes();
     op.value = in.bytes();
   }
-  try_write(db, ops, at, sdk::view(meta), true);
+  // In the records of earlier versions, a range deletion can follow a put that it covers.
+  ChangeBuffer changes;
+  changes.add(ops, 1);
+  try_write(db, changes.net_changes(), at, sdk::view(meta), true);
 }
 
 }  // namespace kvstore::storage_leveldb

@@ -3,9 +3,9 @@
 // LevelDB has no range deletion, so the keys are looked up and deleted individually.  If these
 // deletions take at most kChunkBytes, all changes become one WriteBatch.
 //
-// Otherwise they are written in chunks to bound memory.  A redo record keeps them atomic: the
-// record holds all changes, is written first, and is removed with the last chunk.  The changes are
-// idempotent, so recovery applies the record again.
+// Otherwise they are written in chunks to bound memory.  A redo record keeps them atomic.  It holds
+// the ranges and the puts within them.  It is written first, together with all other changes, and
+// is removed with the last chunk.  It is idempotent, so recovery applies it again.
 #pragma once
 
 #include <span>
