@@ -95,7 +95,8 @@ void Database::sync() {
   std::lock_guard lock(writes_);
   if (env_.skips_wal()) {
     // A null batch waits until the previous memtable is in a table, and then starts a new memtable
-    // and a new write-ahead file.  After two of them, every write is in a table.
+    // and a new write-ahead file.  After two of them, every write is in a table.  LevelDB would
+    // ignore a null batch that is queued behind a real one, but `writes_` rules that out.
     check(db_->Write({}, nullptr));
     check(db_->Write({}, nullptr));
     env_.skip_wal(false);

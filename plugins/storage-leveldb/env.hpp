@@ -5,6 +5,7 @@
 //   failure could lose its tail but keep later writes, and recovery would not notice the gap.
 // * After a failed append, all further appends fail.
 // * Directory entries are synced.
+// * Appends to write-ahead files can be turned off.
 // * Each database has its own background thread.  Env::Default() shares one thread, which never
 //   exits, among all databases.  A compaction of the state would then delay the log.
 #pragma once
@@ -60,15 +61,12 @@ class SafeEnv : public leveldb::EnvWrapper {
   void skip_wal(bool on) { skips_wal_ = on; }
   bool skips_wal() const { return skips_wal_; }
 
-  // Makes all completed writes to the current write-ahead file durable.  Uses a separate
-  // descriptor, so writers are not blocked.  If LevelDB switches files concurrently, the switch
-  // syncs the old file.  [any-thread]
-  leveldb::Status sync_current_wal();
-
   // Returns when the background thread has no work left.
   void wait_until_idle();
 
  private:
+  // Makes all completed writes to the current write-ahead file durable.
+  leveldb::Status sync_current_wal();
   void run_background();
 
   std::atomic<bool> waits_{true};

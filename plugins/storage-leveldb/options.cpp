@@ -12,7 +12,7 @@ const char kConfigSchema[] = R"json({
   "properties": {
     "write_buffer_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 33554432,
-      "description": "Size of a memtable. Up to two exist at a time."
+      "description": "Size of a memtable. Up to two exist at a time. The state also has two change buffers of half this size."
     },
     "block_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 68719476736,
