@@ -67,7 +67,10 @@ void BlockFile::write(uint64_t at, const BlockBuffer& data) {
       throw sdk::system_error("write", path_, errno);
     }
   }
-  size_ = std::max(size_, at + size);
+  if (at + size <= size_) return;
+  // Before Linux 6.7 (commit 91562895f803), ext4 did not sync the new size after a direct write.
+  if (::fdatasync(fd_.get()) != 0) throw sdk::system_error("sync", path_, errno);
+  size_ = at + size;
 }
 
 void BlockFile::read(uint64_t at, BlockBuffer* out) const {
