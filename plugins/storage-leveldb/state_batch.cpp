@@ -101,6 +101,8 @@ class RedoReader {
   std::string_view rest_;
 };
 
+}  // namespace
+
 std::string encode_redo(std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                         std::string_view meta) {
   std::string out = encode_applied(applied);
@@ -113,8 +115,6 @@ std::string encode_redo(std::span<const kvs_kv_op> ops, const kvs_log_id& applie
   }
   return out;
 }
-
-}  // namespace
 
 void write_changes(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                    std::string_view meta) {
@@ -150,6 +150,9 @@ void finish_interrupted_write(Database& db) {
     kvs_kv_op& op = ops.emplace_back();
     op.kind = static_cast<uint32_t>(head[0]);
     op.table = static_cast<uint32_t>(head[1]);
+    if (op.table >= kTableCount || op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
+      throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record has an invalid operation");
+    }
     op.key = in.bytes();
     op.value = in.bytes();
   }

@@ -22,6 +22,9 @@ constexpr size_t kChunkBytes = 2u << 20;
 // Range deletions must precede the other operations.
 void write_changes(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                    std::string_view meta);
+// Returns the redo record for these changes.
+std::string encode_redo(std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
+                        std::string_view meta);
 // Completes a write that a crash interrupted.  Throws CORRUPT if its redo record is damaged.
 void finish_interrupted_write(Database& db);
 

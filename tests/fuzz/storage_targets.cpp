@@ -84,7 +84,7 @@ void run_leveldb_redo(Bytes input) {
   const std::string record(input);
   std::string applied, again;
   try {
-    apply_redo(db, record, false);
+    finish_interrupted_write(db);
   } catch (const sdk::Error& e) {
     KVS_ASSERT(e.code() == KVS_E_CORRUPT && *e.what() != '\0');
     KVS_ASSERT(db.get(kRedoKey, nullptr, &again) && again == record);
@@ -94,7 +94,8 @@ void run_leveldb_redo(Bytes input) {
   KVS_ASSERT(db.get(kAppliedKey, nullptr, &applied));
   kvs_log_id at{};
   KVS_ASSERT(decode_applied(applied, &at));
-  apply_redo(db, record, false);
+  db.write(&put, false);
+  finish_interrupted_write(db);
   KVS_ASSERT(db.get(kAppliedKey, nullptr, &again) && again == applied);
 }
 
@@ -109,18 +110,8 @@ void seed_leveldb_redo(Seeds* out) {
   };
   const kvs_kv_op ops[] = {op(KVS_KV_PUT, "a", "1"), op(KVS_KV_DELETE, "b", ""),
                            op(KVS_KV_DELETE_RANGE, "c", "d"), op(KVS_KV_DELETE_RANGE, "x", "")};
-  kvs_kv_batch batch{};
-  batch.struct_size = sizeof batch;
-  batch.ops = ops;
-  batch.op_count = std::size(ops);
-  kvs_applied applied{};
-  applied.struct_size = sizeof applied;
-  applied.at = {4, 500};
-  applied.meta = sdk::slice(Bytes("meta"));
-  out->push_back(encode_redo(batch, applied));
-  batch.op_count = 0;
-  applied.meta = {};
-  out->push_back(encode_redo(batch, applied));
+  out->push_back(encode_redo(ops, {4, 500}, "meta"));
+  out->push_back(encode_redo({}, {4, 500}, ""));
 }
 
 // The first byte chooses the file.
