@@ -4,7 +4,7 @@ add_executable(storage-conformance
   runner.cpp plugin_file.cpp interpose.cpp log_model.cpp log_driver.cpp state_model.cpp state_driver.cpp
   scripts.cpp plugin_cases.cpp open_cases.cpp log_cases.cpp log_edge_cases.cpp state_cases.cpp
   iterator_cases.cpp restore_cases.cpp concurrency_cases.cpp durability_cases.cpp crash_cases.cpp
-  fault_cases.cpp random_cases.cpp space_cases.cpp)
+  fault_cases.cpp random_cases.cpp space_cases.cpp buffer_cases.cpp)
 target_link_libraries(storage-conformance PRIVATE kvstore::sdk Threads::Threads ${CMAKE_DL_LIBS})
 # Plugins bind to the program's own fsync, write, ... (interpose.cpp).
 set_target_properties(storage-conformance PROPERTIES ENABLE_EXPORTS ON)

@@ -295,7 +295,9 @@ void crash_in_large_delete(Context& c) {
   state.write({put("other", "kept")}, true);
   const StateModel before = state.model;
   const auto work = [&] {
-    state.write({put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays")}, true);
+    state.write({put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays"),
+                 put("other", "changed")},
+                true);
   };
   const auto dirs = pictures(c, "picture", recorder, work, 60);
   expect_states(c, dirs, before, state.model, true);

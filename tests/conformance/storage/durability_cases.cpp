@@ -1,6 +1,8 @@
 // Cases about what must reach the disk.
 // Method: count the syncs, and open crash images of the directory as a power cut at random moments
 // would leave it (interpose.hpp).
+#include <cerrno>
+
 #include "interpose.hpp"
 #include "log_driver.hpp"
 #include "plugin_file.hpp"
@@ -193,7 +195,7 @@ void log_found_is_synced(Context& c, Found how) {
   KIT_CHECK_MSG(wrong.empty(), wrong);
 }
 
-void state_found_is_synced(Context& c, Found how) {
+void state_killed_before_sync(Context& c, Found how) {
   const std::string killed = c.sub("killed");
   const std::string on_disk = c.sub("on-disk");
   uint64_t done = 0;
@@ -220,6 +222,37 @@ void state_found_is_synced(Context& c, Found how) {
   StateDriver after(c, c.sub("after"), 0);
   const std::string wrong = verify_recovered_state(c.seed, kept, kept, after.contents());
   KIT_CHECK_MSG(wrong.empty(), wrong);
+}
+
+// A state that buffers its writes may have unsynced data in its files only during a sync.
+void state_killed_in_sync(Context& c, Found how) {
+  const std::string killed = c.sub("killed-in-sync");
+  const std::string on_disk = c.sub("on-disk-in-sync");
+  StateModel written;
+  {
+    const interpose::Recorder recorder(c.sub("syncing"));
+    MirroredState state(c, "syncing");
+    state.write({put("a", "synced")}, true);
+    state.write({put("b", std::string(10000, 'v'))});
+    written = state.model;
+    const interpose::Fault fault(state.driver.dir(), interpose::Kind::kSync, 1, EIO, true);
+    kvs_log_id durable{};
+    KIT_STATUS(KVS_E_IO, state.driver.api().sync(state.driver.handle(), &durable, nullptr));
+    recorder.kill_image(killed);
+    recorder.power_image(on_disk);
+  }
+  const interpose::Recorder recorder(killed, on_disk, how);
+  StateDriver found(c, killed, 0);
+  KIT_CHECK_MSG(found.sync().index > StateDriver(c, on_disk, 0).contents().applied.index,
+                "the kill left no unsynced write, so this case tests nothing");
+  recorder.power_image(c.sub("after-sync"));
+  const std::string wrong = difference(written, StateDriver(c, "after-sync", 0).contents());
+  KIT_CHECK_MSG(wrong.empty(), wrong);
+}
+
+void state_found_is_synced(Context& c, Found how) {
+  state_killed_before_sync(c, how);
+  state_killed_in_sync(c, how);
 }
 
 }  // namespace

@@ -99,7 +99,7 @@ void log_full_for_a_moment(Context& c) {
   KIT_STATUS(KVS_OK, log.driver.step(one_entry(1)));
 }
 
-// Makes each file in turn temporarily unable to grow. The batch is large enough to grow all files.
+// Makes each file in turn temporarily unable to grow. Together, the batches grow all files.
 void state_waits_for_space(Context& c) {
   std::vector<std::string> files;
   {
@@ -108,15 +108,21 @@ void state_waits_for_space(Context& c) {
       if (e.is_regular_file()) files.push_back(e.path());
     }
   }
-  const Batch large{{put("a", std::string(20u << 20, 'v'))}, {1, 1}, "", false};
+  const Batch small{{put("a", "v")}, {1, 1}, "", true};
+  const Batch large{{put("a", std::string(20u << 20, 'v'))}, {1, 2}, "", true};
+  uint64_t hits = 0;
   for (const std::string& file : files) {
     fs::remove_all(c.sub("state"));
     StateDriver state(c);
     const interpose::FullDisk full;
     const Fault fault(file, Kind::kWrite, 1, ENOSPC, false);
-    const kvs_status status = state.write(large);
-    KIT_CHECK_MSG(status == KVS_OK, file + ": " + status_name(status));
+    for (const Batch* batch : {&small, &large}) {
+      const kvs_status status = state.write(*batch);
+      KIT_CHECK_MSG(status == KVS_OK, file + ": " + status_name(status));
+    }
+    hits += fault.hits();
   }
+  KIT_CHECK(hits > 0);
 }
 
 void state_sync_failure(Context& c) {

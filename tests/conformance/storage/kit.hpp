@@ -69,6 +69,7 @@ std::vector<Case> crash_cases();
 std::vector<Case> fault_cases();
 std::vector<Case> random_cases();
 std::vector<Case> space_cases();
+std::vector<Case> buffer_cases();
 std::vector<Child> crash_children();
 
 inline uint32_t flag_if(bool on, uint32_t flag) {

@@ -34,7 +34,7 @@ const std::vector<Case>& all_cases() {
     std::vector<Case> all;
     for (auto part : {plugin_cases, open_cases, log_cases, log_edge_cases, state_cases,
                       iterator_cases, restore_cases, concurrency_cases, durability_cases,
-                      crash_cases, fault_cases, random_cases, space_cases}) {
+                      crash_cases, fault_cases, random_cases, space_cases, buffer_cases}) {
       for (const Case& c : part()) all.push_back(c);
     }
     return all;
