@@ -121,6 +121,7 @@ TEST_CASE("compacted history is removed in chunks, which are larger while it exc
   state.history_bytes = (1 << 30) + 1;
   retention.on_applied(state);
   CHECK(retention.due(kStartMs)->changes_max == kv::kCompactChangesMax);
+  state.history_bytes = 0;
   state.oldest_change = 49'991;
   retention.on_applied(state);
   CHECK_FALSE(retention.due(kStartMs).has_value());

@@ -111,7 +111,14 @@ TEST_CASE("a-write-on-a-stalled-state-ends-at-its-deadline") {
     faults.cluster().put("k", "before");
     faults.io(0).aim_at(node.data_dir() / "state");
     faults.io(0).stall(true);
-    const HttpAnswer late = node.http("PUT", "/api/v1/kv/k?timeout=1s", "late");
+    // An engine may buffer writes in memory, but only up to a limit.
+    HttpAnswer late;
+    std::string value;
+    const std::string path = "/api/v1/kv/k?timeout=" + std::to_string(kSanitizerOverhead) + "s";
+    for (int i = 0; i < 256 && (i == 0 || late.status == 200); ++i) {
+      value = std::to_string(i) + std::string(256 << 10, 'v');
+      late = node.http("PUT", path, value);
+    }
     CHECK(late.status == 504);
     CHECK(contains(late.body, R"("committed":"unknown")"));
     CHECK(faults.io(0).waiting() > 0);
@@ -122,7 +129,7 @@ TEST_CASE("a-write-on-a-stalled-state-ends-at-its-deadline") {
     faults.io(0).stall(false);
     faults.cluster().wait_until("the node to be ready",
                                 [&] { return node.http("GET", "/readyz").status == 200; });
-    CHECK(faults.cluster().get(node, "k") == "late");
+    CHECK((faults.cluster().get(node, "k") == value));
   }
 }
 
