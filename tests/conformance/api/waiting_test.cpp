@@ -232,7 +232,8 @@ TEST_CASE("above max_data_requests only requests that may wait get 429") {
   hold_all_but_stale(f);
   Clients writers;
   ask(f, 5, kPut, &writers);
-  const uint64_t calls = f.engine.data_calls();
+  const uint64_t calls = writers.size();
+  ApiFixture::eventually([&] { return f.engine.data_calls() == calls; });
   for (const auto& [method, path] : {std::pair{"PUT", "/api/v1/kv/k"},
                                      {"GET", "/api/v1/kv/k"},
                                      {"GET", "/api/v1/kv"},
