@@ -132,7 +132,7 @@ void Cluster::admit(Node& node) {
 void Cluster::wait_until(const std::string& what, const std::function<bool()>& done,
                          milliseconds limit) {
   if (poll_until(limit, done)) return;
-  FAIL("waited " << limit.count() << " ms in vain for " << what);
+  FAIL("timed out waiting for " << what);
 }
 
 Node& Cluster::leader() {

@@ -55,6 +55,7 @@ void check_slow_clients(const std::string& engine) {
   for (const std::string phase : {"request", "header", "body", "send"}) {
     node.set("apis.0.options." + phase + "_timeout_ms=600000");
   }
+  node.set("limits.request_timeout_ms=600000");  // for each part of an upload
   cluster.boot();
   const std::string large = pattern(8 * kMiB, 1);
   cluster.put("large", large);

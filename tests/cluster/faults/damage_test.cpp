@@ -368,7 +368,9 @@ void contradicted(const std::string& engine) {
   for (size_t i = 0; i < 3; ++i) cluster.wait_healthy(cluster[i]);
   for (int i = 0; i < 20; ++i) cluster.put("lost/" + std::to_string(i), "v");
   cluster.wait_caught_up({&cluster[0], &cluster[1], &cluster[2]});
-  for (size_t i = 0; i < 3; ++i) cluster[i].kill();
+  for (size_t i = 0; i < 2; ++i) cluster[i].kill();
+  // After a crash, the node might not know that its newest entries were committed.
+  REQUIRE(cluster[2].stop() == 0);
   for (size_t i = 0; i < 2; ++i) copy_tree(copy_of(i), cluster[i].data_dir());
   // The second start leads to a term in which the third node has no entries.
   for (int life = 0; life < 2; ++life) {
