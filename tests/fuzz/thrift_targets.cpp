@@ -153,6 +153,7 @@ void run_thrift_batch(Bytes input) {
   auto in = std::make_shared<FrameTransport>(server, sdk::Host(test::quiet_host()), 1 << 20);
   Protocol writer(out), reader(in);
   write_deliver(writer, *out, queued);
+  out->flush();
   KVS_ASSERT(in->next_frame());
   std::string name;
   apache::thrift::protocol::TMessageType type{};
