@@ -28,6 +28,8 @@ class HttpClient {
   HttpClient& operator=(const HttpClient&) = delete;
 
   bool send(std::string_view bytes);  // false when the server closed
+  // Waits until a response begins, without consuming it. False when the server closed.
+  bool wait_for_response() { return !buffer_.empty() || fill(); }
   // head_only: the response to a HEAD request.
   Answer receive(bool head_only = false);
   // receive_head() reads only the head of a streamed response. receive_until() then reads the body

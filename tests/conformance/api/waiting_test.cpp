@@ -276,12 +276,9 @@ TEST_CASE("above max_body_bytes a large value gets 429 until other clients read 
   const std::string get = "GET /api/v1/kv/large?raw=1 HTTP/1.1\r\nHost: localhost\r\n\r\n";
   Clients readers;
   ask(f, 8, get, &readers);
-  ApiFixture::eventually([&] { return f.engine.open_readers() == 8; });
-  Answer refused;
-  ApiFixture::eventually([&] {
-    refused = f.fetch("GET", "/api/v1/kv/large?raw=1");
-    return refused.status == 429;
-  });
+  for (auto& client : readers) REQUIRE(client->wait_for_response());
+  const Answer refused = f.fetch("GET", "/api/v1/kv/large?raw=1");
+  REQUIRE(refused.status == 429);
   CHECK(error_of(refused).find("max_body_bytes") != std::string::npos);
   CHECK(f.fetch("GET", "/api/v1/kv/small?raw=1").body == "s");
   for (auto& client : readers) CHECK(client->receive().body.size() == 32u << 20);
