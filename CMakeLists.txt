@@ -8,12 +8,15 @@ enable_testing()
 
 add_subdirectory(core)
 # Ninja starts the targets in this order.  The largest come first, so that all cores finish together.
-foreach(dir host client plugins/api-http plugins/transport-thrift plugins/storage-leveldb plugins/storage-sqlite
+foreach(dir host client proto plugins/api-grpc plugins/api-http plugins/transport-thrift plugins/storage-leveldb plugins/storage-sqlite
             plugins/log-file plugins/net tests)
   add_subdirectory(${dir})
 endforeach()
 add_subdirectory(bench EXCLUDE_FROM_ALL)
-# Everything except the tests.
-add_custom_target(kvstore DEPENDS kvstore-server kvstore-client storage-leveldb storage-sqlite
+# What a cluster without gRPC needs.
+add_custom_target(kvstore-http DEPENDS kvstore-server kvstore-client storage-leveldb storage-sqlite
   log-file transport-thrift api-http)
+# Everything except the tests.
+add_custom_target(kvstore)
+add_dependencies(kvstore kvstore-http api-grpc)
 include(cmake/KvsInstall.cmake)

@@ -1,6 +1,8 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
+find_package(PkgConfig REQUIRED)
+pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 
 add_library(kvstore_client STATIC
   lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
@@ -19,11 +21,19 @@ kvs_warnings(kvstore_client)
 kvs_unchecked_enums(kvstore_client)
 kvs_precompile(kvstore_client json)
 
+# Separate, so that kvstore_client contains no generated code.  See grpc/README.md.
+add_library(kvstore_client_grpc STATIC grpc/reply.cpp grpc/request.cpp grpc/session.cpp grpc/transport.cpp)
+target_include_directories(kvstore_client_grpc PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE lib)
+target_link_libraries(kvstore_client_grpc
+  PUBLIC kvstore_client PRIVATE kvstore_proto_documents PkgConfig::NGHTTP2 Poco::Net)
+kvs_warnings(kvstore_client_grpc)
+kvs_optimise_lightly(kvstore_client_grpc)
+
 add_library(kvstore_client_bench STATIC
   bench/response_reader.cpp bench/connection.cpp bench/histogram.cpp bench/keys.cpp bench/pacer.cpp
-  bench/results.cpp bench/runner.cpp bench/workload.cpp)
+  bench/results.cpp bench/runner.cpp bench/workload.cpp bench/workload_grpc.cpp bench/grpc_calls.cpp)
 target_include_directories(kvstore_client_bench PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(kvstore_client_bench PUBLIC kvstore_client kvstore::sdk)
+target_link_libraries(kvstore_client_bench PUBLIC kvstore_client_grpc kvstore::sdk PRIVATE kvstore_proto)
 kvs_warnings(kvstore_client_bench)
 kvs_precompile(kvstore_client_bench std)
 

@@ -32,7 +32,10 @@ constexpr Flag kFlags[] = {
      "Address of the HTTP API (default 127.0.0.1:8081)"},
     {"--http-port", "KVSTORE_HTTP_PORT", nullptr, "PORT",
      "Port of the HTTP API; overrides the port in its address"},
-    {"--grpc-port", "KVSTORE_GRPC_PORT", nullptr, "PORT", "Port of the gRPC API (needs a plugin)"},
+    {"--grpc-port", "KVSTORE_GRPC_PORT", nullptr, "PORT",
+     "Serve etcd's API and the native gRPC API on this port, on the host of the HTTP API"},
+    {"--compatibility", "KVSTORE_COMPATIBILITY", "compatibility", "none|etcd",
+     "With etcd: serve gRPC (default port 2379) and keep the history until a client compacts it"},
     {"--data-dir", "KVSTORE_DATA_DIR", "data_dir", "DIR",
      "Data directory of this node (default data/NAME)"},
     {"--peers", "KVSTORE_PEERS", nullptr, "HOST:PORT,...",
@@ -210,6 +213,12 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     Status status = builder->set_http_port(setting->source, *port);
     if (!status.ok()) return status;
   }
+  if (auto setting = settings.find(flag("--grpc-port"), origin)) {
+    Result<uint16_t> port = parse_port(*setting);
+    if (!port) return port.status();
+    Status status = builder->set_grpc_port(setting->source, *port);
+    if (!status.ok()) return status;
+  }
   if (auto setting = settings.find(kBootstrap, origin)) {
     Result<bool> on = parse_boolean(*setting);
     if (!on) return on.status();
@@ -234,12 +243,6 @@ Result<Action> chosen_action(const Settings& settings) {
 }
 
 Result<CommandLine> build(const Settings& settings, const std::string& program_dir) {
-  if (auto setting = settings.find(flag("--grpc-port"))) {
-    return Status(
-        Code::kInvalid,
-        setting->source +
-            ": gRPC is not supported: the plugin api-grpc does not exist yet; use --http-port");
-  }
   CommandLine out;
   Result<Action> action = chosen_action(settings);
   if (!action) return action.status();

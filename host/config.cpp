@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+#include <optional>
 #include <set>
 #include <sstream>
 
@@ -305,11 +306,38 @@ Json default_apis() {
   return Json::array({{{"plugin", "api-http"}, {"listen", "127.0.0.1:8081"}}});
 }
 
-// Returns the index of the first API that uses "api-http", or apis.size() if there is none.
-size_t http_api(const Json& apis) {
+// Returns the index of the first API that uses `plugin`, or apis.size() if there is none.
+size_t find_api(const Json& apis, std::string_view plugin) {
   size_t i = 0;
-  while (i < apis.size() && base_name(apis[i]["plugin"].get<std::string>()) != "api-http") ++i;
+  while (i < apis.size() && base_name(apis[i]["plugin"].get<std::string>()) != plugin) ++i;
   return i;
+}
+
+std::string with_port(const Json& address, uint16_t port) {
+  return sdk::HostPort{parse_address(address.get<std::string>()).value().host, port}.text();
+}
+
+// Adds a gRPC API on the hosts of the HTTP API, unless there is one already.
+void add_grpc_api(uint16_t port, Json* document) {
+  Json apis = document->value("apis", default_apis());
+  if (find_api(apis, "api-grpc") < apis.size()) return;
+  const size_t i = find_api(apis, "api-http");
+  const Json http = i < apis.size() ? apis[i] : default_apis()[0];
+  Json grpc = {
+      {"name", "grpc"}, {"plugin", "api-grpc"}, {"listen", with_port(http["listen"], port)}};
+  if (!http.value("advertise", "").empty()) grpc["advertise"] = with_port(http["advertise"], port);
+  apis.push_back(std::move(grpc));
+  (*document)["apis"] = std::move(apis);
+}
+
+// Returns the document with the defaults that etcd's clients expect.
+Json with_etcd_defaults(const Json& document) {
+  Json out;
+  out["history"]["keep"] = "until_compacted";
+  out["limits"]["txn_bytes_max"] = 2 << 20;  // etcd accepts requests of 1.5 MiB
+  out.update(document, /*merge_objects=*/true);
+  add_grpc_api(2379, &out);
+  return out;
 }
 
 // Sets one value.  A role or list that is only partly specified starts from its default.
@@ -348,6 +376,7 @@ Result<Json> with_value(Json document, const std::string& path, const Json& valu
 struct ConfigBuilder::Document {
   Json json = Json::object();
   std::map<std::string, std::string> sources;  // where each top-level key was last set
+  std::optional<uint16_t> grpc_port;           // of the API that finish() adds
 
   void note(const Json& keys, const std::string& source) {
     for (const auto& [key, unused] : keys.items()) sources[key] = source;
@@ -411,7 +440,7 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
 
 Status ConfigBuilder::set_http_port(const std::string& source, uint16_t port) {
   const Json apis = document_->json.value("apis", default_apis());
-  const size_t i = http_api(apis);
+  const size_t i = find_api(apis, "api-http");
   std::string host = "127.0.0.1";
   if (i < apis.size()) host = parse_address(apis[i]["listen"].get<std::string>()).value().host;
   return set_http_address(source, sdk::HostPort{host, port}.text());
@@ -420,9 +449,17 @@ Status ConfigBuilder::set_http_port(const std::string& source, uint16_t port) {
 Status ConfigBuilder::set_http_address(const std::string& source, const std::string& address) {
   if (!sdk::is_utf8(address)) return bad(source, "is not valid UTF-8");
   Json apis = document_->json.value("apis", default_apis());
-  const size_t i = http_api(apis);
+  const size_t i = find_api(apis, "api-http");
   if (i == apis.size()) apis.push_back({{"plugin", "api-http"}});
   apis[i]["listen"] = address;
+  return set(source, "apis", apis.dump());
+}
+
+Status ConfigBuilder::set_grpc_port(const std::string& source, uint16_t port) {
+  document_->grpc_port = port;
+  Json apis = document_->json.value("apis", default_apis());
+  const size_t i = find_api(apis, "api-grpc");
+  if (i < apis.size()) apis[i]["listen"] = with_port(apis[i]["listen"], port);
   return set(source, "apis", apis.dump());
 }
 
@@ -432,7 +469,10 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
                   "/node_id: this node has no name; add --node-id NAME, or \"node_id\" in the file "
                   "given with --config");
   }
-  Config config = read_config(document_->json);
+  Json merged = document_->json;
+  if (document_->grpc_port) add_grpc_api(*document_->grpc_port, &merged);
+  if (merged.value("compatibility", "") == "etcd") merged = with_etcd_defaults(merged);
+  Config config = read_config(merged);
   fill_names(&config);
   for (const auto& [key, check] : kConstraints) {
     if (Status s = check(config); !s.ok()) return bad(document_->source_of(key), s.message());

@@ -61,7 +61,7 @@ struct LimitsConfig {
   uint64_t reader_age_ms_max = 600'000;
   uint64_t uploads_max = 64;
   uint64_t upload_idle_ms = 600'000;
-  uint64_t watches_max = 10'000;
+  uint64_t watches_max = 50'000;
   uint64_t watch_lag_bytes_max = 4 << 20;
   uint64_t forwarded_requests_max = 8'192;
   uint64_t forwarded_bytes_max = 256 << 20;
@@ -77,6 +77,7 @@ struct SnapshotConfig {
 };
 
 struct HistoryConfig {
+  std::string keep = "recent";
   uint64_t keep_revisions = 10'000;
   uint64_t keep_ms = 3'600'000;
   uint64_t bytes_max = 256 << 20;
@@ -91,6 +92,7 @@ struct MembershipConfig {
 struct Config {
   std::string node_id;
   std::string cluster_name = "kvstore";
+  std::string compatibility = "none";
   std::string bind_address = "127.0.0.1:7001";
   std::string advertise_address;  // empty: bind_address
   std::string data_dir;           // never empty after finish()
@@ -140,6 +142,9 @@ class ConfigBuilder {
   Status set_http_port(const std::string& source, uint16_t port);
   // Like set_http_port(), but sets the full "host:port" address.
   Status set_http_address(const std::string& source, const std::string& address);
+  // Sets the port of the first "api-grpc" API.  If there is none, finish() adds one on the host of
+  // the HTTP API.
+  Status set_grpc_port(const std::string& source, uint16_t port);
 
   // Validates the merged settings and returns the Config.  The default plugin_dir is relative to
   // `program_dir`, the directory of the executable.

@@ -62,6 +62,7 @@ void snapshot_fields(Visit&& visit, Snapshot& c) {
 
 template <typename Visit, typename History>
 void history_fields(Visit&& visit, History& c) {
+  visit("keep", c.keep);
   visit("keep_revisions", c.keep_revisions);
   visit("keep_ms", c.keep_ms);
   visit("bytes_max", c.bytes_max);
@@ -78,6 +79,7 @@ template <typename Visit, typename Top>
 void top_fields(Visit&& visit, Top& c) {
   visit("node_id", c.node_id);
   visit("cluster_name", c.cluster_name);
+  visit("compatibility", c.compatibility);
   visit("bind_address", c.bind_address);
   visit("advertise_address", c.advertise_address);
   visit("data_dir", c.data_dir);

@@ -10,7 +10,7 @@ add_subdirectory(support/history)
 add_subdirectory(support/io_faults)
 add_subdirectory(support/raft)
 add_subdirectory(support/sim)
-foreach(group unit grouping datadriven conformance abi plugins node sim cluster fuzz install tidy)
+foreach(group unit grouping datadriven conformance abi plugins node sim cluster grpc fuzz install tidy)
   add_subdirectory(${group})
 endforeach()
 

@@ -24,6 +24,7 @@ enum class Distribution : uint8_t { kSequential, kUniform, kZipfian };
 struct Config {
   std::vector<client::Endpoint> servers;  // at least one; connections are assigned round-robin
   std::string cluster;                    // expected cluster id; empty: any
+  bool grpc = false;                      // the servers are gRPC addresses
   size_t connections = 16;                // 1..10,000, each with at most one request in flight
   double rate = 0;                        // requests per second, evenly spaced; 0: closed loop
   std::chrono::nanoseconds warmup{0};     // at the beginning, not measured

@@ -22,7 +22,8 @@ Connection::Connection(Connection&& other) noexcept
       head_(std::move(other.head_)),
       body_(other.body_),
       sent_(other.sent_),
-      response_(std::move(other.response_)) {}
+      response_(std::move(other.response_)),
+      grpc_(std::move(other.grpc_)) {}
 
 Connection::Outcome Connection::connect() {
   untried_ = server_.addresses.size();
@@ -65,23 +66,37 @@ Connection::Outcome Connection::finish_connect() {
   if (::getpeername(fd_, reinterpret_cast<sockaddr*>(&peer), &peer_bytes) != 0) {
     return Outcome::kNothing;  // still connecting
   }
+  if (server_.grpc) grpc_ = std::make_unique<GrpcCalls>(server_.host);
   state_ = State::kIdle;
   return Outcome::kConnected;
 }
 
 Connection::Outcome Connection::send(const Request& request) {
-  head_ = request.head;
-  body_ = request.body;
+  if (grpc_) {
+    grpc_->start(request);
+    head_.clear();
+  } else {
+    head_ = request.head;
+    body_ = request.body;
+  }
   sent_ = 0;
   response_.reset();
   state_ = State::kBusy;
   return send_rest() ? Outcome::kNothing : fail(Outcome::kLost);
 }
 
+bool Connection::has_unsent() {
+  if (grpc_ && sent_ == head_.size()) {
+    head_.clear();
+    sent_ = 0;
+    grpc_->take_output(&head_);
+  }
+  return sent_ < head_.size() + body_.size();
+}
+
 // False when the connection is broken.
 bool Connection::send_rest() {
-  const size_t total = head_.size() + body_.size();
-  while (sent_ < total) {
+  while (has_unsent()) {
     iovec parts[2];
     int count = 0;
     if (sent_ < head_.size()) parts[count++] = {head_.data() + sent_, head_.size() - sent_};
@@ -121,9 +136,15 @@ Connection::Outcome Connection::receive(char* buffer, size_t capacity) {
     const ssize_t got = ::recv(fd_, buffer, capacity, 0);
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return Outcome::kNothing;
-    if (state_ == State::kIdle) return fail(Outcome::kClosedIdle);
-    if (got <= 0) return fail(Outcome::kLost);
-    switch (response_.feed({buffer, static_cast<size_t>(got)})) {
+    if (got <= 0) return fail(state_ == State::kIdle ? Outcome::kClosedIdle : Outcome::kLost);
+    const std::string_view bytes(buffer, static_cast<size_t>(got));
+    if (state_ == State::kIdle) {
+      // HTTP/2 has frames that belong to no call.
+      if (grpc_ && grpc_->feed(bytes) != ResponseReader::State::kMalformed && grpc_->can_start())
+        continue;
+      return fail(Outcome::kClosedIdle);
+    }
+    switch (grpc_ ? grpc_->feed(bytes) : response_.feed(bytes)) {
       case ResponseReader::State::kMalformed:
         return fail(Outcome::kMalformed);
       case ResponseReader::State::kMore:
@@ -132,7 +153,8 @@ Connection::Outcome Connection::receive(char* buffer, size_t capacity) {
         break;
     }
     // The connection cannot be reused if the request was only partly sent.
-    const bool reusable = !response_.closes() && sent_ == head_.size() + body_.size();
+    const bool reusable =
+        (grpc_ ? grpc_->can_start() : !response_.closes()) && sent_ == head_.size() + body_.size();
     state_ = State::kIdle;
     if (!reusable) close();
     return Outcome::kResponded;

@@ -2,11 +2,13 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include <kvstore/sdk/host_addresses.hpp>
 
+#include "grpc_calls.hpp"
 #include "response_reader.hpp"
 #include "workload.hpp"
 
@@ -15,6 +17,7 @@ namespace kvstore::bench {
 struct Server {
   std::string host;                           // for the Host header
   std::vector<sdk::SocketAddress> addresses;  // at least one
+  bool grpc = false;
 };
 
 // Owned by one thread.  Registers its socket with the epoll instance, edge-triggered, under `tag`.
@@ -47,13 +50,16 @@ class Connection {
   void close();
 
   State state() const { return state_; }
-  const ResponseReader& response() const { return response_; }
+  // These two describe the last response.
+  int status() const { return grpc_ ? grpc_->status() : response_.status(); }
+  uint64_t body_bytes() const { return grpc_ ? grpc_->body_bytes() : response_.body_bytes(); }
   const std::string& host() const { return server_.host; }
 
  private:
   Outcome try_addresses();
   bool begin_connect();
   Outcome finish_connect();
+  bool has_unsent();
   bool send_rest();
   Outcome receive(char* buffer, size_t capacity);
   Outcome fail(Outcome outcome);
@@ -69,6 +75,7 @@ class Connection {
   std::string_view body_;
   size_t sent_ = 0;  // bytes sent, counting head and body
   ResponseReader response_;
+  std::unique_ptr<GrpcCalls> grpc_;  // null with HTTP
 };
 
 }  // namespace kvstore::bench

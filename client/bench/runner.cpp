@@ -95,7 +95,8 @@ std::optional<std::string> Runner::prepare() {
     const auto limit = std::chrono::duration_cast<std::chrono::milliseconds>(config_.timeout);
     auto found = sdk::HostAddresses(endpoint.host, endpoint.port).find(limit);
     if (found.addresses.empty()) return endpoint.url() + ": " + found.error;
-    servers_.push_back({endpoint.url().substr(std::strlen("http://")), std::move(found.addresses)});
+    servers_.push_back(
+        {endpoint.url().substr(std::strlen("http://")), std::move(found.addresses), config_.grpc});
   }
   links_.reserve(config_.connections);
   for (size_t i = 0; i < config_.connections; ++i) {
@@ -206,7 +207,7 @@ void Runner::handle_outcome(Link& link, size_t index, Connection::Outcome outcom
 
 void Runner::record(const Link& link, uint64_t now) {
   last_response_ns_ = now;
-  const int status = link.connection.response().status();
+  const int status = link.connection.status();
   const bool miss = status == 404 && link.operation == Operation::kGet;
   // 207: some operations of a batch failed.
   if ((status / 100 != 2 || status == 207) && !miss) {
@@ -216,7 +217,7 @@ void Runner::record(const Link& link, uint64_t now) {
   if (!link.start.measured) return;
   OperationResult& result = results_->operations[static_cast<size_t>(link.operation)];
   result.latency.record(now - link.start.intended_ns);
-  result.bytes += link.connection.response().body_bytes();
+  result.bytes += link.connection.body_bytes();
   if (miss) ++result.misses;
 }
 

@@ -78,33 +78,44 @@ std::string_view Workload::choose_value() {
 }
 
 // Uses distinct keys, because the server serializes puts to the same key.
-std::string Workload::batch_body() {
+std::vector<uint64_t> Workload::batch_keys() {
   std::unordered_set<uint64_t> chosen;
-  std::string out = "{\"operations\":[";
-  for (uint64_t i = 0; i < config_.batch; ++i) {
-    uint64_t index = chooser_.next(random_);
+  std::vector<uint64_t> out(config_.batch);
+  for (uint64_t& index : out) {
+    index = chooser_.next(random_);
     while (!chosen.insert(index).second) index = (index + 1) % config_.keys;
-    out.append(i == 0 ? "" : ",").append("{\"op\":\"put\",\"key_base64\":\"");
+  }
+  return out;
+}
+
+std::string Workload::batch_body() {
+  std::string out = "{\"operations\":[";
+  for (const uint64_t index : batch_keys()) {
+    out.append(out.back() == '[' ? "" : ",").append("{\"op\":\"put\",\"key_base64\":\"");
     out.append(sdk::base64_encode(key(index))).append("\",\"value\":\"");
     out.append(sdk::base64_encode(choose_value())).append("\"}");
   }
   return out.append("]}");
 }
 
-void Workload::append_request_id(std::string* headers) {
-  if (!config_.request_ids) return;
+std::string Workload::request_id() {
   constexpr char kHex[] = "0123456789abcdef";
-  headers->append("Idempotency-Key: \"");
+  std::string id;
   for (int words = 0; words < 2; ++words) {
     uint64_t word = ids_();
-    for (int i = 0; i < 16; ++i, word >>= 4) headers->push_back(kHex[word & 15]);
+    for (int i = 0; i < 16; ++i, word >>= 4) id.push_back(kHex[word & 15]);
   }
-  headers->append("\"\r\n");
+  return id;
+}
+
+void Workload::append_request_id(std::string* headers) {
+  if (config_.request_ids) headers->append("Idempotency-Key: \"" + request_id() + "\"\r\n");
 }
 
 void Workload::next(const std::string& host, Request* out) {
   out->operation = choose_operation();
   out->body = {};
+  if (config_.grpc) return next_call(out);
   if (out->operation == Operation::kPut && config_.batch > 1) {
     const std::string body = batch_body();
     out->head.assign("POST /api/v1/batch HTTP/1.1\r\nHost: ").append(host);

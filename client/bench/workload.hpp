@@ -4,16 +4,22 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "config.hpp"
 #include "keys.hpp"
 
 namespace kvstore::bench {
 
+// gRPC sends a larger value in several messages.
+inline constexpr size_t kPieceBytes = 1 << 20;
+
+// With gRPC, `head` is the first message, and `body` is the rest of a large value.
 struct Request {
   Operation operation = Operation::kGet;
-  std::string head;       // the request header; for a batch, also the body
-  std::string_view body;  // points into the Workload; may be empty
+  std::string head;         // the request header; for a batch, also the body
+  std::string_view body;    // points into the Workload; may be empty
+  std::string_view method;  // only with gRPC
 };
 
 class Workload {
@@ -29,7 +35,10 @@ class Workload {
  private:
   Operation choose_operation();
   std::string_view choose_value();
+  void next_call(Request* out);
+  std::vector<uint64_t> batch_keys();
   std::string batch_body();
+  std::string request_id();
   // Appends an Idempotency-Key header if Config::request_ids is set.
   void append_request_id(std::string* headers);
 

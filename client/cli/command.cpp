@@ -39,8 +39,8 @@ std::string check_whole_number(const std::string& text) {
 
 std::string check_lease_id(const std::string& text) {
   if (std::string problem = check_whole_number(text); !problem.empty()) return problem;
-  constexpr uint64_t kMax = (uint64_t{1} << 53) - 1;
-  const bool in_range = text.size() <= 16 && std::stoull(text) >= 1 && std::stoull(text) <= kMax;
+  constexpr uint64_t kMax = (uint64_t{1} << 63) - 1;
+  const bool in_range = text.size() <= 19 && std::stoull(text) >= 1 && std::stoull(text) <= kMax;
   return in_range ? "" : "'" + text + "' is not in 1.." + std::to_string(kMax);
 }
 

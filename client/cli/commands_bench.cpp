@@ -70,6 +70,7 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
   Config config = options.bench;
   config.consistency = options.read.consistency;
   config.timeout = options.timeout;
+  config.grpc = options.protocol == Protocol::kGrpc;
   for (const std::string& server : options.servers) {
     auto endpoint = client::parse_endpoint(server);
     if (!endpoint) return fail(options, io, endpoint.error());

@@ -15,9 +15,10 @@
 namespace kvstore::cli {
 namespace {
 
-// Limits for one batch.  Servers accept 1,000 operations and 4 MiB.
+// Limits for one batch.  Servers accept 1,000 operations and 4 MiB of JSON, or 2 MiB over gRPC,
+// which needs no base64.
 constexpr size_t kImportKeysMax = 1000;
-constexpr uint64_t kImportBytesMax = uint64_t{3} << 20;
+constexpr uint64_t kImportBytesMax = uint64_t{5} << 19;
 // Larger values are sent in separate requests.
 constexpr uint64_t kImportValueBytesMax = uint64_t{1} << 20;
 

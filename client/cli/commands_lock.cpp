@@ -7,6 +7,7 @@
 
 #include <kvstore/client/async.hpp>
 
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include "child_process.hpp"
@@ -49,7 +50,9 @@ std::string describe_self() {
 
 // Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
 bool is_contender(const client::Item& item, const std::string& prefix) {
-  return item.lease != 0 && item.key == prefix + std::to_string(item.lease);
+  // etcd's clients share the queue, but write the lease in hexadecimal.
+  return item.lease != 0 && (item.key == prefix + std::to_string(item.lease) ||
+                             item.key == fmt::format("{}{:x}", prefix, item.lease));
 }
 
 // Returns the key before `own` in the queue, or nullopt if `own` is first.  Fails if `own` no

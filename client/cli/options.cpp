@@ -6,10 +6,12 @@
 
 #include "command.hpp"
 #include "exit_code.hpp"
+#include "grpc/transport.hpp"
 
 namespace kvstore::cli {
 namespace {
 
+constexpr const char* kDefaultGrpcServer = "http://127.0.0.1:2379";
 constexpr const char* kExitCodes =
     "Exit codes: 0 done, 1 not found or condition failed, 2 usage, 3 unreachable or no leader,\n"
     "4 outcome unknown, 5 refused.";
@@ -52,14 +54,9 @@ void add_program_options(CLI::App& app, Options& options) {
                  "Expected cluster id (see cluster-status); servers in other clusters are skipped")
       ->envname("KVSTORE_CLUSTER")
       ->type_name("ID");
-  const auto check_protocol = [](const std::string& name) {
-    require(name == "http",
-            "--protocol grpc needs the plugin api-grpc, which does not exist yet; use http");
-  };
-  app.add_option_function<std::string>("--protocol", check_protocol, "http; grpc needs a plugin")
-      ->check(CLI::IsMember({"http", "grpc"}))
-      ->type_name("NAME")
-      ->default_str("http");
+  add_choice(app, "--protocol", options.protocol,
+             {{"http", Protocol::kHttp}, {"grpc", Protocol::kGrpc}},
+             "Protocol of the servers' addresses");
   add_choice(app, "--format", options.format, {{"json", Format::kJson}, {"table", Format::kTable}},
              "Output format");
   add_duration(app, "--timeout", options.timeout, 1ms, 1h,
@@ -89,7 +86,11 @@ std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
 }  // namespace
 
 client::ClientOptions Options::client_options() const {
-  return {.servers = servers, .timeout = timeout, .request_ids = request_ids, .cluster = cluster};
+  return {.servers = servers,
+          .timeout = timeout,
+          .request_ids = request_ids,
+          .cluster = cluster,
+          .transport = protocol == Protocol::kGrpc ? &client::kGrpcTransport : nullptr};
 }
 
 std::string Options::title() const {
@@ -108,7 +109,7 @@ std::optional<std::chrono::milliseconds> parse_duration(std::string_view text,
 
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,
                                          std::ostream& err) {
-  CLI::App app("Command-line client for the HTTP API of a kvstore cluster.", kProgram);
+  CLI::App app("Command-line client for a kvstore cluster.", kProgram);
   Options options;
   std::string shell;
   app.require_subcommand(1);
@@ -137,6 +138,8 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
     out << completion_script(app, shell);
     return kExitDone;
   }
+  if (options.protocol == Protocol::kGrpc && app.count("--server") == 0)
+    options.servers = {kDefaultGrpcServer};
   options.command = command_of(app);
   return options;
 }

@@ -22,6 +22,7 @@ struct Options;
 // Runs a command and returns its exit code.  `client` does not connect until it is used.
 using Handler = int (*)(const Options& options, client::Client& client, Io& io);
 
+enum class Protocol { kHttp, kGrpc };
 enum class Format { kTable, kJson };
 
 struct Options {
@@ -31,6 +32,7 @@ struct Options {
   std::vector<std::string> servers = client::ClientOptions().servers;
   std::string cluster;  // expected cluster id; if empty, taken from the first response
   std::chrono::milliseconds timeout{5000};
+  Protocol protocol = Protocol::kHttp;
   Format format = Format::kTable;
   // Per-command options.  The parser rejects those that do not apply to the command.
   std::string key;

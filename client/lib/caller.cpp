@@ -65,10 +65,12 @@ struct Caller::Progress {
 Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
                const ClientOptions& options)
     : cluster_(std::move(cluster)),
+      transport_(transport_of(options)),
       configured_count_(servers.size()),
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes) {
-  for (auto& server : servers) connections_.emplace_back(std::move(server), cluster_);
+  for (auto& server : servers)
+    connections_.push_back(transport_.create(std::move(server), cluster_));
 }
 
 Result<Response> Caller::run(const Call& call) {
@@ -151,7 +153,7 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
     progress.result = Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     return Step::kFinished;
   }
-  HttpConnection& connection = connections_[current_];
+  Connection& connection = *connections_[current_];
   if (now >= progress.deadline) {
     progress.notes.emplace_back(connection.endpoint().url(), "not tried, no time left");
     return Step::kNextServer;
@@ -188,7 +190,7 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
 }
 
 Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progress& progress) {
-  const Endpoint& endpoint = connections_[current_].endpoint();
+  const Endpoint& endpoint = connections_[current_]->endpoint();
   (exchange.end == ExchangeEnd::kOtherCluster ? progress.any_other_cluster
                                               : progress.any_connected) = true;
   const auto finish = [&](Result<Response> result) {
@@ -240,7 +242,7 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
 // Handles a request that was sent but received no response.
 Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exchange,
                                           Progress& progress) {
-  const std::string url = connections_[current_].endpoint().url();
+  const std::string url = connections_[current_]->endpoint().url();
   progress.notes.emplace_back(url, exchange.message);
   // The next attempt checks for cancellation before it sends anything.
   if (!call.is_write) return Step::kNextServer;
@@ -257,7 +259,7 @@ Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exch
 
 Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse& response,
                                            Progress& progress) {
-  const std::string url = connections_[current_].endpoint().url();
+  const std::string url = connections_[current_]->endpoint().url();
   ErrorResponse failure = read_error_response(response, call.is_write);
   if (failure.error.code == kTooOld) return handle_too_old(std::move(failure.error), progress);
   const bool unknown = failure.error.kind == ErrorKind::kUnknownOutcome;
@@ -292,7 +294,7 @@ Caller::Step Caller::handle_too_old(Error error, Progress& progress) const {
   // A lagging server may not have reported a newer revision yet.
   const bool is_renewed = newest_revision_ > progress.revision;
   progress.revision = newest_revision_;
-  progress.notes.emplace_back(connections_[current_].endpoint().url(), error.message);
+  progress.notes.emplace_back(connections_[current_]->endpoint().url(), error.message);
   progress.last_error = std::move(error);
   return is_renewed ? Step::kFollowLeader : Step::kNextServer;
 }
@@ -327,12 +329,12 @@ Error Caller::timeout_error(const Call& call, const Progress& progress) const {
 
 size_t Caller::find_or_add(const Endpoint& endpoint) {
   for (size_t i = 0; i < connections_.size(); ++i) {
-    if (connections_[i].endpoint() == endpoint) return i;
+    if (connections_[i]->endpoint() == endpoint) return i;
   }
   if (connections_.size() - configured_count_ >= kDiscoveredLeadersMax) {
-    connections_.back() = HttpConnection(endpoint, cluster_);
+    connections_.back() = transport_.create(endpoint, cluster_);
   } else {
-    connections_.emplace_back(endpoint, cluster_);
+    connections_.push_back(transport_.create(endpoint, cluster_));
   }
   return connections_.size() - 1;
 }

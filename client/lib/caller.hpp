@@ -67,7 +67,9 @@ class Caller {
   size_t find_or_add(const Endpoint& endpoint);
 
   const std::shared_ptr<ClusterPin> cluster_;
-  std::vector<HttpConnection> connections_;  // configured servers, then discovered leaders
+  const Transport transport_;
+  std::vector<std::unique_ptr<Connection>>
+      connections_;  // configured servers, then discovered leaders
   size_t configured_count_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;

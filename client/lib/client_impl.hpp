@@ -70,7 +70,8 @@ class Client::Impl {
  public:
   Impl(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
        const ClientOptions& options)
-      : servers_(servers),
+      : transport_(transport_of(options)),
+        servers_(servers),
         cluster_(std::move(cluster)),
         timeout_(options.timeout),
         caller_(std::move(servers), cluster_, options),
@@ -82,7 +83,7 @@ class Client::Impl {
   }
   // A watch uses its own connections, separate from those of other calls.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
-    return Watcher(servers_, cluster_, timeout_, limits_, options, sink).run();
+    return Watcher(transport_, servers_, cluster_, timeout_, limits_, options, sink).run();
   }
 
   Caller& caller() { return caller_; }
@@ -116,6 +117,7 @@ class Client::Impl {
   }
 
  private:
+  const Transport transport_;
   const std::vector<Endpoint> servers_;
   const std::shared_ptr<ClusterPin> cluster_;
   const std::chrono::milliseconds timeout_;

@@ -57,14 +57,9 @@ std::string_view HttpResponse::header(std::string_view name) const {
 // be sent twice.
 class HttpConnection::Session : public Poco::Net::HTTPClientSession {
  public:
-  explicit Session(const Endpoint& endpoint) : HTTPClientSession(endpoint.host, endpoint.port) {
+  Session(const Endpoint& endpoint, const Poco::Net::StreamSocket& stream)
+      : HTTPClientSession(endpoint.host, endpoint.port) {
     setKeepAlive(true);
-  }
-
-  void open(const sdk::SocketAddress& address, Deadline deadline) {
-    Poco::Net::StreamSocket stream;
-    stream.connect(Poco::Net::SocketAddress(address.get(), address.bytes), time_left(deadline));
-    stream.setNoDelay(true);
     attachSocket(stream);
   }
 
@@ -166,42 +161,62 @@ Headers copy_headers(const Poco::Net::HTTPResponse& response) {
 
 }  // namespace
 
-HttpConnection::HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster)
-    : endpoint_(std::move(endpoint)),
-      cluster_(std::move(cluster)),
-      addresses_(std::make_unique<sdk::HostAddresses>(endpoint_.host, endpoint_.port)) {}
-HttpConnection::HttpConnection(HttpConnection&&) noexcept = default;
-HttpConnection& HttpConnection::operator=(HttpConnection&&) noexcept = default;
-HttpConnection::~HttpConnection() = default;
+Transport transport_of(const ClientOptions& options) {
+  return options.transport != nullptr ? *options.transport
+                                      : Transport{make_connection<HttpConnection>};
+}
 
-std::optional<std::string> HttpConnection::connect(Deadline deadline, const CancelState* cancel) {
+Connection::Connection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster)
+    : cluster_(std::move(cluster)),
+      endpoint_(std::move(endpoint)),
+      addresses_(endpoint_.host, endpoint_.port) {}
+
+std::optional<std::string> Connection::connect(Deadline deadline, const CancelState* cancel) {
   try {
-    if (session_ && session_->is_idle()) return std::nullopt;
+    if (is_idle()) return std::nullopt;
   } catch (const Poco::Exception&) {
     // The connection was closed.  Open a new one below.
   }
-  session_.reset();
+  close();
   const auto must_stop = [&] {
     return Clock::now() >= deadline || (cancel != nullptr && cancel->is_cancelled());
   };
   sdk::HostAddresses::Found found;
   do {
-    found = addresses_->find(kCancelInterval);
+    found = addresses_.find(kCancelInterval);
   } while (found.is_pending && !must_stop());
   std::string error = found.error;
   for (const sdk::SocketAddress& address : found.addresses) {
     if (!error.empty() && must_stop()) break;
     try {
-      session_ = std::make_unique<Session>(endpoint_);
-      session_->open(address, std::min<Deadline>(deadline, Clock::now() + kConnectLimit));
-      addresses_->prefer(address);
+      Poco::Net::StreamSocket socket;
+      socket.connect(Poco::Net::SocketAddress(address.get(), address.bytes),
+                     time_left(std::min<Deadline>(deadline, Clock::now() + kConnectLimit)));
+      socket.setNoDelay(true);
+      attach(socket);
+      addresses_.prefer(address);
       return std::nullopt;
     } catch (const Poco::Exception& e) {
-      session_.reset();
       if (error.empty()) error = describe(e);
     }
   }
   return error;
+}
+
+HttpConnection::HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster)
+    : Connection(std::move(endpoint), std::move(cluster)) {}
+HttpConnection::~HttpConnection() = default;
+
+bool HttpConnection::is_idle() {
+  return session_ && session_->is_idle();
+}
+
+void HttpConnection::attach(const Poco::Net::StreamSocket& socket) {
+  session_ = std::make_unique<Session>(endpoint(), socket);
+}
+
+void HttpConnection::close() {
+  session_.reset();
 }
 
 Exchange HttpConnection::exchange(const HttpRequest& request, Deadline deadline) {

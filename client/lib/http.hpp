@@ -1,4 +1,4 @@
-// An HTTP/1.1 connection to one server.  Reports how far each exchange got before it failed.
+// A connection to one server, and its implementation for HTTP/1.1.
 #pragma once
 
 #include <chrono>
@@ -21,7 +21,8 @@
 
 namespace Poco::Net {
 class HTTPResponse;
-}
+class StreamSocket;
+}  // namespace Poco::Net
 
 namespace kvstore::client {
 
@@ -75,12 +76,12 @@ struct Exchange {
   std::string message;    // otherwise a readable reason, such as "connection refused"
 };
 
-class HttpConnection {
+// Reports how far each exchange got before it failed.  Requests and responses have the form of the
+// HTTP API, whatever the protocol is.
+class Connection {
  public:
-  HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
-  HttpConnection(HttpConnection&&) noexcept;
-  HttpConnection& operator=(HttpConnection&&) noexcept;
-  ~HttpConnection();
+  Connection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
+  virtual ~Connection() = default;
 
   const Endpoint& endpoint() const { return endpoint_; }
 
@@ -89,18 +90,51 @@ class HttpConnection {
   std::optional<std::string> connect(Deadline deadline, const CancelState* cancel);
 
   // Sends a request and waits for the full response until `deadline`.  Call connect() first.
-  Exchange exchange(const HttpRequest& request, Deadline deadline);
+  virtual Exchange exchange(const HttpRequest& request, Deadline deadline) = 0;
+
+ protected:
+  const std::shared_ptr<ClusterPin> cluster_;
+
+ private:
+  // Returns true if the connection is open and can take a request.
+  virtual bool is_idle() = 0;
+  virtual void attach(const Poco::Net::StreamSocket& socket) = 0;
+  virtual void close() = 0;
+
+  const Endpoint endpoint_;
+  sdk::HostAddresses addresses_;
+};
+
+// Creates the connections of one protocol.
+struct Transport {
+  std::unique_ptr<Connection> (*create)(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
+};
+
+template <typename Type>
+std::unique_ptr<Connection> make_connection(Endpoint endpoint,
+                                            std::shared_ptr<ClusterPin> cluster) {
+  return std::make_unique<Type>(std::move(endpoint), std::move(cluster));
+}
+
+Transport transport_of(const ClientOptions& options);
+
+class HttpConnection final : public Connection {
+ public:
+  HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
+  ~HttpConnection() override;
+
+  Exchange exchange(const HttpRequest& request, Deadline deadline) override;
 
  private:
   class Session;
+  bool is_idle() override;
+  void attach(const Poco::Net::StreamSocket& socket) override;
+  void close() override;
   Exchange run(const HttpRequest& request, Deadline deadline);
   // Reads the body that follows `response_head`.  Progress extends `deadline` by `extension`.
   Exchange read_response(const HttpRequest& request, const Poco::Net::HTTPResponse& response_head,
                          std::istream& in, Deadline deadline, Clock::duration extension);
 
-  Endpoint endpoint_;
-  std::shared_ptr<ClusterPin> cluster_;
-  std::unique_ptr<sdk::HostAddresses> addresses_;
   std::unique_ptr<Session> session_;  // null: not connected
 };
 

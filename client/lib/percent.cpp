@@ -1,5 +1,6 @@
 #include "percent.hpp"
 
+#include <charconv>
 #include <cstdint>
 
 namespace kvstore::client {
@@ -26,6 +27,19 @@ std::string percent_encode(std::string_view bytes) {
       out.push_back(kHex[byte >> 4]);
       out.push_back(kHex[byte & 15]);
     }
+  }
+  return out;
+}
+
+std::string percent_decode(std::string_view text) {
+  std::string out;
+  while (!text.empty()) {
+    uint8_t byte = 0;
+    const char* const at = text.data();
+    const bool is_escape =
+        text.size() >= 3 && *at == '%' && std::from_chars(at + 1, at + 3, byte, 16).ptr == at + 3;
+    out.push_back(is_escape ? static_cast<char>(byte) : *at);
+    text.remove_prefix(is_escape ? 3 : 1);
   }
   return out;
 }

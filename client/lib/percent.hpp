@@ -10,4 +10,7 @@ namespace kvstore::client {
 // dots, so that a proxy cannot normalize a key as a path.
 std::string percent_encode(std::string_view bytes);
 
+// Decodes %XX.  A malformed escape is copied unchanged.
+std::string percent_decode(std::string_view text);
+
 }  // namespace kvstore::client

@@ -25,7 +25,8 @@ ErrorResponse read_non_api_error(const HttpResponse& response, bool is_write) {
   out.error.http_status = response.status;
   out.error.code = "http_" + std::to_string(response.status);
   out.error.message = "the server returned HTTP " + std::to_string(response.status) +
-                      " without an error document (is it a kvstore server?)";
+                      " without an error document (is it a kvstore server? "
+                      "Its gRPC port needs --protocol grpc)";
   const int status = response.status;
   const bool busy = status == 429;
   const bool gateway = status == 502 || status == 503 || status == 504;

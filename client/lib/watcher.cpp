@@ -16,21 +16,22 @@ constexpr milliseconds kReconnectDelayLast{1000};
 
 }  // namespace
 
-Watcher::Watcher(std::vector<Endpoint> servers, const std::shared_ptr<ClusterPin>& cluster,
-                 milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
-                 const ChangeSink& sink)
+Watcher::Watcher(Transport transport, std::vector<Endpoint> servers,
+                 const std::shared_ptr<ClusterPin>& cluster, milliseconds timeout,
+                 const CallLimits& limits, const WatchOptions& options, const ChangeSink& sink)
     : limits_(limits),
       options_(options),
       timeout_(timeout),
       lines_(options.from_revision, &sink, options.on_progress),
       reconnect_deadline_(Clock::now() + timeout) {
-  for (Endpoint& server : servers) connections_.emplace_back(std::move(server), cluster);
+  for (Endpoint& server : servers)
+    connections_.push_back(transport.create(std::move(server), cluster));
 }
 
 Result<WatchEnd> Watcher::run() {
   milliseconds backoff = kReconnectDelayFirst;
   for (size_t turn = 0; !result_; ++turn) {
-    HttpConnection& connection = connections_[turn % connections_.size()];
+    Connection& connection = *connections_[turn % connections_.size()];
     if (turn % connections_.size() == 0 && turn != 0 && !received_data_) {
       // Every server has been tried without success.
       const auto left =
@@ -66,7 +67,7 @@ std::string Watcher::target() const {
   return out;
 }
 
-Exchange Watcher::connect(HttpConnection& connection) {
+Exchange Watcher::connect(Connection& connection) {
   lines_.reconnect();
   received_data_ = false;
   server_ = connection.endpoint().url();

@@ -20,9 +20,9 @@ namespace kvstore::client {
 class Watcher {
  public:
   // The options and the sink are borrowed.
-  Watcher(std::vector<Endpoint> servers, const std::shared_ptr<ClusterPin>& cluster,
-          std::chrono::milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
-          const ChangeSink& sink);
+  Watcher(Transport transport, std::vector<Endpoint> servers,
+          const std::shared_ptr<ClusterPin>& cluster, std::chrono::milliseconds timeout,
+          const CallLimits& limits, const WatchOptions& options, const ChangeSink& sink);
 
   Result<WatchEnd> run();
 
@@ -31,11 +31,11 @@ class Watcher {
   bool handle_text(std::string_view text);
   bool handle_exchange(const Exchange& exchange, const Endpoint& server);
   bool stop(Error error);
-  Exchange connect(HttpConnection& connection);
+  Exchange connect(Connection& connection);
   std::string target() const;
   void alive();
 
-  std::vector<HttpConnection> connections_;
+  std::vector<std::unique_ptr<Connection>> connections_;
   const CallLimits limits_;
   const WatchOptions& options_;
   const std::chrono::milliseconds timeout_;

@@ -72,6 +72,10 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"quorum_loss"})";
     case Reason::kChangeInProgress:
       return R"({"code":"change_in_progress"})";
+    case Reason::kKeyNotFound:
+      return R"({"code":"key_not_found"})";
+    case Reason::kTxnTooLarge:
+      return R"({"code":"txn_too_large"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

@@ -60,6 +60,8 @@ enum class Reason : uint8_t {
   kQuorumLoss = 11,         // CONFLICT: too few voters would remain
   kChangeInProgress = 12,   // BUSY: a membership or leadership change
   kMarkedDamaged = 13,      // CORRUPT: an earlier run marked the data directory
+  kKeyNotFound = 14,        // NOT_FOUND: a put keeps the value or lease of a missing key
+  kTxnTooLarge = 15,        // INVALID: a transaction would read, return or change too much
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -33,7 +33,9 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 4;
+inline constexpr uint32_t kFeatureLevelMax = 5;
+// The feature level that added what etcd's API needs.  README.md lists the changes.
+inline constexpr uint32_t kEtcdLevel = 5;
 
 // The largest value stored in one piece and the size of a large value's parts (the last may be
 // smaller).
@@ -51,18 +53,28 @@ inline constexpr uint64_t kTxnHistoryBytesMax = 64 << 20;
 // Maximum keys that a transaction visits in ranges, whether returned or not, including comparisons
 // and counts.  Exceeding it is INVALID.  Read larger ranges outside a transaction.
 inline constexpr uint64_t kTxnVisitsMax = 100'000;
+// Maximum levels of transactions inside the outermost one, and the maximum total of their
+// comparisons and operations.
+inline constexpr uint32_t kTxnDepthMax = 128;
+inline constexpr uint64_t kTxnNestedEntriesMax = 8'192;
 // Maximum number of changes that one Compact removes.
 inline constexpr uint64_t kCompactChangesMax = 10'000;
 
 // Maximum total of leases and keys with a TTL.  Adding another fails with BUSY.
 inline constexpr uint64_t kLeasesMax = 250'000;
-// Lease ids are in 1..kLeaseIdMax, so that every JSON parser represents them exactly.
-inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 53) - 1;
+// Lease ids are in 1..kLeaseIdMax.
+inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 63) - 1;
+// The highest id that the server chooses.  Every JSON parser represents it exactly.  Higher ids
+// need kEtcdLevel.
+inline constexpr uint64_t kChosenLeaseIdMax = (uint64_t{1} << 53) - 1;
 inline constexpr uint64_t kTtlMsMin = 100;
 inline constexpr uint64_t kTtlMsMax = uint64_t{365} * 24 * 60 * 60 * 1000;
+// From kEtcdLevel, a lease may have a longer TTL than a single key.
+inline constexpr uint64_t kLeaseTtlMsMax = 9'000'000'000'000;
 // Limits for one LeaseEnd: leases listed, keys removed and bytes removed.
 inline constexpr uint64_t kLeaseEndMax = 256;
-inline constexpr uint64_t kLeaseEndKeysMax = 1'000;
+inline constexpr uint64_t kLeaseEndKeysMax = kTxnChangesMax;
+inline constexpr uint64_t kOldLeaseEndKeysMax = 1'000;  // below kEtcdLevel
 inline constexpr uint64_t kLeaseEndBytesMax = 8 << 20;
 
 struct Range {
@@ -101,6 +113,8 @@ struct Compare {
   Range range;
   std::string value;
   uint64_t number = 0;
+  // An empty range counts as an absent key, and kValue never holds for an absent key.
+  bool absent_as_zero = false;
   bool operator==(const Compare&) const = default;
 };
 
@@ -108,9 +122,14 @@ inline constexpr uint32_t kOpPrev = 1u << 0;       // deliver the previous items
 inline constexpr uint32_t kOpKeysOnly = 1u << 1;   // items without values
 inline constexpr uint32_t kOpCountOnly = 1u << 2;  // only the count
 inline constexpr uint32_t kOpReverse = 1u << 3;
+inline constexpr uint32_t kOpTotal = 1u << 17;      // count the keys beyond the limit too
+inline constexpr uint32_t kOpKeepValue = 1u << 18;  // the key must exist
+inline constexpr uint32_t kOpKeepLease = 1u << 19;  // the key must exist; a TTL keeps running
+
+struct Txn;
 
 struct Op {
-  enum class Kind : uint8_t { kPut = 1, kDelete = 2, kGet = 3 };
+  enum class Kind : uint8_t { kPut = 1, kDelete = 2, kGet = 3, kTxn = 4 };
   Kind kind = Kind::kPut;
   uint32_t flags = 0;
   Range range;  // kPut: a single key
@@ -125,6 +144,8 @@ struct Op {
   // detaches the key from its lease and clears its TTL.
   uint64_t lease = 0;
   uint64_t ttl_ms = 0;  // kTtlMsMin..kTtlMsMax
+  // kTxn: exactly one transaction, without a request id; the other fields are unused.
+  std::vector<Txn> nested;
   bool operator==(const Op&) const = default;
 };
 
@@ -136,9 +157,10 @@ struct OpTraits {
 };
 // In the order of Op::Kind.
 inline constexpr OpTraits kOpTraits[] = {
-    {.flags = kOpPrev | kOpKeysOnly, .stores_value = true},  // kPut
-    {.flags = kOpPrev | kOpKeysOnly},                        // kDelete
-    {.flags = kOpKeysOnly | kOpCountOnly | kOpReverse},      // kGet
+    {.flags = kOpPrev | kOpKeysOnly | kOpKeepValue | kOpKeepLease, .stores_value = true},  // kPut
+    {.flags = kOpPrev | kOpKeysOnly},                               // kDelete
+    {.flags = kOpKeysOnly | kOpCountOnly | kOpReverse | kOpTotal},  // kGet
+    {.level = kEtcdLevel},                                          // kTxn
 };
 inline constexpr uint8_t kOpKindMax = std::size(kOpTraits);
 
@@ -216,12 +238,15 @@ struct Checkpoint {
 
 // Discards the history before `revision`.  To bound the time per entry, removes at most changes_max
 // changes (1..kCompactChangesMax).
-// The result has one kDelete operation.  Its `count` is the number removed, and `more` means that
-// the command must be repeated.  A future revision is INVALID.  A revision that is already
-// compacted only continues the removal.
+// A future revision is INVALID.  A revision that is already compacted only continues the removal.
+// The result has two operations:
+// - kDelete: `count` changes were removed, and `more` means that the command must be repeated.
+// - kGet: `count` is the compacted revision before the command.
 struct Compact {
   uint64_t revision = 0;
   uint64_t changes_max = 0;
+  // Keep the changes of `revision` itself, so that a watch can start there.  Needs kEtcdLevel.
+  bool watchable = false;
   bool operator==(const Compact&) const = default;
 };
 
@@ -261,6 +286,7 @@ struct LeaseChange {
 
 // Raises the feature level of the cluster for all later commands.  A level that is not above the
 // current one changes nothing.  A node that does not support the level stops.
+// At kEtcdLevel, a store that was never written to gets revision 1.
 struct RaiseLevel {
   uint32_t level = 0;
   bool operator==(const RaiseLevel&) const = default;
@@ -285,7 +311,7 @@ struct OpResult {
   Op::Kind kind = Op::Kind::kPut;
   uint32_t flags = 0;       // copied from the operation
   std::vector<Item> items;  // read, or previous with kOpPrev
-  uint64_t count = 0;       // keys matched, deleted or put
+  uint64_t count = 0;       // keys matched, deleted or put; kTxn: 1 if then_ops ran
   bool more = false;        // truncated by the limit
   bool operator==(const OpResult&) const = default;
 };
@@ -295,11 +321,11 @@ struct CommandResult {
   Code code = Code::kOk;
   Reason reason = Reason::kNone;
   std::string message;
-  uint64_t revision = 0;   // the store's revision after this command
-  bool succeeded = false;  // txn: the then-branch ran
-  bool replayed = false;   // the result and its revision are from an earlier execution
-  bool shortened = false;  // replayed without values or items, which were too large to store
-  std::vector<OpResult> ops;
+  uint64_t revision = 0;      // the store's revision after this command
+  bool succeeded = false;     // txn: the then-branch ran
+  bool replayed = false;      // the result and its revision are from an earlier execution
+  bool shortened = false;     // replayed without values or items, which were too large to store
+  std::vector<OpResult> ops;  // the result of a kTxn is followed by those of its branch
 
   void set_status(const Status& status) {
     code = status.code();

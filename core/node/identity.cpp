@@ -93,7 +93,8 @@ Status validate_handshake(const Identity& self, const Membership& membership,
                         "duplicate data directory; remove '{}' and add it again",
                         remote.name, remote.name)};
   }
-  if (membership.find_admission(remote.name) == nullptr && !policy.admits(remote.name)) {
+  if (membership.admission_for(remote.name, remote.raft_address) == nullptr &&
+      !policy.admits(remote.name)) {
     return {Code::kNotFound,
             fmt::format("'{}' is not admitted yet: add it with POST /api/v1/cluster/nodes",
                         remote.name)};

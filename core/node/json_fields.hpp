@@ -34,6 +34,13 @@ class JsonFields {
     }
     return it->get<std::string>();
   }
+  std::string string(const char* key, const char* fallback) {
+    auto it = json_.find(key);
+    if (it == json_.end()) return fallback;
+    if (it->is_string()) return it->get<std::string>();
+    fail(std::string("'") + key + "' must be a string");
+    return fallback;
+  }
   bool boolean(const char* key, bool fallback) {
     auto it = json_.find(key);
     if (it == json_.end()) return fallback;
@@ -49,6 +56,7 @@ class JsonFields {
     }
     return it->get<uint64_t>();
   }
+  bool has(const char* key) const { return json_.contains(key); }
   const std::string& error() const { return error_; }
 
  private:

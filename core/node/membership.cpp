@@ -65,6 +65,12 @@ std::string Membership::encode_context() const {
   }
   e.varint(removed_.size());
   for (raft::NodeId id : removed_) e.u64(id.value);
+  // The admission ids are omitted if there are none, because older versions reject them.
+  std::vector<uint64_t> ids;
+  for (const MemberInfo& m : members_) ids.push_back(m.admission_id.value);
+  for (const Admission& a : admissions_) ids.push_back(a.id.value);
+  if (std::all_of(ids.begin(), ids.end(), [](uint64_t id) { return id == 0; })) return out;
+  for (const uint64_t id : ids) e.u64(id);
   return out;
 }
 
@@ -90,6 +96,12 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
     out.admissions_.push_back(std::move(a));
   }
   for (uint64_t n = d.count(8); n > 0; --n) out.removed_.push_back({d.u64()});
+  if (d.remaining() > 0) {
+    uint64_t any = 0;
+    for (MemberInfo& m : out.members_) any |= m.admission_id.value = d.u64();
+    for (Admission& a : out.admissions_) any |= a.id.value = d.u64();
+    if (any == 0) d.fail();
+  }
   if (!d.done()) return Status(Code::kCorrupt, "membership: malformed");
   bool agree = out.members_.size() == configuration.members.size() &&
                std::all_of(configuration.members.begin(), configuration.members.end(),
@@ -119,6 +131,14 @@ const MemberInfo* Membership::find_address(const std::string& address) const {
 const Admission* Membership::find_admission(const std::string& name) const {
   auto it = std::find_if(admissions_.begin(), admissions_.end(),
                          [&](const Admission& a) { return a.name == name; });
+  return it == admissions_.end() ? nullptr : &*it;
+}
+
+const Admission* Membership::admission_for(const std::string& name,
+                                           const std::string& address) const {
+  if (const Admission* named = find_admission(name)) return named;
+  auto it = std::find_if(admissions_.begin(), admissions_.end(),
+                         [&](const Admission& a) { return a.id && a.address == address; });
   return it == admissions_.end() ? nullptr : &*it;
 }
 
@@ -155,9 +175,12 @@ Status Membership::admit(const Admission& admission) {
 Status Membership::bind(const MemberInfo& member) {
   if (is_removed(member.id)) return {Code::kConflict, "this id was removed from the cluster"};
   if (find(member.id) != nullptr) return {Code::kConflict, "this id is already a member"};
-  if (find_admission(member.name) == nullptr) return {Code::kNotFound, "not admitted"};
-  remove_admission(member.name);
-  members_.push_back(member);
+  const Admission* admission = admission_for(member.name, member.address);
+  if (admission == nullptr) return {Code::kNotFound, "not admitted"};
+  if (find_name(member.name) != nullptr) return {Code::kConflict, "this name is already a member"};
+  if (Status s = check_labels(member.name, admission->address); !s.ok()) return s;
+  members_.push_back({member.id, member.name, member.address, admission->id});
+  admissions_.erase(admissions_.begin() + (admission - admissions_.data()));
   sort_by_name(&members_);
   return Status();
 }

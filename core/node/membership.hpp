@@ -13,8 +13,9 @@ namespace kvstore::node {
 // A member that has an id in the Raft configuration.
 struct MemberInfo {
   raft::NodeId id;
-  std::string name;     // unique in the cluster
-  std::string address;  // advertised Raft address; unique in the cluster
+  std::string name;             // unique in the cluster
+  std::string address;          // advertised Raft address; unique in the cluster
+  raft::NodeId admission_id{};  // Admission::id
   bool operator==(const MemberInfo&) const = default;
 };
 
@@ -23,6 +24,9 @@ struct Admission {
   std::string name;
   std::string address;
   bool learner = false;  // stays a learner
+  // Set if the node was added by address alone. It is then recognized by its advertised address,
+  // and `name` is a placeholder. Requires kv::kEtcdLevel.
+  raft::NodeId id{};
   bool operator==(const Admission&) const = default;
 };
 
@@ -53,12 +57,15 @@ class Membership {
   const MemberInfo* find_name(const std::string& name) const;
   const MemberInfo* find_address(const std::string& address) const;
   const Admission* find_admission(const std::string& name) const;
+  // Returns the admission that lets a node with this name and advertised address join.
+  const Admission* admission_for(const std::string& name, const std::string& address) const;
   bool is_removed(raft::NodeId id) const;
 
   // INVALID when the name or address is malformed, CONFLICT when another member or admission has
   // the address.
   Status admit(const Admission& admission);
-  // Turns the admission of this name into a member; CONFLICT when the id was removed or is taken.
+  // Turns the node's admission into a member. CONFLICT if the id was removed, or if the id or the
+  // name is taken.
   Status bind(const MemberInfo& member);
   // Changes a member's address. NOT_FOUND if there is no such member; CONFLICT if the address is
   // taken.

@@ -79,6 +79,18 @@ void Node::tick() {
   leases_.expire(now_ms);
 }
 
+// ---- requests
+
+void Node::submit(std::vector<ProposalPtr> proposals) {
+  level_.before_requests();
+  router_.submit(std::move(proposals));
+}
+
+void Node::control(ControlPtr control) {
+  level_.before_requests();
+  router_.control(std::move(control));
+}
+
 // ---- transport
 
 void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
@@ -89,6 +101,7 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
     return;
   }
   peers_.on_heard(from, ctx_.now_ms());
+  level_.before_requests();
   switch (*kind) {
     case wire::FrameKind::kRaft:
       return messages_.receive(from, payload);
@@ -220,6 +233,7 @@ void Node::flush() {
   // Each round may lead to another; a bound keeps one flush from starving the executor.
   for (int round = 0; round < 16 && !failed(); ++round) {
     messages_.report_unreachable();
+    level_.before_requests();
     router_.resubmit_waiting();
     reads_.request_index();
     manager_.pump(raft(), ctx_.membership(), ctx_.now_ms(),

@@ -64,9 +64,9 @@ class Node {
   void tick();
 
   // ---- requests
-  void submit(std::vector<ProposalPtr> proposals) { router_.submit(std::move(proposals)); }
+  void submit(std::vector<ProposalPtr> proposals);
   void read(std::vector<ReadPtr> reads) { router_.read(std::move(reads)); }
-  void control(ControlPtr control) { router_.control(std::move(control)); }
+  void control(ControlPtr control);
 
   // ---- transport
   void on_message(raft::NodeId from, const SharedBytes& payload);
@@ -88,6 +88,8 @@ class Node {
   // Reports the free disk space. While any member has less than Options::disk_reserve_bytes, the
   // leader rejects requests that may grow the state with NO_SPACE.
   void on_disk_space(uint64_t free_bytes);
+  // Reports the size of the state store's files.
+  void on_state_bytes(uint64_t bytes) { status_.set_state_bytes(bytes); }
 
   // Reports the hash of the state immediately after a Checkpoint was applied.
   void on_state_hash(const kv::StateHash& hash);

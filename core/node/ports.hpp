@@ -66,7 +66,7 @@ class StatePort {
   virtual void sync() = 0;
   // Reads up to `limit` keys of a lease from the applied state. `done` runs on any thread. It may
   // never run if the node stops.
-  virtual void read_lease_keys(uint64_t lease, uint64_t limit,
+  virtual void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                                std::function<void(Result<kv::LeaseKeys>)> done) = 0;
 };
 

@@ -1,4 +1,5 @@
 // The part of the API proxy that checks the plugin's calls to the engine.
+#include <list>
 #include <memory>
 #include <string>
 #include <vector>
@@ -9,6 +10,8 @@ namespace kvstore::plugin::checked_api {
 namespace {
 
 constexpr size_t kRequestIdBytesMax = 128;
+// Far above the engine's limit, so that only a cycle reaches it.
+constexpr uint32_t kCycleDepth = 1000;
 
 CheckedApi& api_of(void* ctx) {
   return *static_cast<CheckedApi*>(ctx);
@@ -69,7 +72,10 @@ kvs_status submit(CheckedApi& api, Pending made, Fn fn) {
 
 // ---- transactions
 
-std::string ops_violation(const CheckedApi& api, const kvs_op* ops, uint32_t count) {
+std::string txn_violation(const CheckedApi& api, const kvs_txn* t, uint32_t depth);
+
+std::string ops_violation(const CheckedApi& api, const kvs_op* ops, uint32_t count,
+                          uint32_t depth) {
   if (count > 0 && ops == nullptr) return "with operations that are NULL";
   for (uint32_t i = 0; i < count; ++i) {
     if (std::string violation = range_violation(ops[i].range); !violation.empty()) return violation;
@@ -77,11 +83,15 @@ std::string ops_violation(const CheckedApi& api, const kvs_op* ops, uint32_t cou
     if (ops[i].upload != nullptr && !api.uploads.has(ops[i].upload)) {
       return "with an upload that is not open";
     }
+    if (ops[i].kind != KVS_OP_TXN) continue;
+    if (std::string violation = txn_violation(api, ops[i].txn, depth + 1); !violation.empty())
+      return violation;
   }
   return "";
 }
 
-std::string txn_violation(const CheckedApi& api, const kvs_txn* t) {
+std::string txn_violation(const CheckedApi& api, const kvs_txn* t, uint32_t depth) {
+  if (depth == kCycleDepth) return "with a transaction that contains itself";
   if (t == nullptr || t->struct_size < sizeof *t) return "without a complete kvs_txn";
   if (t->compare_count > 0 && t->compares == nullptr) return "with compares that are NULL";
   for (uint32_t i = 0; i < t->compare_count; ++i) {
@@ -89,33 +99,39 @@ std::string txn_violation(const CheckedApi& api, const kvs_txn* t) {
       return violation;
     if (!valid_slice(&t->compares[i].value)) return "with a compare whose value is NULL";
   }
-  std::string violation = ops_violation(api, t->then_ops, t->then_count);
-  return violation.empty() ? ops_violation(api, t->else_ops, t->else_count) : violation;
+  std::string violation = ops_violation(api, t->then_ops, t->then_count, depth);
+  return violation.empty() ? ops_violation(api, t->else_ops, t->else_count, depth) : violation;
 }
 
-// Returns a copy of the operations with the upload handles unwrapped.
-std::vector<kvs_op> host_ops(const kvs_op* ops, uint32_t count) {
-  std::vector<kvs_op> copy(ops, ops + count);
-  for (kvs_op& op : copy) {
-    if (op.upload != nullptr) op.upload = reinterpret_cast<Upload*>(op.upload)->inner;
+// A copy of a transaction with the upload handles unwrapped.
+struct HostTxn {
+  explicit HostTxn(const kvs_txn& t) : txn(t), ops(t.then_ops, t.then_ops + t.then_count) {
+    ops.insert(ops.end(), t.else_ops, t.else_ops + t.else_count);
+    txn.then_ops = ops.data();
+    txn.else_ops = ops.data() + t.then_count;
+    for (kvs_op& op : ops) {
+      if (op.upload != nullptr) op.upload = reinterpret_cast<Upload*>(op.upload)->inner;
+      if (op.kind == KVS_OP_TXN) op.txn = &nested.emplace_back(*op.txn).txn;
+    }
   }
-  return copy;
-}
+  HostTxn(const HostTxn&) = delete;
+  HostTxn& operator=(const HostTxn&) = delete;
+
+  kvs_txn txn;
+  std::vector<kvs_op> ops;
+  std::list<HostTxn> nested;
+};
 
 kvs_status txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
                kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
   std::string violation = call_violation(api, c);
-  if (violation.empty()) violation = txn_violation(api, t);
+  if (violation.empty()) violation = txn_violation(api, t, 0);
   if (violation.empty() && done == nullptr) violation = "without a completion";
   if (!violation.empty()) return api.contract.plugin_bug(err, "engine.txn", violation);
-  std::vector<kvs_op> then_ops = host_ops(t->then_ops, t->then_count);
-  std::vector<kvs_op> else_ops = host_ops(t->else_ops, t->else_count);
-  kvs_txn proxied = *t;
-  proxied.then_ops = then_ops.data();
-  proxied.else_ops = else_ops.data();
+  const HostTxn proxied(*t);
   return submit(api, {&api, user, done, nullptr}, [&](Pending* call) {
-    return host_of(api).txn(host_of(api).ctx, c, &proxied, complete, call, err);
+    return host_of(api).txn(host_of(api).ctx, c, &proxied.txn, complete, call, err);
   });
 }
 
@@ -191,6 +207,18 @@ kvs_status scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t 
   Exclusive::Scope exclusive(reader.user);
   return host_of(*reader.api)
       .scan(reader.inner, range, flags, limit, bytes_max, sink, sctx, cursor, err);
+}
+
+kvs_status count_keys(kvs_reader* r, const kvs_range* range, uint64_t* out,
+                      kvs_error* err) noexcept {
+  Reader& reader = reader_of(r);
+  if (range == nullptr || !range_violation(*range).empty() || out == nullptr ||
+      reader.user.busy()) {
+    return reader.api->contract.plugin_bug(err, "engine.count",
+                                           "with NULL arguments, or on two threads at once");
+  }
+  Exclusive::Scope exclusive(reader.user);
+  return host_of(*reader.api).count(reader.inner, range, out, err);
 }
 
 kvs_status value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
@@ -307,6 +335,11 @@ void watch_credit(kvs_watch* w, uint32_t batches) noexcept {
   host_of(*watch->api).watch_credit(watch->inner, batches);
 }
 
+void watch_progress(kvs_watch* w) noexcept {
+  auto* watch = reinterpret_cast<Watch*>(w);
+  host_of(*watch->api).watch_progress(watch->inner);
+}
+
 void watch_close(kvs_watch* w) noexcept {
   auto* watch = reinterpret_cast<Watch*>(w);
   if (!watch->api->watches.remove(watch)) return;
@@ -403,6 +436,7 @@ kvs_engine make_engine(CheckedApi* api) {
   e.read_revision = read_revision;
   e.get = get;
   e.scan = scan;
+  e.count = count_keys;
   e.value_read = value_read;
   e.read_close = read_close;
   e.upload_open = upload_open;
@@ -410,6 +444,7 @@ kvs_engine make_engine(CheckedApi* api) {
   e.upload_close = upload_close;
   e.watch_open = watch_open;
   e.watch_credit = watch_credit;
+  e.watch_progress = watch_progress;
   e.watch_close = watch_close;
   e.control = control;
   e.blob_open = blob_open;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <utility>
+#include <variant>
 
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
@@ -26,6 +27,15 @@ kv::LogEntry to_kv(const raft::Entry& e) {
                 int(raft::EntryKind::kConfiguration) == int(kv::LogEntry::Kind::kConfiguration));
   return {e.id.term.value, e.id.index.value, static_cast<kv::LogEntry::Kind>(e.kind),
           e.data.view()};
+}
+
+// Returns the revision of a compaction that a client requested, or 0 for any other entry.
+uint64_t requested_compaction(const kv::LogEntry& e) {
+  static const size_t encoded_bytes = kv::encode_command(kv::Compact{}).size();
+  if (e.kind != kv::LogEntry::Kind::kCommand || e.data.size() != encoded_bytes) return 0;
+  const Result<kv::DecodedCommand> decoded = kv::decode_command(e.data);
+  const auto* compact = decoded ? std::get_if<kv::Compact>(&decoded->command) : nullptr;
+  return compact != nullptr && compact->watchable ? compact->revision : 0;
 }
 
 void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result) {
@@ -68,9 +78,9 @@ void ApplyThread::apply(ApplyBatch batch) {
 void ApplyThread::sync() {
   syncer_.push(Sync{});
 }
-void ApplyThread::read_lease_keys(uint64_t lease, uint64_t limit,
+void ApplyThread::read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                                   std::function<void(Result<kv::LeaseKeys>)> done) {
-  worker_.push(LeaseKeysRead{lease, limit, std::move(done)});
+  worker_.push(LeaseKeysRead{lease, after, limit, std::move(done)});
 }
 void ApplyThread::install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
                           std::function<void(const AppliedReport&)> done) {
@@ -134,10 +144,25 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   return Status();
 }
 
-// Applies the entries in one state write, except that it splits at each checkpoint to open a view.
+// A client may compact the newest changes, so let the watches read them first.
 Status ApplyThread::apply_entries() {
   results_.clear();
-  std::span<const kv::LogEntry> rest = entries_;
+  auto start = entries_.begin();
+  for (auto entry = start; entry != entries_.end(); ++entry) {
+    const uint64_t revision = requested_compaction(*entry);
+    if (revision == 0) continue;
+    if (Status s = apply_part({start, entry}); !s.ok()) return s;
+    start = entry;
+    if (revision <= machine_->compacted_revision() || revision > machine_->revision()) continue;
+    callbacks_.advanced(machine_->revision());
+    callbacks_.compacting(revision);
+  }
+  return apply_part({start, entries_.end()});
+}
+
+// Applies the entries in one state write, except that it splits at each checkpoint to open a view.
+Status ApplyThread::apply_part(std::span<const kv::LogEntry> entries) {
+  std::span<const kv::LogEntry> rest = entries;
   while (!rest.empty()) {
     auto checkpoint = std::find_if(rest.begin(), rest.end(), [](const kv::LogEntry& e) {
       return e.kind == kv::LogEntry::Kind::kCommand && kv::is_checkpoint(e.data);
@@ -173,8 +198,9 @@ Status ApplyThread::run_install(Install* install) {
 
 Status ApplyThread::run_read(const LeaseKeysRead& read) {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  Result<kv::LeaseKeys> keys = view ? kv::read_lease_keys(**view, read.lease, read.limit)
-                                    : Result<kv::LeaseKeys>(view.status());
+  Result<kv::LeaseKeys> keys = view
+                                   ? kv::read_lease_keys(**view, read.lease, read.after, read.limit)
+                                   : Result<kv::LeaseKeys>(view.status());
   const Status status = keys.status();
   read.done(std::move(keys));
   return is_fatal_state_error(status.code()) ? status : Status();

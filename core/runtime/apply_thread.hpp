@@ -22,6 +22,8 @@ class ApplyThread : public StatePort {
     std::function<void(const AppliedReport&)> applied;
     // Reports the visible revision after each batch and each snapshot install.
     std::function<void(uint64_t revision)> advanced;
+    // Runs before a client's compaction discards the changes below `revision`. May wait briefly.
+    std::function<void(uint64_t revision)> compacting;
     std::function<void(raft::LogId durable)> synced;
     // Receives a view of the state immediately after a Checkpoint.
     std::function<void(std::unique_ptr<kv::View>)> checkpoint;
@@ -38,7 +40,7 @@ class ApplyThread : public StatePort {
 
   void apply(ApplyBatch batch) override;
   void sync() override;
-  void read_lease_keys(uint64_t lease, uint64_t limit,
+  void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
   // Replaces the state. Ordered with apply(). On success, `done` runs on the apply thread.
   void install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
@@ -52,6 +54,7 @@ class ApplyThread : public StatePort {
   };
   struct LeaseKeysRead {
     uint64_t lease = 0;
+    std::string after;
     uint64_t limit = 0;
     std::function<void(Result<kv::LeaseKeys>)> done;
   };
@@ -61,6 +64,7 @@ class ApplyThread : public StatePort {
   void run(std::vector<Task>* tasks);
   Status apply_group(std::span<ApplyBatch*> group);
   Status apply_entries();
+  Status apply_part(std::span<const kv::LogEntry> entries);
   Status run_install(Install* install);
   Status run_read(const LeaseKeysRead& read);
   AppliedReport report();

@@ -69,6 +69,7 @@ Engine::Frontend::Frontend(Engine* engine, std::string name)
   table_.read_revision = engine_read_revision;
   table_.get = engine_get;
   table_.scan = engine_scan;
+  table_.count = engine_count;
   table_.value_read = engine_value_read;
   table_.read_close = engine_read_close;
   table_.upload_open = engine_upload_open;
@@ -76,6 +77,7 @@ Engine::Frontend::Frontend(Engine* engine, std::string name)
   table_.upload_close = engine_upload_close;
   table_.watch_open = engine_watch_open;
   table_.watch_credit = engine_watch_credit;
+  table_.watch_progress = engine_watch_progress;
   table_.watch_close = engine_watch_close;
   table_.control = engine_control;
   table_.blob_open = engine_blob_open;
@@ -114,6 +116,8 @@ bool Engine::can_read_locally(const kvs_read_options& o) const {
   const kv::StateMachine& machine = *parts_.machine;
   if (o.consistency == KVS_READ_LINEARIZABLE || machine.revision() < o.min_revision) return false;
   if (o.consistency == KVS_READ_STALE && o.max_staleness_ms == 0) return true;
+  // The node decides whether to wait for the first revision.
+  if (o.consistency == KVS_READ_LEASE && machine.revision() == 0) return false;
   // Read the lease, then the clock, then the commit index. This proves that the lease held at a
   // moment after the call began, and that the index covers everything committed by then.
   const uint64_t until_ms = lease_until_ms_.load();

@@ -83,6 +83,7 @@ class Engine {
   struct ViewHolders {
     std::mutex mutex;
     std::list<kvs_reader*> readers;
+    std::atomic<bool> contended{false};  // a thread needs a view, and none is idle
   };
   ViewHolders& view_holders() { return view_holders_; }
   // Uploads that count against limits.uploads_max and expect more chunks.
@@ -159,6 +160,8 @@ kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, v
 kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
                        uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                        kvs_error* err) noexcept;
+kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
+                        kvs_error* err) noexcept;
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                              kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept;
 void engine_read_close(kvs_reader* r) noexcept;
@@ -172,6 +175,7 @@ void engine_blob_close(kvs_blob* b) noexcept;
 kvs_status engine_watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o,
                              kvs_watch_fn fn, void* user, kvs_watch** out, kvs_error* err) noexcept;
 void engine_watch_credit(kvs_watch* w, uint32_t batches) noexcept;
+void engine_watch_progress(kvs_watch* w) noexcept;
 void engine_watch_close(kvs_watch* w) noexcept;
 
 }  // namespace kvstore::node::runtime

@@ -1,7 +1,10 @@
 #include "runtime/engine_convert.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
+#include "kv/commands/validate.hpp"
 #include "plugin/slice.hpp"
 
 namespace kvstore::node::runtime {
@@ -11,13 +14,9 @@ std::string copy(const kvs_slice& s) {
   return std::string(plugin::to_bytes(s));
 }
 
-Status check_key(const std::string& key, const EngineLimits& limits, const char* what) {
-  if (key.empty()) return {Code::kInvalid, std::string(what) + " is empty"};
-  if (key.size() > limits.key_bytes_max) {
-    return {Code::kInvalid, fmt::format("{} has {} bytes, the limit is {}", what, key.size(),
-                                        limits.key_bytes_max)};
-  }
-  return Status();
+Status oversized_key(const std::string& key, const EngineLimits& limits) {
+  return invalid(
+      fmt::format("the key has {} bytes, the limit is {}", key.size(), limits.key_bytes_max));
 }
 
 Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& limits) {
@@ -27,6 +26,10 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
   if (c.op < KVS_CMP_EQ || c.op > KVS_CMP_GT) {
     return Status(Code::kUnsupported, fmt::format("unknown compare operator {}", c.op));
   }
+  // Unknown flags in the low 16 bits are ignored (COMPATIBILITY.md).
+  if ((c.flags & ~uint32_t{KVS_CMP_ABSENT_AS_ZERO}) > UINT16_MAX) {
+    return Status(Code::kUnsupported, fmt::format("unknown compare flags {:#x}", c.flags));
+  }
   Result<kv::Range> range = range_from_abi(c.range, limits);
   if (!range) return range.status();
   kv::Compare out;
@@ -35,6 +38,7 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
   out.range = std::move(*range);
   out.value = copy(c.value);
   out.number = c.number;
+  out.absent_as_zero = (c.flags & KVS_CMP_ABSENT_AS_ZERO) != 0;
   return out;
 }
 
@@ -55,6 +59,7 @@ Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
     if (out.range.kind != kv::Range::Kind::kKey) {
       return Status(Code::kInvalid, "a put needs a single key");
     }
+    if (out.range.key.size() > limits.key_bytes_max) return oversized_key(out.range.key, limits);
     if (op.value.len > kv::kPartBytes) {
       return Status(Code::kInvalid, "a value larger than 1 MiB must be sent as an upload");
     }
@@ -63,20 +68,73 @@ Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
   return out;
 }
 
-Status ops_from_abi(const kvs_op* ops, uint32_t count, const EngineLimits& limits,
-                    std::vector<kv::Op>* out) {
-  if (count > limits.txn_ops_max) {
-    return {Code::kInvalid,
-            fmt::format("{} operations in one branch, the limit is {}", count, limits.txn_ops_max)};
+// Converts a transaction and those nested in it. Stops as soon as a limit is exceeded.
+class TxnConverter {
+ public:
+  TxnConverter(const EngineLimits& limits, AttachUpload attach)
+      : limits_(limits), attach_(attach) {}
+
+  // `ops_max` limits each of the three lists.
+  Status convert(const kvs_txn& txn, uint64_t ops_max, kv::Txn* out) {
+    if (txn.compare_count > ops_max)
+      return invalid(fmt::format("{} compares, the limit is {}", txn.compare_count, ops_max));
+    const uint32_t longest = std::max({txn.compare_count, txn.then_count, txn.else_count});
+    if (longest > ops_max)
+      return invalid(fmt::format("{} operations in one branch, the limit is {}", longest, ops_max));
+    for (uint32_t i = 0; i < txn.compare_count; ++i) {
+      Result<kv::Compare> compare = compare_from_abi(txn.compares[i], limits_);
+      if (!compare) return compare.status();
+      if (Status s = charge(compare->range, compare->value); !s.ok()) return s;
+      out->compares.push_back(std::move(*compare));
+    }
+    const uint64_t left = ops_max - longest;
+    if (Status s = branch(txn.then_ops, txn.then_count, left, &out->then_ops); !s.ok()) return s;
+    return branch(txn.else_ops, txn.else_count, left, &out->else_ops);
   }
-  out->reserve(count);
-  for (uint32_t i = 0; i < count; ++i) {
-    Result<kv::Op> op = op_from_abi(ops[i], limits);
-    if (!op) return op.status();
-    out->push_back(std::move(*op));
+
+ private:
+  Status branch(const kvs_op* ops, uint32_t count, uint64_t nested_ops_max,
+                std::vector<kv::Op>* out) {
+    out->reserve(count);
+    for (uint32_t i = 0; i < count; ++i) {
+      Result<kv::Op> op =
+          ops[i].kind == KVS_OP_TXN ? nested(ops[i], nested_ops_max) : op_from_abi(ops[i], limits_);
+      if (!op) return op.status();
+      if (Status s = charge(op->range, op->value); !s.ok()) return s;
+      out->push_back(std::move(*op));
+      if (ops[i].upload == nullptr) continue;
+      if (Status s = attach_(ops[i].upload, &out->back()); !s.ok()) return s;
+    }
+    return Status();
   }
-  return Status();
-}
+
+  Result<kv::Op> nested(const kvs_op& op, uint64_t ops_max) {
+    if (op.txn == nullptr || op.flags != 0 || op.upload != nullptr)
+      return invalid("a nested transaction needs `txn`, and takes no flags or upload");
+    if (++depth_ > kv::kTxnDepthMax) return kv::nested_too_deeply();
+    kv::Op out;
+    out.kind = kv::Op::Kind::kTxn;
+    if (Status s = convert(*op.txn, ops_max, &out.nested.emplace_back()); !s.ok()) return s;
+    --depth_;
+    return out;
+  }
+
+  Status charge(const kv::Range& range, const std::string& value) {
+    constexpr uint64_t kEntryBytes = 32;
+    // The slack lets a single value of kPartBytes pass together with its key and other overhead.
+    constexpr uint64_t kSlack = 64 << 10;
+    bytes_ += range.key.size() + range.end.size() + value.size() + kEntryBytes;
+    if (bytes_ <= limits_.txn_bytes_max + kSlack) return Status();
+    return invalid(
+        fmt::format("the transaction is larger than {} bytes: send large values as uploads",
+                    limits_.txn_bytes_max));
+  }
+
+  const EngineLimits& limits_;
+  AttachUpload attach_;
+  uint64_t bytes_ = 0;
+  uint32_t depth_ = 0;
+};
 
 }  // namespace
 
@@ -89,7 +147,8 @@ Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& lim
   out.key = copy(range.key);
   out.end = copy(range.end);
   if (out.kind == kv::Range::Kind::kKey) {
-    if (Status s = check_key(out.key, limits, "the key"); !s.ok()) return s;
+    if (out.key.empty()) return invalid("the key is empty");
+    if (out.key.size() > limits.key_bytes_max + 1) return oversized_key(out.key, limits);
   } else if (out.key.size() > limits.key_bytes_max + 1 ||
              out.end.size() > limits.key_bytes_max + 1) {
     return Status(Code::kInvalid,
@@ -98,40 +157,10 @@ Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& lim
   return out;
 }
 
-uint64_t txn_bytes(const kv::Txn& txn) {
-  uint64_t bytes = 0;
-  for (const kv::Compare& c : txn.compares)
-    bytes += c.range.key.size() + c.range.end.size() + c.value.size() + 32;
-  for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
-    for (const kv::Op& op : *ops)
-      bytes += op.range.key.size() + op.range.end.size() + op.value.size() + 32;
-  }
-  return bytes;
-}
-
-Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits) {
+Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits, AttachUpload attach) {
   kv::Txn out;
-  if (txn.compare_count > limits.txn_ops_max) {
-    return Status(Code::kInvalid, fmt::format("{} compares, the limit is {}", txn.compare_count,
-                                              limits.txn_ops_max));
-  }
-  for (uint32_t i = 0; i < txn.compare_count; ++i) {
-    Result<kv::Compare> compare = compare_from_abi(txn.compares[i], limits);
-    if (!compare) return compare.status();
-    out.compares.push_back(std::move(*compare));
-  }
-  if (Status s = ops_from_abi(txn.then_ops, txn.then_count, limits, &out.then_ops); !s.ok())
-    return s;
-  if (Status s = ops_from_abi(txn.else_ops, txn.else_count, limits, &out.else_ops); !s.ok())
-    return s;
-  // The slack lets a single value of kPartBytes pass together with its key and other overhead.
-  constexpr uint64_t kSlack = 64 << 10;
-  if (txn_bytes(out) > limits.txn_bytes_max + kSlack) {
-    return Status(
-        Code::kInvalid,
-        fmt::format("the transaction is larger than {} bytes: send large values as uploads",
-                    limits.txn_bytes_max));
-  }
+  Status status = TxnConverter(limits, attach).convert(txn, limits.txn_ops_max, &out);
+  if (!status.ok()) return status;
   return out;
 }
 

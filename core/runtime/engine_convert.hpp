@@ -6,6 +6,7 @@
 
 #include <kvstore/abi/api.h>
 
+#include "base/function_ref.hpp"
 #include "base/status.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/types.hpp"
@@ -14,13 +15,13 @@
 
 namespace kvstore::node::runtime {
 
-// Returns INVALID or UNSUPPORTED, naming the field, if the limits or the data model are violated.
-// An op with an upload gets an empty value; the caller attaches the upload.
-Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits);
-Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits);
+// Sets the upload id and size of an operation.
+using AttachUpload = FunctionRef<Status(kvs_upload* upload, kv::Op* op)>;
 
-// Returns the size of a transaction as charged against budgets and txn_bytes_max.
-uint64_t txn_bytes(const kv::Txn& txn);
+// Returns INVALID or UNSUPPORTED, naming the field, if the limits or the data model are violated.
+// Calls `attach` for each operation with an upload, in the order of kv::for_each_op().
+Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits, AttachUpload attach);
+Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits);
 
 // The arrays of a kvs_result, borrowed from a CommandResult that must outlive it.
 class ResultArrays {

@@ -22,7 +22,7 @@ struct EngineLimits {
   uint64_t blobs_max = 4;              // concurrent snapshot downloads
   uint64_t blob_idle_ms_max = 60'000;  // time between two reads
   uint64_t blob_idle_ms_on_low_disk = 1'000;
-  uint64_t watches_max = 10'000;
+  uint64_t watches_max = 50'000;
   uint64_t watch_lag_bytes_max = 4 << 20;  // backlog of a watch that does not keep up
 };
 

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/range.hpp"
 #include "kv/read/reader.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
@@ -29,6 +30,8 @@ struct kvs_reader {
 
 namespace kvstore::node::runtime {
 
+constexpr std::chrono::milliseconds kViewRetryInterval{1};
+
 bool release_oldest_view(Engine::ViewHolders* holders) {
   {
     std::unique_ptr<kv::View> view;
@@ -43,7 +46,8 @@ bool release_oldest_view(Engine::ViewHolders* holders) {
     }
   }
   // All views are in use, but each use is short.
-  std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  holders->contended = true;
+  std::this_thread::sleep_for(kViewRetryInterval);
   return true;
 }
 
@@ -104,6 +108,12 @@ Status open_view(kvs_reader* r) {
 kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
   if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
   return plugin::fill_error(err, status);
+}
+
+Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
+  std::lock_guard lock(r->mutex);
+  if (Status s = open_view(r); !s.ok()) return s;
+  return kv::scan_items(*r->view, r->at, range, kv::kOpCountOnly, 0, 0, nullptr);
 }
 
 // Keeps the status of a C sink that is called from a callback that can only return a bool.
@@ -238,6 +248,27 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
     kvs_slice next = plugin::to_slice(result->cursor);
     return cursor(sctx, &next);
   }
+  return KVS_OK;
+}
+
+kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
+                        kvs_error* err) noexcept {
+  Result<kv::Range> rest = range_from_abi(*range, r->engine->limits());
+  if (!rest) return plugin::fill_error(err, rest.status());
+  uint64_t count = 0;
+  while (true) {
+    Result<kv::ScanResult> page = count_page(r, *rest);
+    if (!page) return fail_read(r, page.status(), err);
+    count += page->count;
+    if (!page->more) break;
+    rest->end = kv::KeyInterval(*rest).upper;
+    rest->kind = rest->end.empty() ? kv::Range::Kind::kFrom : kv::Range::Kind::kUntil;
+    rest->key = std::move(page->cursor);
+    // Stay idle long enough for a waiting thread to take the view.
+    if (r->engine->view_holders().contended.exchange(false))
+      std::this_thread::sleep_for(2 * kViewRetryInterval);
+  }
+  *out = count;
   return KVS_OK;
 }
 

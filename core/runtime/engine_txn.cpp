@@ -84,31 +84,24 @@ Status reserve(Engine& engine, Proposal* proposal) {
   return {Code::kBusy, "too many writes are waiting"};
 }
 
-Status attach_uploads(const kvs_op* ops, uint32_t count, std::vector<kv::Op>* out,
-                      std::vector<kv::Fingerprint>* contents) {
-  for (uint32_t i = 0; i < count; ++i) {
-    const kvs_upload* upload = ops[i].upload;
-    if (upload == nullptr) continue;
-    bool complete = upload->total_bytes == 0 ? upload->buffer.empty() && upload->received_bytes > 0
-                                             : upload->received_bytes == upload->total_bytes;
-    if (!complete) {
-      return {Code::kInvalid, "the upload is not complete"};
-    }
-    (*out)[i].upload_id = upload->id;
-    (*out)[i].upload_bytes = upload->received_bytes;
-    contents->push_back(upload->content.sum());
-  }
-  return Status();
+bool is_complete(const kvs_upload& upload) {
+  return upload.total_bytes == 0 ? upload.buffer.empty() && upload.received_bytes > 0
+                                 : upload.received_bytes == upload.total_bytes;
 }
 
-// Builds and validates the transaction to propose.
-Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits& limits) {
-  Result<kv::Txn> txn = txn_from_abi(t, limits);
-  if (!txn) return txn;
+// Builds and validates the transaction to propose, and lists its uploads.
+Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits& limits,
+                         std::vector<kvs_upload*>* uploads) {
   std::vector<kv::Fingerprint> contents;
-  Status valid = attach_uploads(t.then_ops, t.then_count, &txn->then_ops, &contents);
-  if (valid.ok()) valid = attach_uploads(t.else_ops, t.else_count, &txn->else_ops, &contents);
-  if (!valid.ok()) return valid;
+  Result<kv::Txn> txn = txn_from_abi(t, limits, [&](kvs_upload* upload, kv::Op* op) {
+    if (!is_complete(*upload)) return invalid("the upload is not complete");
+    op->upload_id = upload->id;
+    op->upload_bytes = upload->received_bytes;
+    contents.push_back(upload->content.sum());
+    uploads->push_back(upload);
+    return Status();
+  });
+  if (!txn) return txn;
   if (c.request_id.len != 0) {
     kv::RequestId request;
     request.principal = plugin::to_bytes(c.principal);
@@ -119,12 +112,6 @@ Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits
   }
   if (Status s = kv::validate_txn(*txn); !s.ok()) return s;
   return txn;
-}
-
-void mark_used(const kvs_op* ops, uint32_t count) {
-  for (uint32_t i = 0; i < count; ++i) {
-    if (ops[i].upload != nullptr) ops[i].upload->used = true;
-  }
 }
 
 Status check_chunk(const kvs_upload& upload, size_t bytes, const EngineLimits& limits) {
@@ -193,7 +180,8 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
                       kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
-  Result<kv::Txn> txn = make_txn(*c, *t, engine.limits());
+  std::vector<kvs_upload*> uploads;
+  Result<kv::Txn> txn = make_txn(*c, *t, engine.limits(), &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
   // A cluster with an older member cannot check it.
   if (txn->request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
@@ -205,8 +193,7 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
                     });
   if (Status s = reserve(engine, proposal.get()); !s.ok()) return plugin::fill_error(err, s);
   // Do this first: the completion may run before submit() returns.
-  mark_used(t->then_ops, t->then_count);
-  mark_used(t->else_ops, t->else_count);
+  for (kvs_upload* upload : uploads) upload->used = true;
   engine.parts().raft_thread->submit(std::move(proposal), (c->flags & KVS_CALL_MORE) != 0);
   return KVS_OK;
 }

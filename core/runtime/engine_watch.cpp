@@ -9,8 +9,9 @@ namespace kvstore::node::runtime {
 namespace {
 
 Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const EngineLimits& limits) {
-  if ((o.flags & ~(KVS_WATCH_PREV | KVS_WATCH_PROGRESS)) != 0) {
-    return Status(Code::kUnsupported, "a watch supports only the flags PREV and PROGRESS");
+  if ((o.flags & ~(KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED)) != 0) {
+    return Status(Code::kUnsupported,
+                  "a watch supports only the flags PREV, PROGRESS and REPORT_COMPACTED");
   }
   Result<kv::Range> range = range_from_abi(o.range, limits);
   if (!range) return range.status();
@@ -36,7 +37,8 @@ kvs_status engine_watch_open(void* ctx, const kvs_call*, const kvs_watch_options
   const EngineLimits& limits = static_cast<Engine::Frontend*>(ctx)->engine().limits();
   Result<kv::WatchOptions> options = options_from_abi(*o, limits);
   if (!options) return plugin::fill_error(err, options.status());
-  Status opened = service_of(ctx).open(std::move(*options), fn, user, out);
+  const bool allow_compacted = (o->flags & KVS_WATCH_REPORT_COMPACTED) != 0;
+  Status opened = service_of(ctx).open(std::move(*options), allow_compacted, fn, user, out);
   return opened.ok() ? KVS_OK : plugin::fill_error(err, opened);
 }
 

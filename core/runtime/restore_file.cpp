@@ -64,7 +64,10 @@ Result<uint64_t> planned_revision(const std::string& data_dir, const RestoreFile
 Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
   Result<kv::MachineRecord> machine = kv::decode_machine(encoded);
   if (!machine) return machine.status();
-  if (revision > machine->revision) machine->revision = machine->compacted_revision = revision;
+  if (revision > machine->revision) {
+    machine->revision = revision;
+    machine->compact(revision, /*watchable=*/false);
+  }
   return kv::encode_machine(*machine);
 }
 

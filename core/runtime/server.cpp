@@ -11,6 +11,7 @@
 #include "base/node_names.hpp"
 #include "node/node.hpp"
 #include "plugin/api.hpp"
+#include "runtime/addresses.hpp"
 #include "runtime/apply_thread.hpp"
 #include "runtime/ballast.hpp"
 #include "runtime/clock.hpp"
@@ -35,18 +36,6 @@ namespace kvstore::node::runtime {
 namespace {
 
 using std::chrono::milliseconds;
-
-bool is_wildcard(const std::string& address) {
-  return address.rfind("0.0.0.0:", 0) == 0 || address.rfind("[::]:", 0) == 0 || address[0] == ':' ||
-         address.rfind("*:", 0) == 0;
-}
-
-std::string port_of(const std::string& address) {
-  return address.substr(address.rfind(':') + 1);
-}
-std::string host_of(const std::string& address) {
-  return address.substr(0, address.rfind(':'));
-}
 
 Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
@@ -224,6 +213,12 @@ Status Server::Impl::check_engines(const IdentityFile& known) const {
 Status Server::Impl::open_transport() {
   identity.raft_address =
       options.advertise_address.empty() ? options.bind_address : options.advertise_address;
+  // Peers learn the API addresses only from handshakes, and may connect before the APIs start.
+  for (const ApiUse& use : options.apis) {
+    std::string address = advertised_address(use, identity.raft_address);
+    if (address.empty()) address = use.listen_address;
+    if (port_of(address) != "0") identity.api_addresses.emplace_back(use.name, address);
+  }
   Result<std::string> handshake = wire::encode_handshake(make_handshake(identity, {}));
   if (!handshake) return handshake.status();
   plugin::TransportOptions o;
@@ -346,6 +341,7 @@ void Server::Impl::build_workers() {
             raft_thread.dispatch([this, r] { node->on_applied(r); });
           },
           [this](uint64_t revision) { watches->advanced(revision); },
+          [this](uint64_t revision) { watches->await_live_scan(revision); },
           [this](raft::LogId durable) {
             raft_thread.post([this, durable] { node->on_state_synced(durable); });
           },
@@ -432,6 +428,7 @@ void Server::Impl::start_threads() {
                        raft_thread.post([this, use] {
                          metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
                          node->on_disk_space(use.free_bytes);
+                         node->on_state_bytes(use.used_bytes[1]);
                        });
                      });
   threads_running = true;
@@ -440,10 +437,7 @@ void Server::Impl::start_threads() {
 Status Server::Impl::start_apis() {
   for (const ApiUse& use : options.apis) {
     frontends.push_back(std::make_unique<Engine::Frontend>(engine.get(), use.name));
-    std::string advertise = use.advertise_address;
-    if (advertise.empty() && is_wildcard(use.listen_address)) {
-      advertise = host_of(identity.raft_address) + ":" + port_of(use.listen_address);
-    }
+    std::string advertise = advertised_address(use, identity.raft_address);
     Result<plugin::Api> api =
         plugin::Api::open(static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
                           {use.name, use.listen_address, advertise, use.plugin.config_json},

@@ -117,11 +117,16 @@ Status TransportHost::check_duplicate_node(const wire::Handshake& remote) const 
                       remote.name, reached, remote.raft_address)};
 }
 
-// CONFLICT when a node with another name responds at the address of an admitted node.
+// CONFLICT when another node responds at the address of an admitted node.
 Status TransportHost::check_admitted_name(const Membership& membership, raft::NodeId dialed,
                                           const wire::Handshake& remote) {
   for (const Admission& admission : membership.admissions()) {
     if (provisional_id(admission.address) != dialed || admission.name == remote.name) continue;
+    if (admission.id) {
+      if (admission.address == remote.raft_address) continue;
+      return {Code::kConflict, fmt::format("the node at {} advertises {}: add it with that address",
+                                           admission.address, remote.raft_address)};
+    }
     return {Code::kConflict, fmt::format("the node at {} is called '{}', not '{}'",
                                          admission.address, remote.name, admission.name)};
   }

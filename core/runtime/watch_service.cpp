@@ -1,6 +1,7 @@
 #include "runtime/watch_service.hpp"
 
 #include <chrono>
+#include <optional>
 #include <utility>
 
 #include <fmt/format.h>
@@ -18,6 +19,7 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvstore::kv::WatchOptions options;
   kvstore::kv::Watcher* watcher = nullptr;  // watch thread only
   bool closed = false;                      // guarded by the service's mutex
+  std::optional<uint64_t> requested;        // likewise; the revision of a queued kProgress
 
   void on_changes(std::span<const kvstore::kv::ChangeView> changes, uint64_t revision) override;
   void on_progress(uint64_t revision) override {
@@ -59,6 +61,8 @@ using std::chrono::milliseconds;
 constexpr milliseconds kRetryPause{50};
 // How long cancel_all() waits for callbacks, which must not block.
 constexpr milliseconds kCancelTimeout{5'000};
+// The longest delay of writes in await_live_scan().
+constexpr milliseconds kLiveScanTimeout{500};
 
 uint64_t now_ms() {
   return static_cast<uint64_t>(
@@ -108,15 +112,20 @@ void WatchService::advanced(uint64_t revision) {
   wake_.notify_one();
 }
 
-Status WatchService::open(kv::WatchOptions options, kvs_watch_fn fn, void* user, kvs_watch** out) {
-  const uint64_t compacted = machine_->compacted_revision();
+void WatchService::await_live_scan(uint64_t revision) {
+  std::unique_lock lock(mutex_);
+  scanned_.wait_for(lock, kLiveScanTimeout, [&] {
+    return watches_.load() == 0 || cancelled_ || live_revision_ >= revision;
+  });
+}
+
+Status WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn,
+                          void* user, kvs_watch** out) {
+  const uint64_t oldest = machine_->oldest_watchable();
   if (options.from_revision == 0) {
     options.from_revision = machine_->revision() + 1;
-  } else if (options.from_revision <= compacted) {
-    return {
-        Code::kCompacted,
-        fmt::format("the changes of revision {} are compacted: the oldest available is revision {}",
-                    options.from_revision, compacted + 1)};
+  } else if (options.from_revision < oldest && !allow_compacted) {
+    return kv::changes_compacted(options.from_revision, oldest);
   }
   if (watches_.fetch_add(1) >= watches_max_) {
     watches_.fetch_sub(1);
@@ -154,6 +163,13 @@ void WatchService::credit(kvs_watch* watch, uint32_t batches) {
   std::lock_guard lock(mutex_);
   // A running callback may grant credit while another thread closes the watch.
   if (!watch->closed) push({Command::Kind::kCredit, watch, batches});
+}
+
+void WatchService::request_progress(kvs_watch* watch) {
+  std::lock_guard lock(mutex_);
+  // Queue at most one command per watch, however often the caller asks.
+  if (!watch->closed && !watch->requested) push({Command::Kind::kProgress, watch});
+  watch->requested = machine_->revision();
 }
 
 void WatchService::close(kvs_watch* watch) {
@@ -204,6 +220,8 @@ void WatchService::run() {
 
 bool WatchService::wait(bool more, std::vector<Command>* commands) {
   std::unique_lock lock(mutex_);
+  live_revision_ = hub_.live_revision();
+  scanned_.notify_one();
   const auto has_work = [&] {
     // Set the flag before every check: advanced() clears it even if the revision is not new.
     sleeping_.store(true);
@@ -230,6 +248,14 @@ void WatchService::execute(const Command& command) {
     case Command::Kind::kCredit:
       hub_.credit(watch->watcher, command.batches);
       break;
+    case Command::Kind::kProgress: {
+      std::unique_lock lock(mutex_);
+      const uint64_t revision = *watch->requested;
+      watch->requested.reset();
+      lock.unlock();
+      hub_.request_progress(watch->watcher, revision);
+      break;
+    }
     case Command::Kind::kClose:
       hub_.close(watch->watcher);
       delete watch;
@@ -277,6 +303,10 @@ void WatchService::call(kvs_watch* watch, Code code, const std::vector<kvs_event
 
 void engine_watch_credit(kvs_watch* w, uint32_t batches) noexcept {
   w->service->credit(w, batches);
+}
+
+void engine_watch_progress(kvs_watch* w) noexcept {
+  w->service->request_progress(w);
 }
 
 void engine_watch_close(kvs_watch* w) noexcept {

@@ -4,7 +4,7 @@
 // Lifecycle: start(), cancel_all(), stop(). Handles may be closed until the service is destroyed.
 // Concurrency: [any-thread], except start() and stop(). All callbacks run on the thread
 // `kvs-watch`. The cost to the apply thread is an atomic store, plus a wakeup if there are watches
-// and the watch thread is idle.
+// and the watch thread is idle. It waits only in await_live_scan().
 #pragma once
 
 #include <atomic>
@@ -38,11 +38,17 @@ class WatchService {
 
   // [apply-thread] Reports that `revision` is visible to new views.
   void advanced(uint64_t revision);
+  // [apply-thread] Waits briefly until the watches that are not behind have the changes below
+  // `revision`.
+  void await_live_scan(uint64_t revision);
 
   // Opens a watch and sets *out before the first callback. A from_revision of 0 selects the changes
   // after this call. Errors: BUSY at watches_max, COMPACTED, or CLOSED after cancel_all().
-  Status open(kv::WatchOptions options, kvs_watch_fn fn, void* user, kvs_watch** out);
+  // With allow_compacted, the callback reports COMPACTED instead.
+  Status open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn, void* user,
+              kvs_watch** out);
   void credit(kvs_watch* watch, uint32_t batches);
+  void request_progress(kvs_watch* watch);
   void close(kvs_watch* watch);
 
   // Ends every watch with CANCELLED and waits until all are notified. Later calls of open() fail.
@@ -53,7 +59,7 @@ class WatchService {
  private:
   friend struct ::kvs_watch;
   struct Command {
-    enum class Kind : uint8_t { kOpen, kCredit, kClose, kCancelAll };
+    enum class Kind : uint8_t { kOpen, kCredit, kProgress, kClose, kCancelAll };
     Kind kind;
     kvs_watch* watch = nullptr;
     uint64_t batches = 0;
@@ -78,6 +84,8 @@ class WatchService {
   std::mutex mutex_;
   std::condition_variable wake_;
   std::condition_variable called_;  // a callback returned, or all watches were cancelled
+  std::condition_variable scanned_;
+  uint64_t live_revision_ = 0;  // of the hub, after its last step
   std::vector<Command> commands_;
   kvs_watch* in_call_ = nullptr;
   uint64_t waiting_ = 0;  // threads waiting on called_

@@ -20,6 +20,8 @@ constexpr size_t kChecksumBytes = 4;
 // Minimum size of a member: id, two empty strings, flags.
 constexpr size_t kMemberBytesMin = 8 + 1 + 1 + 1;
 constexpr uint8_t kVoter = 1;
+constexpr uint64_t kEtcdBlockBytes = 512;
+constexpr uint64_t kEtcdDigestBytes = 32;
 
 Status corrupt_file(std::string what) {
   return Status(Code::kCorrupt, "snapshot file: " + what);
@@ -93,8 +95,23 @@ uint32_t snapshot_file_chain(Bytes encoded_header) {
 Status SnapshotFileReader::feed(Bytes piece) {
   bytes_ += status_.ok() ? piece.size() : 0;
   if (status_.ok() && !stream_) status_ = take_header(&piece);
-  if (status_.ok() && stream_ && !piece.empty()) status_ = stream_->feed(piece);
+  if (status_.ok() && stream_) status_ = stream_->feed_until_end(&piece);
+  if (status_.ok() && !piece.empty()) status_ = take_suffix(piece);
   return status_;
+}
+
+uint64_t SnapshotFileReader::padding_bytes() const {
+  return (kEtcdBlockBytes - (bytes_ - suffix_bytes_) % kEtcdBlockBytes) % kEtcdBlockBytes;
+}
+
+Status SnapshotFileReader::take_suffix(Bytes piece) {
+  const uint64_t offset = suffix_bytes_;
+  suffix_bytes_ += piece.size();
+  const Bytes zeros = piece.substr(0, padding_bytes() - std::min(offset, padding_bytes()));
+  if (suffix_bytes_ > padding_bytes() + kEtcdDigestBytes ||
+      zeros.find_first_not_of('\0') != Bytes::npos)
+    return corrupt_file("bytes after the trailer");
+  return Status();
 }
 
 // Consumes header bytes from `piece`, and starts the stream once the header is complete.
@@ -158,6 +175,8 @@ Status SnapshotFileReader::check_feature_level() const {
 Status SnapshotFileReader::finish() {
   if (status_.ok() && !stream_) status_ = corrupt_file("truncated header");
   if (status_.ok()) status_ = stream_->finish();
+  if (status_.ok() && suffix_bytes_ != 0 && suffix_bytes_ != padding_bytes() + kEtcdDigestBytes)
+    status_ = corrupt_file("bytes after the trailer");
   return status_;
 }
 

@@ -1,6 +1,9 @@
 // The snapshot file, which users download as a backup and restore a cluster from.  It consists of a
 // header followed by a snapshot stream (snapshot_stream.hpp).  The stream's checksum chain starts
 // from the header's checksum, which binds the two together.
+//
+// A file saved through etcd's API has a suffix: zeros up to a multiple of 512 bytes, and a SHA-256.
+// The reader does not verify this digest, because the checksums already cover all data.
 #pragma once
 
 #include <array>
@@ -86,6 +89,8 @@ class SnapshotFileReader {
 
  private:
   Status take_header(Bytes* piece);
+  Status take_suffix(Bytes piece);
+  uint64_t padding_bytes() const;
   Status take_pairs(std::span<const SnapshotPair> pairs);
 
   SnapshotReader::Sink sink_;
@@ -97,6 +102,7 @@ class SnapshotFileReader {
   uint64_t keys_ = 0;
   uint32_t feature_level_ = kv::kFeatureLevelMin;
   uint64_t bytes_ = 0;
+  uint64_t suffix_bytes_ = 0;  // included in bytes_
 };
 
 }  // namespace kvstore::wire

@@ -48,6 +48,11 @@ Status SnapshotReader::feed(Bytes piece) {
   return status_;
 }
 
+Status SnapshotReader::feed_until_end(Bytes* piece) {
+  while (status_.ok() && !piece->empty() && !trailer_seen_) status_ = take(piece);
+  return status_;
+}
+
 // Consumes the next unit (stream start or frame).  It is processed in place if `piece` contains all
 // of it, and buffered otherwise.  The buffer never holds more than one unit.
 Status SnapshotReader::take(Bytes* piece) {

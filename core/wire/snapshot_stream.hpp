@@ -93,6 +93,8 @@ class SnapshotReader {
   // CORRUPT for a wrong checksum, order (pairs must ascend), size or anything after the trailer;
   // UNSUPPORTED for a newer version of the stream.
   Status feed(Bytes piece);
+  // Like feed(), but leaves the bytes after the trailer in `piece`.
+  Status feed_until_end(Bytes* piece);
   // CORRUPT unless the trailer was seen and its counts agree.
   Status finish();
   // The configuration frame's content; empty if there was none.

@@ -24,7 +24,7 @@ const std::size_t kOpenapiFragmentCount = sizeof kOpenapiFragments / sizeof kOpe
 # Everything but the ABI table, so that unit tests can link it.
 add_library(api_http STATIC
   api_error.cpp context.cpp engine.cpp exchange.cpp instance.cpp options.cpp params.cpp
-  load.cpp request_metrics.cpp router.cpp service.cpp web_access.cpp
+  request_metrics.cpp router.cpp service.cpp
   text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_scanner.cpp text/json_text.cpp text/key_range.cpp
   text/percent.cpp text/put_body.cpp text/request_digest.cpp text/scalar.cpp text/watch_text.cpp
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
@@ -33,7 +33,7 @@ add_library(api_http STATIC
   handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
-  server/body_decoder.cpp server/call.cpp server/call_exchange.cpp server/clients.cpp server/connection.cpp server/request_head.cpp
+  server/call.cpp server/call_exchange.cpp server/connection.cpp
   server/response_text.cpp server/server.cpp server/source_reader.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(api_http PUBLIC kvstore_net kvstore::sdk nlohmann_json::nlohmann_json Poco::Net

@@ -80,6 +80,12 @@ ApiError bad_request(const std::string& message) {
   return ApiError(400, "invalid", message);
 }
 
+ApiError framing_error(const net::HttpError& cause) {
+  ApiError error(cause.http_status, cause.code, cause.what());
+  error.close = true;
+  return error;
+}
+
 ApiError not_supported_yet(std::string_view what) {
   return ApiError(400, "unsupported", std::string(what).append(" is not supported"));
 }
@@ -109,7 +115,8 @@ ApiError error_from_status(kvs_status status, std::string_view message) {
 ApiError error_from_result(const kvs_result& result) {
   ApiError error = error_from_status(result.status, sdk::view(result.message));
   std::string code = code_of(result.json);
-  if (!code.empty()) error.code = to_utf8(code);
+  // In this API, a transaction above any of its limits is "invalid".
+  if (!code.empty() && code != "txn_too_large") error.code = to_utf8(code);
   if (result.committed != KVS_COMMITTED_NO) error.committed_unknown = true;
   if (error.committed_unknown) {
     // The request may have taken effect, so a retry is not safe. 429 and 503 would invite one.

@@ -9,6 +9,8 @@
 
 #include <kvstore/abi/api.h>
 
+#include "net/http.hpp"
+
 namespace kvstore::http {
 
 struct Response;
@@ -38,6 +40,9 @@ ApiError not_supported_yet(std::string_view what);
 // Returns the 422 error for an Idempotency-Key that was used for a different request.
 ApiError idempotency_mismatch();
 ApiError too_large(std::string_view what, uint64_t limit_bytes, std::string_view option);
+
+// Converts an error of the HTTP parser. The result closes the connection.
+ApiError framing_error(const net::HttpError& cause);
 
 // These convert an engine error to the HTTP status and code listed in README.md.
 ApiError error_from_status(kvs_status status, std::string_view message);

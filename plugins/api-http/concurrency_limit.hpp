@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "load.hpp"
+#include "net/load.hpp"
 
 namespace kvstore::http {
 
@@ -13,7 +13,8 @@ namespace kvstore::http {
 class ConcurrencyLimit {
  public:
   // `gauge` reports the usage. It may be null.
-  explicit ConcurrencyLimit(uint64_t limit, Load* gauge = nullptr) : limit_(limit), gauge_(gauge) {}
+  explicit ConcurrencyLimit(uint64_t limit, net::Load* gauge = nullptr)
+      : limit_(limit), gauge_(gauge) {}
 
   uint64_t limit() const { return limit_; }
   uint64_t used() const { return used_.load(std::memory_order_relaxed); }
@@ -34,7 +35,7 @@ class ConcurrencyLimit {
 
  private:
   const uint64_t limit_;
-  Load* const gauge_;
+  net::Load* const gauge_;
   std::atomic<uint64_t> used_{0};
 };
 

@@ -14,26 +14,6 @@ std::string_view media_type(std::string_view value) {
 
 }  // namespace
 
-std::string_view method_name(Method method) {
-  switch (method) {
-    case Method::kGet:
-      return "GET";
-    case Method::kHead:
-      return "HEAD";
-    case Method::kPut:
-      return "PUT";
-    case Method::kPost:
-      return "POST";
-    case Method::kDelete:
-      return "DELETE";
-    case Method::kOptions:
-      return "OPTIONS";
-    case Method::kOther:
-      break;
-  }
-  return "OTHER";
-}
-
 bool Request::is_json() const {
   return sdk::equal_ignoring_case(media_type(header("Content-Type")), "application/json");
 }

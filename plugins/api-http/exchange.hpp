@@ -16,17 +16,9 @@
 
 namespace kvstore::http {
 
-enum class Method : uint8_t { kGet, kHead, kPut, kPost, kDelete, kOptions, kOther };
-std::string_view method_name(Method method);
-
-// The header fields of a request. Names are case-insensitive.
-class HeaderFields {
- public:
-  virtual std::optional<std::string_view> find(std::string_view name) const = 0;
-
- protected:
-  ~HeaderFields() = default;
-};
+using net::HeaderFields;
+using net::Method;
+using net::method_name;
 
 // An HTTP request. Valid only while the handler function runs; copy anything that is needed later.
 struct Request {

@@ -10,7 +10,7 @@ Instance::Instance(const kvs_host* host, const kvs_api_options& options)
       name_(sdk::view(options.name)),
       engine_table_(options.engine),
       config_(parse_config(options.config_json)),
-      listen_(parse_listen_address(std::string(sdk::view(options.listen_address)))) {
+      listen_(net::parse_listen_address(std::string(sdk::view(options.listen_address)))) {
   if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
 }
 
@@ -18,7 +18,7 @@ void Instance::start() {
   std::lock_guard lock(mutex_);
   if (server_ != nullptr) return;
   auto engine = std::make_shared<Engine>(engine_table_, host_);
-  auto service = std::make_unique<Service>(engine, config_, name_, is_loopback(listen_));
+  auto service = std::make_unique<Service>(engine, config_, name_, net::is_loopback(listen_));
   auto server = std::make_unique<Server>(service.get(), listen_);
   service->learn_names();
   server->start();

@@ -72,28 +72,6 @@ const char kConfigSchema[] = R"json({
   }
 })json";
 
-namespace {
-
-void check_origin(const std::string& origin) {
-  const size_t slashes = origin.find("://");
-  const std::string scheme = origin.substr(0, slashes);
-  if ((scheme == "http" || scheme == "https") && slashes + 3 < origin.size() &&
-      origin.find('/', slashes + 3) == std::string::npos) {
-    return;
-  }
-  throw sdk::Error(KVS_E_INVALID, "/allowed_origins: \"" + origin +
-                                      "\" must be scheme://host or scheme://host:port, without a "
-                                      "path, such as https://console.example.com");
-}
-
-void check_host(const std::string& host) {
-  if (!host.empty() && host.find_first_of("/:") == std::string::npos) return;
-  throw sdk::Error(KVS_E_INVALID, "/allowed_hosts: \"" + host +
-                                      "\" must be a name without a port, such as kv.example.com");
-}
-
-}  // namespace
-
 Config parse_config(const kvs_slice& config_json) {
   sdk::Options options(config_json);
   Config c{};
@@ -120,9 +98,9 @@ Config parse_config(const kvs_slice& config_json) {
   c.keep_alive_timeout_ms = options.unsigned_integer("keep_alive_timeout_ms", 75000, 1, 3600000);
   c.watch_heartbeat_ms = options.unsigned_integer("watch_heartbeat_ms", 15000, 10, 600000);
   c.allowed_origins = options.strings("allowed_origins");
-  for (const std::string& origin : c.allowed_origins) check_origin(origin);
+  for (const std::string& origin : c.allowed_origins) net::check_origin(origin);
   c.allowed_hosts = options.strings("allowed_hosts");
-  for (const std::string& host : c.allowed_hosts) check_host(host);
+  for (const std::string& host : c.allowed_hosts) net::check_host(host);
   options.reject_unknown();
   // Data and waiting requests together must leave connections for health and metrics.
   c.max_waiting_requests =
@@ -130,14 +108,6 @@ Config parse_config(const kvs_slice& config_json) {
   c.max_data_requests = std::min({c.max_data_requests, c.max_connections - c.max_connections / 8,
                                   c.max_connections - c.max_waiting_requests - 1});
   return c;
-}
-
-sdk::HostPort parse_listen_address(const std::string& text) {
-  std::string error;
-  const auto address =
-      sdk::parse_host_port(text.starts_with(':') ? "0.0.0.0" + text : text, &error);
-  if (!address) throw sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + error);
-  return *address;
 }
 
 }  // namespace kvstore::http

@@ -6,7 +6,8 @@
 #include <vector>
 
 #include <kvstore/abi/base.h>
-#include <kvstore/sdk/text/host_port.hpp>
+
+#include "net/server_options.hpp"
 
 namespace kvstore::http {
 
@@ -44,8 +45,5 @@ Config parse_config(const kvs_slice& config_json);
 
 // JSON Schema of the options object.
 extern const char kConfigSchema[];
-
-// Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
-sdk::HostPort parse_listen_address(const std::string& text);
 
 }  // namespace kvstore::http

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "load.hpp"
+#include "net/load.hpp"
 
 namespace kvstore::http {
 namespace {
@@ -25,7 +25,7 @@ RequestMetrics::RequestMetrics(const sdk::Host& host, const Router& router,
                                std::string_view instance_name)
     : metrics_(host.metrics()) {
   if (metrics_ == nullptr) return;
-  instance_ = label_value(instance_name);
+  instance_ = net::label_value(instance_name);
   add_route(nullptr, kNoRoute);
   for (const Route& route : router.routes()) add_route(&route, route.name);
 }
@@ -63,7 +63,8 @@ void RequestMetrics::count_error(const std::string& code) {
     const std::string name = errors_.size() < kErrorCodesMax ? code : kOtherErrors;
     found = errors_.try_emplace(name, 0).first;
     if (found->second == 0) {
-      const std::string labels = "api=\"" + instance_ + "\",error=\"" + label_value(name) + "\"";
+      const std::string labels =
+          "api=\"" + instance_ + "\",error=\"" + net::label_value(name) + "\"";
       metrics_->series(metrics_->ctx, KVS_METRIC_COUNTER, "kvstore_http_errors_total",
                        "Error responses, by error code.", labels.c_str(), &found->second);
     }

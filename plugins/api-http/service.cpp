@@ -63,10 +63,10 @@ struct Limit {
   const char* option = "";
 };
 
-Load requests_of(const sdk::Host& host, std::string_view instance_name, const char* name,
-                 uint64_t limit) {
-  return Load(host, "kvstore_http_requests_open", "Requests in progress.", instance_name,
-              std::string(",class=\"") + name + "\"", limit);
+net::Load requests_of(const sdk::Host& host, std::string_view instance_name, const char* name,
+                      uint64_t limit) {
+  return net::Load(host, "kvstore_http_requests_open", "Requests in progress.", instance_name,
+                   std::string(",class=\"") + name + "\"", limit);
 }
 
 }  // namespace
@@ -83,7 +83,7 @@ Service::Service(std::shared_ptr<Engine> engine, const Config& config,
                  std::string_view instance_name, bool on_loopback)
     : context_{std::move(engine), config},
       router_(all_routes()),
-      web_access_(config, on_loopback),
+      web_access_(config.allowed_origins, config.allowed_hosts, on_loopback),
       metrics_(context_.host(), router_, instance_name),
       connections_(context_.host(), "kvstore_http_connections",
                    "Open connections, excluding watches.", instance_name, "",
@@ -101,9 +101,11 @@ Service::Admission Service::admit(Request* request) {
   Admission admission;
   admission.started_ns = host().now_ns();
   const Router::Match match = router_.match(request->method, request->path);
-  admission.fields = web_access_.response_fields(*request, match.allow);
+  admission.fields = web_access_.response_fields(request->method, *request->headers, match.allow);
   try {
-    if (const auto refusal = web_access_.check(*request)) throw *refusal;
+    if (const auto refusal = web_access_.check(*request->headers)) {
+      throw ApiError(refusal->http_status, refusal->code, to_utf8(refusal->what()));
+    }
     if (request->method == Method::kOptions) {
       admission.response = options_response(request->path, match);
       return admission;

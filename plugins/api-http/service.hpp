@@ -13,10 +13,10 @@
 
 #include "concurrency_limit.hpp"
 #include "context.hpp"
-#include "load.hpp"
+#include "net/load.hpp"
+#include "net/web_access.hpp"
 #include "request_metrics.hpp"
 #include "router.hpp"
-#include "web_access.hpp"
 
 namespace kvstore::http {
 
@@ -66,7 +66,7 @@ class Service {
   uint64_t newest_revision(uint64_t revision) { return newest(&newest_revision_, revision); }
 
   // Returns the connection gauge, which the server updates.
-  Load* connections() { return &connections_; }
+  net::Load* connections() { return &connections_; }
 
   const Config& config() const { return context_.config; }
   const sdk::Host& host() const { return context_.host(); }
@@ -103,9 +103,9 @@ class Service {
 
   Context context_;
   const Router router_;
-  const WebAccess web_access_;
+  const net::WebAccess web_access_;
   RequestMetrics metrics_;
-  Load connections_, data_load_, waiting_load_, watch_load_;
+  net::Load connections_, data_load_, waiting_load_, watch_load_;
   ConcurrencyLimit data_requests_, waiting_requests_, watches_, body_bytes_;
   std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
 

@@ -1,7 +1,9 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
 # Linked into every plugin that serves clients over TCP.
-add_library(kvstore_net STATIC buffered_socket.cpp event_loop.cpp listener.cpp socket.cpp work_pool.cpp)
+add_library(kvstore_net STATIC buffered_socket.cpp event_loop.cpp listener.cpp socket.cpp work_pool.cpp
+  clients.cpp load.cpp server_options.cpp
+  body_decoder.cpp http.cpp request_head.cpp web_access.cpp)
 target_include_directories(kvstore_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(kvstore_net PUBLIC kvstore::sdk Poco::Net Poco::Foundation Threads::Threads)
 set_target_properties(kvstore_net PROPERTIES

@@ -157,7 +157,10 @@ void EventLoop::open(const std::shared_ptr<Channel>& channel) {
   epoll_event event{};
   event.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET;
   event.data.ptr = channel.get();
-  if (::epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, channel->fd(), &event) != 0) channel->on_abort();
+  const int fd = channel->fd();
+  if (fd != Channel::kNoFd && ::epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &event) != 0) {
+    channel->on_abort();
+  }
   if (abort_ns_ != kNever && !channel->has_left()) channel->on_stop();
 }
 

@@ -79,6 +79,9 @@ class Channel : public std::enable_shared_from_this<Channel> {
   virtual void on_abort() = 0;
 
  protected:
+  // The fd() of a channel that uses only wake() and set_due().
+  static constexpr int kNoFd = -1;
+
   explicit Channel(EventLoop* loop);
 
   EventLoop& loop() const { return *loop_; }

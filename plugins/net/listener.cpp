@@ -28,11 +28,10 @@ Poco::Net::ServerSocket listen_on(const std::string& address, uint16_t port) {
     socket.setBlocking(false);
     return socket;
   } catch (const Poco::Exception& e) {
-    const std::string why = e.message().empty() ? e.displayText() : e.message();
-    throw sdk::Error(
-        KVS_E_IO,
-        "cannot listen on " + address + ":" + std::to_string(port) + ": " + e.name() + ": " + why,
-        e.code());
+    const std::string why = e.code() > 0 ? std::strerror(e.code()) : e.displayText();
+    throw sdk::Error(KVS_E_IO,
+                     "cannot listen on " + address + ":" + std::to_string(port) + ": " + why,
+                     e.code());
   }
 }
 

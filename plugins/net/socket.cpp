@@ -2,6 +2,8 @@
 
 #include <cerrno>
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -37,6 +39,14 @@ Socket::Io Socket::send(std::string_view bytes, size_t* sent) const {
 
 void Socket::end_sending() const {
   ::shutdown(fd_, SHUT_WR);
+}
+
+void Socket::enable_keepalive() const {
+  const int on = 1, interval_s = 30, probes = 3;
+  ::setsockopt(fd_, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+  ::setsockopt(fd_, IPPROTO_TCP, TCP_KEEPIDLE, &interval_s, sizeof interval_s);
+  ::setsockopt(fd_, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+  ::setsockopt(fd_, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
 }
 
 void Socket::close() {

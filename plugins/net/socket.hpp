@@ -31,6 +31,8 @@ class Socket {
   // On kOk, *sent is at least 1 and may be less than bytes.size().
   Io send(std::string_view bytes, size_t* sent) const;
   void end_sending() const;
+  // Makes the kernel break an idle connection about two minutes after the peer has disappeared.
+  void enable_keepalive() const;
   void close();
 
  private:

@@ -19,6 +19,10 @@ class TransferTimeout {
     if (since_ns_ == 0) since_ns_ = now_ns;
     return since_ns_ + left_ns_;
   }
+  // Returns true if the current wait has lasted `ms`, however much time earlier bytes have earned.
+  bool has_waited(uint64_t now_ns, uint64_t ms) const {
+    return since_ns_ != 0 && now_ns - since_ns_ >= ms * 1'000'000;
+  }
   void on_transferred(uint64_t now_ns, uint64_t bytes) {
     if (since_ns_ != 0) left_ns_ -= std::min(left_ns_, now_ns - since_ns_);
     since_ns_ = 0;

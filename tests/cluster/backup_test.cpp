@@ -29,27 +29,27 @@ struct Written {
   uint64_t counter = 0;  // mod_revision
 };
 
-// Revisions 1 to 10.
+// Revisions 2 to 11.
 Written write_all_sorts(Cluster& cluster) {
   Written out;
   client::Client client = cluster.client();
-  cluster.put("plain", "1");                                                 // 1
-  cluster.put("plain", "2");                                                 // 2
-  cluster.put("gone", "x");                                                  // 3
-  REQUIRE(client.del("gone"));                                               // 4
-  REQUIRE(client.put("large", pattern(2'500'000, 7)));                       // 5
-  REQUIRE(client.put("large", pattern(1'100'000, 8)));                       // 6
-  REQUIRE(client.put(std::string("bytes\0\xff", 7), std::string(3, '\0')));  // 7
+  cluster.put("plain", "1");                                                 // 2
+  cluster.put("plain", "2");                                                 // 3
+  cluster.put("gone", "x");                                                  // 4
+  REQUIRE(client.del("gone"));                                               // 5
+  REQUIRE(client.put("large", pattern(2'500'000, 7)));                       // 6
+  REQUIRE(client.put("large", pattern(1'100'000, 8)));                       // 7
+  REQUIRE(client.put(std::string("bytes\0\xff", 7), std::string(3, '\0')));  // 8
   const auto lease = client.grant_lease(std::chrono::minutes(10));
   REQUIRE(lease);
   out.lease = lease->id;
   client::Lifetime lifetime;
   lifetime.lease = lease->id;
-  REQUIRE(client.put("leased", "l", {}, lifetime));  // 8
+  REQUIRE(client.put("leased", "l", {}, lifetime));  // 9
   lifetime = {};
   lifetime.ttl = std::chrono::hours(1);
-  REQUIRE(client.put("timed", "t", {}, lifetime));  // 9
-  const auto counter = client.put("counter", "0");  // 10
+  REQUIRE(client.put("timed", "t", {}, lifetime));  // 10
+  const auto counter = client.put("counter", "0");  // 11
   REQUIRE(counter);
   out.counter = counter->revision;
   return out;
@@ -58,15 +58,15 @@ Written write_all_sorts(Cluster& cluster) {
 void check_all_sorts(Node& node, const Written& written) {
   CAPTURE(node.name());
   CHECK(body_of(node, "/kv/plain?raw=true") == "2");
-  CHECK(body_of(node, "/kv/plain?raw=true&revision=1") == "1");
-  CHECK(body_of(node, "/kv/gone?raw=true&revision=3") == "x");
+  CHECK(body_of(node, "/kv/plain?raw=true&revision=2") == "1");
+  CHECK(body_of(node, "/kv/gone?raw=true&revision=4") == "x");
   CHECK(contains(body_of(node, "/kv/gone"), "404"));
   CHECK((body_of(node, "/kv/large?raw=true") == pattern(1'100'000, 8)));
-  CHECK((body_of(node, "/kv/large?raw=true&revision=5") == pattern(2'500'000, 7)));
+  CHECK((body_of(node, "/kv/large?raw=true&revision=6") == pattern(2'500'000, 7)));
   CHECK(body_of(node, "/kv/bytes%00%ff?raw=true") == std::string(3, '\0'));
   CHECK(contains(body_of(node, "/kv/timed"), "\"ttl_ms\":3600000"));
   const std::string plain = body_of(node, "/kv/plain");
-  CHECK(contains(plain, R"("create_revision":1,"mod_revision":2,"version":2)"));
+  CHECK(contains(plain, R"("create_revision":2,"mod_revision":3,"version":2)"));
   const auto lease = node.client().get_lease(written.lease);
   REQUIRE(lease);
   CHECK(lease->keys == std::vector<std::string>{"leased"});
@@ -186,13 +186,13 @@ TEST_CASE("an-older-backup-reuses-no-revision") {
   for (int i = 4; i <= 8; ++i) cluster.put("k", std::to_string(i));
   HttpAnswer last = cluster[0].http("GET", "/api/v1/kv/k");
   const std::string etag = last.headers["etag"];
-  CHECK(etag == "\"8\"");
+  CHECK(etag == "\"9\"");
   CHECK(cluster[0].stop() == 0);
 
   Node& node = cluster.make_node("sqlite", "restored");
   const Output placed = run_client(kNobody, restore_command(file, node) + " --revision-gap 1000");
   REQUIRE_MESSAGE(placed.code == 0, placed.text);
-  CHECK(contains(placed.text, "starts at revision 1003"));
+  CHECK(contains(placed.text, "starts at revision 1004"));
   node.set_flags({"--bootstrap"});
   node.start();
   cluster.wait_healthy(node);
@@ -200,10 +200,10 @@ TEST_CASE("an-older-backup-reuses-no-revision") {
     CHECK(node.http("PUT", "/api/v1/kv/k", "new", {{"If-Match", etag}}).status == 412);
     REQUIRE(node.http("PUT", "/api/v1/kv/k", std::to_string(i)).status == 200);
   }
-  const HttpAnswer watched = node.http("GET", "/api/v1/watch?key=k&from_revision=9&wait=1ms");
+  const HttpAnswer watched = node.http("GET", "/api/v1/watch?key=k&from_revision=10&wait=1ms");
   CHECK(watched.status == 410);
   CHECK(contains(watched.body, "compacted"));
-  CHECK(contains(body_of(node, "/kv/k"), "\"mod_revision\":1009"));
+  CHECK(contains(body_of(node, "/kv/k"), "\"mod_revision\":1010"));
   CHECK_FALSE(fs::exists(node.data_dir() / "restore.json"));
 }
 

@@ -15,27 +15,27 @@ std::string body_of(Node& node, const std::string& target) {
 
 // Writes six revisions of four keys. "a" is deleted, and "d" has a large value for one revision.
 void write_history(Cluster& cluster) {
-  cluster.put("a", "1");                                                 // 1
-  cluster.put("b", "2");                                                 // 2
-  cluster.put("c", "3");                                                 // 3
-  CHECK(cluster.leader().http("DELETE", "/api/v1/kv/a").status == 200);  // 4
-  REQUIRE(cluster.client().put("d", pattern(2'500'000, 5)));             // 5
-  cluster.put("d", "6");                                                 // 6
+  cluster.put("a", "1");                                                 // 2
+  cluster.put("b", "2");                                                 // 3
+  cluster.put("c", "3");                                                 // 4
+  CHECK(cluster.leader().http("DELETE", "/api/v1/kv/a").status == 200);  // 5
+  REQUIRE(cluster.client().put("d", pattern(2'500'000, 5)));             // 6
+  cluster.put("d", "6");                                                 // 7
 }
 
 void check_history(Node& node) {
   CAPTURE(node.name());
   const std::string raw = "raw=true&revision=";
-  CHECK(body_of(node, "/kv/a?" + raw + "1") == "1");
-  CHECK(body_of(node, "/kv/a?" + raw + "3") == "1");
-  CHECK(contains(body_of(node, "/kv/a?" + raw + "4"), "404"));
-  CHECK(contains(body_of(node, "/kv/b?" + raw + "1"), "404"));
-  CHECK(body_of(node, "/kv/b?" + raw + "5") == "2");
-  CHECK((body_of(node, "/kv/d?" + raw + "5") == pattern(2'500'000, 5)));
-  CHECK(body_of(node, "/kv/d?" + raw + "6") == "6");
-  CHECK(contains(body_of(node, "/kv?count_only=true&revision=3"), R"("count":3,"revision":3)"));
-  CHECK(contains(body_of(node, "/kv?count_only=true&revision=5"), R"("count":3,"revision":5)"));
-  const std::string backward = body_of(node, "/kv?keys_only=true&reverse=true&revision=3");
+  CHECK(body_of(node, "/kv/a?" + raw + "2") == "1");
+  CHECK(body_of(node, "/kv/a?" + raw + "4") == "1");
+  CHECK(contains(body_of(node, "/kv/a?" + raw + "5"), "404"));
+  CHECK(contains(body_of(node, "/kv/b?" + raw + "2"), "404"));
+  CHECK(body_of(node, "/kv/b?" + raw + "6") == "2");
+  CHECK((body_of(node, "/kv/d?" + raw + "6") == pattern(2'500'000, 5)));
+  CHECK(body_of(node, "/kv/d?" + raw + "7") == "6");
+  CHECK(contains(body_of(node, "/kv?count_only=true&revision=4"), R"("count":3,"revision":4)"));
+  CHECK(contains(body_of(node, "/kv?count_only=true&revision=6"), R"("count":3,"revision":6)"));
+  const std::string backward = body_of(node, "/kv?keys_only=true&reverse=true&revision=4");
   const size_t c = backward.find(R"("key":"c")"), b = backward.find(R"("key":"b")"),
                a = backward.find(R"("key":"a")");
   CHECK(c < b);
@@ -44,8 +44,8 @@ void check_history(Node& node) {
   const HttpAnswer future = node.http("GET", "/api/v1/kv/a?revision=1000");
   CHECK(future.status == 400);
   CHECK(contains(future.body, "future_revision"));
-  const HttpAnswer old = node.http("GET", "/api/v1/kv/a?revision=3");
-  CHECK(old.headers.at("x-kvstore-revision") == "3");
+  const HttpAnswer old = node.http("GET", "/api/v1/kv/a?revision=4");
+  CHECK(old.headers.at("x-kvstore-revision") == "4");
 }
 
 }  // namespace
@@ -78,17 +78,17 @@ TEST_CASE("old-revisions-on-every-engine") {
   cluster.wait_caught_up({&late});
   check_history(late);
 
-  const HttpAnswer done = late.http("POST", "/api/v1/admin/compact", R"({"revision": 6})", kJson);
+  const HttpAnswer done = late.http("POST", "/api/v1/admin/compact", R"({"revision": 7})", kJson);
   CAPTURE(done.body);
   CHECK(done.status == 200);
-  CHECK(contains(done.body, R"("compacted_revision":6)"));
+  CHECK(contains(done.body, R"("compacted_revision":7)"));
   cluster.wait_caught_up({&cluster[0], &cluster[1], &cluster[2], &late});
   for (size_t i = 0; i < 4; ++i) {
-    const HttpAnswer gone = cluster[i].http("GET", "/api/v1/kv/d?revision=5");
+    const HttpAnswer gone = cluster[i].http("GET", "/api/v1/kv/d?revision=6");
     CHECK(gone.status == 410);
     CHECK(contains(gone.body, R"("code":"compacted")"));
-    CHECK(contains(gone.body, "the oldest is 6"));
-    CHECK(body_of(cluster[i], "/kv/d?raw=true&revision=6") == "6");
+    CHECK(contains(gone.body, "the oldest is 7"));
+    CHECK(body_of(cluster[i], "/kv/d?raw=true&revision=7") == "6");
   }
   const HttpAnswer hashes = cluster.leader().http("GET", "/api/v1/admin/hash");
   CHECK(contains(hashes.body, R"("agree":true)"));

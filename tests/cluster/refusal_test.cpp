@@ -326,7 +326,7 @@ TEST_CASE("invalid-flags") {
       {{"--set", "no.such.key=1"}, "no"},
       {{"--set", "storage.plugin=storage-nothing"}, "storage-nothing"},
       {{"--set", "storage.plugin=api-http"}, "kvstore.log/1"},
-      {{"--grpc-port", "9090"}, "grpc"},
+      {{"--grpc-port", "90900"}, "grpc"},
       {{"--config", "/nowhere/at/all.json"}, "/nowhere/at/all.json"},
   };
   for (const Case& c : cases) {

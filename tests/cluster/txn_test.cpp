@@ -35,27 +35,27 @@ const Golden kGolden[] = {
                   {"op": "put", "key": "a", "value": "MQ==", "prev": true}],
          "else": [{"op": "get", "key": "lock"}]})",
      200,
-     R"({"succeeded":true,"revision":1,"results":[{"op":"put","mod_revision":1},)"
-     R"({"op":"put","mod_revision":1,"prev":null}]})"},
+     R"({"succeeded":true,"revision":2,"results":[{"op":"put","mod_revision":2},)"
+     R"({"op":"put","mod_revision":2,"prev":null}]})"},
     {"POST", "/txn",
      R"({"compares": [{"key": "lock", "target": "exists", "value": false}],
          "then": [{"op": "put", "key": "lock", "text": "other"}],
          "else": [{"op": "get", "key": "lock"}]})",
      200,
-     R"({"succeeded":false,"revision":1,"results":[{"op":"get","item":{"key":"lock",)"
-     R"("value":"bWU=","create_revision":1,"mod_revision":1,"version":1}}]})"},
+     R"({"succeeded":false,"revision":2,"results":[{"op":"get","item":{"key":"lock",)"
+     R"("value":"bWU=","create_revision":2,"mod_revision":2,"version":1}}]})"},
     {"POST", "/batch",
-     R"({"operations": [{"op": "put", "key": "a", "text": "2", "if_mod_revision": 1},
+     R"({"operations": [{"op": "put", "key": "a", "text": "2", "if_mod_revision": 2},
          {"op": "get", "key": "a"}, {"op": "put", "key": "lock", "text": "x", "if_absent": true},
          {"op": "delete", "key": "none"}]})",
      207,
-     R"({"results":[{"status":200,"op":"put","mod_revision":2},)"
-     R"({"status":200,"op":"get","item":{"key":"a","value":"Mg==","create_revision":1,)"
-     R"("mod_revision":2,"version":2}},)"
+     R"({"results":[{"status":200,"op":"put","mod_revision":3},)"
+     R"({"status":200,"op":"get","item":{"key":"a","value":"Mg==","create_revision":2,)"
+     R"("mod_revision":3,"version":2}},)"
      R"({"status":412,"op":"put","error":{"code":"precondition_failed",)"
-     R"("message":"the key is at mod_revision 1","retryable":false,"committed":"no"},)"
-     R"("current_revision":1},{"status":200,"op":"delete","deleted":0}],)"
-     R"("succeeded":3,"failed":1,"revision":2})"},
+     R"("message":"the key is at mod_revision 2","retryable":false,"committed":"no"},)"
+     R"("current_revision":2},{"status":200,"op":"delete","deleted":0}],)"
+     R"("succeeded":3,"failed":1,"revision":3})"},
     {"POST", "/txn",
      R"({"compares": [{"key": "a", "target": "value", "text": "2"},
                       {"key": "a", "target": "version", "op": ">", "value": 1},
@@ -64,21 +64,21 @@ const Golden kGolden[] = {
                   {"op": "range", "prefix": "b/", "limit": 1},
                   {"op": "delete", "key": "lock", "prev": true}]})",
      200,
-     R"({"succeeded":true,"revision":3,"results":[{"op":"put","mod_revision":3},)"
-     R"({"op":"put","mod_revision":3},{"op":"range","items":[{"key":"b/1","value":"eA==",)"
-     R"("create_revision":3,"mod_revision":3,"version":1}],"count":1,"more":true},)"
-     R"({"op":"delete","deleted":1,"prev":{"key":"lock","value":"bWU=","create_revision":1,)"
-     R"("mod_revision":1,"version":1}}]})"},
+     R"({"succeeded":true,"revision":4,"results":[{"op":"put","mod_revision":4},)"
+     R"({"op":"put","mod_revision":4},{"op":"range","items":[{"key":"b/1","value":"eA==",)"
+     R"("create_revision":4,"mod_revision":4,"version":1}],"count":1,"more":true},)"
+     R"({"op":"delete","deleted":1,"prev":{"key":"lock","value":"bWU=","create_revision":2,)"
+     R"("mod_revision":2,"version":1}}]})"},
     {"DELETE", "/kv?prefix=b%2F", "", 200,
-     R"({"deleted":2,"more":false,"transactions":1,"revision":4})"},
+     R"({"deleted":2,"more":false,"transactions":1,"revision":5})"},
     {"DELETE", "/kv?prefix=b%2F&limit=5", "", 200,
-     R"({"deleted":0,"more":false,"transactions":0,"revision":4})"},
+     R"({"deleted":0,"more":false,"transactions":0,"revision":5})"},
     {"DELETE", "/kv?prefix=", "", 400, nullptr},
     {"POST", "/txn", R"({"then": [{"op": "put", "key": "a", "value": 5}]})", 400,
      R"({"error":{"code":"invalid","message":"then[0].value: must be a string","retryable":false,)"
      R"("committed":"no"}})"},
     {"DELETE", "/kv?all=true&atomic=true", "", 200,
-     R"({"deleted":1,"more":false,"transactions":1,"revision":5})"},
+     R"({"deleted":1,"more":false,"transactions":1,"revision":6})"},
 };
 
 }  // namespace

@@ -19,6 +19,8 @@ fuzz_part(fuzz_core
   LINK kvstore_runtime Boost::headers)
 fuzz_part(fuzz_host SOURCES host_targets.cpp LINK kvstore_host)
 fuzz_part(fuzz_http SOURCES http_text_targets.cpp http_server_targets.cpp LINK api_http kvs_fake_engine)
+# These programs must not also load the plugin: libprotobuf aborts if a file is registered twice.
+fuzz_part(fuzz_grpc SOURCES grpc_targets.cpp LINK api_grpc)
 fuzz_part(fuzz_thrift
   SOURCES thrift_targets.cpp ${plugins}/transport-thrift/batch.cpp
     ${plugins}/transport-thrift/frame_transport.cpp ${plugins}/transport-thrift/incoming.cpp
@@ -37,7 +39,7 @@ fuzz_part(fuzz_client
   SOURCES client_targets.cpp INCLUDE ${CMAKE_SOURCE_DIR}/client/lib ${CMAKE_SOURCE_DIR}/client
   LINK kvstore_client kvstore_client_cli kvstore::sdk nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
 # An object library does not propagate the objects of its dependencies.
-set(parts fuzz_core fuzz_host fuzz_http fuzz_thrift fuzz_storage fuzz_client transport-thrift-wire)
+set(parts fuzz_core fuzz_host fuzz_http fuzz_grpc fuzz_thrift fuzz_storage fuzz_client transport-thrift-wire)
 
 add_executable(fuzz_replay replay_main.cpp)
 target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core ${CMAKE_SOURCE_DIR}/tests)

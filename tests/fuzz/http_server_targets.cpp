@@ -10,10 +10,10 @@
 
 #include "conformance/api/fake_engine.hpp"
 #include "engine.hpp"
+#include "net/body_decoder.hpp"
+#include "net/request_head.hpp"
 #include "options.hpp"
-#include "server/body_decoder.hpp"
 #include "server/connection.hpp"
-#include "server/request_head.hpp"
 #include "service.hpp"
 #include "sockets.hpp"
 #include "support/quiet_host.hpp"
@@ -29,21 +29,21 @@ std::optional<size_t> find_end(Bytes bytes, size_t step) {
   size_t checked = 0;
   try {
     for (size_t n = std::min(step, bytes.size());; n = std::min(n + step, bytes.size())) {
-      const size_t end = http::find_head_end(bytes.substr(0, n), &checked);
+      const size_t end = net::find_head_end(bytes.substr(0, n), &checked);
       if (end != 0 || n == bytes.size()) return end;
     }
-  } catch (const http::ApiError& e) {
-    KVS_ASSERT(e.http_status == 400 && e.close);
+  } catch (const net::HttpError& e) {
+    KVS_ASSERT(e.http_status == 400);
     return std::nullopt;
   }
 }
 
 // Returns the parsed head, or the error, as text.
-std::string understood(http::RequestHead* head, Bytes text) {
+std::string understood(net::RequestHead* head, Bytes text) {
   try {
     head->parse(text);
-  } catch (const http::ApiError& e) {
-    KVS_ASSERT(e.close && e.http_status >= 400 && *e.what() != '\0');
+  } catch (const net::HttpError& e) {
+    KVS_ASSERT(e.http_status >= 400 && *e.what() != '\0');
     return "refused: " + std::to_string(e.http_status) + e.what();
   }
   KVS_ASSERT(!head->path().empty() && (head->path()[0] == '/' || head->path() == "*"));
@@ -65,14 +65,14 @@ std::string understood(http::RequestHead* head, Bytes text) {
 // leftover state must not affect the result.
 void run_http_head(Bytes input) {
   const size_t step = 1 + take_choice(&input, 32);
-  http::RequestHead reused;
+  net::RequestHead reused;
   while (!input.empty()) {
     const auto end = find_end(input, input.size());
     const auto in_pieces = find_end(input, step);
     // A bare LF after the head is detected only if it has already arrived.
     KVS_ASSERT(end == in_pieces || !end);
     if (!end || *end == 0) return;
-    http::RequestHead fresh;
+    net::RequestHead fresh;
     const std::string text = understood(&fresh, input.substr(0, *end));
     KVS_ASSERT(understood(&reused, input.substr(0, *end)) == text);
     input.remove_prefix(*end);
@@ -98,9 +98,9 @@ struct Body {
 };
 
 // The input arrives in pieces of `cut` bytes, and at most `step` bytes are decoded at a time.
-Body read_body(Bytes input, const http::RequestHead& head, size_t cut, size_t step) {
+Body read_body(Bytes input, const net::RequestHead& head, size_t cut, size_t step) {
   Body out;
-  http::BodyDecoder decoder(head);
+  net::BodyDecoder decoder(head);
   std::string arrived;
   try {
     while (!decoder.at_end()) {
@@ -116,8 +116,7 @@ Body read_body(Bytes input, const http::RequestHead& head, size_t cut, size_t st
       input.remove_prefix(std::min(cut, input.size()));
     }
     out.complete = true;
-  } catch (const http::ApiError& e) {
-    KVS_ASSERT(e.close);
+  } catch (const net::HttpError& e) {
     out.status = e.http_status;
   }
   return out;
@@ -127,7 +126,7 @@ Body read_body(Bytes input, const http::RequestHead& head, size_t cut, size_t st
 void run_http_body(Bytes input) {
   const bool chunked = take_choice(&input, 4) != 0;
   const size_t step = 1 + take_choice(&input, 64);
-  http::RequestHead head;
+  net::RequestHead head;
   const std::string framing =
       chunked ? "Transfer-Encoding: chunked" : "Content-Length: " + std::to_string(step * 8);
   head.parse("PUT /k HTTP/1.1\r\nHost: h\r\n" + framing + "\r\n\r\n");
@@ -186,7 +185,7 @@ void run_http_connection(Bytes input) {
     const sdk::Host host(test::quiet_host());
     auto engine = std::make_shared<http::Engine>(fake.table(), host);
     http::Service service(engine, config, "fuzz", /*on_loopback=*/false);
-    http::Clients clients(service.connections());
+    net::Clients clients(service.connections());
     http::ServerLoop home(host, "fuzz");
     net::WorkPool pool("fuzz", 1);
     home.service = &service;

@@ -236,7 +236,7 @@ void run_http_options(Bytes input) {
   const bool is_address = take_choice(&input, 2) == 1;
   try {
     if (is_address) {
-      KVS_ASSERT(!http::parse_listen_address(std::string(input)).host.empty());
+      KVS_ASSERT(!net::parse_listen_address(std::string(input)).host.empty());
     } else {
       const http::Config config = http::parse_config(sdk::slice(input));
       KVS_ASSERT(config.max_data_requests + config.max_waiting_requests < config.max_connections);

@@ -81,6 +81,18 @@ kv::Txn put_under(uint64_t lease, uint64_t ttl_ms) {
   return txn;
 }
 
+kv::Txn nested_txn() {
+  kv::Txn txn = put_of("big", "");
+  txn.then_ops[0].flags = kv::kOpKeepValue | kv::kOpKeepLease;
+  kv::Op& op = txn.then_ops.emplace_back();
+  op.kind = kv::Op::Kind::kTxn;
+  kv::Txn& inner = op.nested.emplace_back(sample_txn());
+  inner.compares[1].absent_as_zero = true;
+  inner.else_ops[0].flags |= kv::kOpTotal;
+  txn.request = kv::RequestId{"me", "nested", {3, 4}};
+  return txn;
+}
+
 kv::Txn identified_put(const std::string& value) {
   kv::Txn txn = put_of("once", value);
   txn.request = kv::RequestId{"me", "id", {1, 2}};
@@ -111,6 +123,7 @@ std::vector<kv::Command> sample_commands() {
           kv::LeaseEnd{{{7, 0}, {kv::private_lease_id(6, 0), 6}}},
           kv::Checkpoint{},
           kv::RaiseLevel{wire::kVersionMax},
+          nested_txn(),
           kv::Compact{2, 100}};
 }
 

@@ -36,6 +36,7 @@ std::span<const Target> node_targets();
 std::span<const Target> host_targets();
 std::span<const Target> http_text_targets();
 std::span<const Target> http_server_targets();
+std::span<const Target> grpc_targets();
 std::span<const Target> thrift_targets();
 std::span<const Target> storage_targets();
 std::span<const Target> client_targets();

@@ -191,6 +191,7 @@ TEST_CASE("neither results nor the state depend on how the log is split into gro
                        {"would change more than", 0},
                        {"the results would exceed", 0},
                        {"of the deleted range exceed", 0},
+                       {"in a nested transaction exceed", 0},
                        {"too many uploads", 0},
                        {"too many leases", 0}};
   uint64_t seed = first;

@@ -21,10 +21,12 @@ set(prefix ${WORK}/moved)
 
 run(${prefix}/bin/kvstore-client --version)
 run(${prefix}/bin/kvstore-server --list-plugins)
-foreach(plugin storage-leveldb storage-sqlite log-file transport-thrift api-http)
+foreach(plugin storage-leveldb storage-sqlite log-file transport-thrift api-http api-grpc)
   expect("${prefix}/lib/kvstore/plugins/${plugin}.so")
 endforeach()
 run(${prefix}/bin/kvstore-server --config ${prefix}/share/kvstore/config/single.json --check-config)
+run(${prefix}/bin/kvstore-server --config ${prefix}/share/kvstore/config/etcd.json --check-config)
+run(protoc -I${prefix}/share/kvstore/proto -o ${WORK}/descriptors kvstore.proto etcd/kv.proto)
 
 run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/plugin -B ${WORK}/build
   -DCMAKE_PREFIX_PATH=${prefix} -DSOURCE=${SOURCE} -DCMAKE_CXX_FLAGS=${CXX_FLAGS})

@@ -22,6 +22,39 @@ TEST_CASE("a member that moved to another address is reached there") {
   CHECK(json_of(taken)["code"] == "address_taken");
 }
 
+TEST_CASE("a node that is added by address alone provides its name and keeps the id") {
+  SimCluster cluster(61);
+  REQUIRE(cluster.form(3));
+  const size_t via = *cluster.some_follower(), joining = cluster.add_node();
+  const std::string request = nlohmann::json{{"address", cluster[joining].address()}}.dump();
+  const ControlCallPtr added = cluster.control(via, "cluster.add", request);
+  REQUIRE(cluster.wait(added) == Code::kOk);
+  CHECK(json_of(added)["state"] == "pending");
+  CHECK(cluster.wait(cluster.control(via, "cluster.add", request)) == Code::kConflict);
+
+  cluster.crash(*cluster.leader());
+  cluster[joining].start();
+  REQUIRE(cluster.run_until([&] { return cluster.is_voter(joining); }));
+  const ControlCallPtr status = cluster.control(joining, "cluster.status", R"({"local":true})");
+  REQUIRE(cluster.wait(status) == Code::kOk);
+  CHECK(json_of(status)["source"] == "local");
+  CHECK(json_of(status)["members"].size() == 4);
+  CHECK(json_of(status)["node"]["admission_id"] == json_of(added)["id"]);
+
+  // The placeholder is no longer a name.
+  const nlohmann::json late = {
+      {"node_id", json_of(added)["node_id"]}, {"address", "h:1"}, {"existing", true}};
+  CHECK(cluster.wait(cluster.control(via, "cluster.add", late.dump())) == Code::kNotFound);
+}
+
+TEST_CASE("a node cannot be added by address alone while a member is too old") {
+  SimCluster cluster(62);
+  cluster[cluster.add_node()].config.options.feature_level_max = kv::kEtcdLevel - 1;
+  REQUIRE(cluster.form(1));
+  CHECK(cluster.wait(cluster.control(0, "cluster.add", R"({"address":"h:1"})")) ==
+        Code::kUnsupported);
+}
+
 ControlCallPtr add(SimCluster& cluster, size_t via, const std::string& name,
                    const std::string& address) {
   return cluster.control(

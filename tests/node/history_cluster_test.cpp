@@ -63,7 +63,7 @@ TEST_CASE("a node that got a snapshot has the whole history") {
   REQUIRE(cluster.form(3));
   const size_t behind = *cluster.some_follower();
   const size_t writer = behind == 0 ? 1 : 0;
-  write(cluster, writer, 1, 30);
+  write(cluster, writer, 2, 29);
   cluster.crash(behind);
   write(cluster, writer, 31, 170);
   REQUIRE(cluster.run_until(
@@ -75,8 +75,8 @@ TEST_CASE("a node that got a snapshot has the whole history") {
   CHECK(cluster.states_agree());
   for (size_t i = 0; i < 3; ++i) {
     CAPTURE(i);
-    CHECK(count_changes(cluster, i, 1) == 220);
-    for (uint64_t r : {1, 29, 30, 31, 100, 200, 215}) {
+    CHECK(count_changes(cluster, i, 1) == 219);
+    for (uint64_t r : {2, 29, 30, 31, 100, 200, 215}) {
       CAPTURE(r);
       CHECK(value_at(cluster, i, "k" + std::to_string(r % kKeys), r) == "v" + std::to_string(r));
       const uint64_t other = r + 1;  // last written in the previous round
@@ -93,7 +93,7 @@ TEST_CASE("the leader compacts old history automatically on every node") {
     cluster[i].config.options.history = {50, 0, 1 << 20};
   }
   REQUIRE(cluster.form(3));
-  write(cluster, 0, 1, 300);
+  write(cluster, 0, 2, 299);
   REQUIRE(cluster.run_until(
       [&] { return cluster.converged() && record_of(cluster, 0).compacted_revision == 250; }));
   REQUIRE(cluster.run_until([&] { return record_of(cluster, 0).oldest_change == 251; }));
@@ -130,21 +130,25 @@ TEST_CASE("history stays within its byte limit regardless of age") {
 TEST_CASE("admin.compact works from any node, and says what it did") {
   SimCluster cluster(54);
   REQUIRE(cluster.form(3));
-  write(cluster, 0, 1, 40);
+  write(cluster, 0, 2, 39);
   const size_t follower = *cluster.some_follower();
   ControlCallPtr call = cluster.control(follower, "admin.compact", R"({"revision": 30})");
   REQUIRE(cluster.wait(call) == Code::kOk);
-  CHECK(json_of(call) ==
-        nlohmann::json{
-            {"compacted_revision", 30}, {"revision", 40}, {"removed", 30}, {"more", false}});
+  CHECK(json_of(call) == nlohmann::json{{"compacted_revision", 30},
+                                        {"previous", 0},
+                                        {"revision", 40},
+                                        {"removed", 28},
+                                        {"more", false}});
   REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
   for (size_t i = 0; i < 3; ++i) {
     CHECK(value_at(cluster, i, "k5", 29) == "compacted");
     CHECK(value_at(cluster, i, "k5", 30) == "v25");
+    CHECK(count_changes(cluster, i, 30) == 11);
   }
   call = cluster.control(follower, "admin.compact", R"({"revision": 20})");
   REQUIRE(cluster.wait(call) == Code::kOk);
   CHECK(json_of(call)["compacted_revision"] == 30);
+  CHECK(json_of(call)["previous"] == 30);
   call = cluster.control(follower, "admin.compact", R"({"revision": 41})");
   CHECK(cluster.wait(call) == Code::kInvalid);
   CHECK(json_of(call)["code"] == "future_revision");
@@ -155,10 +159,22 @@ TEST_CASE("admin.compact works from any node, and says what it did") {
   }
 }
 
+TEST_CASE("of two concurrent compactions, only the first finds the revision uncompacted") {
+  SimCluster cluster(57);
+  REQUIRE(cluster.form(1));
+  write(cluster, 0, 2, 5);
+  ControlCallPtr first = cluster.control(0, "admin.compact", R"({"revision": 4})");
+  ControlCallPtr second = cluster.control(0, "admin.compact", R"({"revision": 4})");
+  REQUIRE(cluster.wait(first) == Code::kOk);
+  REQUIRE(cluster.wait(second) == Code::kOk);
+  CHECK(json_of(first)["previous"] == 0);
+  CHECK(json_of(second)["previous"] == 4);
+}
+
 TEST_CASE("admin.bump-revision works from any node, and waits for older members") {
   SimCluster cluster(55);
   REQUIRE(cluster.form(3));
-  write(cluster, 0, 1, 5);
+  write(cluster, 0, 2, 4);
   const size_t follower = *cluster.some_follower();
   ControlCallPtr call = cluster.control(follower, "admin.bump-revision", R"({"revision": 100})");
   REQUIRE(cluster.wait(call) == Code::kOk);

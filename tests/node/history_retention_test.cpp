@@ -127,6 +127,23 @@ TEST_CASE("compacted history is removed in chunks, which are larger while it exc
   CHECK_FALSE(retention.due(kStartMs).has_value());
 }
 
+TEST_CASE("history that is kept until compacted yields only to a full disk") {
+  HistoryRetention retention(kKeepUntilCompacted);
+  kv::Progress state = at(1'000'000'000, kStartMs);
+  retention.on_applied(state);
+  CHECK(due(retention, kStartMs + 1'000'000 * kSecondMs) == 0);
+  // Continuing a client's compaction spares the changes of its revision.
+  state.compacted_revision = state.revision;
+  state.compacted_watchable = true;
+  retention.on_applied(state);
+  CHECK(due(retention, kStartMs) == state.revision - 1);
+  state.oldest_change = state.revision;
+  retention.on_applied(state);
+  CHECK(due(retention, kStartMs) == 0);
+  retention.set_bytes_max(1'000);
+  CHECK(due(retention, kStartMs) == state.revision);
+}
+
 TEST_CASE("small compactions are deferred for a bounded time") {
   HistoryRetention retention({1'600, 0, 1 << 30});
   retention.on_applied(at(2'000, kStartMs));

@@ -10,6 +10,7 @@ namespace kvstore::sim::lease_cluster_test {
 namespace {
 
 constexpr uint64_t kTtlMs = 2'000;
+constexpr uint64_t kChunkKeys = 1'000;
 
 // A running cluster with a leader.
 struct Leases {
@@ -17,6 +18,7 @@ struct Leases {
 
   explicit Leases(uint64_t seed, uint64_t trailing_entries = 10) : cluster(seed) {
     constexpr size_t kNodes = 3;
+    cluster.limits.lease_end_keys_max = kChunkKeys;
     for (size_t i = 0; i < kNodes; ++i) {
       cluster.add_node();
       cluster[i].config.options.trailing_entries = trailing_entries;
@@ -212,7 +214,7 @@ TEST_CASE("a keep-alive is not answered once the revocation is in flight") {
 TEST_CASE("a lease with many keys is revoked in chunks until all are deleted") {
   Leases f(77);
   const uint64_t id = f.grant(0, 60'000);
-  constexpr size_t kKeys = 3 * kv::kLeaseEndKeysMax + 500;
+  constexpr size_t kKeys = 3 * kChunkKeys + 500;
   for (size_t first = 0; first < kKeys; first += 100) {
     kv::Txn txn;
     for (size_t i = first; i < first + 100; ++i) {
@@ -229,6 +231,11 @@ TEST_CASE("a lease with many keys is revoked in chunks until all are deleted") {
   CHECK(seen["ttl_ms"] == 60'000);
   CHECK(seen["remaining_ms"] <= 60'000);
   CHECK(seen["remaining_ms"] > 50'000);
+  const nlohmann::json rest = f.call(1, "lease.get", {{"id", id}, {"after", "k12499"}});
+  CHECK(rest["keys"][0]["key"] == "k12500");
+  CHECK(rest["more_keys"] == false);
+  CHECK(f.call(1, "lease.get", {{"id", id}, {"after_base64", "/w=="}})["keys"].empty());
+  CHECK(f.code_of(1, "lease.get", {{"id", id}, {"after_base64", "?"}}) == Code::kInvalid);
   const nlohmann::json revoked = f.call(2, "lease.revoke", {{"id", id}});
   CHECK(revoked["revoked"] == true);
   CHECK(revoked["deleted"] == kKeys);
@@ -244,7 +251,7 @@ TEST_CASE("a revocation that a change of leader interrupts has an unknown outcom
     CAPTURE(seed);
     Leases f(seed);
     const uint64_t id = f.grant(0, 60'000);
-    constexpr size_t kKeys = 5 * kv::kLeaseEndKeysMax;
+    constexpr size_t kKeys = 5 * kChunkKeys;
     for (size_t first = 0; first < kKeys; first += 500) {
       kv::Txn txn;
       for (size_t i = first; i < first + 500; ++i) {
@@ -275,7 +282,7 @@ TEST_CASE("a large lease ends in back-to-back chunks without blocking writes") {
   const uint64_t id = f.grant(0, 10'000);
   const uint64_t sent_us = f.cluster.world.now_us();
   constexpr size_t kPieces = 12;
-  constexpr size_t kKeys = (kPieces - 1) * kv::kLeaseEndKeysMax + 500;
+  constexpr size_t kKeys = (kPieces - 1) * kChunkKeys + 500;
   for (size_t first = 0; first < kKeys; first += 500) {
     kv::Txn txn;
     for (size_t i = first; i < first + 500; ++i) {
@@ -329,7 +336,7 @@ TEST_CASE("lists of leases, chosen ids, and what is refused") {
   CHECK(f.call(1, "lease.grant", {{"id", 7}, {"ttl_ms", 60'000}})["id"] == 7);
   CHECK(f.code_of(0, "lease.grant", {{"id", 7}, {"ttl_ms", 60'000}}) == Code::kConflict);
   CHECK(f.code_of(0, "lease.grant", {{"ttl_ms", kv::kTtlMsMin - 1}}) == Code::kInvalid);
-  CHECK(f.code_of(0, "lease.grant", {{"ttl_ms", kv::kTtlMsMax + 1}}) == Code::kInvalid);
+  CHECK(f.code_of(0, "lease.grant", {{"ttl_ms", kv::kLeaseTtlMsMax + 1}}) == Code::kInvalid);
   CHECK(f.code_of(0, "lease.grant", {{"ttl_ms", "10s"}}) == Code::kInvalid);
   CHECK(f.code_of(0, "lease.grant", {{"id", kv::kLeaseIdMax + 1}, {"ttl_ms", 60'000}}) ==
         Code::kInvalid);

@@ -1,6 +1,8 @@
 // Goal: members of different versions work together, and a new feature is enabled once all support
 // it.
 // Method: simulated clusters of nodes whose highest feature level is set, upgraded one by one.
+#include <algorithm>
+
 #include "kv/types.hpp"
 #include "sim_testing.hpp"
 
@@ -46,8 +48,8 @@ TEST_CASE("a new cluster has the newest feature level from its first command on"
   CHECK(first->outcome->at.index == raft::Index{4});
 }
 
-TEST_CASE("a member that never ran does not delay the first command of a new cluster") {
-  SimCluster cluster(2);
+// Starts two of the three members of a new cluster.
+void start_majority(SimCluster& cluster) {
   for (size_t i = 0; i < 3; ++i) cluster.add_node();
   node::Membership membership =
       node::Membership::decode(
@@ -67,6 +69,37 @@ TEST_CASE("a member that never ran does not delay the first command of a new clu
     cluster[i].bootstrap(id, configuration);
     cluster[i].start();
   }
+}
+
+// Sends a read, and stores the node's revision when it succeeds.
+void read_revision(SimNode& node, std::vector<uint64_t>* revisions) {
+  auto read = std::make_unique<node::Read>();
+  read->deadline_ms = UINT64_MAX;
+  read->done = node::Completion<node::ReadOutcome>([&node, revisions](node::ReadOutcome&& outcome) {
+    if (outcome.code == Code::kOk) revisions->push_back(node.store_revision());
+  });
+  node.read(std::move(read));
+}
+
+TEST_CASE("requests that wait for the first leader never see revision 0") {
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
+    CAPTURE(seed);
+    std::vector<uint64_t> revisions;
+    SimCluster cluster(seed);
+    start_majority(cluster);
+    const size_t reads = 4 * cluster[0].config.options.revision_waiters_max;
+    for (size_t i = 0; i < reads; ++i) read_revision(cluster[i % 2], &revisions);
+    for (const WritePtr& write : {cluster.put(0, "a", "1"), cluster.put(1, "b", "1")}) {
+      if (cluster.wait(write) == Code::kOk) CHECK(write->outcome->result.revision >= 2);
+    }
+    REQUIRE(cluster.run_until([&] { return revisions.size() == reads; }));
+    CHECK(std::ranges::min(revisions) >= 1);
+  }
+}
+
+TEST_CASE("a member that never ran does not delay the first command of a new cluster") {
+  SimCluster cluster(2);
+  start_majority(cluster);
   REQUIRE(cluster.wait_for_leader());
   CHECK(toString(cluster.wait(cluster.put(0, "a", "1"))) == toString(Code::kOk));
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
@@ -86,7 +119,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
     REQUIRE(refused->outcome.has_value());
     CHECK(toString(refused->outcome->code) == toString(Code::kUnsupported));
     CHECK(refused->outcome->message ==
-          "this request needs feature level 4, and the cluster has level 3: upgrade n3");
+          "this request needs feature level 5, and the cluster has level 3: upgrade n3");
   }
   upgrade(cluster, 2);
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
@@ -97,6 +130,18 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
   CHECK(json_of(status)["feature_level"] == wire::kVersionMax);
   CHECK(json_of(status)["members"][2]["feature_level_max"] == wire::kVersionMax);
   CHECK(cluster.states_agree());
+}
+
+TEST_CASE("large lease ids and long TTLs wait for older members") {
+  SimCluster cluster(6);
+  form_old(cluster, 3);
+  const std::string grant =
+      nlohmann::json{{"id", kv::kLeaseIdMax}, {"ttl_ms", kv::kLeaseTtlMsMax}}.dump();
+  CHECK(cluster.wait(cluster.control(0, "lease.grant", grant)) == Code::kUnsupported);
+  for (size_t i : {0, 1, 2}) upgrade(cluster, i);
+  REQUIRE(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
+  CHECK(cluster[0].store_revision() == 1);
+  CHECK(cluster.wait(cluster.control(0, "lease.grant", grant)) == Code::kOk);
 }
 
 TEST_CASE("an absent member holds the level back, as it may return with an older version") {

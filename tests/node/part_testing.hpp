@@ -38,7 +38,8 @@ struct FakePorts : Clock, Executor, LogPort, StatePort, TransportPort, SnapshotP
   void compact(raft::LogId upto) override { compacted = upto; }
   void apply(ApplyBatch batch) override { batches.push_back(std::move(batch)); }
   void sync() override { ++syncs; }
-  void read_lease_keys(uint64_t, uint64_t, std::function<void(Result<kv::LeaseKeys>)>) override {}
+  void read_lease_keys(uint64_t, const std::string&, uint64_t,
+                       std::function<void(Result<kv::LeaseKeys>)>) override {}
   Status send(raft::NodeId, Lane, std::vector<wire::EncodedMessage> messages) override {
     if (!send_status.ok()) return send_status;
     for (const wire::EncodedMessage& message : messages) sent.push_back(message.parts.front());

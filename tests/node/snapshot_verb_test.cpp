@@ -38,7 +38,7 @@ TEST_CASE("every node takes its own snapshot, and may take it again") {
     CAPTURE(i);
     CHECK(cluster[i].raft().log().base().index == raft::Index{0});
     const nlohmann::json first = take(cluster, i);
-    CHECK(first["revision"] == 60);
+    CHECK(first["revision"] == 61);
     CHECK(first["index"].get<uint64_t>() >= 60);
     CHECK(first["term"].get<uint64_t>() >= 1);
     CHECK(first["first_index"].get<uint64_t>() > 60);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 
 namespace kvstore::sim {
 namespace {
@@ -22,6 +23,27 @@ kv::Op over(kv::Op::Kind kind, kv::Range::Kind range, std::string key) {
   op.range.kind = range;
   op.range.key = std::move(key);
   return op;
+}
+
+// Nests `inner` in a transaction that uses the flags of kEtcdLevel.
+kv::Txn with_etcd_features(kv::Txn inner, uint32_t keep) {
+  for (kv::Op& op : inner.then_ops) {
+    if (op.kind != kv::Op::Kind::kPut) continue;
+    op.flags |= keep;
+    if (keep == kv::kOpKeepValue) op.value.clear();
+    if (keep == kv::kOpKeepLease) op.ttl_ms = 0;
+  }
+  kv::Op total = over(kv::Op::Kind::kGet, kv::Range::Kind::kPrefix, inner.then_ops[0].range.key);
+  total.flags = kv::kOpTotal;
+  total.limit = 1;
+  kv::Compare exists;
+  exists.op = kv::Compare::Op::kGt;
+  exists.range = total.range;
+  exists.absent_as_zero = true;
+  kv::Op nested;
+  nested.kind = kv::Op::Kind::kTxn;
+  nested.nested.push_back(std::move(inner));
+  return {{exists}, {nested, total}, {}};
 }
 
 }  // namespace
@@ -72,7 +94,11 @@ kv::Txn RangeWrites::draw() {
 
 void RangeWrites::send(size_t node) {
   auto proposal = std::make_unique<node::Proposal>();
-  proposal->command = kv::encode_command(draw());
+  kv::Txn txn = draw();
+  if (++sent_ % 5 == 0)
+    txn = with_etcd_features(std::move(txn), sent_ % 2 == 0 ? kv::kOpKeepValue : kv::kOpKeepLease);
+  proposal->command = kv::encode_command(txn);
+  proposal->level = kv::required_level(txn);
   proposal->deadline_ms = (*cluster_)[node].clock_ms() + kBurstTimeoutMs;
   ++open_;
   proposal->done = node::Completion<node::ProposalOutcome>([this](node::ProposalOutcome&& outcome) {

@@ -24,6 +24,7 @@ class RangeWrites {
   Coverage* coverage_;
   bool finishing_ = false;
   size_t open_ = 0;
+  uint64_t sent_ = 0;
 };
 
 }  // namespace kvstore::sim

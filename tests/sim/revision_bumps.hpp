@@ -16,7 +16,7 @@ class RevisionBumps {
   RevisionBumps(SimCluster* cluster, Checker* checker, Coverage* coverage)
       : cluster_(cluster), checker_(checker), coverage_(coverage) {}
 
-  // Occasionally sends a bump to a running node, and checks earlier responses.
+  // Occasionally sends a bump or a compaction to a running node, and checks earlier responses.
   void act();
 
  private:

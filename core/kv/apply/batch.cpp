@@ -23,6 +23,7 @@ void Batch::begin() {
   view_.reset();
   slots_.clear();
   arena_.clear();
+  copies_.clear();
   slot_of_.clear();
   loaded_.clear();
   kept_bytes_ = 0;
@@ -112,6 +113,21 @@ void Batch::drop_loaded() {
   loaded_.clear();
 }
 
+void Batch::copy_value(uint32_t number) {
+  Bytes& value = slots_[number].record.value;
+  value = copies_.emplace_back(number, std::string(value)).second;
+}
+
+// Call when the store has the current record of every slot.
+void Batch::drop_copies() {
+  for (const auto& copy : copies_) {
+    Slot& slot = slots_[copy.first];
+    slot.record.value = slot.record.links = Bytes();
+    if (slot.present) slot.pristine = slot.deferred = true;
+  }
+  copies_.clear();
+}
+
 void Batch::complete(uint64_t term, uint64_t index) {
   done_.term = term;
   done_.index = index;
@@ -135,6 +151,7 @@ Status Batch::write() {
   }
   ops_.clear();
   counted_ops_ = pending_bytes_ = 0;
+  drop_copies();
   done_.meta.clear();
   written_machine_ = machine_;
   return Status();

@@ -62,6 +62,10 @@ class Batch {
     return text.empty() ? Bytes() : Bytes(arena_.emplace_back(std::move(text)));
   }
 
+  // Gives a changed slot its own copy of its value.  The next write frees the copy and makes the
+  // slot deferred, so the copies are no larger than the pending changes.
+  void copy_value(uint32_t number);
+
   Slot& slot(uint32_t number) { return slots_[number]; }
   size_t slot_count() const { return slots_.size(); }
   // Reads a deferred slot's bytes.  drop_loaded() releases them at the end of each transaction.
@@ -99,12 +103,14 @@ class Batch {
 
  private:
   Status write();
+  void drop_copies();
   Status take_stored(Slot* slot, Bytes bytes);
 
   Store* store_;
   const BatchLimits limits_;
   std::deque<Slot> slots_;
   std::deque<std::string> arena_;
+  std::deque<std::pair<uint32_t, std::string>> copies_;  // slot and value
   std::vector<Bytes> keys_;
   std::unordered_map<Bytes, uint32_t> slot_of_;
   std::vector<uint32_t> loaded_;

@@ -31,12 +31,14 @@ Status Compactor::run(const Compact& compact, CommandResult* result) {
   // Write the changes of earlier entries with their own mark, so that the view includes them.
   if (Status s = batch_.flush(); !s.ok()) return s;
   MachineRecord& machine = batch_.machine();
-  machine.compacted_revision = std::max(machine.compacted_revision, compact.revision);
-  OpResult& out = result->ops.emplace_back();
-  out.kind = Op::Kind::kDelete;
   result->succeeded = true;
-  if (machine.oldest_change > machine.compacted_revision) return Status();
-  return remove(compact.changes_max, &out);
+  result->ops.resize(2);
+  result->ops[0].kind = Op::Kind::kDelete;
+  result->ops[1].kind = Op::Kind::kGet;
+  result->ops[1].count = machine.compacted_revision;
+  machine.compact(compact.revision, compact.watchable);
+  if (machine.oldest_change == machine.oldest_watchable()) return Status();
+  return remove(compact.changes_max, &result->ops[0]);
 }
 
 Status Compactor::remove(uint64_t changes_max, OpResult* out) {
@@ -47,9 +49,9 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   ScanOptions options;
   options.table = kTableChanges;
   options.lower = change_key({machine.oldest_change, 0});
-  options.upper = change_key({machine.compacted_revision + 1, 0});
+  options.upper = change_key({machine.oldest_watchable(), 0});
   std::string end = options.upper;
-  uint64_t next_oldest = machine.compacted_revision + 1;
+  uint64_t next_oldest = machine.oldest_watchable();
   uint64_t bytes = 0;
   Status record_status;
   Status scanned = (*view)->scan(options, [&](Bytes key, Bytes value) {
@@ -86,7 +88,7 @@ Status Compactor::forget(ChangePosition position, const Change& change) {
     auto before = decode_record_of(change.key, change.before);
     if (!before) return before.status();
     value_bytes = before->value_bytes;
-    if (before->in_parts()) {
+    if (before->in_parts() && !change.parts_kept) {
       remove_parts(before->upload_id, &ops);
       uploads_.set_in_use(before->upload_id, false);
     }

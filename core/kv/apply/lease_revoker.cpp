@@ -23,7 +23,10 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
   size_t ended = 0;
   bool all = true;
   for (; all && ended < ids.size(); ended += all ? 1 : 0) {
+    const size_t earlier = chunk.deletes.size();
     if (Status s = take_keys(ids[ended], &chunk, &all); !s.ok()) return s;
+    // Do not split a lease that may fit into the next command as a whole.
+    if (!all && earlier != 0 && batch_.feature_level() >= kEtcdLevel) chunk.deletes.resize(earlier);
   }
   OpResult out;
   out.kind = Op::Kind::kDelete;
@@ -40,6 +43,12 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
   result->succeeded = true;
   result->ops = {out};
   return Status();
+}
+
+uint64_t LeaseRevoker::keys_max() const {
+  if (batch_.feature_level() < kEtcdLevel)
+    return std::min(limits_.lease_end_keys_max, kOldLeaseEndKeysMax);
+  return limits_.lease_end_keys_max;
 }
 
 // Returns the ids of the listed leases that exist, without duplicates.
@@ -64,8 +73,7 @@ Status LeaseRevoker::take_keys(uint64_t id, Chunk* chunk, bool* all) {
   options.lower = lease_keys_begin(id);
   options.upper = lease_keys_end(id);
   options.keys_only = true;
-  const uint64_t keys_max = limits_.lease_end_keys_max;
-  const uint64_t wanted = keys_max - std::min<uint64_t>(chunk->deletes.size(), keys_max) + 1;
+  const uint64_t wanted = keys_max() - std::min<uint64_t>(chunk->deletes.size(), keys_max()) + 1;
   std::vector<std::string> found;
   Status scanned = (*view)->scan(options, [&](Bytes key, Bytes) {
     found.emplace_back(key_of_lease_index(key));

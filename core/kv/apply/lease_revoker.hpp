@@ -30,9 +30,9 @@ class LeaseRevoker {
     uint64_t bytes = 0;
   };
 
+  uint64_t keys_max() const;
   bool is_full(const Chunk& chunk) const {
-    return chunk.deletes.size() >= limits_.lease_end_keys_max ||
-           chunk.bytes >= limits_.lease_end_bytes_max;
+    return chunk.deletes.size() >= keys_max() || chunk.bytes >= limits_.lease_end_bytes_max;
   }
   std::vector<uint64_t> existing_ids(const LeaseEnd& end) const;
   Status take_keys(uint64_t id, Chunk* chunk, bool* all);

@@ -65,7 +65,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
   if (grant.id == 0 || grant.id > kLeaseIdMax)
     return Status(Code::kInvalid,
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
-  if (Status s = validate_ttl(grant.ttl_ms); !s.ok()) return s;
+  if (Status s = validate_ttl(grant.ttl_ms, kLeaseTtlMsMax); !s.ok()) return s;
   if (find(grant.id) != nullptr)
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
@@ -146,10 +146,10 @@ Status lease_not_found(uint64_t id) {
   return Status(Code::kNotFound, fmt::format("there is no lease {}", id), Reason::kLeaseNotFound);
 }
 
-Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit) {
+Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, Bytes after, uint64_t limit) {
   ScanOptions options;
   options.table = kTableSystem;
-  options.lower = lease_keys_begin(id);
+  options.lower = lease_index_key(id, after) + '\0';
   options.upper = lease_keys_end(id);
   options.keys_only = true;
   LeaseKeys out;

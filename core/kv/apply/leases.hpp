@@ -70,6 +70,7 @@ struct LeaseKeys {
   std::vector<std::string> keys;
   bool more = false;  // truncated at `limit` keys or 1 MiB
 };
-Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, uint64_t limit);
+// Reads the keys above `after`, which is empty for the first page.
+Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, Bytes after, uint64_t limit);
 
 }  // namespace kvstore::kv

@@ -17,9 +17,12 @@ struct Progress {
   uint64_t oldest_upload_ms = 0;              // the oldest of their times; 0: none
   uint64_t request_records = 0;               // results stored for request deduplication
   uint32_t feature_level = kFeatureLevelMin;  // of the cluster; never decreases
+  bool compacted_watchable = false;           // the changes of compacted_revision are kept
 
+  // The newest revision whose changes are discarded.
+  uint64_t discarded_revision() const { return compacted_revision - (compacted_watchable ? 1 : 0); }
   // Returns whether compacted changes are still stored, so that a Compact is due.
-  bool removal_pending() const { return oldest_change <= compacted_revision; }
+  bool removal_pending() const { return oldest_change <= discarded_revision(); }
 };
 
 }  // namespace kvstore::kv

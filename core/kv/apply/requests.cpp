@@ -10,6 +10,7 @@
 #include "base/assert.hpp"
 #include "base/codec.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/commands/txn_tree.hpp"
 #include "kv/range.hpp"
 
 namespace kvstore::kv {
@@ -34,57 +35,52 @@ bool names_key(const Op& op) {
   return op.range.kind == Range::Kind::kKey;
 }
 
-const std::vector<Op>& branch_of(const Txn& txn, const CommandResult& result) {
-  return result.succeeded ? txn.then_ops : txn.else_ops;
-}
-
 enum class Detail { kAll, kNoValues, kNoItems };
 
-uint64_t item_bytes(const std::vector<Op>& ops, const CommandResult& result, Detail detail) {
+uint64_t item_bytes(const Txn& txn, const CommandResult& result, Detail detail) {
   uint64_t bytes = 0;
-  for (size_t i = 0; i < result.ops.size(); i++) {
+  for_each_result(txn, result.succeeded, result.ops, [&](const Op& request, size_t i) {
     for (const Item& item : result.ops[i].items) {
-      if (!names_key(ops[i])) bytes += item.key.size();
+      if (!names_key(request)) bytes += item.key.size();
       if (detail == Detail::kAll) bytes += item.value.size();
     }
-  }
+  });
   return bytes;
 }
 
 // Returns the result in the form in which it is stored.
-CommandResult stored_result(const std::vector<Op>& ops, const CommandResult& result,
-                            Detail detail) {
+CommandResult stored_result(const Txn& txn, const CommandResult& result, Detail detail) {
   CommandResult kept;
   kept.revision = result.revision;
   kept.succeeded = result.succeeded;
   kept.replayed = true;
   kept.shortened = detail != Detail::kAll;
   kept.ops.reserve(result.ops.size());
-  for (size_t i = 0; i < result.ops.size(); i++) {
+  for_each_result(txn, result.succeeded, result.ops, [&](const Op& request, size_t i) {
     const OpResult& op = result.ops[i];
     OpResult& out = kept.ops.emplace_back();
     out.kind = op.kind;
     out.flags = op.flags;
     out.count = op.count;
     out.more = op.more;
-    if (detail == Detail::kNoItems) continue;
+    if (detail == Detail::kNoItems) return;
     for (const Item& item : op.items) {
       Item& copy = out.items.emplace_back(item);
-      if (names_key(ops[i])) copy.key.clear();
+      if (names_key(request)) copy.key.clear();
       if (detail == Detail::kNoValues) copy.value.clear();
     }
-  }
+  });
   return kept;
 }
 
-std::string encode_stored(const std::vector<Op>& ops, const CommandResult& result) {
+std::string encode_stored(const Txn& txn, const CommandResult& result) {
   for (Detail detail : {Detail::kAll, Detail::kNoValues}) {
     // Avoid copying a result that is clearly too large.
-    if (item_bytes(ops, result, detail) > kRequestResultBytesMax) continue;
-    std::string encoded = encode_result(stored_result(ops, result, detail));
+    if (item_bytes(txn, result, detail) > kRequestResultBytesMax) continue;
+    std::string encoded = encode_result(stored_result(txn, result, detail));
     if (encoded.size() <= kRequestResultBytesMax) return encoded;
   }
-  return encode_result(stored_result(ops, result, Detail::kNoItems));
+  return encode_result(stored_result(txn, result, Detail::kNoItems));
 }
 
 }  // namespace
@@ -206,11 +202,10 @@ Result<bool> Requests::deduplicate(const Txn& txn, CommandResult* result) const 
   auto kept = decode_result(record->result);
   if (!kept) return Status(Code::kCorrupt, "request record: " + kept.status().message());
   *result = std::move(*kept);
-  const std::vector<Op>& ops = branch_of(txn, *result);
-  for (size_t i = 0; i < std::min(ops.size(), result->ops.size()); i++) {
-    if (!names_key(ops[i])) continue;
-    for (Item& item : result->ops[i].items) item.key = ops[i].range.key;
-  }
+  for_each_result(txn, result->succeeded, result->ops, [result](const Op& op, size_t i) {
+    if (!names_key(op)) return;
+    for (Item& item : result->ops[i].items) item.key = op.range.key;
+  });
   return true;
 }
 
@@ -245,7 +240,7 @@ void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms
                     std::vector<WriteOp>* ops) {
   const RequestId& request = *txn.request;
   const uint64_t number = first_ + kept_.size();
-  const std::string encoded = encode_stored(branch_of(txn, result), result);
+  const std::string encoded = encode_stored(txn, result);
   const RequestRecord record{now_ms, request.fingerprint, request.principal, request.id, encoded};
   const Status added = add(number, record);
   KVS_ASSERT(added.ok());

@@ -46,7 +46,8 @@ void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* res
     return;
   }
   machine->revision = revision;
-  machine->compacted_revision = revision;
+  // A watch that resumes at this revision has seen the previous one of another cluster.
+  machine->compact(revision, /*watchable=*/false);
   result->succeeded = true;
 }
 
@@ -224,6 +225,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
     if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
     if (raise->level > batch.feature_level()) batch.raise_feature_level(raise->level);
+    if (raise->level >= kEtcdLevel && machine.revision == 0) machine.revision = 1;
   } else if (auto* bump = std::get_if<BumpRevision>(&command)) {
     bump_revision(bump->revision, &machine, result);
   } else {
@@ -302,6 +304,7 @@ void StateMachine::publish() {
   const MachineRecord& machine = impl_->batch.machine();
   progress_.newest_time_ms = machine.newest_time_ms;
   progress_.compacted_revision = machine.compacted_revision;
+  progress_.compacted_watchable = machine.compacted_watchable;
   progress_.oldest_change = machine.oldest_change;
   progress_.history_bytes = machine.history_bytes;
   progress_.open_uploads = impl_->uploads.count();
@@ -310,6 +313,7 @@ void StateMachine::publish() {
   progress_.feature_level = impl_->batch.feature_level();
   progress_.revision = machine.revision;
   compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);
+  oldest_watchable_.store(machine.oldest_watchable(), std::memory_order_release);
   feature_level_.store(progress_.feature_level, std::memory_order_release);
   revision_.store(progress_.revision, std::memory_order_release);
   applied_index_.store(impl_->batch.completed_index(), std::memory_order_release);

@@ -56,10 +56,12 @@ class StateMachine {
   // The following are [any-thread].
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
   uint64_t applied_index() const { return applied_index_.load(std::memory_order_acquire); }
-  // The oldest readable revision.  Changes after it are available.
+  // The oldest readable revision.
   uint64_t compacted_revision() const {
     return compacted_revision_.load(std::memory_order_acquire);
   }
+  // The oldest revision at which a watch can start: the compacted revision or the next one.
+  uint64_t oldest_watchable() const { return oldest_watchable_.load(std::memory_order_acquire); }
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }
 
@@ -75,6 +77,7 @@ class StateMachine {
   std::atomic<uint64_t> revision_{0};
   std::atomic<uint64_t> applied_index_{0};
   std::atomic<uint64_t> compacted_revision_{0};
+  std::atomic<uint64_t> oldest_watchable_{1};
   std::atomic<uint32_t> feature_level_{kFeatureLevelMin};
 };
 

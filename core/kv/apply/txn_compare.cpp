@@ -30,6 +30,12 @@ int order_of(uint64_t a, uint64_t b) {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
+bool holds_if_absent(const Compare& compare) {
+  if (compare.target == Compare::Target::kValue)
+    return compare.op == Compare::Op::kNe && !compare.absent_as_zero;
+  return holds_for(compare.op, order_of(0, compare.number));
+}
+
 uint64_t number_of(Compare::Target target, const Record& record) {
   switch (target) {
     case Compare::Target::kModRevision:
@@ -64,13 +70,11 @@ bool TxnExecutor::compare_one(const Compare& compare, uint32_t number, bool* hol
       if (Status s = batch_.load(number); !s.ok()) return fail(s);
     }
     if (slot.present) return compare_present(compare, slot.record, holds);
-    *holds = compare.target == Compare::Target::kValue
-                 ? compare.op == Compare::Op::kNe
-                 : holds_for(compare.op, order_of(0, compare.number));
+    *holds = holds_if_absent(compare);
     return true;
   }
   if (Status s = batch_.flush(); !s.ok()) return fail(s);
-  *holds = true;
+  *holds = !compare.absent_as_zero || holds_if_absent(compare);  // if the range has no keys
   return walk(KeyInterval(compare.range), false, false, [&](Bytes, const Record& record) {
     return compare_present(compare, record, holds) && *holds;
   });
@@ -131,27 +135,29 @@ std::vector<const Slot*> TxnExecutor::changed_slots(const KeyInterval& interval,
 }
 
 bool TxnExecutor::is_deleted(Bytes key) const {
-  return std::any_of(deleted_.begin(), deleted_.end(),
-                     [key](const KeyInterval& interval) { return interval.contains(key); });
+  // Nested transactions may delete thousands of ranges, which are kept sorted and disjoint.
+  const auto after = std::ranges::partition_point(
+      deleted_, [key](const KeyInterval& interval) { return interval.lower <= key; });
+  return after != deleted_.begin() && std::prev(after)->contains(key);
 }
 
 // Counts each key that the store has in the range, deleted by the transaction or not, and each one
 // that the transaction created.  Which keys have slots must not matter: that differs between nodes.
 bool TxnExecutor::count_visit(uint64_t bytes) {
   if (++visits_ <= limits_.txn_visits_max) return count_read(bytes);
-  return reject(
-      invalid(fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
-                          "read or count them outside the transaction",
-                          limits_.txn_visits_max)));
+  return reject_size(
+      fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
+                  "read or count them outside the transaction",
+                  limits_.txn_visits_max));
 }
 
 bool TxnExecutor::count_read(uint64_t bytes) {
   read_bytes_ += bytes;
   if (read_bytes_ <= limits_.txn_read_bytes_max + history_bytes_) return true;
-  return reject(
-      invalid(fmt::format("a transaction may read at most {} bytes of keys and values in its "
-                          "ranges: narrow them, or read or count them outside the transaction",
-                          limits_.txn_read_bytes_max)));
+  return reject_size(
+      fmt::format("a transaction may read at most {} bytes of keys and values in its "
+                  "ranges: narrow them, or read or count them outside the transaction",
+                  limits_.txn_read_bytes_max));
 }
 
 // From feature level 4, the key that ends the iteration is not counted, because a key beyond the

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/commands/txn_tree.hpp"
 #include "kv/commands/validate.hpp"
 #include "kv/records/history.hpp"
 #include "kv/records/version_links.hpp"
@@ -18,13 +19,36 @@ bool is_single(const Range& range) {
   return range.kind == Range::Kind::kKey;
 }
 
-bool has_ranges(const std::vector<Op>& ops) {
-  return std::any_of(ops.begin(), ops.end(), [](const Op& op) { return !is_single(op.range); });
+// These return the number of slots that plan() appends.
+size_t planned_slots(const Txn& txn);
+
+size_t planned_slots(const std::vector<Op>& ops) {
+  size_t slots = 0;
+  for (const Op& op : ops) slots += op.nested.empty() ? 1 : planned_slots(op.nested.front());
+  return slots;
+}
+
+size_t planned_slots(const Txn& txn) {
+  return txn.compares.size() + planned_slots(txn.then_ops) + planned_slots(txn.else_ops);
 }
 
 // Puts and deletes move the stored version into the history.
 bool wants_value(const Op& op) {
   return op.kind != Op::Kind::kGet || (op.flags & (kOpKeysOnly | kOpCountOnly)) == 0;
+}
+
+// Adds an interval to a list of sorted, disjoint ones.
+void merge_interval(KeyInterval added, std::vector<KeyInterval>* list) {
+  const auto precedes = [](const KeyInterval& a, const KeyInterval& b) {
+    return !a.upper.empty() && a.upper < b.lower;
+  };
+  const auto [first, last] = std::equal_range(list->begin(), list->end(), added, precedes);
+  if (first != last) {
+    added.lower = std::min(added.lower, first->lower);
+    const std::string& upper = std::prev(last)->upper;
+    if (upper.empty() || !added.contains(upper)) added.upper = upper;
+  }
+  list->insert(list->erase(first, last), std::move(added));
 }
 
 }  // namespace
@@ -35,9 +59,14 @@ void TxnExecutor::plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slot
     slots->push_back(is_single(c.range) ? batch->add_key(c.range.key, value) : kNoSlot);
   }
   for (const std::vector<Op>* ops : {&txn.then_ops, &txn.else_ops}) {
-    for (const Op& op : *ops)
-      slots->push_back(is_single(op.range) ? batch->add_key(op.range.key, wants_value(op))
-                                           : kNoSlot);
+    for (const Op& op : *ops) {
+      if (op.kind == Op::Kind::kTxn) {
+        plan(op.nested.front(), batch, slots);
+      } else {
+        slots->push_back(is_single(op.range) ? batch->add_key(op.range.key, wants_value(op))
+                                             : kNoSlot);
+      }
+    }
   }
 }
 
@@ -61,11 +90,9 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
 }
 
 void TxnExecutor::drop_uploads(const Txn& txn) {
-  for (const std::vector<Op>* ops : {&txn.then_ops, &txn.else_ops}) {
-    for (const Op& op : *ops) {
-      if (op.upload_id != 0) uploads_.remove(op.upload_id, &batch_.ops());
-    }
-  }
+  for_each_op(txn, [this](const Op& op) {
+    if (op.upload_id != 0) uploads_.remove(op.upload_id, &batch_.ops());
+  });
 }
 
 void TxnExecutor::begin(const Txn& txn) {
@@ -76,6 +103,7 @@ void TxnExecutor::begin(const Txn& txn) {
   read_bytes_ = 0;
   history_bytes_ = 0;
   serial_++;
+  steps_.clear();
   undo_.clear();
   superseded_.clear();
   deleted_.clear();
@@ -87,19 +115,54 @@ void TxnExecutor::begin(const Txn& txn) {
 }
 
 bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* result) {
-  if (!compare_all(txn.compares, slots, &result->succeeded)) return false;
-  const std::vector<Op>& ops = result->succeeded ? txn.then_ops : txn.else_ops;
-  slots += txn.compares.size() + (result->succeeded ? 0 : txn.then_ops.size());
-  if (!check_uploads(ops)) return false;
-  if (has_ranges(ops)) {
+  if (!count_nested(txn, slots) || !select(txn, slots, &result->succeeded)) return false;
+  if (!check_uploads()) return false;
+  const auto is_range = [](const Step& step) { return !is_single(step.op->range); };
+  if (std::any_of(steps_.begin(), steps_.end(), is_range)) {
     if (Status s = batch_.flush(); !s.ok()) return fail(s);
   }
   ops_begin_ = batch_.ops().size();
-  result->ops.resize(ops.size());
-  for (size_t i = 0; i < ops.size(); i++) {
-    if (!run_op(ops[i], slots[i], &result->ops[i])) return false;
+  result->ops.resize(steps_.size());
+  for (size_t i = 0; i < steps_.size(); i++) {
+    if (!run_op(steps_[i], &result->ops[i])) return false;
   }
   return true;
+}
+
+// Evaluates the comparisons of all levels, and appends the operations that will run to steps_.
+bool TxnExecutor::select(const Txn& txn, const uint32_t* slots, bool* holds) {
+  if (!compare_all(txn.compares, slots, holds)) return false;
+  slots += txn.compares.size() + (*holds ? 0 : planned_slots(txn.then_ops));
+  for (const Op& op : *holds ? txn.then_ops : txn.else_ops) {
+    if (op.kind != Op::Kind::kTxn) {
+      steps_.push_back({&op, *slots++, false});
+      continue;
+    }
+    const size_t step = steps_.size();
+    steps_.push_back({&op, kNoSlot, false});
+    bool nested_holds = false;
+    if (!select(op.nested.front(), slots, &nested_holds)) return false;
+    steps_[step].holds = nested_holds;
+    slots += planned_slots(op.nested.front());
+  }
+  return true;
+}
+
+// Nesting multiplies the number of single keys, whose values may all be in memory at once.
+bool TxnExecutor::count_nested(const Txn& txn, const uint32_t* slots) {
+  const auto is_txn = [](const Op& op) { return op.kind == Op::Kind::kTxn; };
+  if (std::ranges::none_of(txn.then_ops, is_txn) && std::ranges::none_of(txn.else_ops, is_txn))
+    return true;
+  uint64_t bytes = 0;
+  for (const uint32_t number : std::span(slots, planned_slots(txn))) {
+    if (number == kNoSlot) continue;
+    const Slot& slot = batch_.slot(number);
+    if (slot.present && !slot.record.in_parts()) bytes += slot.record.value_bytes;
+  }
+  return bytes <= limits_.txn_history_bytes_max ||
+         reject_size(
+             fmt::format("the values of the keys in a nested transaction exceed {} bytes: split it",
+                         limits_.txn_history_bytes_max));
 }
 
 bool TxnExecutor::fail(Status status) {
@@ -112,8 +175,13 @@ bool TxnExecutor::reject(Status status) {
   return false;
 }
 
-bool TxnExecutor::check_uploads(const std::vector<Op>& ops) {
-  for (const Op& op : ops) {
+bool TxnExecutor::reject_size(std::string message) {
+  return reject({Code::kInvalid, std::move(message), Reason::kTxnTooLarge});
+}
+
+bool TxnExecutor::check_uploads() {
+  for (const Step& step : steps_) {
+    const Op& op = *step.op;
     if (op.upload_id == 0) continue;
     if (Status s = uploads_.check_complete(op.upload_id, op.upload_bytes); !s.ok())
       return reject(s);
@@ -144,16 +212,16 @@ bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult*
   }
   bool reverse = (op.flags & kOpReverse) != 0;
   return walk(KeyInterval(op.range), reverse, count_only, [&](Bytes key, const Record& record) {
-    if (!count_only && op.limit != 0 && out->count == op.limit) {
-      out->more = true;
-      return false;
-    }
+    out->more = !count_only && op.limit != 0 && out->count >= op.limit;
+    if (out->more && (op.flags & kOpTotal) == 0) return false;
     out->count++;
-    return count_only || add_item(key, record, op.flags, out);
+    return count_only || out->more || add_item(key, record, op.flags, out);
   });
 }
 
-bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
+bool TxnExecutor::run_op(const Step& step, OpResult* out) {
+  const Op& op = *step.op;
+  const uint32_t slot = step.slot;
   out->kind = op.kind;
   out->flags = op.flags;
   switch (op.kind) {
@@ -163,6 +231,9 @@ bool TxnExecutor::run_op(const Op& op, uint32_t slot, OpResult* out) {
       return apply<Op::Kind::kDelete>(op, slot, out);
     case Op::Kind::kGet:
       return apply<Op::Kind::kGet>(op, slot, out);
+    case Op::Kind::kTxn:
+      out->count = step.holds ? 1 : 0;
+      return true;
   }
   return false;
 }
@@ -183,11 +254,25 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
   record.value = value;
   record.value_bytes = op.upload_id != 0 ? op.upload_bytes : value.size();
   record.change = slot.change;
-  if (slot.present) {
-    record.links = batch_.keep(links_after(slot.record));
-    leases_.detach(slot.key, slot.record, &batch_.ops());
+  if (slot.present) record.links = batch_.keep(links_after(slot.record));
+  if ((op.flags & kOpKeepLease) != 0) {
+    record.lease = slot.record.lease;
+    record.ttl_ms = slot.record.ttl_ms;
+  } else {
+    if (slot.present) leases_.detach(slot.key, slot.record, &batch_.ops());
+    if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s.ok()) return reject(s);
   }
-  if (Status s = leases_.attach(op, revision_, &record, &batch_.ops()); !s.ok()) return reject(s);
+  // As in etcd, a missing lease is reported before a missing key.
+  if (!slot.present && (op.flags & (kOpKeepValue | kOpKeepLease)) != 0) {
+    return reject({Code::kNotFound, "cannot keep the value or lease of a key that does not exist",
+                   Reason::kKeyNotFound});
+  }
+  if ((op.flags & kOpKeepValue) != 0) {
+    record.upload_id = slot.record.upload_id;
+    record.value = slot.record.value;
+    record.value_bytes = slot.record.value_bytes;
+    superseded_[slot.change].value_kept = true;
+  }
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
   slot.present = true;
   slot.record = record;
@@ -239,7 +324,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   // Start at the first existing key, so that the engine need not skip earlier tombstones.
   batch_.ops().push_back(
       {WriteOp::Kind::kDeleteRange, kTableUser, std::move(first), interval.upper});
-  deleted_.push_back(std::move(interval));
+  merge_interval(std::move(interval), &deleted_);
   changed_ = true;
   return true;
 }
@@ -248,8 +333,7 @@ bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpRe
   Bytes value = (flags & kOpKeysOnly) != 0 ? Bytes() : record.value;
   result_bytes_ += key.size() + value.size() + kItemBytes;
   if (result_bytes_ > limits_.result_bytes_max)
-    return reject(
-        invalid(fmt::format("the results would exceed {} bytes", limits_.result_bytes_max)));
+    return reject_size(fmt::format("the results would exceed {} bytes", limits_.result_bytes_max));
   out->items.push_back({std::string(key), std::string(value), record.create_revision,
                         record.mod_revision, record.version, record.granted_lease(),
                         record.value_bytes, record.ttl_ms});
@@ -300,22 +384,23 @@ bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   s.value_bytes = record.value_bytes;
   history_bytes_ += key.size() + s.record.size();
   if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
-  return reject(
-      invalid(fmt::format("the keys and values of the deleted range exceed {} bytes: "
-                          "use a limit to delete it in steps",
-                          limits_.txn_history_bytes_max)));
+  return reject_size(
+      fmt::format("the keys and values of the deleted range exceed {} bytes: "
+                  "use a limit to delete it in steps",
+                  limits_.txn_history_bytes_max));
 }
 
 bool TxnExecutor::reject_changes() {
-  return reject(
-      invalid(fmt::format("the transaction would change more than {} keys: use a limit to "
-                          "delete a range in steps",
-                          limits_.txn_changes_max)));
+  return reject_size(
+      fmt::format("the transaction would change more than {} keys: use a limit to "
+                  "delete a range in steps",
+                  limits_.txn_changes_max));
 }
 
 // Removes the parts of a value that this transaction both put and deleted.  No version needs them.
 void TxnExecutor::release(const Record& record) {
   if (!record.in_parts() || record.mod_revision != revision_) return;
+  if (superseded_[record.change].value_kept) return;  // the previous version owns them
   remove_parts(record.upload_id, &batch_.ops());
   released_.push_back(record.upload_id);
 }
@@ -338,6 +423,10 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   change.has_after = slot != nullptr && slot->present;
   if (!s->present && !change.has_after) return;  // created and deleted in this transaction
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
+  if (s->value_kept && change.has_after) {
+    change.parts_kept = slot->record.in_parts();
+    if (s->from_slot && !change.parts_kept) batch_.copy_value(s->slot);  // `before` is freed below
+  }
   std::vector<WriteOp>& ops = batch_.ops();
   ops.push_back(
       {WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}), encode_change(change)});

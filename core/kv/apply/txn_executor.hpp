@@ -25,7 +25,8 @@ class TxnExecutor {
       : batch_(*batch), uploads_(*uploads), leases_(*leases), limits_(limits) {}
 
   // Adds the keys that `txn` names to the batch and appends their slots' numbers to `slots`, in the
-  // order of compares, then_ops, else_ops; kNoSlot for ranges.
+  // order of compares, then_ops, else_ops; kNoSlot for ranges.  A nested transaction contributes
+  // its own slots in place of one for its operation.
   static void plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slots);
 
   // `slots` is the output of plan() for this transaction.  Returns an error only if the store
@@ -50,8 +51,15 @@ class TxnExecutor {
     bool present = false;      // there was a version
     bool from_slot = false;    // its bytes are the slot's `stored`
     uint64_t value_bytes = 0;  // of that version, with its parts
+    bool value_kept = false;   // the new version has its value
     std::string key;           // set only if there is no slot
     std::string record;        // encoded, unless from_slot
+  };
+  // An operation that the comparisons selected.
+  struct Step {
+    const Op* op;
+    uint32_t slot;
+    bool holds;  // kTxn: the outcome of its comparisons
   };
   using Visit = FunctionRef<bool(Bytes key, const Record& record)>;
 
@@ -60,16 +68,19 @@ class TxnExecutor {
   // These return false after fail() or reject().
   bool fail(Status status);
   bool reject(Status status);
+  bool reject_size(std::string message);
   bool reject_changes();
   bool can_continue() const { return store_status_.ok() && txn_status_.ok(); }
 
+  bool select(const Txn& txn, const uint32_t* slots, bool* holds);
+  bool count_nested(const Txn& txn, const uint32_t* slots);
   bool compare_all(const std::vector<Compare>& compares, const uint32_t* slots, bool* holds);
   bool compare_one(const Compare& compare, uint32_t slot, bool* holds);
   bool compare_present(const Compare& compare, const Record& record, bool* holds);
   bool compare_parts(Bytes value, const Record& record, int* order);
-  bool check_uploads(const std::vector<Op>& ops);
+  bool check_uploads();
 
-  bool run_op(const Op& op, uint32_t slot, OpResult* out);
+  bool run_op(const Step& step, OpResult* out);
   // Specialised for each kind of operation.  `slot` is kNoSlot for a range.
   template <Op::Kind>
   bool apply(const Op& op, uint32_t slot, OpResult* out);
@@ -106,6 +117,7 @@ class TxnExecutor {
   size_t ops_begin_ = 0;
   uint64_t serial_ = 0;  // of the transaction
   uint64_t history_bytes_ = 0;
+  std::vector<Step> steps_;
   std::vector<Undo> undo_;
   std::vector<Superseded> superseded_;
   std::vector<KeyInterval> deleted_;

@@ -25,15 +25,19 @@ enum : uint8_t {
   kRaiseLevel = 9,
   kBumpRevision = 10,
   kRevisionRequestTxn = 11,  // with a request id and its revision
-  kRequestTxn = 13           // with a request id
+  kWatchableCompact = 12,
+  kRequestTxn = 13  // with a request id
 };
 
-constexpr uint32_t kKnownFlags = kOpPrev | kOpKeysOnly | kOpCountOnly | kOpReverse;
+constexpr uint32_t kKnownFlags =
+    kOpPrev | kOpKeysOnly | kOpCountOnly | kOpReverse | kOpTotal | kOpKeepValue | kOpKeepLease;
+// Added to the operator of a comparison with absent_as_zero.
+constexpr uint8_t kAbsentAsZero = 128;
 // Encoded operation flag: a lease and a TTL follow the limit.
 constexpr uint64_t kWithLease = 1u << 16;
 // Minimum encoded sizes of elements, which keep forged counts from causing large allocations.
 constexpr size_t kCompareBytesMin = 6;
-constexpr size_t kOpBytesMin = 8;
+constexpr size_t kOpBytesMin = 4;
 constexpr size_t kLeaseRefBytesMin = 2;
 // Maximum number of elements to reserve memory for before decoding them.
 constexpr uint64_t kReservedCommandsMax = 256;
@@ -44,10 +48,17 @@ void put_range(Encoder& e, const Range& range) {
   if (range.kind == Range::Kind::kUntil) e.bytes(range.end);
 }
 
+void put_txn(Encoder& e, const Txn& txn);
+
 void put_ops(Encoder& e, const std::vector<Op>& ops) {
   e.varint(ops.size());
   for (const Op& op : ops) {
     e.u8(static_cast<uint8_t>(op.kind));
+    if (op.kind == Op::Kind::kTxn) {
+      KVS_ASSERT(op.nested.size() == 1);
+      put_txn(e, op.nested.front());
+      continue;
+    }
     const bool with_lease = op.lease != 0 || op.ttl_ms != 0;
     e.varint(op.flags | (with_lease ? kWithLease : 0));
     put_range(e, op.range);
@@ -61,21 +72,25 @@ void put_ops(Encoder& e, const std::vector<Op>& ops) {
   }
 }
 
+void put_txn(Encoder& e, const Txn& txn) {
+  e.varint(txn.compares.size());
+  for (const Compare& c : txn.compares) {
+    e.u8(static_cast<uint8_t>(c.target));
+    e.u8(static_cast<uint8_t>(static_cast<int>(c.op) | (c.absent_as_zero ? kAbsentAsZero : 0)));
+    put_range(e, c.range);
+    e.bytes(c.value);
+    e.varint(c.number);
+  }
+  put_ops(e, txn.then_ops);
+  put_ops(e, txn.else_ops);
+}
+
 struct Writer {
   Encoder& e;
   void operator()(const Txn& txn) {
     e.u8(!txn.request ? kTxn : txn.request->revision != 0 ? kRevisionRequestTxn : kRequestTxn);
     if (txn.request) put_request(*txn.request);
-    e.varint(txn.compares.size());
-    for (const Compare& c : txn.compares) {
-      e.u8(static_cast<uint8_t>(c.target));
-      e.u8(static_cast<uint8_t>(c.op));
-      put_range(e, c.range);
-      e.bytes(c.value);
-      e.varint(c.number);
-    }
-    put_ops(e, txn.then_ops);
-    put_ops(e, txn.else_ops);
+    put_txn(e, txn);
   }
   void put_request(const RequestId& request) {
     e.bytes(request.principal);
@@ -100,7 +115,7 @@ struct Writer {
   }
   void operator()(const Checkpoint&) { e.u8(kCheckpoint); }
   void operator()(const Compact& compact) {
-    e.u8(kCompact);
+    e.u8(compact.watchable ? kWatchableCompact : kCompact);
     e.u64(compact.revision);
     e.u64(compact.changes_max);
   }
@@ -182,13 +197,23 @@ class CommandReader {
   }
   void compare(Compare* c) {
     c->target = static_cast<Compare::Target>(choice("compare target", 1, 5));
-    c->op = static_cast<Compare::Op>(choice("compare operator", 1, 4));
+    const uint8_t encoded = in_.u8();
+    c->op = static_cast<Compare::Op>(encoded & ~kAbsentAsZero);
+    c->absent_as_zero = (encoded & kAbsentAsZero) != 0;
+    if (in_.ok() && (c->op < Compare::Op::kEq || c->op > Compare::Op::kGt))
+      reject("compare operator", encoded);
     range(&c->range);
     c->value = in_.bytes();
     c->number = in_.varint();
   }
+  void nested(Op* out) {
+    if (++depth_ > kTxnDepthMax) in_.fail();
+    if (in_.ok()) out->nested.push_back(txn());
+    --depth_;
+  }
   void op(Op* op) {
     op->kind = static_cast<Op::Kind>(choice("operation kind", 1, kOpKindMax));
+    if (op->kind == Op::Kind::kTxn) return nested(op);
     uint64_t flags = in_.varint();
     if (in_.ok() && (flags & ~(kKnownFlags | kWithLease)) != 0) reject("operation flags", flags);
     op->flags = static_cast<uint32_t>(flags & kKnownFlags);
@@ -210,6 +235,7 @@ class CommandReader {
 
   Decoder& in_;
   std::string unknown_;
+  uint32_t depth_ = 0;
 };
 
 }  // namespace
@@ -279,10 +305,12 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
     case kCheckpoint:
       out.command = Checkpoint{};
       break;
-    case kCompact: {
+    case kCompact:
+    case kWatchableCompact: {
       Compact& compact = out.command.emplace<Compact>();
       compact.revision = d.u64();
       compact.changes_max = d.u64();
+      compact.watchable = kind == kWatchableCompact;
       break;
     }
     case kLeaseGrant: {

@@ -2,6 +2,7 @@
 
 #include "base/assert.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/commands/txn_tree.hpp"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -18,11 +19,9 @@ Txn without_attempt(const Txn& txn, size_t contents) {
   Txn out = txn;
   out.request.reset();
   size_t uploads = 0;
-  for (std::vector<Op>* ops : {&out.then_ops, &out.else_ops}) {
-    for (Op& op : *ops) {
-      if (op.upload_id != 0) op.upload_id = ++uploads;
-    }
-  }
+  for_each_op(out, [&uploads](Op& op) {
+    if (op.upload_id != 0) op.upload_id = ++uploads;
+  });
   KVS_ASSERT(uploads == contents);
   return out;
 }

@@ -25,8 +25,8 @@ class ContentHash {
 };
 
 // Hashes the whole transaction except its request id.  Upload ids differ between attempts, so
-// `contents` replaces them.  It has one hash per operation with an upload: first those of then_ops,
-// then those of else_ops.
+// `contents` replaces them.  It has one hash per operation with an upload, in the order of
+// for_each_op().
 Fingerprint fingerprint_of(const Txn& txn, std::span<const Fingerprint> contents);
 
 }  // namespace kvstore::kv

@@ -6,12 +6,26 @@
 #include <fmt/format.h>
 
 #include "kv/apply/requests.hpp"
+#include "kv/commands/txn_tree.hpp"
 
 namespace kvstore::kv {
 namespace {
 
+Status key_too_long() {
+  return invalid(fmt::format("a key is longer than {} bytes", kKeyBytesMax));
+}
+
+size_t longest_bound(const Range& range) {
+  return std::max(range.key.size(), range.end.size());
+}
+
 Status check_put(const Op& op) {
   if (op.range.kind != Range::Kind::kKey) return invalid("a put takes a single key");
+  if (op.range.key.size() > kKeyBytesMax) return key_too_long();
+  if ((op.flags & kOpKeepValue) != 0 && (!op.value.empty() || op.upload_id != 0))
+    return invalid("a put that keeps the value takes no value");
+  if ((op.flags & kOpKeepLease) != 0 && (op.lease != 0 || op.ttl_ms != 0))
+    return invalid("a put that keeps the lease takes no lease or ttl");
   if (op.value.size() > kPartBytes)
     return invalid(
         fmt::format("a value larger than {} bytes must be uploaded in parts", kPartBytes));
@@ -21,7 +35,7 @@ Status check_put(const Op& op) {
   if (op.lease != 0 && op.ttl_ms != 0) return invalid("a put takes either a lease or a ttl");
   if (op.lease > kLeaseIdMax)
     return invalid(fmt::format("lease {} is not in 1..{}", op.lease, kLeaseIdMax));
-  return op.ttl_ms != 0 ? validate_ttl(op.ttl_ms) : Status();
+  return op.ttl_ms != 0 ? validate_ttl(op.ttl_ms, kTtlMsMax) : Status();
 }
 
 Status check_not_put(const Op& op) {
@@ -37,17 +51,66 @@ Status check_op(const Op& op) {
   return traits_of(op.kind).stores_value ? check_put(op) : check_not_put(op);
 }
 
-Status check_branch(const std::vector<Op>& ops, const char* name) {
-  std::vector<Bytes> put_keys;
-  for (size_t i = 0; i < ops.size(); i++) {
-    if (Status s = check_op(ops[i]); !s.ok())
-      return invalid(fmt::format("{}[{}]: {}", name, i, s.message()));
-    if (ops.size() > 1 && traits_of(ops[i].kind).stores_value) put_keys.push_back(ops[i].range.key);
-  }
-  std::sort(put_keys.begin(), put_keys.end());
-  if (std::adjacent_find(put_keys.begin(), put_keys.end()) != put_keys.end())
-    return invalid(fmt::format("{}: a key is put twice", name));
+Status check_lists(const Txn& txn, uint32_t depth, std::vector<Bytes>* put_keys);
+
+// Appends each key that either branch may put to *put_keys, once.
+Status check_nested(const Txn& txn, uint32_t depth, std::vector<Bytes>* put_keys) {
+  if (depth > kTxnDepthMax) return nested_too_deeply();
+  std::vector<Bytes> keys;
+  if (Status s = check_lists(txn, depth, &keys); !s.ok()) return s;
+  std::sort(keys.begin(), keys.end());
+  put_keys->insert(put_keys->end(), keys.begin(), std::unique(keys.begin(), keys.end()));
   return Status();
+}
+
+// Appends the keys that the branch may put to *put_keys, which is null at the outermost level.
+Status check_branch(const std::vector<Op>& ops, const char* name, uint32_t depth,
+                    std::vector<Bytes>* put_keys) {
+  const bool may_collide = ops.size() > 1 || put_keys != nullptr;
+  std::vector<Bytes> keys;
+  for (size_t i = 0; i < ops.size(); i++) {
+    const Op& op = ops[i];
+    const Status s = op.kind == Op::Kind::kTxn ? check_nested(op.nested.front(), depth + 1, &keys)
+                                               : check_op(op);
+    if (!s.ok()) return invalid(fmt::format("{}[{}]: {}", name, i, s.message()));
+    if (may_collide && traits_of(op.kind).stores_value) keys.push_back(op.range.key);
+  }
+  std::sort(keys.begin(), keys.end());
+  if (std::adjacent_find(keys.begin(), keys.end()) != keys.end())
+    return invalid(fmt::format("{}: a key is put twice", name));
+  if (put_keys != nullptr) put_keys->insert(put_keys->end(), keys.begin(), keys.end());
+  return Status();
+}
+
+Status check_lists(const Txn& txn, uint32_t depth, std::vector<Bytes>* put_keys) {
+  for (size_t i = 0; i < txn.compares.size(); i++) {
+    if (Status s = validate_range(txn.compares[i].range); !s.ok())
+      return invalid(fmt::format("compares[{}]: {}", i, s.message()));
+  }
+  if (Status s = check_branch(txn.then_ops, "then", depth, put_keys); !s.ok()) return s;
+  return check_branch(txn.else_ops, "else", depth, put_keys);
+}
+
+Status check_nested_size(const Txn& txn) {
+  uint64_t entries = 0;
+  for_each_op(txn, [&entries](const Op& op) {
+    for (const Txn& nested : op.nested)
+      entries += nested.compares.size() + nested.then_ops.size() + nested.else_ops.size();
+  });
+  if (entries <= kTxnNestedEntriesMax) return Status();
+  return invalid(
+      fmt::format("the nested transactions have {} compares and operations, the limit is {}",
+                  entries, kTxnNestedEntriesMax));
+}
+
+uint32_t level_of(const Compare& c) {
+  return c.absent_as_zero || longest_bound(c.range) > kKeyBytesMax ? kEtcdLevel : kFeatureLevelMin;
+}
+
+uint32_t level_of(const Op& op) {
+  const bool is_newer = (op.flags & (kOpTotal | kOpKeepValue | kOpKeepLease)) != 0 ||
+                        longest_bound(op.range) > kKeyBytesMax || op.lease > kChosenLeaseIdMax;
+  return std::max(traits_of(op.kind).level, is_newer ? kEtcdLevel : kFeatureLevelMin);
 }
 
 Status check_request(const RequestId& request) {
@@ -61,11 +124,9 @@ Status check_request(const RequestId& request) {
 
 Status check_uploads(const Txn& txn) {
   std::vector<uint64_t> ids;
-  for (const std::vector<Op>* ops : {&txn.then_ops, &txn.else_ops}) {
-    for (const Op& op : *ops) {
-      if (op.upload_id != 0) ids.push_back(op.upload_id);
-    }
-  }
+  for_each_op(txn, [&ids](const Op& op) {
+    if (op.upload_id != 0) ids.push_back(op.upload_id);
+  });
   std::sort(ids.begin(), ids.end());
   if (std::adjacent_find(ids.begin(), ids.end()) != ids.end())
     return invalid("an upload is used twice");
@@ -74,19 +135,25 @@ Status check_uploads(const Txn& txn) {
 
 }  // namespace
 
+Status nested_too_deeply() {
+  return invalid(fmt::format("transactions are nested more than {} levels deep", kTxnDepthMax));
+}
+
 Status validate_range(const Range& range) {
   if (range.kind == Range::Kind::kKey && range.key.empty()) return invalid("the key is empty");
-  if (range.key.size() > kKeyBytesMax || range.end.size() > kKeyBytesMax)
-    return invalid(fmt::format("a key is longer than {} bytes", kKeyBytesMax));
+  if (longest_bound(range) > kKeyBytesMax + 1) return key_too_long();
   if (range.kind == Range::Kind::kUntil && range.end.empty())
     return invalid("the range has no end");
   return Status();
 }
 
-Status validate_ttl(uint64_t ttl_ms) {
-  if (ttl_ms >= kTtlMsMin && ttl_ms <= kTtlMsMax) return Status();
-  return invalid(fmt::format("invalid ttl of {} ms: use a value between {} ms and {} days", ttl_ms,
-                             kTtlMsMin, kTtlMsMax / 86'400'000));
+Status validate_ttl(uint64_t ttl_ms, uint64_t ttl_ms_max) {
+  if (ttl_ms < kTtlMsMin)
+    return invalid(fmt::format("invalid ttl of {} ms: use at least {} ms", ttl_ms, kTtlMsMin));
+  if (ttl_ms > ttl_ms_max)
+    return invalid(
+        fmt::format("invalid ttl of {} ms: use at most {} days", ttl_ms, ttl_ms_max / 86'400'000));
+  return Status();
 }
 
 uint32_t required_level(const Command& command) {
@@ -94,13 +161,17 @@ uint32_t required_level(const Command& command) {
   // is valid only when it changes nothing.
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
   if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
+  if (const auto* compact = std::get_if<Compact>(&command))
+    return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
+  if (const auto* grant = std::get_if<LeaseGrant>(&command))
+    return grant->id > kChosenLeaseIdMax || grant->ttl_ms > kTtlMsMax ? kEtcdLevel
+                                                                      : kFeatureLevelMin;
   const auto* txn = std::get_if<Txn>(&command);
   if (txn == nullptr) return kFeatureLevelMin;
   const bool has_revision = txn->request && txn->request->revision != 0;
   uint32_t level = has_revision ? kRequestRevisionLevel : kFeatureLevelMin;
-  for (const std::vector<Op>* ops : {&txn->then_ops, &txn->else_ops}) {
-    for (const Op& op : *ops) level = std::max(level, traits_of(op.kind).level);
-  }
+  for (const Compare& c : txn->compares) level = std::max(level, level_of(c));
+  for_each_op(*txn, [&level](const Op& op) { level = std::max(level, level_of(op)); });
   return level;
 }
 
@@ -108,12 +179,8 @@ Status validate_txn(const Txn& txn) {
   if (txn.request) {
     if (Status s = check_request(*txn.request); !s.ok()) return s;
   }
-  for (size_t i = 0; i < txn.compares.size(); i++) {
-    if (Status s = validate_range(txn.compares[i].range); !s.ok())
-      return invalid(fmt::format("compares[{}]: {}", i, s.message()));
-  }
-  if (Status s = check_branch(txn.then_ops, "then"); !s.ok()) return s;
-  if (Status s = check_branch(txn.else_ops, "else"); !s.ok()) return s;
+  if (Status s = check_nested_size(txn); !s.ok()) return s;
+  if (Status s = check_lists(txn, 0, nullptr); !s.ok()) return s;
   return check_uploads(txn);
 }
 

@@ -7,11 +7,15 @@
 namespace kvstore::kv {
 
 // Returns INVALID, naming the comparison or operation and the problem, unless:
-// - Single keys have 1..kKeyBytesMax bytes, and range bounds at most kKeyBytesMax.
+// - Single keys are not empty.  The key of a put has at most kKeyBytesMax bytes.  Other keys and
+//   range bounds may have one more.
 // - A kUntil range has an end.
 // - A put has a single key, and either an inline value of at most kPartBytes or an upload.
 // - A put does not have both a lease and a TTL.
 // - A key is put at most once per branch, and an upload is used at most once per transaction.
+//   A branch includes its nested transactions, whose two branches may put the same key.
+// - Nested transactions are within kTxnDepthMax and kTxnNestedEntriesMax.
+// - A put does not set what it keeps.
 // - The flags are valid for the kind of operation.
 // - The request id and principal are within the limits of RequestId.
 //
@@ -21,8 +25,11 @@ Status validate_txn(const Txn& txn);
 // Returns the minimum cluster feature level at which the command may be proposed.
 uint32_t required_level(const Command& command);
 
-// INVALID, naming the limits, unless ttl_ms is in kTtlMsMin..kTtlMsMax.
-Status validate_ttl(uint64_t ttl_ms);
+// INVALID, naming the limit, unless ttl_ms is in kTtlMsMin..ttl_ms_max.
+Status validate_ttl(uint64_t ttl_ms, uint64_t ttl_ms_max);
+
+// Returns the error for a transaction that exceeds kTxnDepthMax.
+Status nested_too_deeply();
 
 // INVALID unless the range obeys the rules above.
 Status validate_range(const Range& range);

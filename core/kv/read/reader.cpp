@@ -13,14 +13,29 @@
 namespace kvstore::kv {
 namespace {
 
-Result<uint64_t> count_items(View& view, const ScanOptions& options) {
-  uint64_t count = 0;
-  Status s = view.scan(options, [&count](Bytes, Bytes) {
-    count++;
-    return true;
-  });
+// Counts one page of an interval.
+Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& interval, bool reverse) {
+  ScanResult result;
+  uint64_t keys = 0;
+  uint64_t bytes = 0;
+  const auto take = [&](Bytes key, bool exists, uint64_t read_bytes) {
+    if (exists) result.count++;
+    bytes += read_bytes;
+    if (++keys < kPastKeysMax && bytes < kPastBytesMax) return true;
+    result.more = true;
+    result.cursor = key;
+    if (!reverse) result.cursor.push_back('\0');
+    return false;
+  };
+  const auto take_newest = [&](Bytes key, Bytes) { return take(key, true, key.size()); };
+  const auto take_past = [&](const WalkedKey& walked) {
+    return take(walked.key, walked.version != nullptr, walked.read_bytes);
+  };
+  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, true};
+  Status s = at == 0 ? view.scan(options, take_newest)
+                     : walk_versions(view, interval, at, reverse, take_past);
   if (!s.ok()) return s;
-  return count;
+  return result;
 }
 
 // Decides for each pair of a scan whether it still belongs to the page.
@@ -87,15 +102,6 @@ class Page {
 Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interval, uint32_t flags,
                              uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
   const bool reverse = (flags & kOpReverse) != 0;
-  if ((flags & kOpCountOnly) != 0) {
-    ScanResult result;
-    Status s = walk_versions(view, interval, at, reverse, [&](const WalkedKey& walked) {
-      if (walked.version != nullptr) result.count++;
-      return true;
-    });
-    if (!s.ok()) return s;
-    return result;
-  }
   Page page(flags, limit, bytes_max, sink);
   Status s = walk_versions(view, interval, at, reverse,
                            [&page](const WalkedKey& walked) { return page.take(walked); });
@@ -159,7 +165,7 @@ Result<Revisions> read_revisions(View& view) {
       view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
   if (!s.ok() && s.code() != Code::kNotFound) return s;
   if (!record) return record.status();
-  return Revisions{record->revision, record->compacted_revision};
+  return Revisions{record->revision, record->compacted_revision, record->oldest_watchable()};
 }
 
 Result<uint64_t> resolve_revision(const Revisions& revisions, uint64_t revision) {
@@ -193,20 +199,14 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   if (Status s = validate_range(range); !s.ok()) return s;
   KeyInterval interval(range);
   if (interval.empty()) return ScanResult();
+  if ((flags & kOpCountOnly) != 0)
+    return count_items(view, at, interval, (flags & kOpReverse) != 0);
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
   ScanOptions options;
   options.table = kTableUser;
   options.lower = std::move(interval.lower);
   options.upper = std::move(interval.upper);
   options.reverse = (flags & kOpReverse) != 0;
-  if ((flags & kOpCountOnly) != 0) {
-    options.keys_only = true;
-    auto count = count_items(view, options);
-    if (!count) return count.status();
-    ScanResult result;
-    result.count = *count;
-    return result;
-  }
   Page page(flags, limit, bytes_max, sink);
   Status s = view.scan(options, [&page](Bytes key, Bytes value) { return page.take(key, value); });
   if (!s.ok()) return s;

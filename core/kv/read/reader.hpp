@@ -44,6 +44,7 @@ Result<uint32_t> read_feature_level(View& view);
 struct Revisions {
   uint64_t current = 0;
   uint64_t compacted = 0;
+  uint64_t oldest_watchable = 1;  // changes are available from here on
 };
 Result<Revisions> read_revisions(View& view);
 // Converts a requested revision (0: the latest) to the `at` argument of the functions below.
@@ -57,12 +58,12 @@ Result<uint64_t> resolve_revision(const Revisions& revisions, uint64_t revision)
 Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink);
 // Delivers the items of the range in key order (or reverse), at most `limit` (0: no limit) and,
 // except for the first, at most bytes_max of keys and values.  flags: kOpKeysOnly, kOpCountOnly
-// (counts the whole range regardless of the limits, without calling the sink), kOpReverse.  INVALID
+// (counts keys regardless of `limit` and bytes_max, without calling the sink), kOpReverse.  INVALID
 // for a range that validate_range() refuses.
 //
 // At an old revision a scan skips keys that did not exist then.  It ends after kPastKeysMax keys or
 // kPastBytesMax read bytes, perhaps without any item, so that the caller can check its deadline
-// before it resumes from the cursor.
+// before it resumes from the cursor.  A count has the same bounds at every revision.
 inline constexpr uint64_t kPastKeysMax = 10'000;
 inline constexpr uint64_t kPastBytesMax = 16 << 20;
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,

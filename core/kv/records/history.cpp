@@ -18,6 +18,7 @@ constexpr size_t kRevisionBytes = sizeof(uint64_t);
 constexpr uint8_t kChangeFormat = 2;
 constexpr uint8_t kHasAfter = 1;
 constexpr uint8_t kDeleted = 2;
+constexpr uint8_t kPartsKept = 4;
 constexpr uint64_t kPairsOverheadBytes = 64;
 
 }  // namespace
@@ -104,7 +105,8 @@ std::string encode_change(const Change& change) {
   out.reserve(kHeadBytes + change.key.size() + change.before.size());
   Encoder e(&out);
   e.u8(kChangeFormat);
-  e.u8(static_cast<uint8_t>((change.has_after ? kHasAfter : 0) | (change.deleted ? kDeleted : 0)));
+  e.u8(static_cast<uint8_t>((change.has_after ? kHasAfter : 0) | (change.deleted ? kDeleted : 0) |
+                            (change.parts_kept ? kPartsKept : 0)));
   e.bytes(change.key);
   e.raw(change.before);
   return out;
@@ -117,9 +119,11 @@ Result<Change> decode_change(Bytes bytes) {
   Change change;
   change.has_after = (flags & kHasAfter) != 0;
   change.deleted = (flags & kDeleted) != 0;
+  change.parts_kept = (flags & kPartsKept) != 0;
   change.key = d.bytes();
   change.before = d.raw(d.remaining());
-  const bool known = (flags & ~(kHasAfter | kDeleted)) == 0;
+  const bool known = change.parts_kept ? flags == (kHasAfter | kPartsKept) && !change.before.empty()
+                                       : (flags & ~(kHasAfter | kDeleted)) == 0;
   // A key that did not exist was created; one that does not exist any more was deleted.
   const bool possible = change.before.empty() ? change.has_after && !change.deleted
                                               : change.has_after || change.deleted;

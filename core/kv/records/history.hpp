@@ -51,6 +51,8 @@ struct Change {
   // The previous version was deleted, as also recorded in table 3.  The same transaction may have
   // recreated the key.
   bool deleted = false;
+  // The new version took over the parts of the previous one, so they outlive this change.
+  bool parts_kept = false;
 };
 std::string encode_change(const Change& change);
 Result<Change> decode_change(Bytes bytes);

@@ -30,8 +30,7 @@ Result<uint64_t> parse_lease_key(Bytes key) {
   if (!key.starts_with(kLeasePrefix) || key.size() != kLeasePrefix.size() + sizeof(uint64_t))
     return corrupt("lease key: wrong size");
   const uint64_t id = read_be64(key.data() + kLeasePrefix.size());
-  if (id == 0 || (id > kLeaseIdMax && !is_private_lease(id)))
-    return corrupt("lease key: invalid id");
+  if (id == 0) return corrupt("lease key: invalid id");
   return id;
 }
 
@@ -54,7 +53,7 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
   record.ttl_ms = d.varint();
   record.generation = d.varint();
   if (!d.done() || (flags & ~kEnding) != 0) return corrupt("lease: malformed");
-  if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kTtlMsMax || record.generation == 0)
+  if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kLeaseTtlMsMax || record.generation == 0)
     return corrupt("lease: invalid values");
   return record;
 }

@@ -9,6 +9,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kMachineFormat = 3;
+constexpr uint8_t kWatchableMachineFormat = 4;  // the same fields, with compacted_watchable
 constexpr uint8_t kUploadFormat = 1;
 constexpr uint8_t kRequestFormat = 1;
 constexpr uint8_t kDroppedRequestsFormat = 1;
@@ -68,10 +69,16 @@ Result<uint64_t> parse_request_key(Bytes key) {
   return number;
 }
 
+void MachineRecord::compact(uint64_t upto, bool watchable) {
+  if (upto < oldest_watchable()) return;
+  compacted_revision = upto;
+  compacted_watchable = watchable;
+}
+
 std::string encode_machine(const MachineRecord& record) {
   std::string out;
   Encoder e(&out);
-  e.u8(kMachineFormat);
+  e.u8(record.compacted_watchable ? kWatchableMachineFormat : kMachineFormat);
   e.u64(record.revision);
   e.u64(record.newest_time_ms);
   e.u64(record.compacted_revision);
@@ -84,16 +91,18 @@ Result<MachineRecord> decode_machine(Bytes bytes) {
   Decoder d(bytes);
   const uint8_t format = d.u8();
   if (format != 0 && format < kMachineFormat) return older_version();
-  if (format != kMachineFormat) return corrupt("machine record: unknown format");
+  if (format != kMachineFormat && format != kWatchableMachineFormat)
+    return corrupt("machine record: unknown format");
   MachineRecord record;
   record.revision = d.u64();
   record.newest_time_ms = d.u64();
   record.compacted_revision = d.u64();
   record.oldest_change = d.u64();
   record.history_bytes = d.u64();
+  record.compacted_watchable = format == kWatchableMachineFormat;
   if (!d.done()) return corrupt("machine record: wrong size");
   if (record.compacted_revision > record.revision || record.oldest_change == 0 ||
-      record.oldest_change > record.compacted_revision + 1)
+      record.oldest_change > record.oldest_watchable())
     return corrupt("machine record: invalid revisions");
   return record;
 }

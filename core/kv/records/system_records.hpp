@@ -11,11 +11,17 @@ namespace kvstore::kv {
 // Key "machine": written whenever one of its values changed.
 struct MachineRecord {
   uint64_t revision = 0;
-  uint64_t newest_time_ms = 0;  // the highest leader timestamp in the log
-  // The oldest readable revision.  Changes up to and including it are discarded.
-  uint64_t compacted_revision = 0;
-  uint64_t oldest_change = 1;  // no change of an older revision is stored
-  uint64_t history_bytes = 0;  // the sum of change_cost() over the stored changes
+  uint64_t newest_time_ms = 0;       // the highest leader timestamp in the log
+  uint64_t compacted_revision = 0;   // the oldest readable revision
+  uint64_t oldest_change = 1;        // no change of an older revision is stored
+  uint64_t history_bytes = 0;        // the sum of change_cost() over the stored changes
+  bool compacted_watchable = false;  // the changes of compacted_revision are kept
+
+  // The oldest revision at which a watch can start.  Earlier changes are discarded.
+  uint64_t oldest_watchable() const { return compacted_revision + (compacted_watchable ? 0 : 1); }
+  // Discards the states before `upto` and, unless `watchable`, the changes of `upto` as well.
+  // Never brings back anything that is already discarded.
+  void compact(uint64_t upto, bool watchable);
   bool operator==(const MachineRecord&) const = default;
 };
 inline constexpr Bytes kMachineKey = "machine";

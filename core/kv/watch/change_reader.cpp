@@ -158,16 +158,19 @@ Status ChangeLoader::load(ChangePosition at, const Change& change, bool with_pre
   return s;
 }
 
+Status changes_compacted(uint64_t revision, uint64_t oldest_watchable) {
+  return {Code::kCompacted, fmt::format("the changes of revision {} are compacted: the oldest "
+                                        "available is revision {}",
+                                        revision, oldest_watchable)};
+}
+
 Result<ChangesResult> read_changes(View& view, ChangePosition from, const ChangeOptions& options,
                                    const ChangeSink& sink) {
   if (Status s = validate_range(options.range); !s.ok()) return s;
   Result<Revisions> revisions = read_revisions(view);
   if (!revisions) return revisions.status();
-  if (from.revision <= revisions->compacted)
-    return Status(Code::kCompacted,
-                  fmt::format("the changes of revision {} are compacted: the oldest available is "
-                              "revision {}",
-                              from.revision, revisions->compacted + 1));
+  if (from.revision < revisions->oldest_watchable)
+    return changes_compacted(from.revision, revisions->oldest_watchable);
   ChangesResult nothing;
   nothing.next = from;
   if (from.revision > revisions->current) return nothing;

@@ -46,9 +46,12 @@ struct ChangesResult {
   bool more = false;  // a limit or the sink ended it
 };
 
+// Returns the error for a watch that needs discarded changes.
+Status changes_compacted(uint64_t revision, uint64_t oldest_watchable);
+
 // Delivers the changes in the range in order, starting at `from`.  Delivers nothing if `from` is
 // after the view's revision.  Returns COMPACTED, naming the oldest available revision, if `from` is
-// at or below the compacted revision.
+// below Revisions::oldest_watchable.
 Result<ChangesResult> read_changes(View& view, ChangePosition from, const ChangeOptions& options,
                                    const ChangeSink& sink);
 
@@ -59,7 +62,7 @@ class ChangeLoader {
   explicit ChangeLoader(View* view) : versions_(view) {}
 
   // Calls `visit` once, with more_of_revision unset.  The data is valid only during that call.  The
-  // change must be above the compacted revision.  Returns CORRUPT if a version is missing.
+  // change must not be discarded.  Returns CORRUPT if a version is missing.
   Status load(ChangePosition at, const Change& change, bool with_prev,
               FunctionRef<void(const ChangeView&)> visit);
 

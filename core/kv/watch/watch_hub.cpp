@@ -1,6 +1,8 @@
 #include "kv/watch/watch_hub.hpp"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -23,6 +25,9 @@ struct Watcher {
   bool follows = false;    // has been live
   bool queued = false;     // is in behind_
 
+  std::optional<uint64_t> requested;  // report progress when this revision is delivered
+  bool awaits_live = false;           // is in awaiting_live_
+
   std::vector<ChangeView> batch;  // collected in the current step
   size_t revision_start = 0;      // where its newest revision begins
   bool touched = false;
@@ -38,12 +43,6 @@ uint64_t bytes_of(const ChangeView& change) {
   uint64_t bytes = kChangeOverhead + change.now.key.size() + change.now.value.size();
   if (change.prev != nullptr) bytes += change.prev->key.size() + change.prev->value.size();
   return bytes;
-}
-
-Status compacted_status(uint64_t revision, uint64_t compacted) {
-  return {Code::kCompacted, fmt::format("the changes of revision {} are compacted: the oldest "
-                                        "available is revision {}",
-                                        revision, compacted + 1)};
 }
 
 }  // namespace
@@ -104,6 +103,7 @@ void WatchHub::close(Watcher* watcher) {
     if (watcher->follows) --followers_;
   }
   if (watcher->queued) std::erase(behind_, watcher);
+  if (watcher->awaits_live) std::erase(awaiting_live_, watcher);
   const size_t index = watcher->index;
   std::swap(watchers_[index], watchers_.back());
   watchers_[index]->index = index;
@@ -137,15 +137,39 @@ void WatchHub::report_progress() {
   }
 }
 
+void WatchHub::request_progress(Watcher* watcher, uint64_t revision) {
+  watcher->requested = std::max(watcher->requested.value_or(0), revision);
+  serve_request(watcher);
+}
+
+// Reports the requested progress if it is reached.  Otherwise step() calls this again when the
+// watcher has advanced.
+void WatchHub::serve_request(Watcher* watcher) {
+  if (!watcher->requested || watcher->state == Watcher::State::kEnded) return;
+  if (delivered_up_to(*watcher) >= *watcher->requested) {
+    watcher->requested.reset();
+    watcher->reported = delivered_up_to(*watcher);
+    watcher->listener->on_progress(watcher->reported);
+  } else if (watcher->state == Watcher::State::kLive && !watcher->awaits_live) {
+    watcher->awaits_live = true;
+    awaiting_live_.push_back(watcher);
+  }
+}
+
 Result<bool> WatchHub::step(uint64_t revision) {
   if (followers_ == 0) {
     live_ = std::max(live_, revision + 1);
   } else if (live_ <= revision) {
     if (Status s = run_live(); !s.ok()) return s;
+    for (Watcher* watcher : std::exchange(awaiting_live_, {})) {
+      watcher->awaits_live = false;
+      serve_request(watcher);
+    }
   }
   if (!behind_.empty()) {
     Watcher* const watcher = behind_.front();
     if (Status s = run_behind(watcher); !s.ok()) return s;
+    serve_request(watcher);
   }
   return !behind_.empty() || (followers_ > 0 && live_ <= revision);
 }
@@ -158,7 +182,7 @@ Status WatchHub::run_live() {
   if (!view) return view.status();
   auto revisions = read_revisions(**view);
   if (!revisions) return revisions.status();
-  if (live_ <= revisions->compacted) cut_compacted(revisions->compacted);
+  if (live_ < revisions->oldest_watchable) cut_compacted(revisions->oldest_watchable);
   ScanOptions scan;
   scan.table = kTableChanges;
   scan.lower = change_key({live_, 0});
@@ -298,14 +322,14 @@ void WatchHub::deliver_collected() {
   collected_ = collected_bytes_ = split_ = 0;
 }
 
-// Ends the live watchers that need compacted changes.  The others continue after `compacted`.
-void WatchHub::cut_compacted(uint64_t compacted) {
+// Ends the live watchers that need compacted changes.  The others continue at `oldest`.
+void WatchHub::cut_compacted(uint64_t oldest) {
   for (const auto& watcher : watchers_) {
     const uint64_t next = delivered_up_to(*watcher) + 1;
-    if (watcher->state != Watcher::State::kLive || next > compacted) continue;
-    end(watcher.get(), compacted_status(next, compacted), compacted);
+    if (watcher->state != Watcher::State::kLive || next >= oldest) continue;
+    end(watcher.get(), changes_compacted(next, oldest), oldest);
   }
-  live_ = compacted + 1;
+  live_ = oldest;
 }
 
 // ---- watchers that are behind
@@ -344,7 +368,7 @@ Status WatchHub::run_behind(Watcher* watcher) {
   if (read.status().code() != Code::kCompacted) return retry(read.status());
   auto revisions = read_revisions(**view);
   if (!revisions) return retry(revisions.status());
-  end(watcher, read.status(), revisions->compacted);
+  end(watcher, read.status(), revisions->oldest_watchable);
   return Status();
 }
 

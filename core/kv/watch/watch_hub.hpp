@@ -10,8 +10,8 @@
 // kScannedBytesMax bytes, and may continue to the end of a revision.  A watcher without credit ends
 // with BUSY once its missed changes exceed WatchLimits::lag_bytes_max.
 //
-// Not thread-safe; uses no clock.  Listeners are called from step(), report_progress() and
-// end_all(), and must not call the hub.
+// Not thread-safe; uses no clock.  Listeners are called from step(), report_progress(),
+// request_progress() and end_all(), and must not call the hub.
 #pragma once
 
 #include <cstdint>
@@ -42,10 +42,11 @@ class WatchListener {
   // delivered.  If the last change's revision continues in the next batch, `revision` is lower than
   // that one.  The data is valid only during the call.
   virtual void on_changes(std::span<const ChangeView> changes, uint64_t revision) = 0;
-  // All changes up to `revision` have been delivered.  Called only if with_progress is set.
+  // All changes up to `revision` have been delivered.  Called only if with_progress is set or
+  // after request_progress().
   virtual void on_progress(uint64_t revision) = 0;
-  // The last call.  COMPACTED: the history below `revision` is gone, changes above it can be
-  // watched.  BUSY, or the code of end_all(): everything up to `revision` was delivered.
+  // The last call.  COMPACTED: `revision` is the oldest at which a watch can start.
+  // BUSY, or the code of end_all(): everything up to `revision` was delivered.
   virtual void on_end(const Status& why, uint64_t revision) = 0;
 };
 
@@ -74,12 +75,17 @@ class WatchHub {
   void credit(Watcher* watcher, uint64_t batches);
   void close(Watcher* watcher);
   size_t size() const { return watchers_.size(); }
+  // Returns the first revision that the live scan has not read.
+  uint64_t live_revision() const { return live_; }
 
   // Does a bounded amount of work.  `revision` is the latest revision that a new view is guaranteed
   // to include.  Returns true if more work is ready.  Errors come from the store, and the step can
   // be retried.
   Result<bool> step(uint64_t revision);
   void report_progress();
+  // Calls on_progress() once, as soon as the watcher has received everything up to `revision`.  One
+  // call serves all requests that are pending.  Takes constant time and does not read the store.
+  void request_progress(Watcher* watcher, uint64_t revision);
   void end_all(const Status& why);
 
  private:
@@ -98,7 +104,8 @@ class WatchHub {
   void fall_behind(Watcher* watcher, uint64_t revision);
   void split_revision(uint64_t revision);
   void deliver_collected();
-  void cut_compacted(uint64_t compacted);
+  void cut_compacted(uint64_t oldest);
+  void serve_request(Watcher* watcher);
   Status run_behind(Watcher* watcher);
   void take_behind(Watcher* watcher, const ChangesResult& read, uint64_t bytes);
   void enqueue(Watcher* watcher);
@@ -109,9 +116,10 @@ class WatchHub {
   const WatchLimits limits_;
   WatchIndex index_;
   std::vector<std::unique_ptr<Watcher>> watchers_;
-  std::deque<Watcher*> behind_;  // watchers with credit and history to read
-  uint64_t followers_ = 0;       // watchers that have been live
-  uint64_t live_ = 0;            // the next revision for live watchers
+  std::deque<Watcher*> behind_;          // watchers with credit and history to read
+  std::vector<Watcher*> awaiting_live_;  // their requested progress waits for the live scan
+  uint64_t followers_ = 0;               // watchers that have been live
+  uint64_t live_ = 0;                    // the next revision for live watchers
 
   // State of the current step.
   Arena arena_;

@@ -32,6 +32,20 @@ Result<uint64_t> required_id(const Control& control) {
   return id;
 }
 
+// Returns the key in `after` or `after_base64`, or "" if there is none.
+Result<std::string> after_key(const Control& control) {
+  JsonFields args(control.json);
+  const std::string text = args.string("after", "");
+  const std::optional<std::string> bytes = sdk::base64_decode(args.string("after_base64", ""));
+  if (!args.error().empty()) return invalid_argument(args.error());
+  if (!bytes) return invalid_argument("'after_base64' is not valid base64");
+  if (!text.empty() && !bytes->empty())
+    return invalid_argument("use either 'after' or 'after_base64'");
+  if (text.size() + bytes->size() > kv::kKeyBytesMax)
+    return invalid_argument(fmt::format("'after' is longer than {} bytes", kv::kKeyBytesMax));
+  return text + *bytes;
+}
+
 ordered_json to_json(const LeaseClock::Lease& lease) {
   return {{"id", lease.id}, {"ttl_ms", lease.ttl_ms}, {"remaining_ms", lease.remaining_ms}};
 }
@@ -96,7 +110,8 @@ void Leases::grant(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t wanted = args.number("id", 0);
   const uint64_t ttl_ms = args.number("ttl_ms", 0);
-  Status valid = args.error().empty() ? kv::validate_ttl(ttl_ms) : invalid(args.error());
+  Status valid =
+      args.error().empty() ? kv::validate_ttl(ttl_ms, kv::kLeaseTtlMsMax) : invalid(args.error());
   if (valid.ok() && wanted > kv::kLeaseIdMax)
     valid = invalid(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
   if (!valid.ok()) return reject(std::move(control), invalid_argument(valid.message()));
@@ -120,7 +135,7 @@ uint64_t Leases::choose_id() {
   uint64_t x = id_seed_;
   x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
   x = (x ^ x >> 27) * 0x94d049bb133111ebu;
-  x = (x ^ x >> 31) & kv::kLeaseIdMax;
+  x = (x ^ x >> 31) & kv::kChosenLeaseIdMax;
   return x == 0 ? choose_id() : x;
 }
 
@@ -226,7 +241,8 @@ void Leases::serve_list(ControlPtr control) {
 
 void Leases::serve_get(ControlPtr control) {
   const Result<uint64_t> wanted = required_id(*control);
-  Status status = wanted.status();
+  const Result<std::string> after = after_key(*control);
+  Status status = wanted ? after.status() : wanted.status();
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
   if (status.ok() && (!lease || lease->ends)) status = kv::lease_not_found(id);
@@ -234,7 +250,7 @@ void Leases::serve_get(ControlPtr control) {
   const uint64_t number =
       held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ctx_.ports().state->read_lease_keys(
-      id, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
+      id, *after, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
         ctx_.ports().executor->post([this, number, lease, keys = std::move(keys)] {
           ControlPtr call = held_.take(number);
           if (!call) return;

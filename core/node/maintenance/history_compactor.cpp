@@ -56,23 +56,24 @@ void HistoryCompactor::maybe_compact() {
 void HistoryCompactor::compact(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
-  auto done = [this, revision](ControlPtr call, const ProposalOutcome& outcome) {
+  auto done = [revision](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code != Code::kOk) {
       call->fail(outcome.status());
     } else {
-      // The applied report may not include the latest compaction yet.
-      const kv::OpResult& removed = outcome.result.ops.front();
+      const kv::OpResult& removed = outcome.result.ops[0];
+      const uint64_t previous = outcome.result.ops[1].count;
       call->finish(Code::kOk, {},
-                   nlohmann::ordered_json{{"compacted_revision",
-                                           std::max(ctx_.applied().compacted_revision, revision)},
+                   nlohmann::ordered_json{{"compacted_revision", std::max(previous, revision)},
+                                          {"previous", previous},
                                           {"revision", outcome.result.revision},
                                           {"removed", removed.count},
                                           {"more", removed.more}}
                        .dump());
     }
   };
-  proposer_.propose_for(std::move(control), kv::Compact{revision, kv::kCompactChangesMax},
-                        std::move(done));
+  const bool watchable = ctx_.applied().feature_level >= kv::kEtcdLevel;
+  proposer_.propose_for(std::move(control),
+                        kv::Compact{revision, kv::kCompactChangesMax, watchable}, std::move(done));
 }
 
 void HistoryCompactor::bump_revision(ControlPtr control) {

@@ -60,7 +60,8 @@ std::optional<kv::Compact> HistoryRetention::due(uint64_t leader_time_ms) {
   const uint64_t now_ms = std::max(leader_time_ms, state_.newest_time_ms);
   mark(now_ms);
   const uint64_t aged = aged_out(now_ms);
-  kv::Compact compact{state_.compacted_revision, kChangesDefault};
+  const uint64_t discarded = state_.discarded_revision();
+  kv::Compact compact{discarded, kChangesDefault};
   if (state_.removal_pending()) {
     if (state_.history_bytes > limits_.bytes_max) compact.changes_max = kv::kCompactChangesMax;
     return compact;
@@ -69,9 +70,8 @@ std::optional<kv::Compact> HistoryRetention::due(uint64_t leader_time_ms) {
   const uint64_t by_keeping = std::min(aged, beyond_count);
   const uint64_t by_bytes = std::min(excess(), state_.revision);
   const uint64_t target = std::max(by_keeping, by_bytes);
-  if (target <= state_.compacted_revision) return std::nullopt;
-  const bool worth_it = by_bytes > state_.compacted_revision ||
-                        target - state_.compacted_revision > limits_.keep_revisions / 16;
+  if (target <= discarded) return std::nullopt;
+  const bool worth_it = by_bytes > discarded || target - discarded > limits_.keep_revisions / 16;
   if (!worth_it && now_ms < last_ms_ + kBatchDelayMs) return std::nullopt;
   last_ms_ = now_ms;
   compact.revision = target;

@@ -20,6 +20,9 @@ struct HistoryLimits {
   uint64_t keep_ms = 60 * 60 * 1000;
   uint64_t bytes_max = 256 << 20;
 };
+// Limits that are never reached.  Only admin.compact and a nearly full disk discard history.
+inline constexpr HistoryLimits kKeepUntilCompacted{.keep_revisions = UINT64_MAX,
+                                                   .bytes_max = UINT64_MAX};
 
 // Runs on every node, so that a new leader already knows the ages of revisions. After a restart,
 // all existing revisions are dated to the newest time in the state.

@@ -15,7 +15,8 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
   if (!ctx_.leads() || ctx_.membership().is_removed(id) || ctx_.membership().find(id) != nullptr)
     return;
   if (handshake.version_max < level) return;
-  const Admission* admission = ctx_.membership().find_admission(handshake.name);
+  const Admission* admission =
+      ctx_.membership().admission_for(handshake.name, handshake.raft_address);
   const MemberInfo* old = ctx_.membership().find_name(handshake.name);
   const MembershipPolicy& policy = ctx_.options().membership;
   if (old != nullptr) {

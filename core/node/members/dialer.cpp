@@ -112,7 +112,10 @@ void Dialer::redial_admitted(uint64_t now_ms) {
   if (!ctx_.leads() || now_ms - last_redial_ms_ < kRedialIntervalMs) return;
   last_redial_ms_ = now_ms;
   for (const Admission& admission : ctx_.membership().admissions()) {
-    if (peers_.forget(admission.name)) redial(provisional_id(admission.address));
+    const raft::NodeId id = provisional_id(admission.address);
+    const Dialed* dialed = peers_.dialed(id);
+    const bool found_unnamed = admission.id && dialed != nullptr && dialed->found;
+    if (found_unnamed || peers_.forget(admission.name)) redial(id);
   }
 }
 

@@ -1,15 +1,11 @@
 #include "node/members/level_raiser.hpp"
 
-#include <vector>
-
 #include "base/log.hpp"
 
 namespace kvstore::node {
 namespace {
 
 constexpr uint64_t kRaiseDeadlineMs = 60'000;
-// Entries of a new cluster are few and small.
-constexpr uint64_t kNewLogBytesMax = 64 << 10;
 
 }  // namespace
 
@@ -59,11 +55,11 @@ uint32_t LevelRaiser::supported_by_all() const {
 bool LevelRaiser::cluster_is_new() const {
   const raft::RaftLog& log = ctx_.raft().log();
   if (ctx_.applied().newest_time_ms != 0 || log.base().index != raft::Index{0}) return false;
-  const std::vector<raft::Entry> entries =
-      log.cached(log.first_index(), log.last().index, kNewLogBytesMax);
-  return !entries.empty() && entries.size() == log.last().index.value &&
-         std::all_of(entries.begin() + 1, entries.end(),
-                     [](const raft::Entry& e) { return e.kind == raft::EntryKind::kNoop; });
+  // Each leader begins with a no-op, so any other entry has the term of the one before it.
+  for (uint64_t i = 2; i < log.last().index.value; ++i) {
+    if (log.term_at(raft::Index{i}) == log.term_at(raft::Index{i + 1})) return false;
+  }
+  return true;
 }
 
 }  // namespace kvstore::node

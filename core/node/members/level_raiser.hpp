@@ -17,6 +17,11 @@ class LevelRaiser {
       : ctx_(ctx), peers_(peers), proposer_(proposer), view_(view) {}
 
   void maybe_raise();
+  // Call before anything that may propose. A node leads before its output is processed, and the
+  // first write of a new cluster must not overtake the command that creates revision 1.
+  void before_requests() {
+    if (ctx_.output().role_changed && !ctx_.failed()) maybe_raise();
+  }
   // Announces a newly applied level in this node's handshakes.
   void on_applied();
   // The level that a joining node must support.

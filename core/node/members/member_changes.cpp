@@ -8,6 +8,7 @@
 
 #include "node/json_fields.hpp"
 #include "node/members/voter_check.hpp"
+#include "node/requests/level_check.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -28,6 +29,10 @@ void refuse(Control* control, const std::string& message) {
   control->fail({Code::kConflict, message, Reason::kNoContact});
 }
 
+Status not_a_member(const std::string& name) {
+  return {Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember};
+}
+
 std::string removed_json(const std::string& name) {
   return nlohmann::json{{"node_id", name}, {"removed", true}}.dump();
 }
@@ -38,13 +43,15 @@ void MemberChanges::add(ControlPtr control) {
   JsonFields args(control->json);
   AddCall call;
   Admission& wanted = call.admission;
-  wanted.name = args.string("node_id");
+  if (args.has("node_id")) wanted.name = args.string("node_id");
   wanted.address = args.string("address");
   wanted.learner = args.boolean("learner", false);
+  call.must_exist = args.boolean("existing", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
   if (!args.error().empty()) {
     return control->fail(invalid_argument(args.error()));
   }
+  if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t left_ms = control->deadline_ms > now_ms ? control->deadline_ms - now_ms : 0;
@@ -67,6 +74,18 @@ void MemberChanges::add(ControlPtr control) {
   dialer_.redial(provisional_id(wanted.address));
   moves_.push_back(std::move(call));
   probe_moves();
+}
+
+// Gives a node without a name an id, which also serves as its name until it joins.
+Status MemberChanges::assign_id(Admission* admission) const {
+  if (const Admission* earlier = ctx_.membership().find_admission(admission->name))
+    admission->id = earlier->id;
+  if (!admission->name.empty()) return Status();
+  // The log index makes the id differ from that of an earlier node at the same address.
+  admission->id = provisional_id(
+      fmt::format("{}/{}", ctx_.raft().log().last().index.value, admission->address));
+  admission->name = fmt::format("{:016x}", admission->id.value);
+  return LevelCheck(ctx_, peers_).check_level(kv::kEtcdLevel);
 }
 
 void MemberChanges::tick(uint64_t now_ms) {
@@ -125,9 +144,12 @@ void MemberChanges::admit(AddCall call) {
   auto shared = std::make_shared<ControlPtr>(std::move(call.control));
   auto voters = std::make_shared<VoterCheck>(ctx_);
   manager_.enqueue(
-      [admission = call.admission, voters](Membership* membership,
-                                           raft::Configuration* configuration) {
+      [admission = call.admission, must_exist = call.must_exist, voters](
+          Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(admission.name);
+        if (must_exist && member == nullptr &&
+            membership->find_admission(admission.name) == nullptr)
+          return not_a_member(admission.name);
         if (member == nullptr) return membership->admit(admission);
         if (admission.learner || !configuration->is_voter(member->id)) {
           configuration->set(
@@ -138,10 +160,15 @@ void MemberChanges::admit(AddCall call) {
         return moved.ok() ? voters->check(*configuration) : moved;
       },
       deadline_ms,
-      [this, shared, wait = std::make_shared<MembershipManager::RoleWait>(std::move(wait))](
-          const Status& status) {
+      [this, shared, admission_id = call.admission.id,
+       wait =
+           std::make_shared<MembershipManager::RoleWait>(std::move(wait))](const Status& status) {
         if (!status.ok()) return fail_edit(std::move(*shared), status);
         dialer_.invalidate();
+        if (admission_id) {  // there is no name to wait for
+          return (*shared)->finish(Code::kOk, {},
+                                   role_json(ctx_.raft(), ctx_.membership(), wait->name, {}));
+        }
         wait->control = std::move(*shared);
         wait->grace_until_ms = ctx_.now_ms() + kStaleRefusalMs;
         manager_.wait_for_role(std::move(*wait));
@@ -160,7 +187,7 @@ void MemberChanges::remove(ControlPtr control) {
       [name, voters](Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(name);
         if (member == nullptr && membership->find_admission(name) == nullptr)
-          return Status(Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember);
+          return not_a_member(name);
         if (member != nullptr) {
           const raft::NodeId id = member->id;
           configuration->remove(id);
@@ -206,7 +233,7 @@ void MemberChanges::moved(ControlPtr control) {
         return membership->record_move(member->id, address);
       },
       (*shared)->deadline_ms,
-      [shared](const Status& status) { (*shared)->finish(status.code(), status.message()); });
+      [shared](const Status& status) { (*shared)->finish(status.code(), status.message(), "{}"); });
 }
 
 // Fails a request whose membership edit was not made, or forwards it to the next leader.

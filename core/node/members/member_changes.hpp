@@ -39,8 +39,10 @@ class MemberChanges {
     ControlPtr control;
     Admission admission;
     uint64_t role_deadline_ms = 0;
+    bool must_exist = false;
   };
 
+  Status assign_id(Admission* admission) const;
   void admit(AddCall call);
   void check_moves(uint64_t now_ms);
   void probe_moves();

@@ -115,6 +115,7 @@ std::string role_json(const raft::RaftNode& raft, const Membership& membership,
     out["state"] = raft.configuration().is_voter(member->id) ? "voter" : "learner";
   } else if (const Admission* admission = membership.find_admission(name)) {
     out["address"] = admission->address;
+    if (admission->id) out["id"] = fmt::format("{:016x}", admission->id.value);
     out["state"] = "pending";
   }
   if (obstacle) {

@@ -58,7 +58,8 @@ void ReadTable::add_confirmed(ReadPtr read, raft::Index index, raft::Term term) 
 void ReadTable::settle(ReadPtr read, raft::LogId at) {
   if (read->min_revision <= revision_) {
     finish(std::move(read), at);
-  } else if (by_revision_.size() < revision_waiters_max_) {
+  } else if (by_revision_.size() < revision_waiters_max_ || read->min_revision == 1) {
+    // All early reads of a new cluster wait briefly for revision 1, so the limit excludes them.
     by_revision_.emplace(read->min_revision, std::move(read));
   } else {
     read->fail(Code::kBusy, "too many reads are waiting for a future revision");

@@ -14,17 +14,25 @@ namespace {
 // A store releases the space of deleted keys when it rewrites its files, some seconds later.
 constexpr uint64_t kReleaseMsMax = 5'000;
 constexpr uint64_t kHistoryPartsMax = kv::kTxnHistoryBytesMax / kv::kPartBytes;
+// A put that keeps its value writes it twice: to the new version and to the history.
+constexpr uint64_t kUnappliedCopiesMax = kHistoryPartsMax / 2;
 
 // Upper bound on what a command writes: almost nothing, history only, or more than it removes.
 struct Effect {
   bool grows = false;
   uint64_t history_bytes = 0;
   bool divisible = false;  // a range delete that the client can split
+  uint64_t copies = 0;     // puts that keep their value
 };
 
 void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
   for (const kv::Op& op : ops) {
     if (kv::traits_of(op.kind).stores_value) effect->grows = true;
+    if ((op.flags & kv::kOpKeepValue) != 0) ++effect->copies;
+    for (const kv::Txn& nested : op.nested) {
+      add_effect(nested.then_ops, effect);
+      add_effect(nested.else_ops, effect);
+    }
     if (op.kind != kv::Op::Kind::kDelete) continue;
     const uint64_t limit = op.range.kind == kv::Range::Kind::kKey ? 1 : op.limit;
     const uint64_t keys = limit == 0 ? kHistoryPartsMax : std::min(limit, kHistoryPartsMax);
@@ -128,6 +136,26 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     return !goes;
   });
   return any;
+}
+
+void DiskReserve::throttle_copies(std::vector<ProposalPtr>* proposals,
+                                  std::vector<ProposalPtr>* deferred) {
+  raft::Index index = ctx_.raft().log().last().index;
+  last_copy_ = std::min(last_copy_, index);  // it may have been rejected or truncated
+  if (ctx_.raft().applied_index() >= last_copy_) copies_ = 0;
+  std::erase_if(*proposals, [&](ProposalPtr& proposal) {
+    // Decide by the level, so that waiting proposals are not decoded at every retry.
+    const bool may_copy = proposal->level >= kv::kEtcdLevel;
+    if (may_copy && copies_ >= kUnappliedCopiesMax) {
+      deferred->push_back(std::move(proposal));
+      return true;
+    }
+    ++index.value;
+    const uint64_t copies = may_copy ? effect_of(proposal->command).copies : 0;
+    copies_ += copies;
+    if (copies != 0) last_copy_ = index;
+    return false;
+  });
 }
 
 void DiskReserve::on_deletes_appended() {

@@ -29,6 +29,9 @@ class DiskReserve {
   // true if throttled deletes remain; call on_deletes_appended() once they are in the log.
   bool enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
   void on_deletes_appended();
+  // Limits the unapplied puts that keep their value, however much space is free. Each takes a few
+  // bytes of log but may write megabytes, so a backlog of them could overrun the reserve.
+  void throttle_copies(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
 
  private:
   std::string members_low_on_space() const;
@@ -40,6 +43,8 @@ class DiskReserve {
   raft::Index last_deletion_;  // proposed while a disk was nearly full
   uint64_t last_deletion_ms_ = 0;
   uint64_t free_before_deletions_ = 0;
+  uint64_t copies_ = 0;  // puts that keep their value, since all of them were last applied
+  raft::Index last_copy_;
 };
 
 }  // namespace kvstore::node

@@ -36,6 +36,17 @@ Status LevelCheck::check_level(uint32_t level) const {
   return {Code::kBusy, fmt::format("the cluster is being raised to feature level {}", level)};
 }
 
+bool LevelCheck::first_revision_pending() const {
+  if (ctx_.applied().revision != 0 || ctx_.applied().feature_level != kv::kFeatureLevelMin)
+    return false;
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    const PeerInfo* peer = peers_.find(member.id);
+    const bool known = peer != nullptr && peer->handshake.node == member.id.value;
+    if (known && peer->handshake.version_max < kv::kEtcdLevel) return false;
+  }
+  return ctx_.options().feature_level_max >= kv::kEtcdLevel;
+}
+
 // Checks that every member understands the command and can receive it. An entry that a member
 // cannot receive would block all later entries for that member.
 Status LevelCheck::check_supported(const Proposal& proposal) const {

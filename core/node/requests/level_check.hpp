@@ -15,6 +15,9 @@ class LevelCheck {
 
   // Returns UNSUPPORTED if the cluster is below `level`. The message names the members responsible.
   Status check_level(uint32_t level) const;
+  // Returns true if the state is still at revision 0, but the cluster's first command is expected
+  // to create revision 1.
+  bool first_revision_pending() const;
   // Fails and removes the proposals that need a higher level or are too large.
   void refuse_unsupported(std::vector<ProposalPtr>* proposals) const;
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -23,6 +24,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   level_.refuse_unsupported(&proposals);
   std::vector<ProposalPtr> deferred;
   const bool deletes = reserve_.enforce(&proposals, &deferred);
+  reserve_.throttle_copies(&proposals, &deferred);
   for (ProposalPtr& proposal : deferred) forwarder_.retry_later(std::move(proposal));
   const uint64_t time_ms = log_time_ms();
   KVS_ASSERT(ctx_.output().proposals.empty());
@@ -69,6 +71,8 @@ void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
                        std::function<void(ProposalOutcome&&)> done) {
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command);
+  if (!std::holds_alternative<kv::RaiseLevel>(command))
+    proposal->level = kv::required_level(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = false;
   proposal->done = Completion<ProposalOutcome>([executor = ctx_.ports().executor,

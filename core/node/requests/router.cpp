@@ -78,7 +78,13 @@ void Router::read(std::vector<ReadPtr> reads) {
     for (ReadPtr& r : reads) r->fail(status.code(), status.message());
     return;
   }
-  for (ReadPtr& r : reads) reads_.add(std::move(r));
+  // The read index of a new cluster may precede its first command.
+  const bool is_new = level_.first_revision_pending();
+  for (ReadPtr& r : reads) {
+    if (is_new && r->consistency != Consistency::kStale && r->min_revision == 0)
+      r->min_revision = 1;
+    reads_.add(std::move(r));
+  }
 }
 
 void Router::control(ControlPtr control) {

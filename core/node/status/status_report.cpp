@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/json_bytes.hpp"
+#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -34,6 +35,17 @@ const char* state_name(raft::PeerStatus::State state) {
 
 std::string id_text(raft::NodeId id) {
   return fmt::format("{:016x}", id.value);
+}
+
+ordered_json apis_json(const std::vector<std::pair<std::string, std::string>>& addresses) {
+  ordered_json out = ordered_json::object();
+  for (const auto& [api, address] : addresses) out[api] = address;
+  return out;
+}
+
+void add_admission_id(const MemberInfo* member, ordered_json* out) {
+  if (member != nullptr && member->admission_id)
+    (*out)["admission_id"] = id_text(member->admission_id);
 }
 
 // Converts the "role=id/version" strings of a handshake to JSON objects.
@@ -62,9 +74,12 @@ ordered_json parse_members(const std::string& text) {
 }  // namespace
 
 void StatusReport::cluster_status(ControlPtr control) {
+  JsonFields args(control->json);
+  const bool local = args.boolean("local", false);
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   raft::NodeId leader = ctx_.raft().leader();
   const PeerInfo* peer = peers_.find(leader);
-  if (!leader || peer == nullptr || !peer->connected) {
+  if (local || !leader || peer == nullptr || !peer->connected) {
     control->finish(Code::kOk, {}, status_json(""));
     return;
   }
@@ -93,9 +108,8 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
   node["id"] = id_text(ctx_.identity().id);
   node["role"] = role_name(ctx_.raft().role());
   node["address"] = ctx_.identity().raft_address;
-  node["api_addresses"] = ordered_json::object();
-  for (const auto& [api, address] : ctx_.identity().api_addresses)
-    node["api_addresses"][api] = address;
+  node["api_addresses"] = apis_json(ctx_.identity().api_addresses);
+  add_admission_id(ctx_.membership().find(ctx_.identity().id), &node);
   json info = json::parse(ctx_.options().node_info_json, nullptr, /*allow_exceptions=*/false);
   if (info.is_object()) node.update(info);
   out["node"] = std::move(node);
@@ -113,6 +127,7 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
                      {"id", id_text(leader)},
                      {"address", member != nullptr ? member->address : handshake.raft_address}};
     if (!apis.empty()) out["leader"]["api_address"] = apis.front().second;
+    add_admission_id(member, &out["leader"]);
   }
   out["term"] = ctx_.raft().term().value;
   out["commit_index"] = ctx_.raft().commit_index().value;
@@ -120,6 +135,8 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
   out["first_index"] = ctx_.raft().log().first_index().value;
   out["last_index"] = ctx_.raft().log().last().index.value;
   out["revision"] = ctx_.applied().revision;
+  out["compacted_revision"] = ctx_.applied().compacted_revision;
+  out["db_bytes"] = state_bytes_;
   out["feature_level"] = ctx_.applied().feature_level;
   ordered_json members = parse_members(leaders_members);
   const bool from_leader = ctx_.leads() || !members.is_null();
@@ -172,13 +189,25 @@ ordered_json StatusReport::members_json() const {
     ordered_json entry{{"node_id", m.name}, {"id", id_text(m.id)}, {"address", m.address}};
     entry["role"] = ctx_.raft().configuration().is_voter(m.id) ? "voter" : "learner";
     entry["is_leader"] = m.id == ctx_.raft().leader();
+    add_admission_id(&m, &entry);
+    const raft::Member* role = ctx_.raft().configuration().find(m.id);
+    if (role != nullptr && !role->voter && !role->auto_promote) entry["stays_learner"] = true;
+    if (m.id == ctx_.identity().id) {
+      entry["api_addresses"] = apis_json(ctx_.identity().api_addresses);
+    } else if (const PeerInfo* peer = peers_.find(m.id)) {
+      entry["api_addresses"] = apis_json(peer->handshake.api_addresses);
+    }
     if (auto it = progress.find(m.id); it != progress.end()) entry.update(it->second);
     add_problem(&entry);
     members.push_back(std::move(entry));
   }
   for (const Admission& a : ctx_.membership().admissions()) {
-    ordered_json entry{
-        {"node_id", a.name}, {"address", a.address}, {"role", "pending"}, {"is_leader", false}};
+    ordered_json entry{{"node_id", a.name},
+                       {"id", id_text(a.id ? a.id : provisional_id(a.name))},
+                       {"address", a.address},
+                       {"role", "pending"},
+                       {"is_leader", false}};
+    if (a.learner) entry["stays_learner"] = true;
     add_problem(&entry);
     members.push_back(std::move(entry));
   }

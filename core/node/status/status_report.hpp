@@ -1,6 +1,7 @@
 // Describes this node and its cluster as JSON.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include <nlohmann/json_fwd.hpp>
@@ -25,10 +26,13 @@ class StatusReport {
         health_(health),
         forwarder_(forwarder) {}
 
-  // The verb cluster.status. A follower first asks the leader for the members' progress.
+  // The verb cluster.status. Unless `local` is set, a follower first asks the leader for the
+  // members' progress.
   void cluster_status(ControlPtr control);
   // The verb cluster.members.
   void cluster_members(ControlPtr control) const;
+
+  void set_state_bytes(uint64_t bytes) { state_bytes_ = bytes; }
 
  private:
   std::string status_json(const std::string& leaders_members) const;
@@ -40,6 +44,8 @@ class StatusReport {
   const DiskReserve& reserve_;
   const Health& health_;
   Forwarder& forwarder_;
+
+  uint64_t state_bytes_ = 0;
 };
 
 }  // namespace kvstore::node

@@ -90,6 +90,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     kResolveConflict,  // its id was used, either by its cancellation or by a different request
     kAgain,            // another attempt executed it; resubmit it to get the stored result
     kMismatch,         // the Idempotency-Key was used for a different request
+    kTooOld,           // the Idempotency-Key may have expired; the whole request fails
   };
 
   struct OpOutcome {
@@ -223,6 +224,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     const BatchUnit& unit = piece.ops;
     if (result.status != KVS_OK) {
       const ApiError error = error_from_txn(result, idempotent_.has_value());
+      if (result.status == KVS_E_COMPACTED && idempotent_ && is_only(piece)) {
+        too_old_ = error;
+        return Next::kTooOld;
+      }
       const bool divisible = unit.size() > 1;
       if (idempotent_ && result.status == KVS_E_CONFLICT) {
         if (divisible) return Next::kResolveConflict;
@@ -304,6 +309,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       case Next::kAgain:
         queue_.push_back(piece);
         break;
+      case Next::kTooOld:
+        exchange_->respond(*too_old_);
+        return;
       case Next::kMismatch:
         if (is_only(*piece)) {
           exchange_->respond(idempotency_mismatch());
@@ -433,6 +441,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   kvs_call call_;
   const std::string credential_, remote_address_;
   const std::vector<BatchOp> ops_;
+  std::optional<ApiError> too_old_;  // set with Next::kTooOld
   std::optional<IdempotentRequest> idempotent_;
   std::vector<OpOutcome> outcomes_;  // one per operation, each written by a single thread
   ValueBudget budget_{kBatchValueBytesMax};

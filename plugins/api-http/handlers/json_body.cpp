@@ -41,7 +41,8 @@ uint64_t duration_field_ms(const json& field, const std::string& name) {
 }
 
 uint64_t lease_field(const json& field, const std::string& name) {
-  if (field.is_number_unsigned() && field != 0 && field <= kLeaseIdMax) return field;
+  if (field.is_number_unsigned() && field != 0 && field.get<uint64_t>() <= kLeaseIdMax)
+    return field;
   throw bad_request(name + ": must be an integer in 1.." + std::to_string(kLeaseIdMax));
 }
 

@@ -34,7 +34,7 @@ void append_item(const kvs_item& item, bool with_value, std::string* out);
 void append_item_members(const kvs_item& item, bool with_value, std::string* out);
 
 // The largest lease id. The smallest is 1.
-inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 53) - 1;
+inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 63) - 1;
 
 // Sets the revision and term of `response`. Adds Idempotency-Replayed if the result is a replay.
 void describe(const kvs_result& result, Response* response);

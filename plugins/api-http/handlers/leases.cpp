@@ -1,4 +1,6 @@
 // Lease routes. Each one calls a single control verb.
+#include <kvstore/sdk/text/base64.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
@@ -54,8 +56,11 @@ void handle_keep_alive(Context& context, const Request& request, const ExchangeP
 }
 
 void handle_lease_get(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {});
-  call_verb(context, request, params, exchange, "lease.get", id_document(request.tail));
+  const Params params(request.query, {"after"});
+  json command = id_document(request.tail);
+  if (const std::string* after = params.text("after"))
+    command["after_base64"] = sdk::base64_encode(*after);
+  call_verb(context, request, params, exchange, "lease.get", command);
 }
 
 void handle_lease_list(Context& context, const Request& request, const ExchangePtr& exchange) {

@@ -141,8 +141,12 @@ uint64_t take_ttl_ms(FlatObject& object) {
 // Takes the fields that are specific to a put.
 void take_put(FlatObject& object, OpSpec* op) {
   auto value = take_value(object);
-  if (!value) throw object.error("value", "missing");
-  op->value = std::move(*value);
+  if (op->has(KVS_OP_KEEP_VALUE)) {
+    if (value) throw object.error("keep_value", "cannot be combined with value or text");
+  } else {
+    if (!value) throw object.error("value", "missing");
+    op->value = std::move(*value);
+  }
   op->ttl_ms = take_ttl_ms(object);
   const auto lease = object.take_unsigned("lease");
   if (lease && (*lease == 0 || *lease > kLeaseIdMax)) {
@@ -150,6 +154,8 @@ void take_put(FlatObject& object, OpSpec* op) {
   }
   op->lease = lease.value_or(0);
   if (op->lease != 0 && op->ttl_ms != 0) throw object.error("ttl", "cannot be combined with lease");
+  if (op->has(KVS_OP_KEEP_LEASE) && (op->lease != 0 || op->ttl_ms != 0))
+    throw object.error("keep_lease", "cannot be combined with lease or ttl");
 }
 
 const OpType* take_op_type(FlatObject& object, bool ranges) {
@@ -169,12 +175,18 @@ OpSpec take_op(FlatObject& object, bool ranges, const Config& config) {
   OpSpec op;
   op.type = take_op_type(object, ranges);
   op.range = take_keys(object, ranges ? op.type->keys : Keys::kOne, config);
+  // Not in a batch, where a missing key would fail all operations that share the log entry.
+  if (op.type->has_value && ranges) {
+    take_flag(object, "keep_value", KVS_OP_KEEP_VALUE, &op.flags);
+    take_flag(object, "keep_lease", KVS_OP_KEEP_LEASE, &op.flags);
+  }
   if (op.type->has_value) take_put(object, &op);
   take_flag(object, "keys_only", KVS_OP_KEYS_ONLY, &op.flags);
   if (op.writes()) take_flag(object, "prev", KVS_OP_PREV, &op.flags);
   if (op.type->output == OpType::Output::kItems) {
     take_flag(object, "count_only", KVS_OP_COUNT_ONLY, &op.flags);
     take_flag(object, "reverse", KVS_OP_REVERSE, &op.flags);
+    take_flag(object, "total", KVS_OP_TOTAL, &op.flags);
   }
   if (!op.range.is_key()) take_limit(object, config, &op);
   return op;

@@ -99,6 +99,7 @@ void append_op_result(const OpSpec& op, const kvs_result& whole, size_t index, V
       break;
     case OpType::Output::kItems:
       append_range(op, result, omitted, budget, out);
+      if (op.has(KVS_OP_TOTAL)) append_number_field("total", result.count, out);
       break;
   }
   if (omitted) {

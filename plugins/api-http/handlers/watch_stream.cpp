@@ -9,10 +9,11 @@ namespace {
 
 // `revision` is the one that the engine reported when it ended the watch.
 ApiError end_error(kvs_status status, uint64_t revision) {
-  const std::string next = std::to_string(revision + 1);
   if (status == KVS_E_COMPACTED) {
-    return error_from_status(status, "the changes below revision " + next + " are compacted");
+    return error_from_status(
+        status, "the changes below revision " + std::to_string(revision) + " are compacted");
   }
+  const std::string next = std::to_string(revision + 1);
   if (status == KVS_E_BUSY) {
     return error_from_status(status,
                              "the client read the changes too slowly: resume with "

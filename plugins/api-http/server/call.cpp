@@ -13,7 +13,7 @@ ApiError body_too_large(uint64_t limit) {
 
 }  // namespace
 
-Call::Call(const RequestHead& request_head, std::string_view remote_address)
+Call::Call(const net::RequestHead& request_head, std::string_view remote_address)
     : head(request_head), body(head), continue_owed(head.expects_continue() && head.has_body()) {
   request.method = head.method();
   request.path = head.path();
@@ -45,7 +45,11 @@ void Call::read_body(net::BufferedSocket* socket, size_t max, std::string* out) 
   }
   std::string_view rest = socket->input();
   const size_t size = rest.size();
-  body.decode(&rest, max, out);
+  try {
+    body.decode(&rest, max, out);
+  } catch (const net::HttpError& e) {
+    throw framing_error(e);
+  }
   socket->consume(size - rest.size());
 }
 

@@ -4,10 +4,10 @@
 #include <cstdint>
 #include <string>
 
+#include "net/body_decoder.hpp"
 #include "net/buffered_socket.hpp"
+#include "net/request_head.hpp"
 #include "options.hpp"
-#include "server/body_decoder.hpp"
-#include "server/request_head.hpp"
 #include "server/response_text.hpp"
 #include "service.hpp"
 
@@ -15,7 +15,7 @@ namespace kvstore::http {
 
 struct Call {
   // Borrows both arguments.
-  Call(const RequestHead& request_head, std::string_view remote_address);
+  Call(const net::RequestHead& request_head, std::string_view remote_address);
 
   // Reads the body into `text`, up to the route's limit. Returns false if more input is needed.
   // Throws ApiError.
@@ -26,10 +26,10 @@ struct Call {
   // Sets `context`. `may_keep_alive` is true if the connection may be reused.
   void describe_response(const Config& config, bool may_keep_alive);
 
-  const RequestHead& head;
+  const net::RequestHead& head;
   Request request;
   Service::Admission admission;
-  BodyDecoder body;
+  net::BodyDecoder body;
   std::string text;          // the body, for the handler
   bool continue_owed;        // the client is waiting for "100 Continue"
   bool body_wanted = false;  // the handler is waiting for more of the body

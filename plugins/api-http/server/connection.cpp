@@ -64,7 +64,7 @@ Connection::Connection(ServerLoop* owner, net::Socket socket,
 bool Connection::enter() {
   entered_ = true;
   position_ = owner_->busy.insert(owner_->busy.end(), this);
-  const Clients::Counts counts = owner_->clients->enter(address_);
+  const net::Clients::Counts counts = owner_->clients->enter(address_);
   const uint64_t limit = config().max_connections_per_address;
   if (limit != 0 && counts.of_address > limit) {
     reject_immediately(too_many("max_connections_per_address", limit));
@@ -307,17 +307,18 @@ bool Connection::read_head() {
     head_due_ns_ = loop().now_ns() + config().header_timeout_ms * kNsPerMs;
   }
   try {
-    const size_t end = find_head_end(socket_.input(), &head_checked_);
+    const size_t end = net::find_head_end(socket_.input(), &head_checked_);
     if ((end == 0 ? socket_.input().size() : end) > config().max_header_bytes) {
-      throw ApiError(431, "header_too_large",
-                     "the header exceeds the limit of " +
-                         std::to_string(config().max_header_bytes) + " bytes (max_header_bytes)");
+      throw net::HttpError(431, "header_too_large",
+                           "the header exceeds the limit of " +
+                               std::to_string(config().max_header_bytes) +
+                               " bytes (max_header_bytes)");
     }
     if (end == 0) return false;
     head_.parse(socket_.input().substr(0, end));
     socket_.consume(end);
-  } catch (const ApiError& e) {
-    refuse(e);
+  } catch (const net::HttpError& e) {
+    refuse(framing_error(e));
     return true;
   }
   head_begun_ = false;

@@ -11,12 +11,12 @@
 #include <Poco/Net/SocketAddress.h>
 
 #include "net/buffered_socket.hpp"
+#include "net/clients.hpp"
 #include "net/event_loop.hpp"
+#include "net/request_head.hpp"
 #include "net/work_pool.hpp"
 #include "server/call.hpp"
 #include "server/call_exchange.hpp"
-#include "server/clients.hpp"
-#include "server/request_head.hpp"
 #include "server/source_reader.hpp"
 #include "service.hpp"
 
@@ -30,7 +30,7 @@ struct ServerLoop {
 
   net::EventLoop loop;
   Service* service = nullptr;
-  Clients* clients = nullptr;
+  net::Clients* clients = nullptr;
   net::WorkPool* pool = nullptr;
   // Idle connections may be evicted to admit new ones, starting at the front of the list.
   std::list<Connection*> idle, busy;
@@ -106,11 +106,11 @@ class Connection final : public net::Channel {
   uint64_t head_due_ns_ = 0;  // deadline in state kHead
 
   bool entered_ = false, idle_ = false;
-  bool streaming_ = false;  // see Clients::set_streaming()
+  bool streaming_ = false;  // see net::Clients::set_streaming()
   bool stopping_ = false;
   bool head_begun_ = false;
   size_t head_checked_ = 0;
-  RequestHead head_;
+  net::RequestHead head_;
   std::optional<Call> call_;
   std::shared_ptr<CallExchange> exchange_;  // in kCall
   std::shared_ptr<SourceReader> source_;    // in kSource

@@ -1,8 +1,6 @@
 #include "server/server.hpp"
 
-#include <algorithm>
 #include <chrono>
-#include <thread>
 #include <utility>
 
 #include <kvstore/sdk/text/host_port.hpp>
@@ -10,18 +8,12 @@
 namespace kvstore::http {
 namespace {
 
-constexpr size_t kLoopsMax = 4;
 // How long stop() waits for responses in progress before it closes their connections.
 constexpr std::chrono::milliseconds kStopGracePeriod{1000};
 
-size_t loop_count(const Config& config) {
-  if (config.event_loops != 0) return config.event_loops;
-  return std::clamp<size_t>(std::thread::hardware_concurrency() / 2, 1, kLoopsMax);
-}
-
 std::vector<std::unique_ptr<ServerLoop>> make_loops(const Service& service) {
   std::vector<std::unique_ptr<ServerLoop>> loops;
-  while (loops.size() < loop_count(service.config())) {
+  while (loops.size() < net::loop_count(service.config().event_loops)) {
     const std::string name = "http-" + std::to_string(loops.size());
     loops.push_back(std::make_unique<ServerLoop>(service.host(), name));
   }

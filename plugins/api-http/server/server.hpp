@@ -9,10 +9,10 @@
 
 #include <Poco/Net/SocketAddress.h>
 
+#include "net/clients.hpp"
 #include "net/listener.hpp"
 #include "net/work_pool.hpp"
 #include "options.hpp"
-#include "server/clients.hpp"
 #include "server/connection.hpp"
 #include "service.hpp"
 
@@ -34,7 +34,7 @@ class Server {
  private:
   void accept(net::Socket socket, const Poco::Net::SocketAddress& client);
 
-  Clients clients_;
+  net::Clients clients_;
   std::vector<std::unique_ptr<ServerLoop>> loops_;
   const std::shared_ptr<net::Listener> listener_;  // on the first loop
   size_t next_loop_ = 0;

@@ -7,10 +7,11 @@
 
 #include <kvstore/sdk/text/duration.hpp>
 
+#include "net/http.hpp"
+
 namespace kvstore::http {
 
-// Removes leading and trailing spaces and tabs.
-std::string_view trim(std::string_view text);
+using net::trim;
 
 // Accepts only decimal digits. The value must fit in 64 bits.
 std::optional<uint64_t> parse_unsigned(std::string_view text);

@@ -67,16 +67,16 @@ ErrorTable table_of_readme() {
   return out;
 }
 
-// Returns the error codes that appear as literals in the plugin's source.
-Codes codes_of_source() {
+// Returns the error codes that appear as literals in the sources of a folder.
+Codes codes_of_source(const char* folder) {
   Codes out;
-  for (const auto& entry : fs::recursive_directory_iterator(source_dir() / "plugins/api-http")) {
+  for (const auto& entry : fs::recursive_directory_iterator(source_dir() / folder)) {
     const std::string extension = entry.path().extension().string();
     if (extension != ".cpp" && extension != ".hpp") continue;
     const std::string text = text_of(entry.path());
-    for (const char* pattern : {R"re(ApiError(?: \w+)?\(\s*\w+,\s*"(\w+)")re",
-                                R"re(ApiError \w+\(status, [^"]*"(\w+)" :)re",
-                                R"re(ApiError \w+\(status, [^"]*"\w+" : "(\w+)")re",
+    for (const char* pattern : {R"re((?:Api|Http)Error(?: \w+)?\(\s*\w+,\s*"(\w+)")re",
+                                R"re(HttpError\(status, [^"]*"(\w+)" :)re",
+                                R"re(HttpError\(status, [^"]*"\w+" : "(\w+)")re",
                                 R"re(\{KVS_E_\w+, "(\w+)", \d+)re", R"re(\bcode = "(\w+)")re"}) {
       out.merge(find_all(text, pattern));
     }
@@ -150,12 +150,12 @@ class Producers {
   // Errors that the verbs of core/node return.
   void add_verbs() {
     const std::pair<const char*, kvs_status> rows[] = {
-        {"invalid_argument", KVS_E_INVALID},    {"future_revision", KVS_E_INVALID},
-        {"not_a_member", KVS_E_NOT_FOUND},      {"address_taken", KVS_E_CONFLICT},
-        {"lease_not_found", KVS_E_NOT_FOUND},   {"lease_exists", KVS_E_CONFLICT},
-        {"quorum_loss", KVS_E_CONFLICT},        {"no_contact", KVS_E_CONFLICT},
-        {"change_in_progress", KVS_E_BUSY},     {"too_stale", KVS_E_UNREACHABLE},
-        {"revision_not_reached", KVS_E_TIMEOUT}};
+        {"invalid_argument", KVS_E_INVALID},     {"future_revision", KVS_E_INVALID},
+        {"not_a_member", KVS_E_NOT_FOUND},       {"address_taken", KVS_E_CONFLICT},
+        {"lease_not_found", KVS_E_NOT_FOUND},    {"lease_exists", KVS_E_CONFLICT},
+        {"quorum_loss", KVS_E_CONFLICT},         {"no_contact", KVS_E_CONFLICT},
+        {"change_in_progress", KVS_E_BUSY},      {"too_stale", KVS_E_UNREACHABLE},
+        {"revision_not_reached", KVS_E_TIMEOUT}, {"key_not_found", KVS_E_NOT_FOUND}};
     for (const auto& [code, status] : rows) {
       Scripted answer = failure(status);
       answer.json = std::string(R"({"code":")") + code + "\"}";
@@ -215,9 +215,11 @@ TEST_CASE("the table has every code of the source, and no other") {
   const ErrorTable table = table_of_readme();
   Codes documented;
   for (const auto& [code, row] : table) documented.insert(code);
-  Codes used = codes_of_source();
+  Codes used = codes_of_source("plugins/api-http");
+  used.merge(codes_of_source("plugins/net"));
   CHECK(used.size() >= 30);
   used.merge(codes_of_verbs());
+  used.erase("txn_too_large");  // reported as "invalid"
   for (const std::string& code : used) {
     CHECK_MESSAGE(documented.count(code) == 1, code << " is missing from the table");
   }

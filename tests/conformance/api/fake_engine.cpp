@@ -41,23 +41,16 @@ struct Upload {
   bool writing = false;
 };
 
-void attach_uploads(const kvs_op* from, std::vector<kv::Op>* ops,
-                    std::vector<kv::Fingerprint>* contents) {
-  for (size_t i = 0; i < ops->size(); ++i) {
-    const auto* upload = reinterpret_cast<const Upload*>(from[i].upload);
-    if (upload == nullptr) continue;
-    (*ops)[i].upload_id = upload->id;
-    (*ops)[i].upload_bytes = upload->bytes;
-    contents->push_back(upload->content.sum());
-  }
-}
-
 Result<kv::Txn> make_txn(const kvs_txn& from, Bytes request_id) {
-  Result<kv::Txn> txn = runtime::txn_from_abi(from, kLimits);
-  if (!txn) return txn;
   std::vector<kv::Fingerprint> contents;
-  attach_uploads(from.then_ops, &txn->then_ops, &contents);
-  attach_uploads(from.else_ops, &txn->else_ops, &contents);
+  Result<kv::Txn> txn = runtime::txn_from_abi(from, kLimits, [&](kvs_upload* handle, kv::Op* op) {
+    const auto* upload = reinterpret_cast<const Upload*>(handle);
+    op->upload_id = upload->id;
+    op->upload_bytes = upload->bytes;
+    contents.push_back(upload->content.sum());
+    return Status();
+  });
+  if (!txn) return txn;
   if (!request_id.empty()) {
     txn->request = kv::RequestId{"", std::string(request_id), kv::fingerprint_of(*txn, contents)};
   }
@@ -254,6 +247,16 @@ struct FakeTable {
     return sunk == KVS_OK && next.len != 0 && cursor != nullptr ? cursor(sctx, &next) : sunk;
   }
 
+  static kvs_status count(kvs_reader* r, const kvs_range* range, uint64_t* out,
+                          kvs_error* err) noexcept {
+    const auto add = [](void* sum, const kvs_item*) noexcept -> kvs_status {
+      ++*static_cast<uint64_t*>(sum);
+      return KVS_OK;
+    };
+    *out = 0;
+    return scan(r, range, KVS_OP_KEYS_ONLY, 0, UINT64_MAX, add, out, nullptr, err);
+  }
+
   static kvs_status value_read(kvs_reader* handle, const kvs_slice* key, uint64_t offset,
                                uint64_t bytes, kvs_slice_sink sink, void* sctx,
                                kvs_error* err) noexcept {
@@ -328,10 +331,6 @@ struct FakeTable {
     if (e.drained_) return closed(err);
     return e.watches.watch_open(*c, *o, fn, user, out, err);
   }
-  static void watch_credit(kvs_watch* w, uint32_t batches) noexcept {
-    FakeWatches::watch_credit(w, batches);
-  }
-  static void watch_close(kvs_watch* w) noexcept { FakeWatches::watch_close(w); }
 
   static kvs_status control(void* ctx, const kvs_call* c, const char* verb, const kvs_slice* json,
                             kvs_done done, void* user, kvs_error* err) noexcept {
@@ -428,15 +427,17 @@ FakeEngine::FakeEngine() : machine_(std::make_unique<MemoryMachine>()) {
             T::upload_write,
             T::upload_close,
             T::watch_open,
-            T::watch_credit,
-            T::watch_close,
+            FakeWatches::watch_credit,
+            FakeWatches::watch_close,
             T::control,
             T::blob_open,
             T::blob_read,
             T::blob_close,
             T::metrics,
             T::get_extension,
-            T::calls_end};
+            T::calls_end,
+            T::count,
+            FakeWatches::watch_progress};
   Scripted status;
   status.json = R"({"cluster_id":"cluster-x","node":{"node_id":"node-x"},"term":7})";
   controls_["cluster.status"] = status;

@@ -142,14 +142,14 @@ kvs_status FakeWatches::watch_open(const kvs_call& call, const kvs_watch_options
   return KVS_OK;
 }
 
-void FakeWatches::watch_credit(kvs_watch* handle, uint32_t batches) {
+void FakeWatches::watch_credit(kvs_watch* handle, uint32_t batches) noexcept {
   auto* watch = reinterpret_cast<State*>(handle);
   std::lock_guard lock(watch->owner->mutex_);
   watch->credit += batches;
 }
 
 // Keeps the watch's state, so that a test can inspect it.
-void FakeWatches::watch_close(kvs_watch* handle) {
+void FakeWatches::watch_close(kvs_watch* handle) noexcept {
   auto* watch = reinterpret_cast<State*>(handle);
   FakeWatches& owner = *watch->owner;
   std::unique_lock lock(owner.mutex_);

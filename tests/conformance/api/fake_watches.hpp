@@ -50,8 +50,10 @@ class FakeWatches {
   // ---- called through the function table
   kvs_status watch_open(const kvs_call& call, const kvs_watch_options& options, kvs_watch_fn fn,
                         void* user, kvs_watch** out, kvs_error* err);
-  static void watch_credit(kvs_watch* watch, uint32_t batches);
-  static void watch_close(kvs_watch* watch);
+  static void watch_credit(kvs_watch* watch, uint32_t batches) noexcept;
+  // Does nothing: a test reports progress itself, with progress().
+  static void watch_progress(kvs_watch*) noexcept {}
+  static void watch_close(kvs_watch* watch) noexcept;
 
  private:
   struct State;  // the object behind a kvs_watch

@@ -366,7 +366,7 @@ TEST_CASE("bad input never reaches the engine") {
       {"PUT", "/api/v1/kv/k?ttl=0", "v", "", "invalid", "ttl"},
       {"PUT", "/api/v1/kv/k?ttl=9000h", "v", "", "invalid", "8760h"},
       {"PUT", "/api/v1/kv/k?lease=0", "v", "", "invalid", "lease"},
-      {"PUT", "/api/v1/kv/k?lease=9007199254740992", "v", "", "invalid", "9007199254740991"},
+      {"PUT", "/api/v1/kv/k?lease=9223372036854775808", "v", "", "invalid", "9223372036854775807"},
       {"PUT", "/api/v1/kv/k?lease=7&ttl=5s", "v", "", "invalid", "both"},
       {"GET", "/api/v1/kv/k?lease=7", "", "", "invalid", "lease"},
       {"GET", "/api/v1/kv/k?revision=0", "", "", "invalid", "revision"},

@@ -84,8 +84,8 @@ TEST_CASE("granting a lease") {
   CHECK(answer.status == 200);
   CHECK(json::parse(answer.body) == json({{"id", 7}, {"ttl_ms", 10000}}));
   CHECK(last_document(f, "lease.grant") == json({{"ttl_ms", 10000}}));
-  f.fetch("POST", "/api/v1/leases", R"({"ttl": 1.5, "id": 9007199254740991})", kJson);
-  CHECK(last_document(f, "lease.grant") == json({{"ttl_ms", 1500}, {"id", 9007199254740991}}));
+  f.fetch("POST", "/api/v1/leases", R"({"ttl": 1.5, "id": 9223372036854775807})", kJson);
+  CHECK(last_document(f, "lease.grant") == json({{"ttl_ms", 1500}, {"id", 9223372036854775807}}));
   f.engine.set_control("lease.grant", answer_with(R"({"code":"lease_exists"})", KVS_E_CONFLICT));
   answer = f.fetch("POST", "/api/v1/leases", R"({"ttl": 60, "id": 7})", kJson);
   CHECK(answer.status == 409);
@@ -114,6 +114,8 @@ TEST_CASE("renewing, inspecting and revoking a lease") {
   answer = f.fetch("POST", "/api/v1/leases/7/keepalive");
   CHECK(answer.status == 404);
   CHECK(json::parse(answer.body)["error"]["code"] == "lease_not_found");
+  f.fetch("GET", "/api/v1/leases/7?after=%ff");
+  CHECK(last_document(f, "lease.get") == json({{"id", 7}, {"after_base64", "/w=="}}));
 }
 
 TEST_CASE("malformed lease requests get a specific error and never reach the engine") {
@@ -131,7 +133,7 @@ TEST_CASE("malformed lease requests get a specific error and never reach the eng
       {"POST", "/api/v1/leases", R"({"ttl": true})", 400, "ttl"},
       {"POST", "/api/v1/leases", R"({"ttl": "8761h"})", 400, "365 days"},
       {"POST", "/api/v1/leases", R"({"ttl": "10s", "id": 0})", 400, "id"},
-      {"POST", "/api/v1/leases", R"({"ttl": "10s", "id": 9007199254740992})", 400, "id"},
+      {"POST", "/api/v1/leases", R"({"ttl": "10s", "id": 9223372036854775808})", 400, "id"},
       {"POST", "/api/v1/leases", R"({"ttl": "10s", "id": "7"})", 400, "id"},
       {"POST", "/api/v1/leases", R"({"ttl": "10s", "name": "x"})", 400, "name"},
       {"POST", "/api/v1/leases/0/keepalive", "", 400, "lease id"},
@@ -139,7 +141,7 @@ TEST_CASE("malformed lease requests get a specific error and never reach the eng
       {"POST", "/api/v1/leases/7/renew", "", 404, "keepalive"},
       {"POST", "/api/v1/leases/7", "", 404, "keepalive"},
       {"GET", "/api/v1/leases/7/keepalive", "", 400, "lease id"},
-      {"DELETE", "/api/v1/leases/9007199254740992", "", 400, "lease id"},
+      {"DELETE", "/api/v1/leases/9223372036854775808", "", 400, "lease id"},
       {"GET", "/api/v1/leases?limit=1001", "", 400, "limit"},
       {"GET", "/api/v1/leases?after=-1", "", 400, "after"},
       {"PUT", "/api/v1/leases/7", "v", 405, "allows POST"},

@@ -19,7 +19,6 @@ class MemoryMachine {
  public:
   MemoryMachine() : machine_(kv::StateMachine::open(&store_, kv::kFeatureLevelMax).value()) {
     apply(kv::RaiseLevel{kv::kFeatureLevelMax});
-    apply(kv::BumpRevision{1});
   }
 
   // Applies the command as the next committed entry.

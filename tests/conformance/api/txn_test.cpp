@@ -57,6 +57,32 @@ TEST_CASE("both branches, with their results") {
                                   {{"op", "get"}, {"item", nullptr}}}}}));
 }
 
+TEST_CASE("keep_value, keep_lease and total") {
+  ApiFixture f;
+  const auto run = [&f](const std::string& op) { return post(f, R"({"then": [{)" + op + "}]}"); };
+  const std::string put = R"("op": "put", "key": "a", )";
+  const Answer missing = run(put + R"("keep_value": true)");
+  CHECK(missing.status == 404);
+  CHECK(parsed(missing)["error"]["code"] == "key_not_found");
+  f.engine.grant_lease(7);
+  for (const char* key : {"a", "b", "c"}) f.engine.put(key, "old");
+  CHECK(run(put + R"("keep_value": true, "lease": 7)").status == 200);
+  CHECK(f.engine.value_of("a") == "old");
+  CHECK(run(put + R"("keep_lease": true, "text": "new")").status == 200);
+  const json range = parsed(run(R"("op": "range", "limit": 1, "total": true)"))["results"][0];
+  CHECK(range["items"][0]["lease"] == 7);
+  CHECK(range["count"] == 1);
+  CHECK(range["total"] == 3);
+  CHECK(run(put + R"("keep_value": true, "text": "")").status == 400);
+  CHECK(run(put + R"("keep_lease": true, "text": "", "ttl": 5)").status == 400);
+}
+
+TEST_CASE("a transaction whose results are too large has the code invalid") {
+  ApiFixture f;
+  for (const char* key : {"a", "b", "c", "d"}) f.engine.put(key, std::string(1 << 20, 'v'));
+  CHECK(parsed(post(f, R"({"then": [{"op": "range"}]})"))["error"]["code"] == "invalid");
+}
+
 TEST_CASE("ranges: items, counts, limits, directions, deletes") {
   ApiFixture f;
   for (const char* key : {"p/1", "p/2", "p/3", "q"}) f.engine.put(key, key);

@@ -56,7 +56,7 @@ class OnePast final : public Invariant {
     if (old == revisions.current) return;
     checker.coverage().count(Fault::kOldRevisionRead);
     check_items(checker, node, view, revisions, old);
-    check_changes(checker, node, view, old + 1);
+    check_changes(checker, node, view, std::max(old, revisions.oldest_watchable));
   }
 
  private:

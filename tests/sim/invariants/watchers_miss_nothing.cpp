@@ -36,6 +36,8 @@ struct Client final : kv::WatchListener {
   size_t node = 0;     // the serving node
   bool ended = false;  // the watch must be reopened
   kv::Watcher* watcher = nullptr;
+  bool asks = false;       // requests progress instead of receiving it periodically
+  uint64_t requested = 0;  // the revision of its last request
 
   void on_changes(std::span<const kv::ChangeView> changes, uint64_t revision) override;
   void on_progress(uint64_t revision) override;
@@ -55,6 +57,7 @@ class WatchersMissNothing final : public Invariant {
       client->name = fmt::format("watcher {}", clients_.size());
       client->range = range;
       client->node = clients_.size();
+      client->asks = clients_.size() % 2 == 1;
       clients_.push_back(std::move(client));
     }
   }
@@ -122,7 +125,7 @@ class WatchersMissNothing final : public Invariant {
     auto view = node.store().open_view();
     const kv::Revisions revisions = *kv::read_revisions(**view);
     for (; learnt_ < revisions.current; ++learnt_) unknown_.insert(learnt_ + 1);
-    const auto first = unknown_.upper_bound(revisions.compacted);
+    const auto first = unknown_.lower_bound(revisions.oldest_watchable);
     const auto last = unknown_.upper_bound(revisions.current);
     if (first == last) return;
     const uint64_t from = *first;
@@ -162,6 +165,10 @@ class WatchersMissNothing final : public Invariant {
     }
     if (here && client->watcher != nullptr) {
       if (draw() % 3 != 0) server->hub->credit(client->watcher, draw() % 3);
+      if (client->asks && draw() % 4 == 0) {
+        client->requested = checker_->cluster()[number].store_revision();
+        server->hub->request_progress(client->watcher, client->requested);
+      }
       return;
     }
     if (client->watcher != nullptr) {
@@ -177,7 +184,7 @@ class WatchersMissNothing final : public Invariant {
     client->ended = false;
     client->seen = 0;
     client->watcher =
-        server->hub->open({client->range, client->next, false, true, draw() % 3}, client);
+        server->hub->open({client->range, client->next, false, !client->asks, draw() % 3}, client);
   }
 
   Checker* checker_ = nullptr;
@@ -204,6 +211,9 @@ void Client::on_changes(std::span<const kv::ChangeView> changes, uint64_t revisi
 }
 
 void Client::on_progress(uint64_t revision) {
+  if (revision < requested)
+    owner->violated(
+        fmt::format("{} asked for revision {} and was told {}", name, requested, revision));
   reach(revision);
 }
 
@@ -212,7 +222,9 @@ void Client::on_end(const Status& why, uint64_t revision) {
   if (why.code() == Code::kCompacted) {
     // Like a real client, reread the current state and continue from there.
     owner->coverage().count(Fault::kWatchCompacted);
-    next = std::max(next, revision + 1);
+    if (revision <= next)
+      owner->violated(fmt::format("{} was refused revision {}, which is available", name, next));
+    next = revision;
     seen = 0;
     return;
   }

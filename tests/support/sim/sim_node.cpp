@@ -541,12 +541,12 @@ void SimNode::sync() {
 }
 
 // In order with the batches, as on the apply thread, except that the response comes at once.
-void SimNode::read_lease_keys(uint64_t lease, uint64_t limit,
+void SimNode::read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                               std::function<void(Result<kv::LeaseKeys>)> done) {
-  later(world_->between(10, disk_faults.apply_max_us), [this, lease, limit, done] {
+  later(world_->between(10, disk_faults.apply_max_us), [this, lease, after, limit, done] {
     Result<std::unique_ptr<kv::View>> view = store_->open_view();
     KVS_ASSERT(view.ok());
-    done(kv::read_lease_keys(**view, lease, limit));
+    done(kv::read_lease_keys(**view, lease, after, limit));
   });
 }
 

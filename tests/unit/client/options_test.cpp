@@ -134,11 +134,11 @@ TEST_CASE("leases and TTLs") {
         std::chrono::hours(8760));
   CHECK(Parse({"put", "k", "v", "--ttl", "100ms"}).options.lifetime.ttl == milliseconds(100));
   CHECK(Parse({"put", "k", "v", "--lease", "7"}).options.lifetime.lease == 7);
-  const Parse grant({"lease", "grant", "10s", "--id", "9007199254740991"});
+  const Parse grant({"lease", "grant", "10s", "--id", "9223372036854775807"});
   REQUIRE(grant.accepted);
   CHECK(grant.options.command == "lease grant");
   CHECK(grant.options.lifetime.ttl == milliseconds(10'000));
-  CHECK(grant.options.lease_id == 9007199254740991);
+  CHECK(grant.options.lease_id == 9223372036854775807);
   const Parse keep({"lease", "keepalive", "7"});
   CHECK(keep.options.command == "lease keepalive");
   CHECK(keep.options.lease_id == 7);
@@ -151,7 +151,7 @@ TEST_CASE("leases and TTLs") {
                                              {"put", "k", "v", "--ttl", "8761h"},
                                              {"put", "k", "v", "--ttl", "1s", "--lease", "7"},
                                              {"put", "k", "v", "--lease", "0"},
-                                             {"put", "k", "v", "--lease", "9007199254740992"},
+                                             {"put", "k", "v", "--lease", "9223372036854775808"},
                                              {"put", "k", "v", "--lease", "-1"},
                                              {"delete", "k", "--ttl", "1s"},
                                              {"lease"},
@@ -211,7 +211,6 @@ TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
       {{"health", "--format", "xml"}, "--format"},
       {{"health", "--timeout", "soon"}, "--timeout: 'soon'"},
       {{"health", "--timeout", "2h"}, "--timeout"},
-      {{"health", "--protocol", "grpc"}, "api-grpc"},
       {{"member"}, "subcommand"},
       {{"member", "add", "n"}, "ADDRESS"},
       {{"member", "promote"}, "NAME"},

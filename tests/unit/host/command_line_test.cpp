@@ -125,11 +125,40 @@ TEST_CASE_FIXTURE(Fixture, "the HTTP API has an address and a port") {
   CHECK(fault({"--node-id", "n", "--http-address", "10.0.0.1"}).find("--http-address: ") == 0);
 }
 
+TEST_CASE_FIXTURE(Fixture, "the gRPC API uses the hosts of the HTTP API unless it is configured") {
+  environment["KVSTORE_GRPC_PORT"] = "9";
+  host::Config c =
+      parse({"--node-id=n", "--http-address=[::]:80", "--set", "apis.0.advertise=a:80"})
+          .value()
+          .config;
+  REQUIRE(c.apis.size() == 2);
+  CHECK(c.apis[1].name == "grpc");
+  CHECK(c.apis[1].listen == "[::]:9");
+  CHECK(c.apis[1].advertise == "a:9");
+  const std::string path = file(R"({"apis": [{"plugin": "api-grpc", "listen": "b:1"}]})");
+  c = parse({"--node-id=n", "--config", path}).value().config;
+  REQUIRE(c.apis.size() == 1);
+  CHECK(c.apis[0].listen == "b:9");
+}
+
+TEST_CASE_FIXTURE(Fixture, "compatibility with etcd changes only defaults") {
+  host::Config c = parse({"--node-id=n", "--compatibility=etcd"}).value().config;
+  CHECK(c.apis.back().listen == "127.0.0.1:2379");
+  CHECK(c.history.keep == "until_compacted");
+  c = parse(
+          {"--node-id=n", "--compatibility=etcd", "--grpc-port=9", "--set", "limits.watches_max=5"})
+          .value()
+          .config;
+  CHECK(c.apis.back().listen == "127.0.0.1:9");
+  CHECK(c.limits.watches_max == 5);
+  CHECK(c.limits.txn_bytes_max == 2 << 20);
+}
+
 TEST_CASE_FIXTURE(Fixture, "usage errors") {
   CHECK(fault({}).find("/node_id: this node has no name; add --node-id NAME") == 0);
-  CHECK(fault({"--node-id", "n", "--grpc-port", "9"}) ==
-        "--grpc-port: gRPC is not supported: the plugin api-grpc does not exist yet; use "
-        "--http-port");
+  CHECK(
+      fault({"--node-id", "n", "--grpc-port", "8081"}).starts_with("--grpc-port: /apis/1/listen"));
+  CHECK(fault({"--node-id", "n", "--compatibility", "consul"}).starts_with("--compatibility: "));
   CHECK(fault({"--nodeid", "n"}).find("--nodeid") != std::string::npos);
   CHECK(fault({"--nodeid", "n"}).find("see kvstore-server --help") != std::string::npos);
   CHECK(fault({"--node-id"}).find("--node-id") != std::string::npos);

@@ -157,8 +157,8 @@ TEST_CASE("whatever the configuration allows fits a message between nodes") {
 }
 
 TEST_CASE("the examples are valid") {
-  for (const char* name :
-       {"single.json", "node1.json", "node2.json", "node3.json", "mixed-engine.json"}) {
+  for (const char* name : {"single.json", "node1.json", "node2.json", "node3.json",
+                           "mixed-engine.json", "etcd.json"}) {
     CAPTURE(name);
     host::ConfigBuilder builder;
     Status status = builder.add_file(kDir + '/' + name);

@@ -99,6 +99,11 @@ TEST_CASE("settings reach into roles and lists that the file does not mention") 
   CHECK(set_fault("auth.token", "x") == "--set: auth.token: is not available yet; remove it");
 }
 
+TEST_CASE("history.keep accepts only its two modes") {
+  CHECK(with("history.keep", "until_compacted").history.keep == "until_compacted");
+  CHECK(set_fault("history.keep", "always").find("must be one of") != std::string::npos);
+}
+
 TEST_CASE("the http port goes to the first api-http, which is added when there is none") {
   ConfigBuilder builder;
   REQUIRE(builder

@@ -93,12 +93,12 @@ TEST_CASE("the schema and the parser have the same options") {
 }
 
 TEST_CASE("listen addresses") {
-  CHECK(parse_listen_address("127.0.0.1:8081").port == 8081);
-  CHECK(parse_listen_address("[::1]:0").host == "::1");
-  CHECK(parse_listen_address(":80").host == "0.0.0.0");
-  CHECK(parse_listen_address("host.example:1").host == "host.example");
+  CHECK(net::parse_listen_address("127.0.0.1:8081").port == 8081);
+  CHECK(net::parse_listen_address("[::1]:0").host == "::1");
+  CHECK(net::parse_listen_address(":80").host == "0.0.0.0");
+  CHECK(net::parse_listen_address("host.example:1").host == "host.example");
   for (const char* bad : {"", "host", "host:", "host:65536", "::1:80", "host:-1"}) {
-    CHECK_THROWS_AS(parse_listen_address(bad), sdk::Error);
+    CHECK_THROWS_AS(net::parse_listen_address(bad), sdk::Error);
   }
 }
 

@@ -14,11 +14,14 @@ namespace {
 
 Txn sample_txn() {
   Op limited = get(until("a", std::string("b\0c", 3)), kOpReverse | kOpKeysOnly, 1000);
+  const Txn inner =
+      txn({absent_as_zero(compare_value(Compare::Op::kNe, all(), ""))},
+          {put("k", "", kOpKeepValue | kOpKeepLease), nest(Txn())}, {get(all(), kOpTotal)});
   return txn({compare_value(Compare::Op::kGt, prefix("p"), "v"),
               compare(Compare::Target::kLease, Compare::Op::kNe, all(), UINT64_MAX)},
              {put("k", std::string(300, 'v'), kOpPrev), put_upload("big", UINT64_MAX, 64 << 20),
               del(from("x"), kOpPrev), put_leased("l", "v", 300), put_ttl("t", "v", 5000)},
-             {limited, get("", kOpCountOnly)});
+             {limited, nest(inner), get("", kOpCountOnly)});
 }
 
 Txn identified_txn() {
@@ -61,10 +64,10 @@ std::vector<std::string> sample_commands() {
   for (const Command& command :
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
-        Command(Compact{123456, 1000}), Command(LeaseGrant{300, 5000}),
-        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
-        Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
-        Command(revision_txn())})
+        Command(Compact{123456, 1000}), Command(Compact{7, 1, true}),
+        Command(LeaseGrant{300, 5000}), Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}),
+        Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
+        Command(identified_txn()), Command(revision_txn())})
     out.push_back(encode_command(command));
   return out;
 }
@@ -99,10 +102,10 @@ TEST_CASE("commands survive their encoding") {
   for (const Command& command :
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
-        Command(Compact{123456, 1000}), Command(LeaseGrant{300, 5000}),
-        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
-        Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
-        Command(revision_txn())}) {
+        Command(Compact{123456, 1000}), Command(Compact{7, 1, true}),
+        Command(LeaseGrant{300, 5000}), Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}),
+        Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
+        Command(identified_txn()), Command(revision_txn())}) {
     auto decoded = decode_command(encode_command(command));
     REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     CHECK(decoded->leader_time_ms == 0);
@@ -225,8 +228,8 @@ TEST_CASE("a newer version's command is UNSUPPORTED, not CORRUPT") {
     return s.message();
   };
   CHECK(refusal(0, 2) == "command: format 2 is unknown");
-  CHECK(refusal(9, 12) == "command: kind 12 is unknown");
-  CHECK(refusal(12, 4) == "command: operation kind 4 is unknown");
+  CHECK(refusal(9, 14) == "command: kind 14 is unknown");
+  CHECK(refusal(12, 5) == "command: operation kind 5 is unknown");
   CHECK(refusal(13, 0x40) == "command: operation flags 64 is unknown");
   CHECK(refusal(14, 5) == "command: range kind 5 is unknown");
   std::string with_compare =
@@ -268,10 +271,11 @@ TEST_CASE("keys of the machine's own data") {
   CHECK_FALSE(parse_upload_key("Upload/12345678").ok());
   CHECK(*parse_lease_key(lease_key(kLeaseIdMax)) == kLeaseIdMax);
   CHECK(*parse_lease_key(lease_key(private_lease_id(5, 6))) == private_lease_id(5, 6));
-  for (const std::string& bad : {std::string("lease/"), lease_key(0), lease_key(kLeaseIdMax + 1)})
+  for (const std::string& bad : {std::string("lease/"), lease_key(0)})
     CHECK_FALSE(parse_lease_key(bad).ok());
   CHECK(key_of_lease_index(lease_index_key(7, "the key")) == "the key");
-  for (const LeaseRecord& lease : {LeaseRecord{kTtlMsMin, 1, false}, {kTtlMsMax, UINT64_MAX, true}})
+  for (const LeaseRecord& lease :
+       {LeaseRecord{kTtlMsMin, 1, false}, {kLeaseTtlMsMax, UINT64_MAX, true}})
     CHECK(*decode_lease(encode_lease(lease)) == lease);
   for (const LeaseRecord& lease : {LeaseRecord{kTtlMsMin - 1, 1, false}, {kTtlMsMin, 0, true}})
     CHECK(decode_lease(encode_lease(lease)).status().code() == Code::kCorrupt);

@@ -49,7 +49,9 @@ class Generator {
         return {below(2) == 0 ? Command(UploadAbort{id()}) : Command(SweepUploads{sweep()}), time};
       case 4:
         if (below(8) == 0) return {BumpRevision{below(2 * transactions_ + 2)}, time};
-        return {Compact{below(2 + transactions_ / 2), below(20) == 0 ? 0 : 1 + below(9)}, time};
+        return {
+            Compact{below(2 + transactions_ / 2), below(20) == 0 ? 0 : 1 + below(9), time % 2 == 0},
+            time};
       default:
         transactions_++;
         return {transaction(), time};
@@ -124,18 +126,20 @@ class Generator {
     c.target = static_cast<Compare::Target>(1 + below(5));
     c.op = static_cast<Compare::Op>(1 + below(4));
     c.range = range();
+    c.absent_as_zero = below(3) == 0;
     c.number = below(3) == 0 ? below(200) : below(3);
     c.value = std::string(below(options_.value_bytes_end), "uvw"[below(3)]);
     return c;
   }
 
   Op operation() {
+    if (below(12) == 0) return nest(plain_transaction());
     Op op;
     uint64_t kind = below(10);
     op.kind = kind < 5 ? Op::Kind::kPut : kind < 7 ? Op::Kind::kDelete : Op::Kind::kGet;
     op.range = op.kind == Op::Kind::kPut ? key_range(key()) : range();
     if (op.kind == Op::Kind::kGet) {
-      for (uint32_t flag : {kOpKeysOnly, kOpCountOnly, kOpReverse})
+      for (uint32_t flag : {kOpKeysOnly, kOpCountOnly, kOpReverse, kOpTotal})
         op.flags |= below(4) == 0 ? flag : 0;
       op.limit = below(2) == 0 ? 0 : 1 + below(4);
       return op;
@@ -145,11 +149,17 @@ class Generator {
       op.limit = below(3) == 0 ? 1 + below(3) : 0;
       return op;
     }
-    if (below(4) == 0) {
+    if (below(8) == 0) {
+      op.flags |= kOpKeepValue;
+    } else if (below(4) == 0) {
       op.upload_id = id();
       op.upload_bytes = below(4) == 0 ? 1 + below(3) : sent_[op.upload_id];
     } else {
       op.value = std::string(below(options_.value_bytes_end), "uvw"[below(3)]);
+    }
+    if (below(10) == 0) {
+      op.flags |= kOpKeepLease;
+      return op;
     }
     if (below(3) == 0) op.lease = lease();
     if (below(op.lease == 0 ? 3 : 30) == 0) op.ttl_ms = ttl();

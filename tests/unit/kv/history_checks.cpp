@@ -107,7 +107,7 @@ class PastCheck {
     if (below_(3) == 0) options.bytes_max = 1 + below_(10);
     auto expected = model_.changes.begin();
     auto skip = [&] {
-      while (expected != model_.changes.end() && (expected->revision <= model_.compacted ||
+      while (expected != model_.changes.end() && (expected->revision < model_.watchable ||
                                                   !Model::inside(options.range, expected->key)))
         ++expected;
     };
@@ -122,7 +122,7 @@ class PastCheck {
       out_.changes++;
       return below_(10) != 0;
     };
-    ChangePosition from{model_.compacted + 1, 0};
+    ChangePosition from{model_.watchable, 0};
     for (;;) {
       auto page = read_changes(*view_, from, options, take);
       REQUIRE_MESSAGE(page, page.status().to_string());
@@ -133,7 +133,7 @@ class PastCheck {
     CHECK(expected == model_.changes.end());
     CHECK(from == ChangePosition{model_.revision + 1, 0});
     if (model_.compacted == 0) return;
-    CHECK(read_changes(*view_, {model_.compacted, 0}, options, take).status().code() ==
+    CHECK(read_changes(*view_, {model_.watchable - 1, 0}, options, take).status().code() ==
           Code::kCompacted);
     out_.refused++;
   }

@@ -101,6 +101,17 @@ inline Txn txn(std::vector<Compare> compares, std::vector<Op> then_ops,
   return {std::move(compares), std::move(then_ops), std::move(else_ops)};
 }
 
+inline Op nest(Txn inner) {
+  Op op;
+  op.kind = Op::Kind::kTxn;
+  op.nested.push_back(std::move(inner));
+  return op;
+}
+inline Compare absent_as_zero(Compare c) {
+  c.absent_as_zero = true;
+  return c;
+}
+
 // Parts of an upload whose content is made from its id.
 inline std::string part_bytes(uint64_t id, uint32_t part, uint64_t bytes) {
   std::string out(bytes, static_cast<char>('a' + (id + part) % 26));

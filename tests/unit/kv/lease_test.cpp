@@ -95,10 +95,10 @@ TEST_CASE("grants out of range and of ids that are taken are refused") {
   Machine m;
   CHECK(m.apply(LeaseGrant{0, kTtlMs}).code == Code::kInvalid);
   CHECK(m.apply(LeaseGrant{kLeaseIdMax + 1, kTtlMs}).code == Code::kInvalid);
-  CHECK(m.apply(LeaseGrant{1, kTtlMsMax + 1}).code == Code::kInvalid);
+  CHECK(m.apply(LeaseGrant{1, kLeaseTtlMsMax + 1}).code == Code::kInvalid);
   CommandResult r = m.apply(LeaseGrant{1, kTtlMsMin - 1});
   CHECK(r.code == Code::kInvalid);
-  CHECK(r.message == "invalid ttl of 99 ms: use a value between 100 ms and 365 days");
+  CHECK(r.message == "invalid ttl of 99 ms: use at least 100 ms");
   grant(m, 1);
   r = m.apply(LeaseGrant{1, kTtlMs});
   CHECK(r.code == Code::kConflict);
@@ -198,12 +198,12 @@ TEST_CASE("many keys are deleted in chunks, and no key can join an ending lease"
   Machine m;
   grant(m, 7);
   grant(m, 8);
-  for (uint64_t i = 0; i < kLeaseEndKeysMax + 300; i++)
+  for (uint64_t i = 0; i < kOldLeaseEndKeysMax + 300; i++)
     m.apply({put_leased("k" + std::to_string(i), "v", 7)});
   m.apply({put_leased("other", "v", 8)});
   const LeaseEnd end{{{7, 0}, {8, 0}}};
   CommandResult r = m.apply(end);
-  CHECK(r.ops[0].count == kLeaseEndKeysMax);
+  CHECK(r.ops[0].count == kOldLeaseEndKeysMax);
   CHECK(r.ops[0].more);
   CHECK(m.apply({put_leased("late", "v", 7)}).code == Code::kNotFound);
   m.reopen();
@@ -218,7 +218,7 @@ TEST_CASE("many keys are deleted in chunks, and no key can join an ending lease"
 TEST_CASE("each piece that leaves keys says that another is due") {
   Machine m;
   const uint64_t generation = grant(m, 7);
-  for (uint64_t i = 0; i < 3 * kLeaseEndKeysMax + 1; i++)
+  for (uint64_t i = 0; i < 3 * kOldLeaseEndKeysMax + 1; i++)
     m.apply({put_leased("k" + std::to_string(i), "v", 7)});
   m.machine->take_lease_changes();
   const std::vector<LeaseChange> ending = {{7, generation, kTtlMs, true}};

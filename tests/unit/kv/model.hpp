@@ -9,6 +9,7 @@
 #include <set>
 
 #include "kv/apply/requests.hpp"
+#include "kv/commands/txn_tree.hpp"
 #include "kv/commands/validate.hpp"
 #include "kv/records/history.hpp"
 #include "kv/records/lease_records.hpp"
@@ -81,11 +82,14 @@ class Model {
       result = apply_compact(*compact);
     else if (auto* bump = std::get_if<BumpRevision>(&command))
       result = apply_bump(*bump);
+    else if (auto* raise = std::get_if<RaiseLevel>(&command))
+      revision = std::max<uint64_t>(revision, raise->level >= kEtcdLevel ? 1 : 0);
     else if (auto* grant = std::get_if<LeaseGrant>(&command))
       result.code = apply_grant(*grant);
     else if (auto* end = std::get_if<LeaseEnd>(&command))
       result = apply_end(*end);
-    if (result.code == Code::kNotFound) result.reason = Reason::kLeaseNotFound;
+    if (result.code == Code::kNotFound && result.reason == Reason::kNone)
+      result.reason = Reason::kLeaseNotFound;
     if (result.code == Code::kConflict && std::holds_alternative<LeaseGrant>(command))
       result.reason = Reason::kLeaseExists;
     if (!result.replayed) result.revision = revision;
@@ -103,6 +107,7 @@ class Model {
   std::map<uint64_t, LeaseRecord> leases;  // including private leases
   uint64_t revision = 0;
   uint64_t compacted = 0;
+  uint64_t watchable = 1;           // the oldest revision whose changes can be read
   std::deque<ModelChange> changes;  // not removed yet, in order
   std::deque<ModelRequest> requests;
   std::vector<Values> past = {Values()};  // by revision; never forgets
@@ -126,6 +131,7 @@ class Model {
  private:
   struct Refused {
     Code code;
+    Reason reason = Reason::kNone;
   };
 
   Code add_part(const UploadPart& part) {
@@ -156,6 +162,7 @@ class Model {
     result.succeeded = bump.revision >= revision;
     result.code = result.succeeded ? Code::kOk : Code::kInvalid;
     if (result.succeeded) revision = compacted = bump.revision;
+    if (result.succeeded) watchable = revision + 1;
     return result;
   }
 
@@ -168,10 +175,14 @@ class Model {
       return result;
     }
     result.succeeded = true;
+    result.ops.resize(2);
+    result.ops[1].kind = Op::Kind::kGet;
+    result.ops[1].count = compacted;
     compacted = std::max(compacted, compact.revision);
-    OpResult& out = result.ops.emplace_back();
+    watchable = std::max(watchable, compact.revision + (compact.watchable ? 0 : 1));
+    OpResult& out = result.ops[0];
     out.kind = Op::Kind::kDelete;
-    while (!changes.empty() && changes.front().revision <= compacted) {
+    while (!changes.empty() && changes.front().revision < watchable) {
       if (out.count == compact.changes_max) {
         out.more = true;
         break;
@@ -220,13 +231,15 @@ class Model {
       any = true;
       if (!holds_for(c, value)) return false;
     }
+    if (!any && c.absent_as_zero)
+      return c.target != Compare::Target::kValue && holds_for(c, ModelValue());
     if (any || c.range.kind != Range::Kind::kKey) return true;
     if (c.target == Compare::Target::kValue) return c.op == Compare::Op::kNe;
     return holds_for(c, ModelValue());
   }
 
   Code apply_grant(const LeaseGrant& grant) {
-    if (grant.id == 0 || grant.id > kLeaseIdMax || !validate_ttl(grant.ttl_ms).ok())
+    if (grant.id == 0 || grant.id > kLeaseIdMax || !validate_ttl(grant.ttl_ms, kLeaseTtlMsMax).ok())
       return Code::kInvalid;
     if (leases.count(grant.id) != 0) return Code::kConflict;
     leases[grant.id] = {grant.ttl_ms, index_, false};
@@ -268,9 +281,7 @@ class Model {
     for (const ModelRequest& known : requests) {
       if (known.request.principal != txn.request->principal || known.request.id != txn.request->id)
         continue;
-      for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
-        for (const Op& op : *ops) uploads.erase(op.upload_id);
-      }
+      for_each_op(txn, [this](const Op& op) { uploads.erase(op.upload_id); });
       CommandResult result;
       result.code = Code::kConflict;
       if (known.request != *txn.request) return result;
@@ -300,9 +311,9 @@ class Model {
     std::optional<Refused> refused;
     if (!validate_txn(txn).ok()) refused = Refused{Code::kInvalid};
     if (!refused) {
-      result.succeeded = true;
-      for (const Compare& c : txn.compares) result.succeeded = result.succeeded && holds(c);
-      refused = run(result.succeeded ? txn.then_ops : txn.else_ops, &result.ops);
+      std::vector<Op> ops;
+      result.succeeded = flatten(txn, &ops, &result.ops);
+      refused = run(ops, &result.ops);
     }
     if (refused) {
       values = values_before;
@@ -311,11 +322,10 @@ class Model {
       revision = revision_before;
       result = CommandResult();
       result.code = refused->code;
+      result.reason = refused->reason;
     }
     if (!refused) note_changes(values_before);
-    for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
-      for (const Op& op : *ops) uploads.erase(op.upload_id);
-    }
+    for_each_op(txn, [this](const Op& op) { uploads.erase(op.upload_id); });
     return result;
   }
 
@@ -335,6 +345,20 @@ class Model {
     if (std::find(touched_.begin(), touched_.end(), key) == touched_.end()) touched_.push_back(key);
   }
 
+  // Appends the selected operations and their empty results. Returns whether the compares hold.
+  bool flatten(const Txn& txn, std::vector<Op>* ops, std::vector<OpResult>* results) const {
+    const bool held =
+        std::ranges::all_of(txn.compares, [this](const Compare& c) { return holds(c); });
+    for (const Op& op : held ? txn.then_ops : txn.else_ops) {
+      const size_t at = ops->size();
+      ops->push_back(op);
+      results->push_back({op.kind, op.flags, {}});
+      if (op.kind == Op::Kind::kTxn && flatten(op.nested[0], ops, results))
+        (*results)[at].count = 1;
+    }
+    return held;
+  }
+
   std::optional<Refused> run(const std::vector<Op>& ops, std::vector<OpResult>* results) {
     for (const Op& op : ops) {
       if (op.upload_id == 0) continue;
@@ -342,17 +366,18 @@ class Model {
         return Refused{Code::kCancelled};
     }
     uint64_t next = revision + 1;
-    for (const Op& op : ops) {
-      OpResult& result = results->emplace_back();
-      result.kind = op.kind;
-      result.flags = op.flags;
+    for (size_t i = 0; i < ops.size(); i++) {
+      const Op& op = ops[i];
+      OpResult& result = (*results)[i];
       if (op.kind == Op::Kind::kPut && op.lease != 0 && leases.count(op.lease) == 0)
         return Refused{Code::kNotFound};
+      if ((op.flags & (kOpKeepValue | kOpKeepLease)) != 0 && !values.contains(op.range.key))
+        return Refused{Code::kNotFound, Reason::kKeyNotFound};
       if (op.kind == Op::Kind::kPut)
         put(op, next, &result);
       else if (op.kind == Op::Kind::kDelete)
         remove(op, next, &result);
-      else
+      else if (op.kind == Op::Kind::kGet)
         get(op, &result);
     }
     return std::nullopt;
@@ -366,10 +391,15 @@ class Model {
     value.create_revision = it == values.end() ? next : it->second.create_revision;
     value.version = it == values.end() ? 1 : it->second.version + 1;
     value.mod_revision = next;
-    if (it != values.end() && it->second.ttl_ms != 0) leases.erase(it->second.lease);
     value.lease = op.ttl_ms != 0 ? private_lease_id(next, ttls_++) : op.lease;
     value.ttl_ms = op.ttl_ms;
     if (op.ttl_ms != 0) leases[value.lease] = {op.ttl_ms, next, false};
+    if ((op.flags & kOpKeepLease) != 0) {
+      value.lease = it->second.lease;
+      value.ttl_ms = it->second.ttl_ms;
+    } else if (it != values.end() && it->second.ttl_ms != 0) {
+      leases.erase(it->second.lease);
+    }
     std::string bytes = op.value;
     value.upload_id = op.upload_id;
     if (op.upload_id != 0) {
@@ -377,6 +407,10 @@ class Model {
       uploads.erase(op.upload_id);
     }
     value.data = std::make_shared<std::string>(std::move(bytes));
+    if ((op.flags & kOpKeepValue) != 0) {
+      value.data = it->second.data;
+      value.upload_id = it->second.upload_id;
+    }
     values[op.range.key] = value;
     touch(op.range.key);
     result->count = 1;
@@ -409,12 +443,13 @@ class Model {
     }
     if ((op.flags & kOpReverse) != 0) items = {items.rbegin(), items.rend()};
     bool count_only = (op.flags & kOpCountOnly) != 0;
+    const size_t total = items.size();
     bool single = op.range.kind == Range::Kind::kKey;
     if (!count_only && !single && op.limit != 0 && items.size() > op.limit) {
       items.resize(op.limit);
       result->more = true;
     }
-    result->count = items.size();
+    result->count = (op.flags & kOpTotal) != 0 ? total : items.size();
     if (!count_only) result->items = items;
   }
 

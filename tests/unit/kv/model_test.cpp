@@ -77,10 +77,12 @@ void check_content(Machine& m, const Model& model) {
   }
   uint64_t cost = 0;
   size_t deletions = 0;
+  std::set<uint64_t> counted = {0};  // upload ids; versions of a key may share one
+  for (const auto& [key, value] : model.values) counted.insert(value.upload_id);
   for (const ModelChange& change : model.changes) {
     cost += change.cost();
     deletions += change.deleted ? 1 : 0;
-    if (change.before && change.before->upload_id != 0)
+    if (change.before && counted.insert(change.before->upload_id).second)
       parts += part_count(change.before->bytes().size());
   }
   CHECK(data.tables[kTableChanges].size() == model.changes.size());
@@ -110,6 +112,8 @@ struct Outcomes {
   int then_branches = 0;
   int else_branches = 0;
   int limited = 0;
+  int nested = 0;
+  int kept = 0;
   int large_values = 0;
   int compacted = 0;
   int leases_ended = 0;  // with keys
@@ -127,6 +131,8 @@ void count(const CommandResult& r, const Command& command, Outcomes* outcomes) {
   if (r.code != Code::kOk || !std::holds_alternative<Txn>(command)) return;
   (r.succeeded ? outcomes->then_branches : outcomes->else_branches)++;
   for (const OpResult& op : r.ops) {
+    outcomes->nested += op.kind == Op::Kind::kTxn ? 1 : 0;
+    outcomes->kept += (op.flags & kOpKeepValue) != 0 ? 1 : 0;
     outcomes->limited += op.more ? 1 : 0;
     for (const Item& item : op.items) outcomes->large_values += item.value_bytes >= kPartBytes;
   }
@@ -183,7 +189,7 @@ TEST_CASE("random logs give the model's results, however they are split into bat
     check_seed(std::strtoull(seed, nullptr, 10), &outcomes);
     return;
   }
-  for (uint64_t seed = 1; seed <= 100 / kvstore::test::kRoundsDivisor; seed++)
+  for (uint64_t seed = 1; seed <= 140 / kvstore::test::kRoundsDivisor; seed++)
     check_seed(seed, &outcomes);
   if (kvstore::test::kRoundsDivisor > 1) return;  // the coverage below needs all seeds
   for (Code code : {Code::kOk, Code::kInvalid, Code::kNotFound, Code::kConflict}) {
@@ -192,6 +198,8 @@ TEST_CASE("random logs give the model's results, however they are split into bat
   }
   CHECK(outcomes.then_branches > 1000);
   CHECK(outcomes.else_branches > 1000);
+  CHECK(outcomes.nested > 100);
+  CHECK(outcomes.kept > 100);
   CHECK(outcomes.limited > 100);
   CHECK(outcomes.large_values > 10);
   CHECK(outcomes.compacted > 500);

@@ -226,7 +226,7 @@ TEST_CASE("a retry that comes after its response was dropped is refused, never e
     return txn;
   };
   const Txn mine = since(1, put_once("mine", "k", "mine"));
-  m.apply(RaiseLevel{wire::kVersionMax});
+  m.apply(RaiseLevel{kRequestRevisionLevel});
   REQUIRE(m.apply(mine).code == Code::kOk);
   m.apply({put("k", "theirs")});
   CHECK(m.apply(mine).replayed);
@@ -243,7 +243,7 @@ TEST_CASE("a retry that comes after its response was dropped is refused, never e
 
 TEST_CASE("a late retry is refused in an empty store, too") {
   Machine m({.records_max = 2, .keep_ms = 1000});
-  m.apply(RaiseLevel{wire::kVersionMax});
+  m.apply(RaiseLevel{kRequestRevisionLevel});
   Txn mine = under_id("mine", txn({get("k")}));
   mine.request->revision = 1;
   REQUIRE(m.apply(mine).revision == 0);
@@ -257,7 +257,7 @@ TEST_CASE("a late retry is refused in an empty store, too") {
 
 TEST_CASE("a new request can always prove that it is new") {
   Machine m({.records_max = 2, .keep_ms = 1000});
-  m.apply(RaiseLevel{wire::kVersionMax});
+  m.apply(RaiseLevel{kRequestRevisionLevel});
   // Nothing is written, so every response has the newest revision.
   for (const char* id : {"a", "b", "c"}) m.apply(under_id(id, txn({get("k")})));
   m.apply({put("k", "v")});
@@ -275,7 +275,7 @@ TEST_CASE("from feature level 4, every node records dropped responses identicall
   Machine m({.records_max = 2, .keep_ms = 1000});
   for (const char* id : {"a", "b", "c"}) m.apply(put_once(id, "k", "v"));
   CHECK(count_prefix(m, kDroppedRequestsKey) == 0);
-  m.apply(RaiseLevel{wire::kVersionMax});
+  m.apply(RaiseLevel{kRequestRevisionLevel});
   m.apply(put_once("d", "k", "v"));
   CHECK(count_prefix(m, kDroppedRequestsKey) == 1);
 }

@@ -213,6 +213,47 @@ TEST_CASE_FIXTURE(Fixture, "a stalled watcher ends at its limit while others con
   CHECK(again.all.front().revision == 2);
 }
 
+TEST_CASE_FIXTURE(Fixture, "requested progress comes once, after the changes before it") {
+  start();
+  Listener live, stalled, closed;
+  Watcher* watchers[] = {open(all(), 1, &live), open(all(), 1, &stalled, 0),
+                         open(all(), 1, &closed)};
+  run();
+  m.apply({put("k", "1")});
+  for (Watcher* watcher : watchers) hub->request_progress(watcher, 1);
+  hub->request_progress(watchers[0], 1);
+  hub->close(watchers[2]);
+  run();
+  CHECK(live.take() == "1+k=1,|(1)");
+  CHECK(stalled.text.empty());
+  CHECK(closed.text.empty());
+  hub->credit(watchers[1], 1);
+  run();
+  CHECK(stalled.take() == "1+k=1,|(1)");
+  // A watcher that is up to date needs neither credit nor a step.
+  hub->request_progress(watchers[1], 1);
+  CHECK(stalled.take() == "(1)");
+  hub->end_all(Status(Code::kCancelled));
+  hub->request_progress(watchers[0], 1);
+  CHECK_FALSE(live.wrong);
+}
+
+TEST_CASE_FIXTURE(Fixture, "a watch starts at the revision of a watchable compaction") {
+  start();
+  m.apply({put("a", "1")});
+  Listener live, at, below;
+  open(all(), 2, &live);
+  run();
+  m.apply({del("a"), put("b", "2")});
+  m.apply(Compact{2, kCompactChangesMax, true});
+  open(all(), 2, &at, 1, true);
+  open(all(), 1, &below);
+  run();
+  CHECK(live.take() == "2-a*2+b=2,|");
+  CHECK(at.take() == "2-a(1)*2+b=2,|");
+  CHECK(below.take() == "end compacted 2");
+}
+
 TEST_CASE_FIXTURE(Fixture, "a large revision goes to each watcher in marked pieces") {
   limits.batch_changes = 3;
   start();
@@ -259,18 +300,18 @@ TEST_CASE_FIXTURE(Fixture, "compaction ends the watchers that still need the his
   open(all(), 2, &gone);
   compact(2);
   run();
-  CHECK(gone.take() == "end compacted 2");
+  CHECK(gone.take() == "end compacted 3");
   CHECK(gone.ended.message() ==
         "the changes of revision 2 are compacted: the oldest available is revision 3");
   hub->credit(stuck, 1);
   run();
-  CHECK(waiting.take() == "end compacted 2");
+  CHECK(waiting.take() == "end compacted 3");
   // History compacted before the hub read it is reported, not skipped.
   m.apply({put("k", "4")});
   m.apply({put("k", "5")});
   compact(5);
   run();
-  CHECK(live.take() == "end compacted 5");
+  CHECK(live.take() == "end compacted 6");
   CHECK_FALSE(future.has_ended);
   for (int i = 6; i <= 9; i++) m.apply({put("k", std::to_string(i))});
   run();

@@ -184,6 +184,9 @@ TEST_CASE_FIXTURE(Fixture, "readers, ready at once or later") {
   CHECK(e->scan(now, &all, 0, 0, 100, count_item, &items, nullptr, nullptr) == KVS_OK);
   CHECK(e->value_read(now, &key, 0, 1, count_slice, &pieces, nullptr) == KVS_OK);
   CHECK(items == 2);
+  uint64_t keys = 0;
+  CHECK(e->count(now, &all, &keys, nullptr) == KVS_OK);
+  CHECK(keys == 1);
   CHECK(pieces == 1);
   e->read_close(now);
   CHECK(outcome.count == 0);
@@ -219,6 +222,14 @@ TEST_CASE_FIXTURE(Fixture,
   CHECK(submit() == KVS_OK);
   CHECK(engine.upload_in_txn == reinterpret_cast<kvs_upload*>(&engine));
   engine.complete();
+  const kvs_txn inner = txn;
+  kvs_op nested{};
+  nested.kind = KVS_OP_TXN;
+  nested.txn = &inner;
+  txn.then_ops = &nested;
+  CHECK(submit() == KVS_OK);
+  CHECK(engine.upload_in_txn == reinterpret_cast<kvs_upload*>(&engine));
+  engine.complete();
   e->upload_close(upload);
 
   kvs_blob* blob = nullptr;
@@ -250,6 +261,8 @@ TEST_CASE_FIXTURE(Fixture, "watches, closed outside and inside their callback") 
   REQUIRE(e->watch_open(e->ctx, &call, &watch, fn, &watcher, &watcher.handle, nullptr) == KVS_OK);
   engine.watch_fn(engine.watch_user, KVS_OK, &event, 1, 1);
   engine.watch_fn(engine.watch_user, KVS_OK, nullptr, 0, 2);  // progress costs no credit
+  e->watch_progress(watcher.handle);
+  CHECK(engine.progress_requests == 1);
   e->watch_credit(watcher.handle, 1);
   CHECK(engine.credit == 2);
   engine.watch_fn(engine.watch_user, KVS_OK, &event, 1, 3);
@@ -299,6 +312,13 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the plugin never reaches the engine") {
   txn.then_count = 1;
   CHECK(submit() == KVS_E_INTERNAL);
   CHECK(reported("with an upload that is not open"));
+  op = {};
+  op.kind = KVS_OP_TXN;
+  CHECK(submit() == KVS_E_INTERNAL);
+  CHECK(reported("without a complete kvs_txn"));
+  op.txn = &txn;
+  CHECK(submit() == KVS_E_INTERNAL);
+  CHECK(reported("contains itself"));
   txn.then_ops = nullptr;
   CHECK(submit() == KVS_E_INTERNAL);
   CHECK(reported("operations that are NULL"));

@@ -19,6 +19,7 @@ struct FakeEngine {
   int calls = 0;
   int open_handles = 0;
   uint64_t credit = 0;
+  int progress_requests = 0;
 
   // Behaviour settings.
   kvs_status answer = KVS_OK;
@@ -82,6 +83,10 @@ inline void reading_functions(kvs_engine& t) {
   t.scan = [](kvs_reader*, const kvs_range*, uint32_t, uint64_t, uint64_t, kvs_item_sink sink,
               void* sctx, kvs_slice_sink,
               kvs_error*) noexcept -> kvs_status { return one_item(sink, sctx); };
+  t.count = [](kvs_reader*, const kvs_range*, uint64_t* out, kvs_error*) noexcept -> kvs_status {
+    *out = 1;
+    return KVS_OK;
+  };
   t.value_read = [](kvs_reader*, const kvs_slice* key, uint64_t, uint64_t, kvs_slice_sink sink,
                     void* sctx, kvs_error*) noexcept -> kvs_status { return sink(sctx, key); };
   t.read_close = [](kvs_reader* r) noexcept { --reinterpret_cast<FakeEngine*>(r)->open_handles; };
@@ -114,6 +119,9 @@ inline void handle_functions(kvs_engine& t) {
   t.watch_credit = [](kvs_watch* w, uint32_t n) noexcept {
     reinterpret_cast<FakeEngine*>(w)->credit += n;
   };
+  t.watch_progress = [](kvs_watch* w) noexcept {
+    ++reinterpret_cast<FakeEngine*>(w)->progress_requests;
+  };
   t.watch_close = [](kvs_watch* w) noexcept { --reinterpret_cast<FakeEngine*>(w)->open_handles; };
   t.blob_open = [](void* ctx, const kvs_call*, const char*, kvs_blob** out,
                    kvs_error*) noexcept -> kvs_status {
@@ -133,6 +141,7 @@ inline kvs_engine fake_engine_table(FakeEngine* engine) {
   t.ctx = engine;
   t.txn = [](void* ctx, const kvs_call*, const kvs_txn* txn, kvs_done done, void* user,
              kvs_error*) noexcept -> kvs_status {
+    while (txn->then_count > 0 && txn->then_ops[0].kind == KVS_OP_TXN) txn = txn->then_ops[0].txn;
     if (txn->then_count > 0) engine_of(ctx).upload_in_txn = txn->then_ops[0].upload;
     return accept_call(engine_of(ctx), done, user);
   };

@@ -156,16 +156,16 @@ TEST_CASE_FIXTURE(Fixture, "reads: linearizable, stale, and at a future revision
 
 TEST_CASE_FIXTURE(Fixture, "reads at old revisions, until they are compacted") {
   start();
-  REQUIRE(node.put("k", "1", 20'000).wait().revision == 1);
-  REQUIRE(node.put("k", "2").wait().revision == 2);
-  REQUIRE(node.put("l", "3").wait().revision == 3);
+  REQUIRE(node.put("k", "1", 20'000).wait().revision == 2);
+  REQUIRE(node.put("k", "2").wait().revision == 3);
+  REQUIRE(node.put("l", "3").wait().revision == 4);
   kvs_read_options past = linearizable();
-  past.revision = 1;
+  past.revision = 2;
   Pending first = node.open(past);
   REQUIRE(first.wait().status == KVS_OK);
-  CHECK(revision_of(first.reader) == 1);
+  CHECK(revision_of(first.reader) == 2);
   CHECK(seen_by(first.reader) == "k=1;k=1");
-  past.revision = 2;
+  past.revision = 3;
   past.consistency = KVS_READ_STALE;
   Pending second = node.open(past);
   CHECK(second.has_ended());
@@ -176,20 +176,20 @@ TEST_CASE_FIXTURE(Fixture, "reads at old revisions, until they are compacted") {
 
   for (const uint32_t consistency : {KVS_READ_LINEARIZABLE, KVS_READ_STALE}) {
     past.consistency = consistency;
-    past.revision = 4;
+    past.revision = 5;
     Answer future = node.open(past).wait();
     CHECK(future.status == KVS_E_INVALID);
-    CHECK(future.message == "revision 4 does not exist yet: the newest is 3");
+    CHECK(future.message == "revision 5 does not exist yet: the newest is 4");
   }
-  REQUIRE(node.control("admin.compact", R"({"revision": 3})").wait().status == KVS_OK);
+  REQUIRE(node.control("admin.compact", R"({"revision": 4})").wait().status == KVS_OK);
   for (const uint32_t consistency : {KVS_READ_LINEARIZABLE, KVS_READ_STALE}) {
     past.consistency = consistency;
-    past.revision = 2;
+    past.revision = 3;
     Answer gone = node.open(past).wait();
     CHECK(gone.status == KVS_E_COMPACTED);
-    CHECK(gone.message == "revision 2 is compacted: the oldest is 3");
-    if (consistency == KVS_READ_LINEARIZABLE) CHECK(gone.compacted_revision == 3);
-    past.revision = 3;
+    CHECK(gone.message == "revision 3 is compacted: the oldest is 4");
+    if (consistency == KVS_READ_LINEARIZABLE) CHECK(gone.compacted_revision == 4);
+    past.revision = 4;
     Pending newest = node.open(past);
     REQUIRE(newest.wait().status == KVS_OK);
     CHECK(seen_by(newest.reader) == "k=2;k=2,l=3");
@@ -381,7 +381,7 @@ TEST_CASE_FIXTURE(Fixture, "idle readers release their views to others, and keep
   }
   for (int round = 0; round < 2; ++round) {
     for (size_t i = 0; i < readers.size(); ++i) {
-      CHECK(revision_of(readers[i]) == i + 1);
+      CHECK(revision_of(readers[i]) == i + 2);
       CHECK(seen_by(readers[i]) == fmt::format("k={0};k={0}", i + 1));
     }
   }
@@ -398,7 +398,7 @@ TEST_CASE_FIXTURE(Fixture, "a reader waits for a view that is being used") {
   std::promise<void> in_use;
   std::thread other([&] {
     in_use.get_future().wait();
-    CHECK(revision_of(second.reader) == 1);
+    CHECK(revision_of(second.reader) == 2);
   });
   const kvs_slice key = plugin::to_slice("k");
   const auto use = [](void* used, const kvs_item*) noexcept -> kvs_status {
@@ -422,7 +422,7 @@ TEST_CASE_FIXTURE(Fixture, "a reader without a view says so, and names no revisi
   REQUIRE(node.read_blob(blob, 1, 1).status == KVS_OK);  // from here on it holds the only view
   CHECK(revision_of(pending.reader, KVS_E_BUSY) == 0);
   node.engine()->blob_close(blob);
-  CHECK(revision_of(pending.reader) == 1);
+  CHECK(revision_of(pending.reader) == 2);
   node.engine()->read_close(pending.reader);
 }
 

@@ -88,13 +88,13 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   TestServer a("a");
   a.options.node.bootstrap = true;
   place(a.options.data_dir, file);
-  plan_revision(a.options.data_dir, file, 4);
+  plan_revision(a.options.data_dir, file, 5);
   Status started = a.start();
   REQUIRE_MESSAGE(started.ok(), started.to_string());
   CHECK_FALSE(is_placed(a.options.data_dir));
   CHECK(a.get("k") == "3");
   const nlohmann::json status = status_of(a);
-  CHECK(status["revision"] == 4);
+  CHECK(status["revision"] == 5);
   CHECK(status["members"].size() == 1);
   CHECK(status["members"][0]["node_id"] == "a");
   wire::SnapshotFileReader reader;
@@ -102,16 +102,16 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   CHECK(status["cluster_id"] != cluster_id_text(reader.header()->cluster));
   // History, versions and remembered ids were restored.
   kvs_read_options past = test::linearizable();
-  past.revision = 2;
+  past.revision = 3;
   test::Pending old = a.open(past, 10'000);
   REQUIRE(old.wait().status == KVS_OK);
   a.engine()->read_close(old.reader);
   a.request_id = "id-1";
   const Answer replay = a.put("once", "x", 20'000).wait();
   CHECK(replay.replayed != 0);
-  CHECK(replay.revision == 4);
+  CHECK(replay.revision == 5);
   a.request_id.clear();
-  CHECK(a.put("k", "4", 20'000).wait().revision == 5);
+  CHECK(a.put("k", "4", 20'000).wait().revision == 6);
 
   TestServer b("b");
   REQUIRE(b.start().ok());
@@ -135,10 +135,10 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   const Status started = a.start();
   REQUIRE_MESSAGE(started.ok(), started.to_string());
   CHECK(a.get("k") == "3");
-  const uint64_t revision = 4 + wire::kRevisionGap;
+  const uint64_t revision = 5 + wire::kRevisionGap;
   CHECK(status_of(a)["revision"] == revision);
   kvs_read_options past = test::linearizable();
-  past.revision = 4;
+  past.revision = 5;
   CHECK(a.open(past, 10'000).wait().status == KVS_E_COMPACTED);
   // A retry is still recognised.
   a.request_id = "id-1";
@@ -220,7 +220,7 @@ TEST_CASE("the next start recovers from a crash between any two steps") {
     CHECK(restored->hard_state.voted_for == raft::NodeId{});
     REQUIRE(restored->configuration.members.size() == 1);
     CHECK(restored->configuration.is_voter({8}));
-    CHECK(stores.revision() == 4 + wire::kRevisionGap);
+    CHECK(stores.revision() == 5 + wire::kRevisionGap);
     raft::Options options;
     options.id = {8};
     CHECK(raft::check_restored(options, *restored).ok());

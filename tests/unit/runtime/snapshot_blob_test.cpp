@@ -66,7 +66,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot is a file with everything that was acknow
     read_into(blob.bytes, &file);
     REQUIRE_MESSAGE(file.status.ok(), file.status.to_string());
     CHECK(file.header.node_name == "solo");
-    CHECK(file.header.revision == 51);
+    CHECK(file.header.revision == 52);
     CHECK(file.header.last.index.value >= 51);
     CHECK(file.header.created_ms > 1'600'000'000'000);
     REQUIRE(file.header.members.size() == 1);
@@ -90,7 +90,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes continue") 
     read_into(node.snapshot(100).bytes, &file);
     REQUIRE(file.status.ok());
     // The value and the revision were written together.
-    CHECK(value_in(file, "count") == std::to_string(file.header.revision - 1));
+    CHECK(value_in(file, "count") == std::to_string(file.header.revision - 2));
     CHECK(file.header.revision >= last);
     last = file.header.revision;
   }
@@ -174,7 +174,7 @@ TEST_CASE_FIXTURE(Fixture, "the snapshot verb syncs the state and compacts the l
   for (int i = 0; i < 30; ++i) put("k", std::to_string(i));
   const Answer taken = node.control("admin.snapshot", "{}", 20'000).wait();
   REQUIRE(taken.status == KVS_OK);
-  CHECK(taken.json.find("\"revision\":30") != std::string::npos);
+  CHECK(taken.json.find("\"revision\":31") != std::string::npos);
   const Answer status = node.control("cluster.status", "{}", 20'000).wait();
   CHECK(status.json.find("\"first_index\":1,") == std::string::npos);
   put("k", "after");

@@ -2,7 +2,9 @@
 // are silent after any thread closes them.
 // Method: servers with real threads over in-memory plugins behind the checking proxy, which aborts
 // on a batch without credit or a call after the end; watchers only record events.
+#include <algorithm>
 #include <condition_variable>
+#include <deque>
 #include <mutex>
 
 #include <doctest/doctest.h>
@@ -126,13 +128,13 @@ TEST_CASE_FIXTURE(Fixture, "changes from a revision on, from now on, and with pr
   Watching past(&node), now(&node), future(&node);
   REQUIRE(past.open("k", 1, 100, KVS_WATCH_PREV) == KVS_OK);
   REQUIRE(now.open("k", 0, 100) == KVS_OK);
-  REQUIRE(future.open("", 5, 100) == KVS_OK);
-  CHECK(past.says("1+k=1,3+k=2(1);"));
+  REQUIRE(future.open("", 6, 100) == KVS_OK);
+  CHECK(past.says("2+k=1,4+k=2(1);"));
   put("k", "3");
-  CHECK(now.says("4+k=3;"));
-  CHECK(past.says("1+k=1,3+k=2(1);4+k=3(2);"));
+  CHECK(now.says("5+k=3;"));
+  CHECK(past.says("2+k=1,4+k=2(1);5+k=3(2);"));
   put("l", "4");
-  CHECK(future.says("5+l=4;"));
+  CHECK(future.says("6+l=4;"));
 }
 
 TEST_CASE_FIXTURE(Fixture, "an entry that changes no key does not delay the next change") {
@@ -160,13 +162,13 @@ TEST_CASE_FIXTURE(Fixture, "credit holds batches back") {
   REQUIRE(slow.open("k", 1, 1) == KVS_OK);
   REQUIRE(witness.open("k", 1, 100) == KVS_OK);
   put("k", "1");
-  CHECK(slow.says("1+k=1;"));
+  CHECK(slow.says("2+k=1;"));
   put("k", "2");
   put("k", "3");
-  CHECK(eventually([&] { return witness.text().find("3+k=3;") != std::string::npos; }));
-  CHECK(slow.text() == "1+k=1;");
+  CHECK(eventually([&] { return witness.text().find("4+k=3;") != std::string::npos; }));
+  CHECK(slow.text() == "2+k=1;");
   slow.credit(1);
-  CHECK(slow.says("1+k=1;2+k=2,3+k=3;"));
+  CHECK(slow.says("2+k=1;3+k=2,4+k=3;"));
 }
 
 TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
@@ -174,19 +176,19 @@ TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
   start();
   Watching first(&node), second(&node);
   std::string message;
-  CHECK(first.open("k", 1, 1, 4, &message) == KVS_E_UNSUPPORTED);
+  CHECK(first.open("k", 1, 1, 8, &message) == KVS_E_UNSUPPORTED);
   CHECK(first.open(std::string(10'000, 'k'), 1, 1) == KVS_E_INVALID);
   for (const char* value : {"1", "2", "3"}) put("k", value);
-  REQUIRE(node.control("admin.compact", R"({"revision":2})", 20'000).wait().status == KVS_OK);
+  REQUIRE(node.control("admin.compact", R"({"revision":4})", 20'000).wait().status == KVS_OK);
   REQUIRE(eventually([&] { return first.open("k", 2, 1, 0, &message) == KVS_E_COMPACTED; }));
-  CHECK(message == "the changes of revision 2 are compacted: the oldest available is revision 3");
-  REQUIRE(first.open("k", 3, 1) == KVS_OK);
-  CHECK(second.open("k", 3, 1, 0, &message) == KVS_E_BUSY);
+  CHECK(message == "the changes of revision 2 are compacted: the oldest available is revision 4");
+  REQUIRE(first.open("k", 4, 1) == KVS_OK);
+  CHECK(second.open("k", 4, 1, 0, &message) == KVS_E_BUSY);
   CHECK(message == "the limit of 1 open watches is reached (limits.watches_max)");
-  CHECK(first.says("3+k=3;"));
+  CHECK(first.says("4+k=3;"));
   first.close();
-  CHECK(second.open("k", 3, 1) == KVS_OK);
-  CHECK(second.says("3+k=3;"));
+  CHECK(second.open("k", 4, 1) == KVS_OK);
+  CHECK(second.says("4+k=3;"));
 }
 
 TEST_CASE_FIXTURE(Fixture, "a stalled watch ends and reports where to resume") {
@@ -195,9 +197,9 @@ TEST_CASE_FIXTURE(Fixture, "a stalled watch ends and reports where to resume") {
   Watching slow(&node);
   REQUIRE(slow.open("k", 1, 1) == KVS_OK);
   put("k", "1");
-  REQUIRE(slow.says("1+k=1;"));
+  REQUIRE(slow.says("2+k=1;"));
   for (int i = 0; i < 4; ++i) put("k", std::string(500, 'v'));
-  CHECK(slow.says("1+k=1;end -20 1"));
+  CHECK(slow.says("2+k=1;end -20 2"));
 }
 
 TEST_CASE_FIXTURE(Fixture, "progress is reported automatically") {
@@ -209,16 +211,31 @@ TEST_CASE_FIXTURE(Fixture, "progress is reported automatically") {
   CHECK(quiet.text().empty());
 }
 
+TEST_CASE_FIXTURE(Fixture, "more than 10,000 watches report progress on request") {
+  start();
+  std::deque<Watching> watches;
+  for (int i = 0; i < 12'000; ++i)
+    REQUIRE(watches.emplace_back(&node).open("quiet" + std::to_string(i), 0, 1) == KVS_OK);
+  for (int round = 0; round < 10; ++round) {
+    const uint64_t revision = put("k", "v");
+    for (const Watching& watch : watches) node.engine()->watch_progress(watch.handle());
+    REQUIRE(eventually([&] {
+      return std::all_of(watches.begin(), watches.end(),
+                         [&](const Watching& watch) { return watch.revision() == revision; });
+    }));
+  }
+}
+
 TEST_CASE_FIXTURE(Fixture, "a stopping node ends its watches") {
   start();
   Watching watching(&node);
   REQUIRE(watching.open("k", 1, 100) == KVS_OK);
   put("k", "1");
-  REQUIRE(watching.says("1+k=1;"));
+  REQUIRE(watching.says("2+k=1;"));
   // Close between drain and stop, as an API plugin does; here from inside the callback.
   watching.close_in_next_call();
   node.stop();
-  CHECK(watching.text() == "1+k=1;end -40 1");
+  CHECK(watching.text() == "2+k=1;end -40 2");
 }
 
 // The credit must not reach a freed watch. AddressSanitizer detects it if it does.
@@ -244,7 +261,7 @@ TEST_CASE_FIXTURE(Fixture, "a call allows further batches while another thread c
   }
   Watching later(&node);
   REQUIRE(later.open("k", 1, 1) == KVS_OK);
-  CHECK(later.says("1+k=1;"));
+  CHECK(later.says("2+k=1;"));
 }
 
 TEST_CASE_FIXTURE(Fixture, "watches open and close under a stream of changes") {
@@ -260,6 +277,7 @@ TEST_CASE_FIXTURE(Fixture, "watches open and close under a stream of changes") {
           abort();
         }
         if (round % 3 == 0) w.credit(2);
+        if (round % 4 == 0) node.engine()->watch_progress(w.handle());
         if (round % 5 == 0) std::this_thread::yield();
         w.close();
         const std::string text = w.text();
@@ -273,7 +291,8 @@ TEST_CASE_FIXTURE(Fixture, "watches open and close under a stream of changes") {
   std::string expected;
   for (int i = 1; i <= 200; ++i) {
     put("k" + std::to_string(i % 7), std::to_string(i));
-    expected += std::to_string(i) + "+k" + std::to_string(i % 7) + "=" + std::to_string(i) + ";";
+    expected +=
+        std::to_string(i + 1) + "+k" + std::to_string(i % 7) + "=" + std::to_string(i) + ";";
   }
   stop = true;
   for (std::thread& thread : threads) thread.join();

@@ -138,6 +138,24 @@ TEST_CASE("no truncated, extended or damaged file passes") {
   }
 }
 
+TEST_CASE("a file may end with the padding and digest of etcd's API") {
+  for (size_t value_bytes = 0; value_bytes < 520; ++value_bytes) {  // every length of the padding
+    CAPTURE(value_bytes);
+    Tables tables;
+    tables[kv::kTableUser]["a"] = std::string(value_bytes, 'x');
+    std::string file = joined(pieces_of(sample(), tables));
+    const size_t end = file.size();
+    file.resize((end + 511) / 512 * 512);
+    file.append(32, 'd');
+    CHECK(read(file, 7).status.ok());
+    CHECK(read(file, file.size()).status.ok());
+    CHECK(read(file + 'd', 7).status.code() == Code::kCorrupt);
+    CHECK(read(file.substr(0, file.size() - 1), 7).status.code() == Code::kCorrupt);
+    file[end] = 1;
+    CHECK(read(file, 7).status.ok() == (end % 512 == 0));
+  }
+}
+
 TEST_CASE("the header of one file before the data of another is refused") {
   std::vector<std::string> mine = pieces_of(sample(), data());
   SnapshotFileHeader other = sample();

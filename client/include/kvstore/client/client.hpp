@@ -87,7 +87,7 @@ class Client {
   // - kRefused, code "compacted", if the required history has been compacted.
   // - kUnreachable if no server is available for options.reconnect_timeout.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink);
-  // Creates a lease that keys can be attached to.  `id` must be in 1..2^53-1, or 0 to let the
+  // Creates a lease that keys can be attached to.  `id` must be in 1..2^63-1, or 0 to let the
   // server choose.  Returns kConditionFailed if the id is in use.
   Result<Lease> grant_lease(std::chrono::milliseconds ttl, uint64_t id = 0);
   // The next three calls return kNotFound, code "lease_not_found", if the lease does not exist.

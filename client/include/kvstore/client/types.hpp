@@ -11,6 +11,8 @@
 
 namespace kvstore::client {
 
+struct Transport;
+
 struct ClientOptions {
   // Base URLs, "http://host:port" or "host:port", tried in this order.  At least one, at most 64.
   std::vector<std::string> servers{"http://127.0.0.1:8081"};
@@ -28,6 +30,8 @@ struct ClientOptions {
   // The expected cluster id, as shown in the cluster status.  If empty, the id in the first
   // response is used.  Servers in other clusters are skipped.
   std::string cluster{};
+  // Null selects HTTP.  The gRPC transport of kvstore-client is not part of the installed library.
+  const Transport* transport = nullptr;
 };
 
 // Response metadata.

@@ -1,0 +1,73 @@
+// The client side of a gRPC connection, with one call at a time.  It does no I/O.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+struct nghttp2_session;
+
+namespace kvstore::client {
+
+class GrpcSession {
+ public:
+  // Larger than any response of the service.
+  static constexpr size_t kMessageBytesMax = 16 << 20;
+
+  // What the server has sent for the current call, apart from messages.
+  struct Outcome {
+    bool has_ended = false;
+    bool was_refused = false;        // the server guarantees that it did not start the call
+    std::optional<uint32_t> status;  // `grpc-status`; absent if the stream was reset
+    std::string message;             // `grpc-message`, decoded
+    std::string details;             // `grpc-status-details-bin`, decoded
+  };
+
+  // `authority` is "host:port".
+  explicit GrpcSession(std::string authority);
+  GrpcSession(const GrpcSession&) = delete;
+  ~GrpcSession();
+
+  // Returns true once the server has shown that it speaks HTTP/2.
+  bool is_established() const { return is_established_; }
+  // Returns true if the previous call is complete and the server accepts another.
+  bool can_start() const;
+
+  // Starts a call of a method of KvStore, such as "Put".
+  void start(std::string_view method);
+  // Returns true if the request is incomplete and its previous message has been taken.
+  bool wants_message() const { return !call_.is_complete && call_.unsent.empty(); }
+  // Queues an encoded message.  Requires wants_message().
+  void send(std::string_view message, bool is_last);
+  // Returns the next encoded response, which is valid until feed() or start().
+  std::optional<std::string_view> receive();
+  const Outcome& outcome() const { return call_.outcome; }
+  // Returns true if bytes remain that receive() has not returned.
+  bool has_input() const { return call_.consumed < call_.input.size(); }
+
+  // Appends the bytes to write to the socket.
+  void take_output(std::string* out);
+  // Consumes bytes from the socket.  Returns false if the connection is unusable.
+  bool feed(std::string_view bytes);
+
+ private:
+  struct Callbacks;
+  struct CallState {
+    int32_t stream = 0;  // 0: closed
+    std::string output;
+    std::string_view unsent;  // the end of `output`
+    bool is_complete = true;  // the last message is queued
+    std::string input;
+    size_t consumed = 0;  // of `input`
+    Outcome outcome;
+  };
+
+  const std::string authority_;
+  nghttp2_session* session_ = nullptr;
+  bool is_established_ = false;
+  CallState call_;
+};
+
+}  // namespace kvstore::client

@@ -1,0 +1,155 @@
+// etcd's Cluster service.
+//
+// The response to a change is the earlier member list with that change applied.  A second request
+// for the list could fail although the change was made.
+#include <kvstore/sdk/text/host_port.hpp>
+
+#include <etcd/cluster.pb.h>
+#include <nlohmann/json.hpp>
+
+#include "etcd/cluster_view.hpp"
+#include "services.hpp"
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+constexpr std::string_view kMemberUrlScheme = "http://";
+
+std::string member_url(const std::string& address) {
+  return std::string(kMemberUrlScheme) + address;
+}
+
+// A member has exactly one address, without TLS.
+std::string parse_peer_urls(const google::protobuf::RepeatedPtrField<std::string>& urls) {
+  if (urls.size() == 1 && urls[0].starts_with(kMemberUrlScheme)) {
+    const auto address = sdk::parse_host_port(urls[0].substr(kMemberUrlScheme.size()));
+    if (address) return address->text();
+  }
+  throw etcd_error(Code::kInvalidArgument, "given member URLs are invalid");
+}
+
+MemberView& require_member(ClusterView* cluster, uint64_t id) {
+  const auto found = cluster->members.find(id);
+  if (found == cluster->members.end()) throw etcd_error(Code::kNotFound, "member not found");
+  return found->second;
+}
+
+void describe_member(uint64_t id, const MemberView& member, pb::Member* out) {
+  out->set_id(id);
+  if (!member.is_pending) out->set_name(member.name);  // clients show it as unstarted otherwise
+  out->add_peerurls(member_url(member.peer_address));
+  if (!member.client_address.empty()) out->add_clienturls(member_url(member.client_address));
+  out->set_islearner(member.is_learner);
+}
+
+template <typename Response>
+void describe_members(const Call& call, const ClusterView& cluster, Response* response) {
+  set_header(call, cluster.revision, response->mutable_header());
+  for (const auto& [id, member] : cluster.members)
+    describe_member(id, member, response->add_members());
+}
+
+// Sets the address and role of an existing member.  Waits at most `wait_ms` until it has the role.
+Task<> change_member(Call& call, const MemberView& member, uint64_t wait_ms) {
+  nlohmann::json change;
+  change["node_id"] = member.name;
+  change["address"] = member.peer_address;
+  change["learner"] = member.is_learner;
+  change["existing"] = true;
+  change["timeout_ms"] = wait_ms;
+  co_await control(call, "cluster.add", change);
+}
+
+Task<> member_list(Call& call, const pb::MemberListRequest& request,
+                   pb::MemberListResponse* response) {
+  const auto view = request.linearizable() ? view_cluster_linearizably : view_cluster;
+  const ClusterView cluster = co_await view(call);
+  describe_members(call, cluster, response);
+}
+
+Task<> member_add(Call& call, const pb::MemberAddRequest& request,
+                  pb::MemberAddResponse* response) {
+  MemberView member;
+  member.peer_address = parse_peer_urls(request.peerurls());
+  member.is_learner = request.islearner();
+  ClusterView cluster = co_await view_cluster_linearizably(call);
+  nlohmann::json change;
+  change["address"] = member.peer_address;
+  change["learner"] = member.is_learner;
+  const nlohmann::json added = co_await control(call, "cluster.add", change);
+  const uint64_t id = member_id_of(added);
+  cluster.members[id] = member;
+  describe_member(id, member, response->mutable_member());
+  describe_members(call, cluster, response);
+}
+
+Task<> member_remove(Call& call, const pb::MemberRemoveRequest& request,
+                     pb::MemberRemoveResponse* response) {
+  ClusterView cluster = co_await view_cluster_linearizably(call);
+  nlohmann::json change;
+  change["node_id"] = require_member(&cluster, request.id()).name;
+  co_await control(call, "cluster.remove", change);
+  cluster.members.erase(request.id());
+  describe_members(call, cluster, response);
+}
+
+void check_member_move(const ClusterView& cluster, uint64_t id, const std::string& address) {
+  for (const auto& [other_id, other] : cluster.members) {
+    if (other.peer_address == address)
+      throw etcd_error(Code::kFailedPrecondition, "Peer URLs already exists");
+  }
+  // The followers would send their acknowledgements of this change to the new address.
+  if (id == cluster.leader && cluster.members.size() > 1) {
+    throw Status(Code::kFailedPrecondition,
+                 "cannot change the peer URL of the leader: use move-leader first");
+  }
+}
+
+Task<> member_update(Call& call, const pb::MemberUpdateRequest& request,
+                     pb::MemberUpdateResponse* response) {
+  const std::string address = parse_peer_urls(request.peerurls());
+  ClusterView cluster = co_await view_cluster_linearizably(call);
+  MemberView& member = require_member(&cluster, request.id());
+  if (address != member.peer_address) {
+    check_member_move(cluster, request.id(), address);
+    member.peer_address = address;
+    if (member.is_pending) {
+      co_await change_member(call, member, 0);
+    } else {
+      // etcd's users restart the member afterwards, but cluster.add requires it to respond first.
+      nlohmann::json change;
+      change["node_id"] = member.name;
+      change["address"] = address;
+      co_await control(call, "cluster.moved", change);
+    }
+  }
+  describe_members(call, cluster, response);
+}
+
+Task<> member_promote(Call& call, const pb::MemberPromoteRequest& request,
+                      pb::MemberPromoteResponse* response) {
+  constexpr uint64_t kWaitMs = 3'000;  // after this, the promotion continues in the background
+  ClusterView cluster = co_await view_cluster_linearizably(call);
+  MemberView& member = require_member(&cluster, request.id());
+  if (!member.is_learner)
+    throw etcd_error(Code::kFailedPrecondition, "can only promote a learner member");
+  if (!member.is_replicating) {
+    throw etcd_error(Code::kFailedPrecondition,
+                     "can only promote a learner member which is in sync with leader");
+  }
+  member.is_learner = false;
+  co_await change_member(call, member, kWaitMs);
+  describe_members(call, cluster, response);
+}
+
+}  // namespace
+
+void add_cluster_service(Router* router) {
+  router->add(kProtocol, "/etcdserverpb.Cluster/MemberList", member_list);
+  router->add(kProtocol, "/etcdserverpb.Cluster/MemberAdd", member_add);
+  router->add(kProtocol, "/etcdserverpb.Cluster/MemberRemove", member_remove);
+  router->add(kProtocol, "/etcdserverpb.Cluster/MemberUpdate", member_update);
+  router->add(kProtocol, "/etcdserverpb.Cluster/MemberPromote", member_promote);
+}
+
+}  // namespace kvstore::grpc::etcd

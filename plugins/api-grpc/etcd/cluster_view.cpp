@@ -1,0 +1,67 @@
+#include "etcd/cluster_view.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+MemberView to_member_view(const nlohmann::json& member, const std::string& api_name) {
+  MemberView view;
+  view.name = member.value("node_id", "");
+  view.peer_address = member.value("address", "");
+  if (member.contains("api_addresses"))
+    view.client_address = member["api_addresses"].value(api_name, "");
+  view.is_pending = member.value("role", "") == "pending";
+  view.is_voter = member.value("role", "") == "voter";
+  view.is_learner = member.value("stays_learner", false);
+  const bool is_healthy = member.value("healthy", false);
+  view.is_replicating = is_healthy && member.value("state", "") == "replicate";
+  view.is_space_low = is_healthy && member.value("space_low", false);
+  return view;
+}
+
+ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api_name) {
+  ClusterView view;
+  for (const nlohmann::json& member : status.at("members")) {
+    // A leader with an older version reports pending members without an id.
+    if (member.contains("id"))
+      view.members[member_id_of(member)] = to_member_view(member, api_name);
+  }
+  view.self = member_id_of(status.at("node"));
+  if (!status.at("leader").is_null()) view.leader = member_id_of(status.at("leader"));
+  status.at("term").get_to(view.term);
+  status.at("commit_index").get_to(view.commit_index);
+  status.at("applied_index").get_to(view.applied_index);
+  status.at("revision").get_to(view.revision);
+  status.at("compacted_revision").get_to(view.compacted_revision);
+  status.at("db_bytes").get_to(view.db_bytes);
+  return view;
+}
+
+}  // namespace
+
+uint64_t member_id_of(const nlohmann::json& member) {
+  return std::stoull(member.value("admission_id", member.value("id", "0")), nullptr, 16);
+}
+
+Task<ClusterView> view_cluster(Call& call) {
+  const nlohmann::json request = nlohmann::json::object();
+  const nlohmann::json status = co_await control(call, "cluster.status", request);
+  ClusterView view = to_cluster_view(status, call.context().options.name);
+  // Clients compare the header with the rest of the response.
+  call.node().member_id = view.self;
+  call.node().term = std::max(call.node().term, view.term);
+  co_return std::move(view);
+}
+
+Task<ClusterView> view_cluster_linearizably(Call& call) {
+  const auto ignore = [](const Reader&) {};
+  co_await read(call, read_options(KVS_READ_LINEARIZABLE), ignore);
+  ClusterView view = co_await view_cluster(call);
+  co_return std::move(view);
+}
+
+}  // namespace kvstore::grpc::etcd

@@ -1,0 +1,42 @@
+// The response of the verb cluster.status in etcd's terms.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "etcd/protocol.hpp"
+
+namespace kvstore::grpc::etcd {
+
+struct MemberView {
+  std::string name;  // a placeholder for a pending member that was added by address
+  std::string peer_address;
+  std::string client_address;  // empty: unknown
+  bool is_pending = false;
+  bool is_voter = false;
+  // A member that will be promoted automatically is neither a voter nor a learner.
+  bool is_learner = false;
+  // These two are false if the leader did not respond.
+  bool is_replicating = false;
+  bool is_space_low = false;
+};
+
+struct ClusterView {
+  std::map<uint64_t, MemberView> members;  // by the ids that clients see
+  uint64_t self = 0;
+  uint64_t leader = 0;  // 0: none
+  // Of this node.
+  uint64_t term = 0, commit_index = 0, applied_index = 0;
+  uint64_t revision = 0, compacted_revision = 0, db_bytes = 0;
+};
+
+// Returns the id that clients see for a member in the response of a verb.
+uint64_t member_id_of(const nlohmann::json& member);
+
+// Asks the leader for the members.  Falls back to this node's list if the leader does not respond.
+Task<ClusterView> view_cluster(Call& call);
+// Like view_cluster(), but includes every acknowledged change.  Needs a quorum.
+Task<ClusterView> view_cluster_linearizably(Call& call);
+
+}  // namespace kvstore::grpc::etcd

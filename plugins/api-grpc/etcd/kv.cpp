@@ -1,0 +1,132 @@
+#include "etcd/kv.hpp"
+
+#include <algorithm>
+#include <span>
+
+#include <nlohmann/json.hpp>
+
+#include "etcd/range.hpp"
+#include "etcd/validate.hpp"
+#include "etcd/write.hpp"
+#include "services.hpp"
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+// The engine's limit on the changes of one revision.
+constexpr uint64_t kDeleteStepKeys = 10'000;
+
+kvs_txn single_op_txn(const kvs_op* op) {
+  kvs_txn txn{};
+  txn.struct_size = sizeof txn;
+  txn.then_ops = op;
+  txn.then_count = 1;
+  return txn;
+}
+
+// Adds the result to `response`.  Returns the number of deleted keys.
+Task<uint64_t> delete_step(Call& call, const kvs_op& op, pb::DeleteRangeResponse* response) {
+  const kvs_txn txn = single_op_txn(&op);
+  ReturnedItems items(call);
+  uint64_t revision = 0, deleted = 0;
+  const auto take = [&](const kvs_result& result) {
+    revision = result.revision;
+    deleted = result.ops->count;
+    for (const kvs_item& item : std::span(result.ops->items, result.ops->item_count)) {
+      items.copy(item, response->add_prev_kvs());
+    }
+  };
+  co_await transact(call, engine_call(call), txn, take);
+  co_await items.complete(revision - 1);
+  response->set_deleted(response->deleted() + static_cast<int64_t>(deleted));
+  set_header(call, revision, response->mutable_header());
+  co_return deleted;
+}
+
+Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionResponse* response) {
+  if (request.revision() <= 0) throw EngineError(KVS_E_COMPACTED, "");
+  nlohmann::json arguments;
+  arguments["revision"] = request.revision();
+  nlohmann::json result = co_await control(call, "admin.compact", arguments);
+  // A leader that has not been upgraded yet omits "previous".
+  if (result.value("previous", int64_t{0}) >= request.revision())
+    throw EngineError(KVS_E_COMPACTED, "");
+  while (request.physical() && result.at("more") == true) {
+    call.check_active();
+    nlohmann::json next = co_await control(call, "admin.compact", arguments);
+    result = std::move(next);
+  }
+  co_await set_header_after_write(call, response->mutable_header());
+}
+
+}  // namespace
+
+Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+  validate(request);
+  const kvs_read_options options =
+      read_options(request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE,
+                   static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0)));
+  uint64_t revision = 0;
+  const auto fill = [&](const Reader& reader) {
+    revision = reader.revision();
+    read_range(call, reader, request, response);
+  };
+  if (request.serializable()) co_await catch_up(call);
+  const ReadCost cost = request.range_end().empty() ? ReadCost::kSmall : ReadCost::kScan;
+  co_await read(call, options, std::ref(fill), cost);
+  if (options.revision != 0) revision = co_await local_revision(call);
+  set_header(call, revision, response->mutable_header());
+}
+
+Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response) {
+  validate(request);
+  check_size(call, request);
+  if (request.lease() < 0) throw etcd_error(Code::kNotFound, "requested lease not found");
+  kvs_op op = to_op(request);
+  Upload large(nullptr, nullptr);
+  if (op.value.len > kInlineValueBytesMax) {
+    large = co_await upload(call, request.value());
+    op.value = {};
+    op.upload = large.get();
+  }
+  const kvs_txn txn = single_op_txn(&op);
+  ReturnedItems items(call);
+  uint64_t revision = 0;
+  const auto take = [&](const kvs_result& result) {
+    revision = result.revision;
+    if (result.ops->item_count != 0) items.copy(*result.ops->items, response->mutable_prev_kv());
+  };
+  co_await transact(call, engine_call(call), txn, std::ref(take));
+  if (!items.is_complete()) co_await items.complete(revision - 1);
+  set_header(call, revision, response->mutable_header());
+}
+
+// A range that exceeds the limits of one transaction is deleted in steps.
+Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
+                    pb::DeleteRangeResponse* response) {
+  validate(request);
+  check_size(call, request);
+  kvs_op op = to_op(request);
+  while (true) {
+    try {
+      const uint64_t deleted = co_await delete_step(call, op, response);
+      if (op.limit == 0 || deleted < op.limit) co_return;
+    } catch (EngineError& error) {
+      error.may_have_committed |= response->deleted() != 0;
+      if (error.code != "txn_too_large" || op.limit == 1) throw;
+      op.limit = op.limit == 0 ? kDeleteStepKeys : op.limit / 10;
+      // Values that are read afterwards do not count against the limit on results.
+      if (request.prev_kv()) op.flags |= KVS_OP_KEYS_ONLY;
+    }
+  }
+}
+
+void add_kv_service(Router* router) {
+  router->add(kProtocol, "/etcdserverpb.KV/Range", range);
+  router->add(kProtocol, "/etcdserverpb.KV/Put", put);
+  router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);
+  router->add(kProtocol, "/etcdserverpb.KV/Txn", txn);
+  router->add(kProtocol, "/etcdserverpb.KV/Compact", compact);
+}
+
+}  // namespace kvstore::grpc::etcd

@@ -1,0 +1,16 @@
+// The handlers of the KV service.  Locks and elections are built on them.
+#pragma once
+
+#include <etcd/kv.pb.h>
+
+#include "etcd/protocol.hpp"
+
+namespace kvstore::grpc::etcd {
+
+Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response);
+Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response);
+Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
+                    pb::DeleteRangeResponse* response);
+Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response);
+
+}  // namespace kvstore::grpc::etcd

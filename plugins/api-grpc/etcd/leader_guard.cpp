@@ -1,0 +1,48 @@
+#include "etcd/leader_guard.hpp"
+
+#include <algorithm>
+
+#include <nlohmann/json.hpp>
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+// Returns true if this node was removed from its cluster or has not been added.
+Task<bool> is_outside_cluster(Call& call) {
+  const nlohmann::json request = nlohmann::json::object();
+  bool is_outside = false;
+  try {
+    co_await control(call, "health", request);
+  } catch (const EngineError& error) {
+    const auto report = nlohmann::json::parse(error.json, nullptr, false);
+    const nlohmann::json::json_pointer is_member("/checks/membership/ok");
+    is_outside = report.is_object() && !report.value(is_member, true);
+  }
+  co_return is_outside;
+}
+
+}  // namespace
+
+Task<> LeaderGuard::wait(uint64_t until_ns) {
+  co_await call_.wait(std::min(until_ns, due_ns_));
+  if (call_.now_ns() < due_ns_) co_return;
+  co_await refresh_node(call_);
+  due_ns_ = call_.now_ns() + kIntervalNs;
+  misses_ = call_.node().has_leader ? 0 : misses_ + 1;
+  if (misses_ < kMissesMax) co_return;
+  misses_ = 0;
+  if (call_.metadata().requires_leader) throw etcd_error(Code::kUnavailable, "no leader");
+  // Clients rely on a removed member of etcd to exit.
+  const bool is_outside = co_await is_outside_cluster(call_);
+  if (is_outside) throw etcd_error(Code::kUnavailable, "server stopped");
+}
+
+Task<bool> LeaderGuard::receive(Message* request) {
+  while (true) {
+    const Input input = call_.try_receive(request);
+    if (input != Input::kLater) co_return input == Input::kMessage;
+    co_await wait();
+  }
+}
+
+}  // namespace kvstore::grpc::etcd

@@ -1,0 +1,209 @@
+// etcd's Maintenance service.
+#include <algorithm>
+
+#include <kvstore/sdk/guard.hpp>
+
+#include <Poco/SHA2Engine.h>
+#include <endian.h>
+#include <etcd/maintenance.pb.h>
+#include <isa-l/crc.h>
+#include <nlohmann/json.hpp>
+
+#include "etcd/cluster_view.hpp"
+#include "services.hpp"
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+constexpr uint64_t kSnapshotPieceBytes = 32 << 10;
+// Clients expect a whole number of blocks, followed by the digest.
+constexpr uint64_t kSnapshotBlockBytes = 512;
+constexpr uint64_t kSnapshotDigestBytes = 32;
+
+Task<> report_status(Call& call, const pb::StatusRequest&, pb::StatusResponse* response) {
+  const ClusterView cluster = co_await view_cluster(call);
+  // The status may lag behind a write that this node has just acknowledged.
+  const uint64_t revision = co_await local_revision(call);
+  set_header(call, revision, response->mutable_header());
+  response->set_version(call.context().options.emulated_version);
+  response->set_dbsize(static_cast<int64_t>(cluster.db_bytes));
+  response->set_dbsizeinuse(response->dbsize());  // Defragment would free nothing
+  response->set_leader(cluster.leader);
+  response->set_raftindex(cluster.commit_index);
+  response->set_raftterm(cluster.term);
+  response->set_raftappliedindex(cluster.applied_index);
+  response->mutable_downgradeinfo();
+  if (cluster.leader == 0) response->add_errors("etcdserver: no leader");
+  for (const auto& [id, member] : cluster.members) {
+    if (id == cluster.self) response->set_islearner(member.is_learner);
+    if (member.is_space_low)
+      response->add_errors("memberID:" + std::to_string(id) + " alarm:NOSPACE ");
+  }
+}
+
+// Alarms are not stored.  A member has the alarm NOSPACE exactly while its disk is nearly full.
+Task<> report_alarms(Call& call, const pb::AlarmRequest& request, pb::AlarmResponse* response) {
+  if (request.action() == pb::AlarmRequest::ACTIVATE) {
+    throw Status(Code::kUnimplemented, "kvstore raises and clears alarms automatically");
+  }
+  const ClusterView cluster = co_await view_cluster_linearizably(call);
+  set_header(call, cluster.revision, response->mutable_header());
+  if (request.action() != pb::AlarmRequest::GET || request.alarm() == pb::CORRUPT) co_return;
+  for (const auto& [id, member] : cluster.members) {
+    if (!member.is_space_low) continue;
+    pb::AlarmMember* entry = response->add_alarms();
+    entry->set_memberid(id);
+    entry->set_alarm(pb::NOSPACE);
+  }
+}
+
+// Returns the CRC-32C of all keys with their values and metadata.
+uint32_t hash_all_keys(const Reader& reader) {
+  uint32_t state = ~0u;
+  const auto add = [&](const void* data, size_t bytes) {
+    auto* input = static_cast<unsigned char*>(const_cast<void*>(data));  // ISA-L only reads it
+    for (size_t at = 0; at < bytes; at += kInlineValueBytesMax) {
+      state = crc32_iscsi(input + at, static_cast<int>(std::min(bytes - at, kInlineValueBytesMax)),
+                          state);
+    }
+  };
+  reader.scan({{}, {}, KVS_RANGE_ALL, 0}, 0, 0, [&](const kvs_item& item) {
+    uint64_t numbers[] = {item.key.len,      item.value_bytes, item.create_revision,
+                          item.mod_revision, item.version,     item.lease};
+    for (uint64_t& number : numbers) number = htole64(number);
+    add(numbers, sizeof numbers);
+    add(item.key.data, item.key.len);
+    add(item.value.data, item.value.len);
+  });
+  return ~state;
+}
+
+Task<> hash_at_revision(Call& call, const pb::HashKVRequest& request,
+                        pb::HashKVResponse* response) {
+  auto revision = static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0));
+  const auto compute = [&](const Reader& reader) {
+    revision = reader.revision();
+    response->set_hash(hash_all_keys(reader));
+  };
+  const ClusterView cluster = co_await view_cluster(call);
+  co_await read(call, read_options(KVS_READ_STALE, revision), compute, ReadCost::kScan);
+  set_header(call, std::max(revision, cluster.revision), response->mutable_header());
+  response->set_hash_revision(static_cast<int64_t>(revision));
+  const auto compacted = static_cast<int64_t>(cluster.compacted_revision);
+  response->set_compact_revision(compacted == 0 ? -1 : compacted);
+}
+
+Task<> hash_latest(Call& call, const pb::HashRequest&, pb::HashResponse* response) {
+  const pb::HashKVRequest latest;
+  pb::HashKVResponse hashed;
+  co_await hash_at_revision(call, latest, &hashed);
+  *response->mutable_header() = hashed.header();
+  response->set_hash(hashed.hash());
+}
+
+// The engine's snapshot file, padded to whole blocks.
+class PaddedSnapshot {
+ public:
+  explicit PaddedSnapshot(Call& call) : engine_(*call.context().engine) {
+    const kvs_call caller = engine_call(call);
+    kvs_error error = sdk::make_error();
+    check(engine_.blob_open(engine_.ctx, &caller, "snapshot", &blob_, &error), error);
+  }
+  PaddedSnapshot(const PaddedSnapshot&) = delete;
+  ~PaddedSnapshot() { engine_.blob_close(blob_); }
+
+  // Returns the next piece, or an empty string at the end.  May block on the disk.
+  std::string next() {
+    std::string piece;
+    kvs_error error = sdk::make_error();
+    const kvs_status status =
+        engine_.blob_read(blob_, kSnapshotPieceBytes, sdk::append_to_string, &piece, &error);
+    if (status == KVS_E_END) {
+      piece.resize((kSnapshotBlockBytes - bytes_ % kSnapshotBlockBytes) % kSnapshotBlockBytes);
+    } else {
+      check(status, error);
+    }
+    bytes_ += piece.size();
+    sha256_.update(piece);
+    return piece;
+  }
+
+  std::string digest() {
+    const Poco::DigestEngine::Digest& bytes = sha256_.digest();
+    return {bytes.begin(), bytes.end()};
+  }
+
+ private:
+  const kvs_engine& engine_;
+  kvs_blob* blob_ = nullptr;
+  uint64_t bytes_ = 0;
+  Poco::SHA2Engine sha256_{Poco::SHA2Engine::SHA_256};
+};
+
+// A download holds a view of the state and one of few slots, so it must not wait indefinitely.
+Task<> await_snapshot_client(Call& call) {
+  const uint64_t until_ns = call.now_ns() + call.context().options.send_timeout_ms * 1'000'000;
+  call.check_active();
+  while (!call.can_send()) {
+    if (call.now_ns() >= until_ns) {
+      throw Status(Code::kAborted, "the client stopped reading the snapshot (send_timeout_ms)");
+    }
+    co_await call.wait(until_ns);
+  }
+}
+
+Task<> send_snapshot(Call& call, const pb::SnapshotRequest&) {
+  PaddedSnapshot snapshot(call);
+  pb::SnapshotResponse response;
+  // The size is not known in advance.  This lower bound tells clients that more will follow.
+  response.set_remaining_bytes(kSnapshotDigestBytes);
+  const auto read_piece = [&] { response.set_blob(snapshot.next()); };
+  while (true) {
+    co_await run_blocking(call, read_piece);
+    if (response.blob().empty()) break;
+    call.send(response);
+    co_await await_snapshot_client(call);
+  }
+  response.set_remaining_bytes(0);
+  response.set_blob(snapshot.digest());
+  call.send(response);
+}
+
+Task<> move_leader(Call& call, const pb::MoveLeaderRequest& request, pb::MoveLeaderResponse*) {
+  const ClusterView cluster = co_await view_cluster(call);
+  if (cluster.self != cluster.leader) throw etcd_error(Code::kFailedPrecondition, "not leader");
+  const auto target = cluster.members.find(request.targetid());
+  if (target == cluster.members.end() || !target->second.is_voter) {
+    throw etcd_error(Code::kFailedPrecondition, "bad leader transferee");
+  }
+  nlohmann::json transfer;
+  transfer["node_id"] = target->second.name;
+  co_await control(call, "cluster.transfer", transfer);
+}
+
+// The storage engines reclaim space automatically.
+Task<> defragment(Call&, const pb::DefragmentRequest&, pb::DefragmentResponse*) {
+  co_return;
+}
+
+Task<> refuse_downgrade(Call&, const pb::DowngradeRequest& request, pb::DowngradeResponse*) {
+  if (request.action() == pb::DowngradeRequest::CANCEL) {
+    throw etcd_error(Code::kFailedPrecondition, "no inflight downgrade job");
+  }
+  throw Status(Code::kUnimplemented, "kvstore cannot be downgraded to a version of etcd");
+}
+
+}  // namespace
+
+void add_maintenance_service(Router* router) {
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Status", report_status);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Alarm", report_alarms);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Hash", hash_latest);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/HashKV", hash_at_revision);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Snapshot", send_snapshot);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/MoveLeader", move_leader);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Defragment", defragment);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Downgrade", refuse_downgrade);
+}
+
+}  // namespace kvstore::grpc::etcd

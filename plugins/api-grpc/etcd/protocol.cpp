@@ -1,0 +1,112 @@
+#include "etcd/protocol.hpp"
+
+#include <algorithm>
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+struct ErrorText {
+  std::string_view engine_code;
+  Code code;
+  std::string_view text;
+};
+
+constexpr ErrorText kErrorTexts[] = {
+    {"future_revision", Code::kOutOfRange, "mvcc: required revision is a future revision"},
+    {"lease_not_found", Code::kNotFound, "requested lease not found"},
+    {"lease_exists", Code::kFailedPrecondition, "lease already exists"},
+    {"key_not_found", Code::kInvalidArgument, "key not found"},
+    {"txn_too_large", Code::kInvalidArgument, "request is too large"},
+    {"not_a_member", Code::kNotFound, "member not found"},
+    {"address_taken", Code::kFailedPrecondition, "Peer URLs already exists"},
+    {"quorum_loss", Code::kUnavailable, "unhealthy cluster"},
+};
+
+}  // namespace
+
+Status etcd_error(Code code, std::string_view text) {
+  return {code, std::string("etcdserver: ").append(text)};
+}
+
+Status translate(const EngineError& error) {
+  // Every other text tells the client that nothing was written.
+  if (error.may_have_committed) return etcd_error(Code::kUnavailable, "request timed out");
+  for (const ErrorText& row : kErrorTexts) {
+    if (row.engine_code == error.code) return etcd_error(row.code, row.text);
+  }
+  switch (error.status) {
+    case KVS_E_COMPACTED:
+      return etcd_error(Code::kOutOfRange, "mvcc: required revision has been compacted");
+    case KVS_E_NO_SPACE:
+      return etcd_error(Code::kResourceExhausted, "mvcc: database space exceeded");
+    case KVS_E_BUSY:
+      return etcd_error(Code::kResourceExhausted, "too many requests");
+    case KVS_E_UNREACHABLE:
+      return etcd_error(Code::kUnavailable, "no leader");
+    case KVS_E_INDETERMINATE:
+    case KVS_E_TIMEOUT:
+      return etcd_error(Code::kUnavailable, "request timed out");
+    case KVS_E_CANCELLED:
+    case KVS_E_CLOSED:
+      return etcd_error(Code::kUnavailable, "server stopped");
+    case KVS_E_NOT_LEADER:
+      return etcd_error(Code::kFailedPrecondition, "not leader");
+    case KVS_E_INVALID:
+      return {Code::kInvalidArgument, error.message};
+    default:
+      return {Code::kUnknown, error.message};
+  }
+}
+
+Task<> admit(Call& call) {
+  co_await refresh_node(call);
+  if (call.metadata().requires_leader && !call.node().has_leader) {
+    throw etcd_error(Code::kUnavailable, "no leader");
+  }
+}
+
+void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header) {
+  header->set_cluster_id(call.node().cluster_id);
+  header->set_member_id(call.node().member_id);
+  header->set_revision(static_cast<int64_t>(std::max<uint64_t>(revision, 1)));
+  header->set_raft_term(call.node().term);
+}
+
+Task<> set_header_after_write(Call& call, pb::ResponseHeader* header) {
+  uint64_t revision = 0;
+  const auto take = [&](const Reader& reader) { revision = reader.revision(); };
+  try {
+    co_await read(call, read_options(KVS_READ_LINEARIZABLE), take);
+  } catch (EngineError& error) {
+    error.may_have_committed = true;
+    throw;
+  }
+  set_header(call, revision, header);
+}
+
+kvs_range to_engine_range(std::string_view key, std::string_view range_end) {
+  if (range_end.empty()) return {sdk::slice(key), {}, KVS_RANGE_KEY, 0};
+  if (range_end == std::string_view("\0", 1)) return {sdk::slice(key), {}, KVS_RANGE_FROM, 0};
+  return {sdk::slice(key), sdk::slice(range_end), KVS_RANGE_UNTIL, 0};
+}
+
+std::optional<kvs_range> to_range(std::string_view key, std::string_view range_end) {
+  const kvs_range range = to_engine_range(key, range_end);
+  if (range.kind == KVS_RANGE_UNTIL && range_end <= key) return std::nullopt;
+  return range;
+}
+
+void to_key_value(const kvs_item& item, mvccpb::KeyValue* out) {
+  out->set_key(item.key.data, item.key.len);
+  if (item.value.len != 0) out->set_value(item.value.data, item.value.len);
+  out->set_create_revision(static_cast<int64_t>(item.create_revision));
+  out->set_mod_revision(static_cast<int64_t>(item.mod_revision));
+  out->set_version(static_cast<int64_t>(item.version));
+  out->set_lease(static_cast<int64_t>(item.lease));
+}
+
+uint64_t key_value_bytes(const kvs_item& item) {
+  return sizeof(mvccpb::KeyValue) + 2 * sizeof(std::string) + item.key.len + item.value.len;
+}
+
+}  // namespace kvstore::grpc::etcd

@@ -1,0 +1,38 @@
+// What etcd's services have in common: errors, the response header, keys and ranges.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include <etcd/header.pb.h>
+#include <etcd/mvcc.pb.h>
+
+#include "rpc/engine.hpp"
+
+namespace kvstore::grpc::etcd {
+
+namespace pb = ::etcdserverpb;
+
+// Returns a status with the message "etcdserver: <text>".  Clients recognize errors by their text.
+Status etcd_error(Code code, std::string_view text);
+Status translate(const EngineError& error);
+// Refreshes call.node().  Throws "no leader" if there is none and the client requires one.
+Task<> admit(Call& call);
+inline constexpr Protocol kProtocol{translate, admit};
+
+// [loop]
+void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header);
+// Waits until this node has applied a verb that has succeeded, and sets the header.
+Task<> set_header_after_write(Call& call, pb::ResponseHeader* header);
+
+// The result refers to the arguments.
+kvs_range to_engine_range(std::string_view key, std::string_view range_end);
+// The same, but returns nothing if the range cannot contain a key.
+std::optional<kvs_range> to_range(std::string_view key, std::string_view range_end);
+// The value stays empty if the item omits it (item.value.len < item.value_bytes).
+void to_key_value(const kvs_item& item, mvccpb::KeyValue* out);
+// Returns the memory that the result of to_key_value() takes.
+uint64_t key_value_bytes(const kvs_item& item);
+
+}  // namespace kvstore::grpc::etcd

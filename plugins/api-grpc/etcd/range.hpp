@@ -1,0 +1,19 @@
+// etcd's Range: filters, order, limit and count.
+#pragma once
+
+#include <etcd/kv.pb.h>
+
+#include "etcd/protocol.hpp"
+
+namespace kvstore::grpc::etcd {
+
+// Returns the GET that selects the items for a request.  Its limit is 0 if the request needs all
+// keys of the range.  Otherwise it includes one extra item, which shows that there are more.
+kvs_op to_op(const pb::RangeRequest& request);
+// Filters, sorts and cuts the selected items.
+void arrange(const pb::RangeRequest& request, pb::RangeResponse* response);
+// [work pool] Fills everything but the header.  Ignores request.revision().
+void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
+                pb::RangeResponse* response);
+
+}  // namespace kvstore::grpc::etcd

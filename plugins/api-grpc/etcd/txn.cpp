@@ -1,0 +1,362 @@
+// etcd's Txn.  One that may write becomes a transaction of the engine.  One that only reads uses a
+// reader, so it needs no log entry and has no limit on its results.
+#include <algorithm>
+#include <list>
+#include <map>
+#include <span>
+#include <vector>
+
+#include "etcd/kv.hpp"
+#include "etcd/range.hpp"
+#include "etcd/validate.hpp"
+#include "etcd/write.hpp"
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+// An operation that runs, and its response.
+struct TxnStep {
+  const pb::RequestOp* request;
+  pb::ResponseOp* response;
+};
+
+// Appends the operations of all branches, except for the nested transactions themselves.
+void collect_ops(const pb::TxnRequest& txn, std::vector<const pb::RequestOp*>* ops) {
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const pb::RequestOp& op : *branch) {
+      if (op.has_request_txn()) {
+        collect_ops(op.request_txn(), ops);
+      } else {
+        ops->push_back(&op);
+      }
+    }
+  }
+}
+
+bool reads_history(const pb::RequestOp& op) {
+  return op.request_range().revision() > 0;
+}
+
+// Inside a transaction, a header has only the revision.
+template <typename Response>
+void set_inner_header(uint64_t revision, Response* response) {
+  response->clear_header();
+  response->mutable_header()->set_revision(static_cast<int64_t>(revision));
+}
+
+kvs_compare to_compare(const pb::Compare& compare) {
+  // In the order of etcd's enums.
+  constexpr uint32_t kOperators[] = {KVS_CMP_EQ, KVS_CMP_GT, KVS_CMP_LT, KVS_CMP_NE};
+  constexpr uint32_t kTargets[] = {KVS_CMP_VERSION, KVS_CMP_CREATE_REVISION, KVS_CMP_MOD_REVISION,
+                                   KVS_CMP_VALUE, KVS_CMP_LEASE};
+  const int64_t numbers[] = {compare.version(), compare.create_revision(), compare.mod_revision(),
+                             0, compare.lease()};
+  kvs_compare out{};
+  out.target = kTargets[compare.target()];
+  out.op = kOperators[compare.result()];
+  // The flag needs feature level 5, so omit it where it has no effect.
+  if (!compare.range_end().empty() || (out.target == KVS_CMP_VALUE && out.op == KVS_CMP_NE)) {
+    out.flags = KVS_CMP_ABSENT_AS_ZERO;
+  }
+  out.range = to_engine_range(compare.key(), compare.range_end());
+  if (out.target == KVS_CMP_VALUE) out.value = sdk::slice(compare.value());
+  out.number = static_cast<uint64_t>(numbers[compare.target()]);
+  // The engine compares unsigned numbers.  A negative one is above all others instead of below.
+  if (numbers[compare.target()] < 0 && (out.op == KVS_CMP_GT || out.op == KVS_CMP_LT)) {
+    out.op = out.op == KVS_CMP_GT ? KVS_CMP_LT : KVS_CMP_GT;
+  }
+  return out;
+}
+
+bool holds_for_item(const kvs_compare& compare, const kvs_item& item) {
+  const uint64_t number = compare.target == KVS_CMP_VERSION           ? item.version
+                          : compare.target == KVS_CMP_CREATE_REVISION ? item.create_revision
+                          : compare.target == KVS_CMP_MOD_REVISION    ? item.mod_revision
+                                                                      : item.lease;
+  const auto order = compare.target == KVS_CMP_VALUE
+                         ? sdk::view(item.value) <=> sdk::view(compare.value)
+                         : number <=> compare.number;
+  if (order == 0) return compare.op == KVS_CMP_EQ;
+  return compare.op == KVS_CMP_NE || compare.op == (order < 0 ? KVS_CMP_LT : KVS_CMP_GT);
+}
+
+bool holds_for_range(const Reader& reader, const kvs_compare& compare) {
+  const bool needs_values = compare.target == KVS_CMP_VALUE;
+  bool found = false, holds = true;
+  reader.scan(compare.range, needs_values ? 0 : uint32_t{KVS_OP_KEYS_ONLY}, 0,
+              [&](const kvs_item& item) {
+                found = true;
+                holds = holds && holds_for_item(compare, item);
+              });
+  return found ? holds : !needs_values && holds_for_item(compare, {});
+}
+
+// Evaluates the comparisons at all levels, and appends the operations that they select.
+void select_steps(const Reader& reader, const pb::TxnRequest& txn, pb::TxnResponse* response,
+                  std::vector<TxnStep>* steps) {
+  response->mutable_header();
+  response->set_succeeded(std::all_of(txn.compare().begin(), txn.compare().end(), [&](auto& c) {
+    return holds_for_range(reader, to_compare(c));
+  }));
+  for (const pb::RequestOp& op : response->succeeded() ? txn.success() : txn.failure()) {
+    pb::ResponseOp* out = response->add_responses();
+    if (op.has_request_txn()) {
+      select_steps(reader, op.request_txn(), out->mutable_response_txn(), steps);
+    } else {
+      steps->push_back({&op, out});
+    }
+  }
+}
+
+Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& request,
+                       pb::TxnResponse* response) {
+  uint64_t revision = 0;
+  std::vector<TxnStep> steps;
+  const auto fill = [&](const Reader& reader) {
+    revision = reader.revision();
+    select_steps(reader, request, response, &steps);
+    for (const TxnStep& step : steps) {
+      if (reads_history(*step.request)) continue;
+      call.check_active();
+      read_range(call, reader, step.request->request_range(),
+                 step.response->mutable_response_range());
+    }
+  };
+  if (consistency == KVS_READ_STALE) co_await catch_up(call);
+  co_await read(call, read_options(consistency), fill, ReadCost::kScan);
+  for (const TxnStep& step : steps) {
+    const pb::RangeRequest& wanted = step.request->request_range();
+    pb::RangeResponse* out = step.response->mutable_response_range();
+    if (wanted.revision() > static_cast<int64_t>(revision)) {
+      throw etcd_error(Code::kOutOfRange, "mvcc: required revision is a future revision");
+    }
+    if (reads_history(*step.request)) co_await range(call, wanted, out);
+    set_inner_header(revision, out);
+  }
+  set_header(call, revision, response->mutable_header());
+}
+
+// A transaction that may write.
+//
+// The engine cannot read old revisions in a transaction.  They never change, so they are read
+// first. If such a read fails, the transaction must fail only if it selects that operation.  The
+// operation is therefore replaced with one that always fails: an update of a random key that does
+// not exist.
+class WritingTxn {
+ public:
+  WritingTxn(Call& call, const pb::TxnRequest& request) : call_(call), request_(request) {}
+
+  Task<> run(const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
+    for (const pb::RequestOp* op : ops) co_await prepare(*op);
+    const kvs_txn* txn = build(request_);
+    uint64_t revision = 0;
+    const auto take = [&](const kvs_result& result) {
+      revision = result.revision;
+      const kvs_op_result* next = result.ops;
+      take_branch(request_, result.succeeded != 0, &next, response);
+    };
+    try {
+      co_await transact(call_, engine_call(call_), *txn, take);
+    } catch (const EngineError& error) {
+      if (error.code != "key_not_found" || failures_.empty()) throw;
+    }
+    if (!response->has_header()) co_await throw_selected_failure();
+
+    const uint64_t before = revision - (std::ranges::any_of(steps_, has_written) ? 1 : 0);
+    co_await items_.complete(before);
+    uint64_t seen = before;
+    for (const TxnStep& step : steps_) {
+      if (has_written(step)) seen = revision;
+      finish(step, seen);
+    }
+    set_header(call_, revision, response->mutable_header());
+  }
+
+ private:
+  struct Level {
+    std::vector<kvs_compare> compares;
+    std::vector<kvs_op> then_ops, else_ops;
+    kvs_txn txn;
+  };
+  struct Failure {
+    Status status;
+    std::string absent_key;
+  };
+
+  Task<> prepare(const pb::RequestOp& op) {
+    if (op.request_put().lease() < 0) {
+      add_failure(op, etcd_error(Code::kNotFound, "requested lease not found"));
+    } else if (op.request_put().value().size() > kInlineValueBytesMax) {
+      Upload large = co_await upload(call_, op.request_put().value());
+      uploads_.emplace(&op, std::move(large));
+    } else if (reads_history(op)) {
+      pb::RangeRequest linearizable = op.request_range();
+      linearizable.set_serializable(false);
+      pb::RangeResponse* out = &history_[&op];
+      try {
+        co_await range(call_, linearizable, out);
+      } catch (const EngineError& error) {
+        if (error.status != KVS_E_COMPACTED && error.code != "future_revision") throw;
+        add_failure(op, translate(error));
+      }
+    }
+  }
+
+  void add_failure(const pb::RequestOp& op, Status status) {
+    const sdk::Host& host = call_.context().host;
+    failures_[&op] = {std::move(status),
+                      std::to_string(host.random_u64()) + std::to_string(host.random_u64())};
+  }
+
+  // The engine does not say which operation failed, so the comparisons are evaluated again.
+  Task<> throw_selected_failure() {
+    const auto find = [this](const Reader& reader) {
+      pb::TxnResponse unused;
+      std::vector<TxnStep> steps;
+      select_steps(reader, request_, &unused, &steps);
+      for (const TxnStep& step : steps) {
+        if (failures_.contains(step.request)) throw failures_[step.request].status;
+        const pb::PutRequest& put = step.request->request_put();
+        if ((put.ignore_value() || put.ignore_lease()) && reader.count(to_op(put).range) == 0) {
+          throw etcd_error(Code::kInvalidArgument, "key not found");
+        }
+      }
+    };
+    co_await read(call_, read_options(KVS_READ_LINEARIZABLE), find);
+    throw failures_.begin()->second.status;  // the keys have changed meanwhile
+  }
+
+  const kvs_txn* build(const pb::TxnRequest& txn) {
+    Level& level = levels_.emplace_back();
+    for (const pb::Compare& compare : txn.compare()) level.compares.push_back(to_compare(compare));
+    for (const pb::RequestOp& op : txn.success()) add_op(op, &level.then_ops);
+    for (const pb::RequestOp& op : txn.failure()) add_op(op, &level.else_ops);
+    level.txn.struct_size = sizeof level.txn;
+    level.txn.compares = level.compares.data();
+    level.txn.compare_count = static_cast<uint32_t>(level.compares.size());
+    level.txn.then_ops = level.then_ops.data();
+    level.txn.then_count = static_cast<uint32_t>(level.then_ops.size());
+    level.txn.else_ops = level.else_ops.data();
+    level.txn.else_count = static_cast<uint32_t>(level.else_ops.size());
+    return &level.txn;
+  }
+
+  void add_op(const pb::RequestOp& request, std::vector<kvs_op>* ops) {
+    kvs_op op{};
+    if (failures_.contains(&request)) {
+      op.kind = KVS_OP_PUT;
+      op.flags = KVS_OP_KEEP_VALUE;
+      op.range.key = sdk::slice(failures_[&request].absent_key);
+    } else if (reads_history(request)) {
+      return;
+    } else if (request.has_request_range()) {
+      op = to_op(request.request_range());
+      if (op.limit != 0) op.flags |= KVS_OP_TOTAL;
+    } else if (request.has_request_put()) {
+      op = to_op(request.request_put());
+      if (uploads_.contains(&request)) {
+        op.value = {};
+        op.upload = uploads_.at(&request).get();
+      }
+    } else if (request.has_request_delete_range()) {
+      op = to_op(request.request_delete_range());
+    } else {
+      op.kind = KVS_OP_TXN;
+      op.txn = build(request.request_txn());
+    }
+    ops->push_back(op);
+  }
+
+  // Consumes the results of one branch from `next`.
+  void take_branch(const pb::TxnRequest& txn, bool succeeded, const kvs_op_result** next,
+                   pb::TxnResponse* response) {
+    response->mutable_header();
+    response->set_succeeded(succeeded);
+    for (const pb::RequestOp& op : succeeded ? txn.success() : txn.failure()) {
+      pb::ResponseOp* out = response->add_responses();
+      if (op.has_request_txn()) {
+        const bool nested_succeeded = (*next)++->count != 0;
+        take_branch(op.request_txn(), nested_succeeded, next, out->mutable_response_txn());
+        continue;
+      }
+      steps_.push_back({&op, out});
+      if (reads_history(op)) {
+        out->mutable_response_range()->Swap(&history_[&op]);
+      } else {
+        take_result(*(*next)++, out);
+      }
+    }
+  }
+
+  void take_result(const kvs_op_result& result, pb::ResponseOp* out) {
+    const std::span items(result.items, result.item_count);
+    if (result.kind == KVS_OP_PUT) {
+      pb::PutResponse* put = out->mutable_response_put();
+      if (!items.empty()) items_.copy(items[0], put->mutable_prev_kv());
+    } else if (result.kind == KVS_OP_DELETE) {
+      pb::DeleteRangeResponse* deleted = out->mutable_response_delete_range();
+      deleted->set_deleted(static_cast<int64_t>(result.count));
+      for (const kvs_item& item : items) items_.copy(item, deleted->add_prev_kvs());
+    } else {
+      pb::RangeResponse* found = out->mutable_response_range();
+      found->set_count(static_cast<int64_t>(result.count));
+      const bool wants_values = (result.flags & KVS_OP_KEYS_ONLY) == 0;
+      for (const kvs_item& item : items) items_.copy(item, found->add_kvs(), wants_values);
+    }
+  }
+
+  static bool has_written(const TxnStep& step) {
+    return step.response->has_response_put() ||
+           step.response->response_delete_range().deleted() != 0;
+  }
+
+  static void finish(const TxnStep& step, uint64_t revision) {
+    pb::ResponseOp* out = step.response;
+    if (out->has_response_put()) {
+      set_inner_header(revision, out->mutable_response_put());
+    } else if (out->has_response_delete_range()) {
+      set_inner_header(revision, out->mutable_response_delete_range());
+    } else {
+      set_inner_header(revision, out->mutable_response_range());
+      if (reads_history(*step.request)) return;
+      arrange(step.request->request_range(), out->mutable_response_range());
+    }
+  }
+
+  Call& call_;
+  const pb::TxnRequest& request_;
+  std::map<const pb::RequestOp*, Upload> uploads_;
+  std::map<const pb::RequestOp*, pb::RangeResponse> history_;
+  std::map<const pb::RequestOp*, Failure> failures_;
+  std::list<Level> levels_;
+  ReturnedItems items_{call_};
+  std::vector<TxnStep> steps_;
+};
+
+}  // namespace
+
+Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response) {
+  validate(request, static_cast<int>(call.context().options.max_txn_operations));
+  response->Clear();
+  std::vector<const pb::RequestOp*> ops;
+  collect_ops(request, &ops);
+  if (std::ranges::all_of(ops, &pb::RequestOp::has_request_range)) {
+    // etcd limits a nested transaction like a write.
+    for (const auto* branch : {&request.success(), &request.failure()}) {
+      if (std::ranges::any_of(*branch, &pb::RequestOp::has_request_txn)) check_size(call, request);
+    }
+    // etcd reads locally even if there are only comparisons.  Nobody asked for a stale result then.
+    const auto is_stale = [](const pb::RequestOp* op) {
+      return op->request_range().serializable();
+    };
+    const uint32_t consistency =
+        !ops.empty() && std::ranges::all_of(ops, is_stale) ? KVS_READ_STALE : KVS_READ_LINEARIZABLE;
+    co_await run_reading_txn(call, consistency, request, response);
+  } else {
+    check_size(call, request);
+    WritingTxn writing(call, request);
+    co_await writing.run(ops, response);
+  }
+}
+
+}  // namespace kvstore::grpc::etcd

@@ -1,0 +1,36 @@
+// What Put, DeleteRange and Txn have in common: their operations and the items that they return.
+#pragma once
+
+#include <vector>
+
+#include <etcd/kv.pb.h>
+
+#include "etcd/protocol.hpp"
+
+namespace kvstore::grpc::etcd {
+
+// Throws Status if a write exceeds max_request_bytes.
+void check_size(const Call& call, const Message& request);
+
+// The operations refer to their requests.
+kvs_op to_op(const pb::PutRequest& request);
+kvs_op to_op(const pb::DeleteRangeRequest& request);
+
+// Copies the items of a transaction's result, and reads the values that the result omits.
+class ReturnedItems {
+ public:
+  explicit ReturnedItems(Call& call) : call_(call) {}
+
+  // [any-thread] `out` must stay valid until complete() returns.
+  void copy(const kvs_item& item, mvccpb::KeyValue* out, bool wants_value = true);
+  bool is_complete() const { return incomplete_.empty(); }
+  // `before` is the store's revision before the transaction.  An error says that the write may have
+  // taken effect.
+  Task<> complete(uint64_t before);
+
+ private:
+  Call& call_;
+  std::vector<mvccpb::KeyValue*> incomplete_;
+};
+
+}  // namespace kvstore::grpc::etcd

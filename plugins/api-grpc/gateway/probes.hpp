@@ -1,0 +1,15 @@
+// etcd's HTTP endpoints for monitoring: /version, /health, /livez, /readyz and /metrics.
+#pragma once
+
+#include <string_view>
+
+#include "gateway/response.hpp"
+
+namespace kvstore::grpc::gateway {
+
+using Probe = Task<> (*)(Call& call, std::string_view query, Reply* reply);
+
+// Returns null for an unknown path.
+Probe find_probe(std::string_view path);
+
+}  // namespace kvstore::grpc::gateway

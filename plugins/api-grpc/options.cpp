@@ -1,0 +1,108 @@
+#include "options.hpp"
+
+#include <algorithm>
+
+#include <kvstore/sdk/options.hpp>
+
+#include "net/server_options.hpp"
+
+namespace kvstore::grpc {
+
+const char kOptionsSchema[] = R"json({
+  "$schema": "http://json-schema.org/draft-07/schema#",
+  "title": "Options of api-grpc",
+  "type": "object",
+  "additionalProperties": false,
+  "properties": {
+    "emulated_version": {"type": "string", "pattern": "^[0-9]+[.][0-9]+[.][0-9]+$", "default": "3.6.0",
+      "description": "The etcd version that the server reports, as x.y.z."},
+    "progress_notify_ms": {"type": "integer", "minimum": 10, "maximum": 3600000, "default": 5000,
+      "description": "Interval between progress notifications on an idle watch that asks for them."},
+    "max_request_bytes": {"type": "integer", "minimum": 1024, "maximum": 268435456, "default": 1572864,
+      "description": "Maximum size of a write request, like --max-request-bytes in etcd. Any message may be 512 KiB larger."},
+    "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 10000, "default": 128,
+      "description": "Maximum number of operations in one branch of etcd's Txn. Raise limits.txn_operations_max with it."},
+    "max_memory_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736, "default": 536870912,
+      "description": "Memory for the calls in progress and their messages."},
+    "event_loops": {"type": "integer", "minimum": 0, "maximum": 64, "default": 0,
+      "description": "Number of event loop threads. 0 means half the cores, at least 1 and at most 4."},
+    "work_threads": {"type": "integer", "minimum": 1, "maximum": 256, "default": 4,
+      "description": "Initial number of threads for blocking work, such as reads. More are added when all are blocked."},
+    "max_connections": {"type": "integer", "minimum": 8, "maximum": 65536, "default": 4096,
+      "x-descriptors": 1,
+      "description": "Maximum number of open connections. At the limit, the longest-idle connection is closed. If none is idle, the new one is closed."},
+    "max_connections_per_address": {"type": "integer", "minimum": 0, "maximum": 65536, "default": 0,
+      "description": "Maximum number of open connections per client address. 0 means no limit."},
+    "max_streams_per_connection": {"type": "integer", "minimum": 1, "maximum": 1000000, "default": 32768,
+      "description": "Maximum number of concurrent calls on one HTTP/2 connection. Clients queue further calls."},
+    "max_header_bytes": {"type": "integer", "minimum": 1024, "maximum": 65536, "default": 32768,
+      "description": "Maximum total size of the header fields of a request."},
+    "header_timeout_ms": {"type": "integer", "minimum": 1, "maximum": 600000, "default": 5000,
+      "description": "Time allowed for the first bytes of a connection, and for a header once it has begun."},
+    "body_timeout_ms": {"type": "integer", "minimum": 1, "maximum": 600000, "default": 10000,
+      "description": "Time allowed to receive a message, in addition to its transfer time at min_bytes_per_second."},
+    "send_timeout_ms": {"type": "integer", "minimum": 1, "maximum": 600000, "default": 10000,
+      "description": "Time allowed for the client to read a response, in addition to its transfer time. Open calls are ended only if memory is short."},
+    "min_bytes_per_second": {"type": "integer", "minimum": 1, "maximum": 1073741824, "default": 16384,
+      "description": "Minimum rate at which a client must send or read a message."},
+    "keep_alive_timeout_ms": {"type": "integer", "minimum": 1, "maximum": 3600000, "default": 75000,
+      "description": "Time after which an idle HTTP/1.1 connection is closed. Idle HTTP/2 connections stay open."},
+    "allowed_origins": {"type": "array", "default": [], "maxItems": 100,
+      "items": {"type": "string", "pattern": "^https?://[^/]+$", "maxLength": 300},
+      "description": "Origins of web pages that may use the JSON gateway, as in api-http."},
+    "allowed_hosts": {"type": "array", "default": [], "maxItems": 100,
+      "items": {"type": "string", "pattern": "^[^/:]+$", "maxLength": 300},
+      "description": "Host names that clients of the JSON gateway may use, as in api-http."}
+  }
+})json";
+
+namespace {
+
+void check_emulated_version(const std::string& text) {
+  if (text.find_first_not_of("0123456789.") == std::string::npos &&
+      std::count(text.begin(), text.end(), '.') == 2 && text.front() != '.' && text.back() != '.' &&
+      text.find("..") == std::string::npos) {
+    return;
+  }
+  throw sdk::Error(KVS_E_INVALID,
+                   "/emulated_version: \"" + text + "\" must be three numbers, such as 3.6.0");
+}
+
+}  // namespace
+
+Options parse_options(const kvs_api_options& api) {
+  sdk::Options given(api.config_json);
+  const nlohmann::json schema = nlohmann::json::parse(kOptionsSchema).at("properties");
+  const auto number = [&](const char* key) {
+    const auto rule = [&](const char* name) { return schema.at(key).at(name).get<uint64_t>(); };
+    return given.unsigned_integer(key, rule("default"), rule("minimum"), rule("maximum"));
+  };
+  Options options;
+  options.name = sdk::view(api.name);
+  options.emulated_version =
+      given.string("emulated_version", schema.at("emulated_version").value("default", ""));
+  check_emulated_version(options.emulated_version);
+  options.progress_notify_ms = number("progress_notify_ms");
+  options.max_request_bytes = number("max_request_bytes");
+  options.max_txn_operations = number("max_txn_operations");
+  options.max_memory_bytes = number("max_memory_bytes");
+  options.event_loops = number("event_loops");
+  options.work_threads = number("work_threads");
+  options.max_connections = number("max_connections");
+  options.max_connections_per_address = number("max_connections_per_address");
+  options.max_streams_per_connection = number("max_streams_per_connection");
+  options.max_header_bytes = number("max_header_bytes");
+  options.header_timeout_ms = number("header_timeout_ms");
+  options.body_timeout_ms = number("body_timeout_ms");
+  options.send_timeout_ms = number("send_timeout_ms");
+  options.min_bytes_per_second = number("min_bytes_per_second");
+  options.keep_alive_timeout_ms = number("keep_alive_timeout_ms");
+  options.allowed_origins = given.strings("allowed_origins");
+  for (const std::string& origin : options.allowed_origins) net::check_origin(origin);
+  options.allowed_hosts = given.strings("allowed_hosts");
+  for (const std::string& host : options.allowed_hosts) net::check_host(host);
+  given.reject_unknown();
+  return options;
+}
+
+}  // namespace kvstore::grpc

@@ -1,0 +1,85 @@
+// The plugin's manifest and the kvstore.api/1 table.
+#include <cstring>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include <kvstore/abi/api.h>
+#include <kvstore/abi/plugin.h>
+#include <kvstore/sdk/guard.hpp>
+#include <kvstore/sdk/plugin.hpp>
+#include <kvstore/sdk/slice.hpp>
+
+#include "net/api_table.hpp"
+#include "net/server_options.hpp"
+#include "server/server.hpp"
+#include "services.hpp"
+
+namespace kvstore::grpc {
+namespace {
+
+// The implementation of kvs_api.  Concurrency: [main], except that bound_address() is [any-thread].
+class Instance {
+ public:
+  Instance(const kvs_host* host, const kvs_api_options& api)
+      : host_(host),
+        engine_(api.engine),
+        options_(parse_options(api)),
+        address_(net::parse_listen_address(std::string(sdk::view(api.listen_address)))) {
+    if (engine_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
+    if (!KVS_HAS(engine_, calls_end) || !KVS_HAS(engine_, count) ||
+        !KVS_HAS(engine_, watch_progress)) {
+      throw sdk::Error(KVS_E_UNSUPPORTED, "the host is too old: api-grpc requires ABI 0.2");
+    }
+  }
+
+  void start() {
+    std::lock_guard lock(mutex_);
+    if (server_ != nullptr) return;
+    auto server = std::make_unique<Server>(host_, engine_, options_, address_, all_services());
+    server->start();
+    server_ = std::move(server);
+    host_.log(KVS_LEVEL_INFO, "listening for gRPC on " + server_->bound_address());
+  }
+
+  void stop() {
+    std::unique_ptr<Server> server;  // destroyed after the lock is released
+    std::lock_guard lock(mutex_);
+    server.swap(server_);
+  }
+
+  std::string bound_address() const {
+    std::lock_guard lock(mutex_);
+    if (server_ == nullptr) throw sdk::Error(KVS_E_CLOSED, "the server is not started");
+    return server_->bound_address();
+  }
+
+ private:
+  const sdk::Host host_;
+  const kvs_engine* const engine_;
+  const Options options_;
+  const sdk::HostPort address_;
+
+  mutable std::mutex mutex_;  // guards server_
+  std::unique_ptr<Server> server_;
+};
+
+constexpr kvs_api_api kTable = net::api_table<Instance>();
+
+const kvs_interface_ref kInterfaces[] = {{KVS_API_ID, 0, 0}};
+
+const void* get_interface(const char* id) noexcept {
+  return std::strcmp(id, KVS_API_ID) == 0 ? &kTable : nullptr;
+}
+
+const kvs_plugin_manifest kManifest = [] {
+  kvs_plugin_manifest m = sdk::manifest(
+      "kvstore.api-grpc", "0.1.0", "etcd v3 API and native gRPC API", kInterfaces, get_interface);
+  m.config_schema = kOptionsSchema;
+  return m;
+}();
+
+}  // namespace
+}  // namespace kvstore::grpc
+
+KVS_PLUGIN_ENTRY(kvstore::grpc::kManifest)

@@ -1,0 +1,141 @@
+// One remote procedure call: the boundary between a transport and a handler.
+#pragma once
+
+#include <atomic>
+#include <coroutine>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include <google/protobuf/message.h>
+
+#include "rpc/scheduler.hpp"
+#include "rpc/status.hpp"
+#include "rpc/task.hpp"
+
+namespace kvstore::grpc {
+
+using google::protobuf::Message;
+
+enum class Input : uint8_t { kMessage, kLater, kEnd };
+
+// The transport's side of a call: an HTTP/2 stream, or a request to the JSON gateway.
+//
+// The transport calls Call::wake() when input arrives or ends, and when can_send() becomes true.
+// It calls Call::cancel() before it destroys a stream that has not been finished.
+class Stream {
+ public:
+  // Decodes the next request.  Throws Status if it is malformed.
+  virtual Input receive(Message* request) = 0;
+  // Encodes and queues a response, even if can_send() is false.
+  virtual void send(const Message& response) = 0;
+  // A transport whose encoding is slow returns a function that runs on any thread.  Its result for
+  // the only response of a call may be passed to send_encoded() instead of calling send().
+  using Encoder = std::string (*)(const Message&);
+  virtual Encoder slow_encoder() const { return nullptr; }
+  virtual void send_encoded(std::string) {}
+  // Returns false while the client has too much output left to read.
+  virtual bool can_send() const = 0;
+  // Called when the handler has returned.  The call does not use the stream afterwards.
+  virtual void finish(const Status& status) = 0;
+
+ protected:
+  ~Stream() = default;
+};
+
+struct Metadata {
+  uint64_t deadline_ns = net::kNever;  // from `grpc-timeout`
+  bool requires_leader = false;        // `hasleader: true`
+  std::string credential;              // `token` or `authorization`
+  std::string remote_address;
+};
+
+// What the methods of one API have in common.
+struct Protocol {
+  Status (*translate)(const EngineError& error);
+  Task<> (*admit)(Call& call);  // runs before each handler; may be null
+};
+
+struct Method {
+  std::string path;  // "/package.Service/Method"
+  bool streams_requests = false, streams_responses = false;
+  Protocol protocol;
+  std::function<Task<>(Call&)> handler;
+};
+
+// Lifecycle: make_shared, start().  The call keeps itself alive until its handler returns.
+//
+// Concurrency: runs on its event loop, except where noted.
+class Call : public std::enable_shared_from_this<Call> {
+ public:
+  Call(Scheduler* scheduler, Stream* stream, Metadata metadata)
+      : scheduler_(scheduler), stream_(stream), metadata_(std::move(metadata)) {}
+
+  // ---- For transports
+
+  // Runs the handler until it first waits.  `method` must outlive the call.
+  void start(const Method& method);
+  // Detaches the stream.  Engine calls in progress still complete.
+  void cancel();
+  // [any-thread] Makes the current or the next wait() return.  Never runs the handler itself.
+  void wake();
+
+  // ---- For handlers
+
+  Context& context() const { return *scheduler_->context_; }  // [any-thread]
+  Scheduler& scheduler() const { return *scheduler_; }        // [any-thread]
+  const Metadata& metadata() const { return metadata_; }      // [any-thread]
+  NodeInfo& node() const { return scheduler_->node_; }
+  uint64_t now_ns() const { return scheduler_->loop().now_ns(); }
+
+  // Waits for wake() or until the given time, and may return earlier.  Throws if the call is
+  // cancelled, its deadline has passed or the server is stopping.  One wait at a time.
+  Task<> wait(uint64_t until_ns = net::kNever);
+  // [any-thread] Throws Status if the call is cancelled or its deadline has passed.
+  void check_active() const;
+
+  // These three do not wait.  They throw Status if the call is cancelled.
+  Input try_receive(Message* request) { return stream().receive(request); }
+  void send(const Message& response) { stream().send(response); }
+  bool can_send() const { return stream().can_send(); }
+
+  // Waits for the next request.  Returns false if the client has sent its last.
+  Task<bool> receive(Message* request);
+  // Waits for the request of a method that takes exactly one.
+  Task<> receive_one(Message* request);
+  // Waits until can_send().
+  Task<> writable();
+  // Sends the only response.  May encode a large one on the work pool.
+  Task<> send_one(const Message& response);
+
+  // Whether a transaction of this call has completed.
+  bool may_have_written() const { return may_have_written_; }
+  void set_may_have_written() { may_have_written_ = true; }
+
+  // [any-thread] Counts memory of a response against max_memory_bytes, until release_memory() or
+  // the end of the handler.  Throws EngineError(BUSY) at the limit.
+  void reserve_memory(uint64_t bytes);
+  void release_memory();
+
+ private:
+  friend class Scheduler;
+  struct Detached;
+  struct Sleep;
+  static Detached run(std::shared_ptr<Call> self, const Method& method);
+  Stream& stream() const;
+  void check_running() const;
+  void on_wake();
+
+  Scheduler* const scheduler_;
+  Stream* const stream_;  // invalid once cancelled
+  const Metadata metadata_;
+  std::atomic<bool> is_cancelled_{false};
+  std::atomic<bool> is_posted_{false};
+  std::atomic<uint64_t> reserved_bytes_{0};
+  bool was_woken_ = false;
+  bool may_have_written_ = false;
+  std::coroutine_handle<> sleeper_;
+};
+
+}  // namespace kvstore::grpc

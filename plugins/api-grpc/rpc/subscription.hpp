@@ -1,0 +1,140 @@
+// The engine's watches, for coroutine handlers.
+//
+// A handler receives every change exactly once and in order, however slowly it takes them.  Changes
+// that do not fit into a bounded buffer are discarded and later read again from the history.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "rpc/engine.hpp"
+
+namespace kvstore::grpc {
+
+// A kvs_item that owns its key and value.
+class OwnedItem {
+ public:
+  explicit OwnedItem(const kvs_item& item)
+      : item_(item), key_(sdk::view(item.key)), value_(sdk::view(item.value)) {}
+
+  // The result refers to this object.
+  kvs_item view() const;
+  uint64_t stored_bytes() const { return key_.size() + value_.size(); }
+  bool lacks_value() const { return value_.size() < item_.value_bytes; }
+  void set_value(std::string value) { value_ = std::move(value); }
+
+ private:
+  kvs_item item_;  // its slices are invalid
+  std::string key_, value_;
+};
+
+struct Change {
+  explicit Change(const kvs_event& event);
+
+  uint64_t revision;
+  bool is_delete;
+  bool has_more;                  // further changes of this revision follow
+  OwnedItem now;                  // for a delete: only the key and mod_revision
+  std::optional<OwnedItem> prev;  // with KVS_WATCH_PREV, unless it is large and was compacted
+};
+
+// Whole revisions, or a piece of a single revision.  Large values are included.
+struct ChangeBatch {
+  bool is_partial() const { return !changes.empty() && changes.back().has_more; }
+
+  int64_t id = 0;                   // of the watch
+  std::vector<Change> changes;      // empty: a progress report
+  uint64_t revision = 0;            // everything up to here has now been delivered
+  uint64_t compacted_revision = 0;  // if set, the watch is closed; a new one can start here
+};
+
+// The watches of one call.  Wakes the call when poll() has work.  Must not outlive the handler.
+//
+// Concurrency: runs on the call's event loop.  Await poll() before calling another method.
+class SubscriptionSet {
+ public:
+  // For all watches together.  The watch that poll() is waiting for may exceed it by its credit.
+  static constexpr uint64_t kBufferBytesMax = 8 << 20;
+  // A flag for open(): leaves large values out of the changes.
+  static constexpr uint32_t kWithoutLargeValues = 1u << 31;
+
+  explicit SubscriptionSet(Call& call);
+  ~SubscriptionSet();
+
+  // `id` must be unused.  `from_revision` 0 means from now on.  `flags` is a set of KVS_WATCH_*.
+  // Throws EngineError: BUSY at limits.watches_max, or INVALID.  poll() reports a compaction.
+  void open(int64_t id, const kvs_range& range, uint64_t from_revision, uint32_t flags);
+  void close(int64_t id);
+  // Asks for a batch, empty if necessary, that reaches the revision that this node has applied.
+  void request_progress(int64_t id);
+
+  // Returns the next batch, or nothing if the handler should wait().  The watches take turns, but
+  // the pieces of a revision are consecutive.  Throws EngineError, for example at shutdown.
+  Task<std::optional<ChangeBatch>> poll();
+
+  // Withholds the changes after `revision`, which this node must have applied, until
+  // lift_barrier().  Do not open watches in between.
+  void set_barrier(uint64_t revision);
+  // Returns true once poll() has delivered everything up to the barrier.
+  bool has_reached_barrier() const { return before_barrier_.empty(); }
+  void lift_barrier();
+
+ private:
+  struct Entry;
+  static constexpr uint64_t kNoBarrier = UINT64_MAX;
+
+  static void on_events(void* user, kvs_status status, const kvs_event* events, uint32_t count,
+                        uint64_t revision) noexcept;
+  void connect(Entry* entry, uint64_t from_revision);
+  void reconnect(Entry* entry);
+  Entry* next_ready();
+  std::optional<ChangeBatch> serve(Entry* entry);
+  Task<bool> load_large_values(Entry* entry, ChangeBatch* batch);
+  void check_barrier(Entry* entry);
+
+  // These need the lock.
+  bool has_room(uint64_t bytes) const;
+  void store(Entry* entry, std::span<const kvs_event> events, uint64_t revision);
+  std::vector<Change> take(Entry* entry, size_t count);
+  void rewind(Entry* entry, uint64_t revision);
+
+  Call& call_;
+  const kvs_engine& engine_;
+  std::map<int64_t, std::unique_ptr<Entry>> entries_;
+  int64_t last_served_ = INT64_MAX;
+  uint64_t barrier_ = kNoBarrier;
+  std::set<int64_t> before_barrier_, withheld_;
+
+  std::mutex mutex_;  // guards the following; never held during a call to the engine
+  std::set<int64_t> ready_;
+  Entry* awaited_ = nullptr;  // must be served next: it was reopened or is within a revision
+  uint64_t buffered_bytes_ = 0;
+};
+
+// A single watch.  See SubscriptionSet.
+class Subscription {
+ public:
+  Subscription(Call& call, const kvs_range& range, uint64_t from_revision, uint32_t flags = 0)
+      : call_(call), set_(call) {
+    set_.open(0, range, from_revision, flags);
+  }
+
+  // Returns the next batch, or nothing if the handler should wait().  After a compaction, throws
+  // EngineError(COMPACTED) with compacted_revision.
+  Task<std::optional<ChangeBatch>> poll();
+  // Waits for the next batch.  Throws like poll() and Call::wait().
+  Task<ChangeBatch> next();
+
+ private:
+  Call& call_;
+  SubscriptionSet set_;
+};
+
+}  // namespace kvstore::grpc

@@ -1,0 +1,62 @@
+// The boundary between a connection, which does the I/O, and the protocol spoken on it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "rpc/router.hpp"
+
+namespace kvstore::grpc {
+
+// Everything that it points to outlives the session.
+struct SessionContext {
+  Context* context;
+  Scheduler* scheduler;
+  const Router* router;
+  std::string remote_address;  // "host:port"
+  bool listens_on_loopback;
+  // Schedules a turn, for example because a handler has produced output.  Cheap to repeat.
+  std::function<void()> wake;
+};
+
+// A protocol without I/O.  In each turn, the connection calls receive(), then send() if the socket
+// has taken all earlier output, then state() and due_ns().  An exception closes the connection.
+//
+// The connection destroys the session when the client disconnects.  The destructor must cancel the
+// calls that have not finished.
+//
+// Concurrency: runs on the event loop.
+class Session {
+ public:
+  enum class State : uint8_t {
+    kIdle,  // no call is in progress; the connection may be closed to admit another
+    kBusy,
+    kDone,  // send() has returned the last output; the connection delivers it and closes
+  };
+
+  virtual ~Session() = default;
+
+  // Handles input, which may be empty, and expired timeouts.  Returns the number of bytes consumed.
+  // The rest is passed again in the next turn.  The connection stops reading while more than
+  // max_header_bytes remain.
+  virtual size_t receive(std::string_view input, uint64_t now_ns) = 0;
+  // Moves pending output to `output`, which is empty.  From then on, the connection counts it
+  // against the memory limit.  Call wake() if more output or unconsumed input can now be handled.
+  virtual void send(std::string* output) = 0;
+  // Stops accepting calls.  The session becomes kDone when those in progress have finished.
+  virtual void stop() = 0;
+
+  virtual State state() const = 0;
+  // Returns the time of the next timeout, or net::kNever.
+  virtual uint64_t due_ns() const = 0;
+};
+
+// HTTP/2 with gRPC (h2/).
+std::unique_ptr<Session> make_http2_session(SessionContext context);
+// HTTP/1.1 with JSON (gateway/).
+std::unique_ptr<Session> make_gateway_session(SessionContext context);
+
+}  // namespace kvstore::grpc

@@ -1,0 +1,116 @@
+#include "net/web_access.hpp"
+
+#include <algorithm>
+
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
+
+#include <arpa/inet.h>
+
+namespace kvstore::net {
+namespace {
+
+constexpr size_t kShownFieldBytesMax = 200;  // length limit for a header value in a message
+
+std::string shown_field(std::string_view value) {
+  return std::string(value.substr(0, kShownFieldBytesMax));
+}
+
+// "name:8081" -> "name", "[::1]:8081" -> "[::1]"
+std::string_view without_port(std::string_view host) {
+  const size_t colon = host.rfind(':');
+  const size_t bracket = host.rfind(']');
+  const bool has_port =
+      colon != std::string_view::npos && (bracket == std::string_view::npos || colon > bracket);
+  return has_port ? host.substr(0, colon) : host;
+}
+
+bool is_ip_literal(std::string_view host) {
+  in_addr address{};
+  return host.starts_with('[') || ::inet_pton(AF_INET, std::string(host).c_str(), &address) == 1;
+}
+
+bool contains(const std::vector<std::string>& list, std::string_view value) {
+  return std::any_of(list.begin(), list.end(), [&](const std::string& entry) {
+    return sdk::equal_ignoring_case(entry, value);
+  });
+}
+
+// Returns true if the page was loaded from this server.
+bool is_own_origin(std::string_view origin, std::string_view host) {
+  const size_t slashes = origin.find("://");
+  if (slashes == std::string_view::npos || host.empty()) return false;
+  const std::string_view scheme = origin.substr(0, slashes);
+  return (scheme == "http" || scheme == "https") &&
+         sdk::equal_ignoring_case(origin.substr(slashes + 3), host);
+}
+
+HttpError cross_origin(const std::string& who) {
+  return HttpError(403, "cross_origin",
+                   who + " may not use this API: add its origin to the option allowed_origins");
+}
+
+}  // namespace
+
+std::optional<HttpError> WebAccess::check(const HeaderFields& fields) const {
+  const std::string_view host = fields.find("Host").value_or("");
+  if (!is_known_host(host)) {
+    return HttpError(421, "unknown_host",
+                     "unknown host name \"" + shown_field(without_port(host)) +
+                         "\": use its IP address, or add the name to the option allowed_hosts");
+  }
+  if (const auto origin = fields.find("Origin")) {
+    if (is_own_origin(*origin, host) || is_allowed_origin(*origin)) return std::nullopt;
+    return cross_origin("a web page from \"" + shown_field(*origin) + "\"");
+  }
+  // A page that embeds a URL of this server, for example as an image, sends no Origin.
+  const std::string_view site = fields.find("Sec-Fetch-Site").value_or("");
+  if (fields.find("Sec-Fetch-Mode").value_or("") == "no-cors" &&
+      (site == "cross-site" || site == "same-site")) {
+    return cross_origin("a web page from another site");
+  }
+  return std::nullopt;
+}
+
+std::string WebAccess::response_fields(Method method, const HeaderFields& fields,
+                                       std::string_view allow) const {
+  std::string out;
+  if (origins_.empty()) return out;
+  const auto append = [&out](std::string_view name, std::string_view value) {
+    out.append(name).append(": ").append(value).append("\r\n");
+  };
+  append("Vary", "Origin");
+  const std::string_view origin = fields.find("Origin").value_or("");
+  if (!is_allowed_origin(origin)) return out;
+  append("Access-Control-Allow-Origin", origin);
+  if (method != Method::kOptions) {
+    append("Access-Control-Expose-Headers", "*");
+    return out;
+  }
+  append("Access-Control-Allow-Methods", allow);
+  if (const auto names = fields.find("Access-Control-Request-Headers")) {
+    append("Access-Control-Allow-Headers", *names);
+  }
+  append("Access-Control-Max-Age", "3600");
+  return out;
+}
+
+// An empty host is allowed: only HTTP/1.0 may omit Host, and browsers do not use HTTP/1.0.
+bool WebAccess::is_known_host(std::string_view host) const {
+  if (host.empty() || (!on_loopback_ && hosts_.empty())) return true;
+  const std::string_view name = without_port(host);
+  return is_ip_literal(name) || sdk::equal_ignoring_case(name, "localhost") ||
+         contains(hosts_, name);
+}
+
+bool WebAccess::is_allowed_origin(std::string_view origin) const {
+  return contains(origins_, origin);
+}
+
+bool is_loopback(const sdk::HostPort& address) {
+  in_addr v4{};
+  if (::inet_pton(AF_INET, address.host.c_str(), &v4) == 1) return ntohl(v4.s_addr) >> 24 == 127;
+  return address.host == "localhost" || address.host == "::1";
+}
+
+}  // namespace kvstore::net
