@@ -21,6 +21,9 @@ kvs_proto(kvstore_etcd_proto
   etcd/lock.proto etcd/maintenance.proto etcd/mvcc.proto etcd/watch.proto grpc/health.proto
   grpc/reflection.proto)
 kvs_proto(kvstore_proto kvstore.proto)
+if(KVS_SANITIZE MATCHES thread)
+  target_compile_options(kvstore_proto PUBLIC -include${CMAKE_CURRENT_SOURCE_DIR}/tsan_layout.hpp)
+endif()
 
 add_library(kvstore_proto_documents STATIC documents.cpp)
 target_include_directories(kvstore_proto_documents PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

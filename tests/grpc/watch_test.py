@@ -368,6 +368,9 @@ def test_removed_member_ends_its_streams():
         leader = cluster.leader()
         for node in cluster.followers()[0], leader:
             with Watches(node) as stream:
-                leader.cluster.MemberRemove(ID=stream.create(key=b"a").header.member_id)
+                member = stream.create(key=b"a").header.member_id
+                error = leader.cluster.MemberRemove.future(ID=member).exception()
+                # A node that removes itself may never learn the outcome.
+                assert not error or (node is leader and error.code().name == "UNAVAILABLE"), error
                 with fails("UNAVAILABLE", "etcdserver: server stopped"):
                     stream.receive()
