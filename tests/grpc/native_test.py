@@ -6,7 +6,7 @@ import time
 
 import grpc
 
-from harness import MIB, Cluster, equal, wait_for
+from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from protocol import make_channel, make_stub, messages
 
 pb = messages("kvstore.v1")
@@ -199,7 +199,8 @@ def test_range_too_large_for_one_transaction():
     with single_store() as store:
         for i in range(66):
             store.Put(key=b"%d" % i, value=bytes(MIB))
-        first, retry = (store.DeleteRange(range={"all": True}, header={"request_id": "r"}) for _ in range(2))
+        header = {"request_id": "r", "timeout_ms": TIMEOUT * 1000}
+        first, retry = (store.DeleteRange(range={"all": True}, header=header) for _ in range(2))
         equal((retry.deleted, retry.more, retry.header.replayed), (first.deleted, True, True))
         equal(len(store.List(keys_only=True).items), 66 - first.deleted)
 
