@@ -16,7 +16,7 @@ class GrpcSession {
   // Larger than any response of the service.
   static constexpr size_t kMessageBytesMax = 16 << 20;
 
-  // What the server has sent for the current call, apart from messages.
+  // The server's response to the current call, without its messages.
   struct Outcome {
     bool has_ended = false;
     bool was_refused = false;        // the server guarantees that it did not start the call

@@ -26,7 +26,7 @@ struct ClusterView {
   std::map<uint64_t, MemberView> members;  // by the ids that clients see
   uint64_t self = 0;
   uint64_t leader = 0;  // 0: none
-  // Of this node.
+  // The remaining fields describe this node.
   uint64_t term = 0, commit_index = 0, applied_index = 0;
   uint64_t revision = 0, compacted_revision = 0, db_bytes = 0;
 };

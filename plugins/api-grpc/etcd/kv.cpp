@@ -16,17 +16,9 @@ namespace {
 // The engine's limit on the changes of one revision.
 constexpr uint64_t kDeleteStepKeys = 10'000;
 
-kvs_txn single_op_txn(const kvs_op* op) {
-  kvs_txn txn{};
-  txn.struct_size = sizeof txn;
-  txn.then_ops = op;
-  txn.then_count = 1;
-  return txn;
-}
-
 // Adds the result to `response`.  Returns the number of deleted keys.
 Task<uint64_t> delete_step(Call& call, const kvs_op& op, pb::DeleteRangeResponse* response) {
-  const kvs_txn txn = single_op_txn(&op);
+  const kvs_txn txn = make_txn({}, {&op, 1}, {});
   ReturnedItems items(call);
   uint64_t revision = 0, deleted = 0;
   const auto take = [&](const kvs_result& result) {
@@ -89,7 +81,7 @@ Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response)
     op.value = {};
     op.upload = large.get();
   }
-  const kvs_txn txn = single_op_txn(&op);
+  const kvs_txn txn = make_txn({}, {&op, 1}, {});
   ReturnedItems items(call);
   uint64_t revision = 0;
   const auto take = [&](const kvs_result& result) {

@@ -1,4 +1,4 @@
-// What etcd's services have in common: errors, the response header, keys and ranges.
+// Shared code of etcd's services: errors, the response header, keys and ranges.
 #pragma once
 
 #include <cstdint>

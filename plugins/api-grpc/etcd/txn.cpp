@@ -231,13 +231,7 @@ class WritingTxn {
     for (const pb::Compare& compare : txn.compare()) level.compares.push_back(to_compare(compare));
     for (const pb::RequestOp& op : txn.success()) add_op(op, &level.then_ops);
     for (const pb::RequestOp& op : txn.failure()) add_op(op, &level.else_ops);
-    level.txn.struct_size = sizeof level.txn;
-    level.txn.compares = level.compares.data();
-    level.txn.compare_count = static_cast<uint32_t>(level.compares.size());
-    level.txn.then_ops = level.then_ops.data();
-    level.txn.then_count = static_cast<uint32_t>(level.then_ops.size());
-    level.txn.else_ops = level.else_ops.data();
-    level.txn.else_count = static_cast<uint32_t>(level.else_ops.size());
+    level.txn = make_txn(level.compares, level.then_ops, level.else_ops);
     return &level.txn;
   }
 

@@ -1,4 +1,4 @@
-// What Put, DeleteRange and Txn have in common: their operations and the items that they return.
+// Shared code of Put, DeleteRange and Txn: their operations and the items that they return.
 #pragma once
 
 #include <vector>

@@ -1,4 +1,4 @@
-// What the handlers of kvstore.v1.KvStore share.
+// Shared code of the handlers of kvstore.v1.KvStore.
 #pragma once
 
 #include <functional>

@@ -44,14 +44,7 @@ kvs_call writer_of(Call& call, const v1::RequestHeader& header, uint64_t default
 // Runs a transaction and describes it in `header`.  Throws v1::Error.
 Task<> commit(Call& call, kvs_call caller, const WritePlan& plan, v1::ResponseHeader* header,
               const OnResult& on_result) {
-  kvs_txn txn{};
-  txn.struct_size = sizeof txn;
-  txn.compares = plan.compares.data();
-  txn.compare_count = static_cast<uint32_t>(plan.compares.size());
-  txn.then_ops = plan.then_ops.data();
-  txn.then_count = static_cast<uint32_t>(plan.then_ops.size());
-  txn.else_ops = plan.else_ops.data();
-  txn.else_count = static_cast<uint32_t>(plan.else_ops.size());
+  const kvs_txn txn = make_txn(plan.compares, plan.then_ops, plan.else_ops);
   const OnResult take = [&](const kvs_result& result) {
     if (result.op_count != (result.succeeded != 0 ? txn.then_count : txn.else_count)) {
       throw EngineError(KVS_E_INTERNAL, "the transaction has the wrong number of results");

@@ -51,7 +51,7 @@ struct Metadata {
   std::string remote_address;
 };
 
-// What the methods of one API have in common.
+// Error translation and admission for all methods of one API.
 struct Protocol {
   Status (*translate)(const EngineError& error);
   Task<> (*admit)(Call& call);  // runs before each handler; may be null
@@ -109,7 +109,7 @@ class Call : public std::enable_shared_from_this<Call> {
   // Sends the only response.  May encode a large one on the work pool.
   Task<> send_one(const Message& response);
 
-  // Whether a transaction of this call has completed.
+  // Returns true if a transaction of this call has completed.
   bool may_have_written() const { return may_have_written_; }
   void set_may_have_written() { may_have_written_ = true; }
 

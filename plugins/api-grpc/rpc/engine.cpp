@@ -373,6 +373,19 @@ Task<> run_blocking(Call& call, std::function<void()> fn) {
   co_await pending.wait();
 }
 
+kvs_txn make_txn(std::span<const kvs_compare> compares, std::span<const kvs_op> then_ops,
+                 std::span<const kvs_op> else_ops) {
+  kvs_txn txn{};
+  txn.struct_size = sizeof txn;
+  txn.compares = compares.data();
+  txn.compare_count = static_cast<uint32_t>(compares.size());
+  txn.then_ops = then_ops.data();
+  txn.then_count = static_cast<uint32_t>(then_ops.size());
+  txn.else_ops = else_ops.data();
+  txn.else_count = static_cast<uint32_t>(else_ops.size());
+  return txn;
+}
+
 Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
                 std::function<void(const kvs_result&)> on_result) {
   PendingResult pending(call);

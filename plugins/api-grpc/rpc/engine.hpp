@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -84,6 +85,9 @@ Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision
 // Runs `fn` on the work pool.
 Task<> run_blocking(Call& call, std::function<void()> fn);
 
+// Returns a transaction that refers to the arguments.
+kvs_txn make_txn(std::span<const kvs_compare> compares, std::span<const kvs_op> then_ops,
+                 std::span<const kvs_op> else_ops);
 // Runs a transaction.  If it succeeds, `on_result` runs on a host thread and must not block.
 Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
                 std::function<void(const kvs_result&)> on_result);

@@ -27,7 +27,7 @@ namespace kvstore::grpc {
 class Call;
 class RequestMetrics;
 
-// What the event loops of one plugin instance share.  [any-thread]
+// State shared by the event loops of one plugin instance.  [any-thread]
 struct Context {
   const sdk::Host host;
   const kvs_engine* const engine;

@@ -30,7 +30,7 @@ enum class Code : uint8_t {
   kUnauthenticated,
 };
 
-// What the client receives.
+// The outcome of a call, as sent to the client.
 struct Status {
   Status() = default;
   Status(Code status_code, std::string text) : code(status_code), message(std::move(text)) {}
