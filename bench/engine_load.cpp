@@ -6,7 +6,6 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdio>
-#include <cstring>
 #include <mutex>
 #include <numeric>
 #include <random>
@@ -184,18 +183,11 @@ kvs_status api_bound_address(kvs_api* api, kvs_slice_sink sink, void* ctx) noexc
 constexpr kvs_api_api kTable = {sizeof(kvs_api_api), 0, api_open, api_start, api_stop, api_close,
                                 api_bound_address};
 
-const kvs_interface_ref kInterfaces[] = {{KVS_API_ID, 0, 0}};
-
-const void* get_interface(const char* id) noexcept {
-  return std::strcmp(id, KVS_API_ID) == 0 ? &kTable : nullptr;
-}
-
-const kvs_plugin_manifest kManifest = [] {
-  kvs_plugin_manifest m = sdk::manifest(
-      "kvstore.engine-load", "0.1.0", "Load generator for the engine", kInterfaces, get_interface);
-  m.config_schema = R"({"type": "object"})";
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kTable>({.id = "kvstore.engine-load",
+                           .version = "0.1.0",
+                           .summary = "Load generator for the engine",
+                           .config_schema = R"({"type": "object"})"});
 
 }  // namespace
 }  // namespace kvstore::bench

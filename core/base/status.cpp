@@ -12,6 +12,10 @@ std::string_view code_name(Code code) {
       return "unsupported";
     case Code::kIncompatible:
       return "incompatible";
+    case Code::kUnauthenticated:
+      return "unauthenticated";
+    case Code::kDenied:
+      return "denied";
     case Code::kNotFound:
       return "not_found";
     case Code::kEnd:
@@ -76,6 +80,8 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"key_not_found"})";
     case Reason::kTxnTooLarge:
       return R"({"code":"txn_too_large"})";
+    case Reason::kKeyspaceNotFound:
+      return R"({"code":"keyspace_not_found"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

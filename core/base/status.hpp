@@ -17,6 +17,8 @@ enum class Code : int32_t {
   kInvalid = -1,
   kUnsupported = -2,
   kIncompatible = -3,
+  kUnauthenticated = -4,
+  kDenied = -5,
   // Normal outcomes.
   kNotFound = -10,
   kEnd = -11,
@@ -62,6 +64,7 @@ enum class Reason : uint8_t {
   kMarkedDamaged = 13,      // CORRUPT: an earlier run marked the data directory
   kKeyNotFound = 14,        // NOT_FOUND: a put keeps the value or lease of a missing key
   kTxnTooLarge = 15,        // INVALID: a transaction would read, return or change too much
+  kKeyspaceNotFound = 16,   // NOT_FOUND
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -397,13 +397,14 @@ void blob_close(kvs_blob* b) noexcept {
   host_of(*blob->api).blob_close(blob->inner);
 }
 
-kvs_status metrics(void* ctx, kvs_slice_sink text, void* sctx) noexcept {
+kvs_status metrics(void* ctx, const kvs_call* c, kvs_slice_sink text, void* sctx,
+                   kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
   if (text == nullptr || !api.running) {
-    return api.contract.plugin_bug(nullptr, "engine.metrics",
+    return api.contract.plugin_bug(err, "engine.metrics",
                                    "without a sink, or before start() or after stop()");
   }
-  return host_of(api).metrics(host_of(api).ctx, text, sctx);
+  return host_of(api).metrics(host_of(api).ctx, c, text, sctx, err);
 }
 
 const void* get_extension(void* ctx, const char* id) noexcept {

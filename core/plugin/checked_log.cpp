@@ -302,7 +302,7 @@ const void* get_extension(kvs_log* handle, const char* id) noexcept {
 }
 
 constexpr kvs_log_api kLogTable = {
-    sizeof(kvs_log_api), 0,
+    sizeof(kvs_log_api), {},
     /*open=*/nullptr,    close, get_extension, write, compact, reset, state, read, term, stats};
 
 kvs_status check_opened(CheckedLog& log, kvs_error* err) {

@@ -9,7 +9,7 @@ namespace kvstore::plugin {
 struct StorageOptions {
   std::string data_dir;       // exclusive to this instance
   std::string config_json{};  // the plugin's "options" object, "" or "{}" for none
-  bool create = false;        // create the instance; if false, a missing one is kNotFound
+  bool create = false;        // the instance is new, see KVS_STORAGE_CREATE
 };
 
 // Options common to all interfaces.

@@ -13,10 +13,12 @@ static_assert(
     int32_t(Code::kOk) == KVS_OK && int32_t(Code::kInvalid) == KVS_E_INVALID &&
     int32_t(Code::kUnsupported) == KVS_E_UNSUPPORTED &&
     int32_t(Code::kIncompatible) == KVS_E_INCOMPATIBLE &&
-    int32_t(Code::kNotFound) == KVS_E_NOT_FOUND && int32_t(Code::kEnd) == KVS_E_END &&
-    int32_t(Code::kCompacted) == KVS_E_COMPACTED && int32_t(Code::kConflict) == KVS_E_CONFLICT &&
-    int32_t(Code::kNotLeader) == KVS_E_NOT_LEADER && int32_t(Code::kBusy) == KVS_E_BUSY &&
-    int32_t(Code::kTimeout) == KVS_E_TIMEOUT && int32_t(Code::kUnreachable) == KVS_E_UNREACHABLE &&
+    int32_t(Code::kUnauthenticated) == KVS_E_UNAUTHENTICATED &&
+    int32_t(Code::kDenied) == KVS_E_DENIED && int32_t(Code::kNotFound) == KVS_E_NOT_FOUND &&
+    int32_t(Code::kEnd) == KVS_E_END && int32_t(Code::kCompacted) == KVS_E_COMPACTED &&
+    int32_t(Code::kConflict) == KVS_E_CONFLICT && int32_t(Code::kNotLeader) == KVS_E_NOT_LEADER &&
+    int32_t(Code::kBusy) == KVS_E_BUSY && int32_t(Code::kTimeout) == KVS_E_TIMEOUT &&
+    int32_t(Code::kUnreachable) == KVS_E_UNREACHABLE &&
     int32_t(Code::kIndeterminate) == KVS_E_INDETERMINATE &&
     int32_t(Code::kCancelled) == KVS_E_CANCELLED && int32_t(Code::kClosed) == KVS_E_CLOSED &&
     int32_t(Code::kNoMemory) == KVS_E_NO_MEMORY && int32_t(Code::kNoSpace) == KVS_E_NO_SPACE &&

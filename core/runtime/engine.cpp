@@ -43,7 +43,8 @@ kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const 
   return KVS_OK;
 }
 
-kvs_status engine_metrics(void* ctx, kvs_slice_sink text, void* sctx) noexcept {
+kvs_status engine_metrics(void* ctx, const kvs_call*, kvs_slice_sink text, void* sctx,
+                          kvs_error*) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   std::string out = frontend->engine().parts().metrics_text();
   kvs_slice slice = plugin::to_slice(out);

@@ -17,7 +17,6 @@
 #include "runtime/clock.hpp"
 #include "runtime/damage_mark.hpp"
 #include "runtime/disk_monitor.hpp"
-#include "runtime/durable_file.hpp"
 #include "runtime/engine.hpp"
 #include "runtime/holdings_file.hpp"
 #include "runtime/identity_file.hpp"
@@ -28,6 +27,7 @@
 #include "runtime/restore_file.hpp"
 #include "runtime/snapshot_streams.hpp"
 #include "runtime/state_hasher.hpp"
+#include "runtime/storage_directory.hpp"
 #include "runtime/transport_host.hpp"
 #include "runtime/watch_service.hpp"
 #include "runtime/worker.hpp"
@@ -39,6 +39,22 @@ using std::chrono::milliseconds;
 
 Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
+}
+
+template <typename Table, typename Store>
+Status open_store(const ServerOptions& options, const char* role, const PluginUse& use,
+                  bool may_create, StorageDirectory* dir, Store* store) {
+  const auto* table = static_cast<const Table*>(use.table);
+  const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
+  Result<StorageDirectory> claimed = StorageDirectory::claim(
+      options.data_dir + "/" + role, {use.id, interface_id, table->format}, may_create);
+  if (!claimed) return claimed.status();
+  *dir = std::move(*claimed);
+  Result<Store> opened = Store::open(table, use.host, {dir->path(), use.config_json, dir->is_new()},
+                                     {options.checked, use.id});
+  if (!opened) return opened.status();
+  *store = std::move(*opened);
+  return dir->finish_creation();
 }
 
 template <typename Instance>
@@ -109,6 +125,7 @@ struct Server::Impl : ObserverPort {
   Identity identity;
   std::optional<RestoreFile> restore;  // the file to create a new cluster from
 
+  StorageDirectory log_dir, state_dir;
   plugin::LogStore log_store;
   plugin::StateStore state_store;
   std::unique_ptr<kv::StateMachine> machine;
@@ -254,25 +271,10 @@ Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
 }
 
 Status Server::Impl::open_stores() {
-  auto storage = [&](const char* role, const PluginUse& use) {
-    plugin::StorageOptions o;
-    o.data_dir = options.data_dir + "/" + role;
-    o.config_json = use.config_json;
-    o.create = fresh;
-    if (fresh) (void)make_durable_directory(o.data_dir);  // the plugin reports any problem
-    return o;
-  };
-  Result<plugin::LogStore> log =
-      plugin::LogStore::open(static_cast<const kvs_log_api*>(options.log.table), options.log.host,
-                             storage("log", options.log), {options.checked, options.log.id});
-  if (!log) return store_failed("log", options.log, log.status());
-  log_store = std::move(*log);
-  Result<plugin::StateStore> state = plugin::StateStore::open(
-      static_cast<const kvs_state_api*>(options.state.table), options.state.host,
-      storage("state", options.state), {options.checked, options.state.id});
-  if (!state) return store_failed("state", options.state, state.status());
-  state_store = std::move(*state);
-  return Status();
+  Status s = open_store<kvs_log_api>(options, "log", options.log, fresh, &log_dir, &log_store);
+  if (!s.ok()) return store_failed("log", options.log, s);
+  s = open_store<kvs_state_api>(options, "state", options.state, fresh, &state_dir, &state_store);
+  return s.ok() ? s : store_failed("state", options.state, s);
 }
 
 Status Server::Impl::check_stores_are_new() {

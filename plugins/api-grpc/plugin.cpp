@@ -1,16 +1,15 @@
 // The plugin's manifest and the kvstore.api/1 table.
-#include <cstring>
 #include <memory>
 #include <mutex>
 #include <string>
 
 #include <kvstore/abi/api.h>
 #include <kvstore/abi/plugin.h>
+#include <kvstore/sdk/api_table.hpp>
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/plugin.hpp>
 #include <kvstore/sdk/slice.hpp>
 
-#include "net/api_table.hpp"
 #include "net/server_options.hpp"
 #include "server/server.hpp"
 #include "services.hpp"
@@ -64,20 +63,13 @@ class Instance {
   std::unique_ptr<Server> server_;
 };
 
-constexpr kvs_api_api kTable = net::api_table<Instance>();
+constexpr kvs_api_api kTable = sdk::api_table<Instance>();
 
-const kvs_interface_ref kInterfaces[] = {{KVS_API_ID, 0, 0}};
-
-const void* get_interface(const char* id) noexcept {
-  return std::strcmp(id, KVS_API_ID) == 0 ? &kTable : nullptr;
-}
-
-const kvs_plugin_manifest kManifest = [] {
-  kvs_plugin_manifest m = sdk::manifest(
-      "kvstore.api-grpc", "0.1.0", "etcd v3 API and native gRPC API", kInterfaces, get_interface);
-  m.config_schema = kOptionsSchema;
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kTable>({.id = "kvstore.api-grpc",
+                           .version = "0.1.0",
+                           .summary = "etcd v3 API and native gRPC API",
+                           .config_schema = kOptionsSchema});
 
 }  // namespace
 }  // namespace kvstore::grpc

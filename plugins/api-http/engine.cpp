@@ -139,7 +139,8 @@ Snapshot Engine::snapshot_open(const kvs_call& call) {
 
 std::string Engine::metrics() const {
   std::string text;
-  const kvs_status status = table_->metrics(table_->ctx, sdk::append_to_string, &text);
+  const kvs_status status =
+      table_->metrics(table_->ctx, nullptr, sdk::append_to_string, &text, nullptr);
   if (status != KVS_OK) throw error_from_status(status, "the metrics could not be read");
   return text;
 }

@@ -7,9 +7,9 @@
 #include <optional>
 #include <vector>
 
+#include <kvstore/sdk/file.hpp>
 #include <kvstore/sdk/host.hpp>
 #include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -20,7 +20,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr sdk::EngineTag kTag{"file", KVS_LOG_ID, 1};
 // The subdirectory of data_dir that holds the segments.
 constexpr const char* kSegments = "/file-log";
 // Writes without KVS_LOG_SYNC are buffered in memory up to this size.
@@ -59,17 +58,15 @@ bool continues(const SegmentHeader& header, const Contents& contents) {
 
 }  // namespace
 
-Log::Log(const kvs_host* host, const kvs_storage_options& options)
-    : dir_(options, kTag),
-      path_(dir_.path() + kSegments),
-      segment_bytes_(parse_options(options.config_json).segment_bytes) {
-  if (dir_.is_new()) {
-    fs::remove_all(path_);  // left by an interrupted creation
+Log::Log(const sdk::StorageOptions& options)
+    : path_(options.dir + kSegments),
+      segment_bytes_(parse_options(options.config_json).segment_bytes),
+      latch_(options.latch) {
+  if (options.create) {
     sdk::create_dirs(path_);
-    log_id_ = sdk::Host(host).random_u64();
+    log_id_ = sdk::Host(options.host).random_u64();
     synced_ = SyncedMark(path_);
     begin_segment();
-    dir_.finish_create();
   } else {
     recover();
   }
@@ -178,8 +175,6 @@ void Log::add(RecordHeader record, std::string_view data) {
 }
 
 void Log::write(const kvs_log_write& w) {
-  const auto term_of = [this](uint64_t index) { return contents_.term(index); };
-  sdk::check_log_write(w, contents_.base, contents_.last(), term_of);
   uint64_t bytes = 3 * sizeof(RecordHeader);
   for (uint64_t i = 0; i < w.entry_count; ++i) {
     bytes += sizeof(RecordHeader) + w.entries[i].data.len;
@@ -247,8 +242,6 @@ void Log::extend() {
 }
 
 void Log::compact(const kvs_log_id& upto) {
-  const auto term_of = [this](uint64_t index) { return contents_.term(index); };
-  if (!sdk::check_compaction(upto, contents_.base, contents_.last(), term_of)) return;
   make_room(sizeof(RecordHeader));
   {
     std::lock_guard lock(mutex_);
@@ -280,13 +273,9 @@ void Log::remove_dead_segments() {
   }
 }
 
-kvs_log_state Log::state() const {
+sdk::LogState Log::state() const {
   std::lock_guard lock(mutex_);
-  kvs_log_state s{};
-  s.hard = contents_.hard;
-  s.base = contents_.base;
-  s.last = contents_.last();
-  return s;
+  return {contents_.hard, contents_.base, contents_.last()};
 }
 
 kvs_status Log::term(uint64_t index, uint64_t* term) const {
@@ -297,8 +286,7 @@ kvs_status Log::term(uint64_t index, uint64_t* term) const {
   return KVS_OK;
 }
 
-kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                     void* ctx) const {
+kvs_status Log::read(uint64_t first, sdk::EntrySink& out) const {
   std::vector<Place> places;
   std::deque<std::shared_ptr<Segment>> segments;  // keeps the files open if they are removed
   size_t written_count = 0;
@@ -311,10 +299,9 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
     if (first > last) return KVS_E_END;
     segments = segments_;
     uint64_t data_bytes = 0;
-    for (uint64_t i = first; i <= last && places.size() < max_count; ++i) {
+    for (uint64_t i = first; i <= last; ++i) {
       const Place& place = contents_.place(i);
-      if (i > first && (data_bytes >= max_bytes || place.data_bytes > max_bytes - data_bytes))
-        break;
+      if (!out.fits(places.size(), data_bytes, place.data_bytes)) break;
       data_bytes += place.data_bytes;
       places.push_back(place);
       const size_t size = sizeof(RecordHeader) + place.data_bytes;
@@ -354,8 +341,7 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
                           header.entry_kind,
                           header.entry_crc32c,
                           sdk::slice({record + sizeof header, header.data_bytes})};
-    const kvs_status status = sink(ctx, &entry);
-    if (status != KVS_OK) return status;
+    if (!out.add(entry)) break;
   }
   return KVS_OK;
 }

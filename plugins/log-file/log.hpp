@@ -8,9 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include <kvstore/abi/log.h>
-#include <kvstore/sdk/data_dir.hpp>
-#include <kvstore/sdk/failure_latch.hpp>
+#include <kvstore/sdk/log_table.hpp>
 
 #include "contents.hpp"
 #include "segment.hpp"
@@ -23,20 +21,17 @@ namespace kvstore::log_file {
 // Errors: sdk::Error.
 class Log {
  public:
-  Log(const kvs_host* host, const kvs_storage_options& options);
+  explicit Log(const sdk::StorageOptions& options);
   ~Log();
 
   void write(const kvs_log_write& w);
   void compact(const kvs_log_id& upto);
   void reset(const kvs_log_id& base);
 
-  kvs_log_state state() const;
-  kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                  void* ctx) const;
+  sdk::LogState state() const;
+  kvs_status read(uint64_t first, sdk::EntrySink& out) const;
   kvs_status term(uint64_t index, uint64_t* term) const;
   std::string stats() const;
-
-  sdk::FailureLatch& latch() { return latch_; }
 
  private:
   void recover();
@@ -49,10 +44,9 @@ class Log {
   void begin_segment();
   void remove_dead_segments();
 
-  sdk::DataDir dir_;
   const std::string path_;
   const uint64_t segment_bytes_;
-  sdk::FailureLatch latch_;
+  sdk::FailureLatch& latch_;
   uint64_t log_id_ = 0;
   SyncedMark synced_;
 

@@ -1,6 +1,5 @@
 // The manifest of log-file.
 #include <bit>
-#include <cstring>
 
 #include <kvstore/sdk/log_table.hpp>
 #include <kvstore/sdk/plugin.hpp>
@@ -11,20 +10,13 @@
 namespace kvstore::log_file {
 namespace {
 
-constexpr kvs_log_api kLogTable = sdk::LogTable<Log>::table();
+constexpr kvs_log_api kLogTable = sdk::log_table<Log>({.current = 1, .oldest = 1});
 
-const kvs_interface_ref kInterfaces[] = {{KVS_LOG_ID, 0, 0}};
-
-const void* get_interface(const char* id) noexcept {
-  return std::strcmp(id, KVS_LOG_ID) == 0 ? &kLogTable : nullptr;
-}
-
-const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.log-file", "0.1.0", "Replicated log in segment files",
-                         kInterfaces, get_interface);
-  m.config_schema = kConfigSchema;
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kLogTable>({.id = "kvstore.log-file",
+                              .version = "0.1.0",
+                              .summary = "Replicated log in segment files",
+                              .config_schema = kConfigSchema});
 static_assert(std::endian::native == std::endian::little, "the file format is little-endian");
 
 }  // namespace

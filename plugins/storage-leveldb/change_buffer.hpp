@@ -17,8 +17,6 @@
 
 namespace kvstore::storage_leveldb {
 
-constexpr uint32_t kTableCount = 16;  // see kvs_kv_op
-
 // begin <= key < end.  An empty end is the end of the table.
 struct KeyRange {
   std::string_view begin;
@@ -89,7 +87,7 @@ class ChangeBuffer {
   std::string_view copy(std::string_view bytes, std::pmr::memory_resource& memory);
 
   mutable std::mutex mutex_;  // guards the indexes and the ranges
-  std::array<Table, kTableCount> tables_;
+  std::array<Table, KVS_STATE_TABLES> tables_;
   std::pmr::monotonic_buffer_resource values_;
   uint64_t bytes_ = 0;
   size_t range_count_ = 0;

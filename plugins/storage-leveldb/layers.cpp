@@ -17,11 +17,11 @@ ChangeBuffer::Value Layers::get(uint32_t table, std::string_view key, std::strin
   return *scratch;
 }
 
-MergingIterator::MergingIterator(const Layers& layers, const kvs_iter_options& options)
-    : table_(options.table),
-      reverse_((options.flags & KVS_ITER_REVERSE) != 0),
-      lower_(sdk::view(options.lower)),
-      upper_(sdk::view(options.upper)),
+MergingIterator::MergingIterator(const Layers& layers, const sdk::Range& range)
+    : table_(range.table),
+      reverse_(range.reverse),
+      lower_(range.lower),
+      upper_(range.upper.value_or("")),
       cursors_{{{*layers.active, table_, layers.sequence, reverse_},
                 {*layers.previous, table_, layers.sequence, reverse_}}},
       deleted_{layers.active->deleted_ranges(table_, {lower_, upper_}, layers.sequence),

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <kvstore/abi/state.h>
+#include <kvstore/sdk/state_table.hpp>
 
 #include "change_buffer.hpp"
 #include "database.hpp"
@@ -35,7 +36,7 @@ struct Layers {
 class MergingIterator {
  public:
   // Starts at the first pair within the bounds of `options`.
-  MergingIterator(const Layers& layers, const kvs_iter_options& options);
+  MergingIterator(const Layers& layers, const sdk::Range& range);
 
   // Moves to the first pair at or after `key` (in reverse: at or before it) within the bounds.
   void seek(std::string_view key);

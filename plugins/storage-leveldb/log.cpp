@@ -3,14 +3,12 @@
 #include <algorithm>
 
 #include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
 
 #include <nlohmann/json.hpp>
 
 namespace kvstore::storage_leveldb {
 namespace {
 
-constexpr sdk::EngineTag kLogTag{"leveldb", KVS_LOG_ID, 1};
 // The subdirectory of data_dir that holds the database.
 constexpr const char* kDatabase = "/leveldb-log";
 // Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
@@ -27,17 +25,16 @@ sdk::Error corrupt_log(const std::string& what) {
 
 }  // namespace
 
-Log::Log(const kvs_host* host, const kvs_storage_options& options)
-    : host_(host), dir_(options, kLogTag) {
+Log::Log(const sdk::StorageOptions& options) : host_(options.host), latch_(options.latch) {
   const Options parsed = parse_options(options.config_json, Role::kLog);
-  db_ = std::make_unique<Database>(host, dir_.path() + kDatabase, parsed, dir_.is_new());
-  create_or_recover();
+  db_ = std::make_unique<Database>(host_, options.dir + kDatabase, parsed, options.create);
+  create_or_recover(options.create);
 }
 
-void Log::create_or_recover() {
+void Log::create_or_recover(bool create) {
   std::string value;
   if (!db_->get(kBaseKey, nullptr, &value)) {
-    if (!dir_.is_new()) throw corrupt_log("the base record is missing");
+    if (!create) throw corrupt_log("the base record is missing");
     WriteBatch batch;
     batch.put(to_leveldb(kBaseKey), encode_base(base_));
     db_->write(&batch, true);
@@ -49,7 +46,6 @@ void Log::create_or_recover() {
   }
   recover_tail();
   recover_garbage();
-  if (dir_.is_new()) dir_.finish_create();
 }
 
 void Log::recover_tail() {
@@ -133,16 +129,8 @@ void Log::swept(uint64_t count) {
   }
 }
 
-uint64_t Log::term_of(uint64_t index) {
-  uint64_t found = 0;
-  if (term(index, &found) != KVS_OK)
-    throw corrupt_log("entry " + std::to_string(index) + " is missing");
-  return found;
-}
-
 void Log::write(const kvs_log_write& w) {
-  const kvs_log_id last =
-      sdk::check_log_write(w, base_.id, last_, [this](uint64_t index) { return term_of(index); });
+  const kvs_log_id last = sdk::last_after(w, *this);
   batch_.clear();
   kvs_hard_state hard = hard_;
   if ((w.flags & KVS_LOG_SET_HARD_STATE) != 0) {
@@ -170,9 +158,6 @@ void Log::write(const kvs_log_write& w) {
 }
 
 void Log::compact(const kvs_log_id& upto) {
-  if (!sdk::check_compaction(upto, base_.id, last_,
-                             [this](uint64_t index) { return term_of(index); }))
-    return;
   const Base base{upto, base_.epoch};
   batch_.clear();
   batch_.put(to_leveldb(kBaseKey), encode_base(base));
@@ -200,13 +185,9 @@ void Log::reset(const kvs_log_id& id) {
   publish(hard_, base, id);
 }
 
-kvs_log_state Log::state() const {
+sdk::LogState Log::state() const {
   std::lock_guard lock(mutex_);
-  kvs_log_state s{};
-  s.hard = hard_;
-  s.base = base_.id;
-  s.last = last_;
-  return s;
+  return {hard_, base_.id, last_};
 }
 
 Base Log::base_at(const Snapshot& snapshot) {
@@ -218,26 +199,21 @@ Base Log::base_at(const Snapshot& snapshot) {
   return base;
 }
 
-kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                     void* ctx) {
+kvs_status Log::read(uint64_t first, sdk::EntrySink& out) {
   const Snapshot snapshot(db_->raw());
   const Base base = base_at(snapshot);
   if (first <= base.id.index) return KVS_E_COMPACTED;
   auto it = db_->iterate(&snapshot);
-  uint64_t bytes = 0;
   uint64_t index = first;
   it->Seek(to_leveldb(EntryKey(base.epoch, first).view()));
-  for (; it->Valid() && index - first < max_count; it->Next(), ++index) {
+  for (; it->Valid(); it->Next(), ++index) {
     auto position = parse_entry_key(to_view(it->key()));
     kvs_entry entry;
     if (!position.has_value() || position->epoch != base.epoch || position->index != index ||
         !decode_entry(to_view(it->value()), index, &entry)) {
       throw corrupt_log("entry " + std::to_string(index) + " is missing or damaged");
     }
-    if (index > first && (bytes >= max_bytes || entry.data.len > max_bytes - bytes)) return KVS_OK;
-    kvs_status status = sink(ctx, &entry);
-    if (status != KVS_OK) return status;
-    bytes += entry.data.len;
+    if (!out.add(entry)) return KVS_OK;
   }
   check(it->status());
   return index == first ? KVS_E_END : KVS_OK;
@@ -278,7 +254,7 @@ kvs_status Log::term_from_database(uint64_t index, uint64_t* term) {
 }
 
 std::string Log::stats() {
-  const kvs_log_state s = state();
+  const sdk::LogState s = state();
   return nlohmann::json{{"engine", "leveldb"},
                         {"base_index", s.base.index},
                         {"last_index", s.last.index},

@@ -7,9 +7,7 @@
 #include <mutex>
 #include <string>
 
-#include <kvstore/abi/log.h>
-#include <kvstore/sdk/data_dir.hpp>
-#include <kvstore/sdk/failure_latch.hpp>
+#include <kvstore/sdk/log_table.hpp>
 
 #include "database.hpp"
 #include "log_format.hpp"
@@ -22,23 +20,20 @@ namespace kvstore::storage_leveldb {
 // Lifecycle: one object per open instance.
 // Concurrency: write(), compact() and reset() on one thread; the other functions on any thread.
 // Readers use a LevelDB snapshot, so they never see a partial change.
-// Errors: throws sdk::Error.  sdk::LogTable applies the failure latch.
+// Errors: throws sdk::Error.  sdk::log_table() applies the failure latch.
 class Log {
  public:
-  Log(const kvs_host* host, const kvs_storage_options& options);
+  explicit Log(const sdk::StorageOptions& options);
 
   void write(const kvs_log_write& w);
   void compact(const kvs_log_id& upto);
   void reset(const kvs_log_id& base);
 
-  kvs_log_state state() const;
-  kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                  void* ctx);
+  sdk::LogState state() const;
+  kvs_status read(uint64_t first, sdk::EntrySink& out);
   // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
-
-  sdk::FailureLatch& latch() { return latch_; }
 
  private:
   // Obsolete entries begin..end of one epoch that have not been deleted yet.
@@ -48,9 +43,8 @@ class Log {
     uint64_t end;
   };
 
-  void create_or_recover();
+  void create_or_recover(bool create);
   // Returns the term of the base or of an entry, which must exist.
-  uint64_t term_of(uint64_t index);
   void recover_tail();
   void recover_garbage();
   Base base_at(const Snapshot& snapshot);
@@ -61,9 +55,8 @@ class Log {
   void publish(const kvs_hard_state& hard, const Base& base, const kvs_log_id& last);
 
   const kvs_host* host_;
-  sdk::DataDir dir_;
   std::unique_ptr<Database> db_;
-  sdk::FailureLatch latch_;
+  sdk::FailureLatch& latch_;
 
   // Shared with readers.  Only the writer changes these members.
   mutable std::mutex mutex_;

@@ -1,5 +1,4 @@
 // The manifest of storage-leveldb.
-#include <cstring>
 
 #include <kvstore/sdk/log_table.hpp>
 #include <kvstore/sdk/plugin.hpp>
@@ -14,24 +13,16 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-constexpr kvs_log_api kLogTable = sdk::LogTable<Log>::table();
-constexpr kvs_state_api kStateTable = sdk::StateTable<State, View, Iter, Restore>::table();
+constexpr kvs_log_api kLogTable = sdk::log_table<Log>({.current = 1, .oldest = 1});
+constexpr kvs_state_api kStateTable =
+    sdk::state_table<State, View, Iter, Restore>({.current = 1, .oldest = 1});
 
-const kvs_interface_ref kInterfaces[] = {{KVS_LOG_ID, 0, 0}, {KVS_STATE_ID, 0, 0}};
-
-const void* get_interface(const char* id) noexcept {
-  if (std::strcmp(id, KVS_LOG_ID) == 0) return &kLogTable;
-  if (std::strcmp(id, KVS_STATE_ID) == 0) return &kStateTable;
-  return nullptr;
-}
-
-const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.storage-leveldb", "0.1.0",
-                         "Replicated log and applied state on LevelDB", kInterfaces, get_interface);
-  m.build = "gcc " __VERSION__ ", leveldb 1.23";
-  m.config_schema = kConfigSchema;
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kLogTable, kStateTable>({.id = "kvstore.storage-leveldb",
+                                           .version = "0.1.0",
+                                           .summary = "Replicated log and applied state on LevelDB",
+                                           .config_schema = kConfigSchema,
+                                           .build = KVS_COMPILER ", leveldb 1.23"});
 static_assert(leveldb::kMajorVersion == 1 && leveldb::kMinorVersion == 23,
               "The environment in env.hpp was written against the internals of LevelDB 1.23.");
 

@@ -1,7 +1,6 @@
 #include "state.hpp"
 
 #include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -10,8 +9,6 @@
 
 namespace kvstore::storage_leveldb {
 namespace {
-
-constexpr sdk::EngineTag kTag{"leveldb", KVS_STATE_ID, 1};
 
 sdk::Error corrupt(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
@@ -28,21 +25,21 @@ kvs_log_id applied_of(Database& db) {
 
 }  // namespace
 
-State::State(const kvs_host* host, const kvs_storage_options& options)
-    : host_(host),
-      dir_(options, kTag),
+State::State(const sdk::StorageOptions& options)
+    : host_(options.host),
       options_(parse_options(options.config_json, Role::kState)),
-      generations_(dir_.path(), kTag.engine),
-      write_back_(options_.write_buffer_bytes / 2, latch_.get()) {
+      generations_(options.dir, "leveldb"),
+      latch_(options.latch),
+      write_back_(options_.write_buffer_bytes / 2, &options.latch) {
+  const bool create = options.create;
   const uint64_t number = generations_.current();
-  if (number == 0 && !dir_.is_new()) throw corrupt("CURRENT is missing in " + dir_.path());
+  if (number == 0 && !create) throw corrupt("CURRENT is missing in " + options.dir);
   generations_.remove_others(number);
-  const bool create = number == 0;
   sdk::GenerationDir dir = create ? generations_.create() : generations_.open(number);
-  current_ = std::make_shared<Generation>(host, std::move(dir), options_, create);
+  current_ = std::make_shared<Generation>(host_, std::move(dir), options_, create);
   if (create) {
     WriteBatch batch;
-    batch.put(to_leveldb(kAppliedKey), encode_applied(applied_));
+    batch.put(to_leveldb(kAppliedKey), encode_applied({}));
     current_->db().write(&batch, true);
     current_->dir().keep();
     generations_.set_current(current_->dir().number());
@@ -52,34 +49,25 @@ State::State(const kvs_host* host, const kvs_storage_options& options)
   std::string meta;
   db.get(kMetaKey, nullptr, &meta);
   attach(current_, applied_of(db), std::move(meta));
-  if (dir_.is_new()) dir_.finish_create();
 }
 
 void State::attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied,
                    std::string meta) {
   write_back_.attach({generation, &generation->db()}, applied, std::move(meta));
   generation_number_ = generation->dir().number();
-  applied_ = applied;
   current_ = std::move(generation);
 }
 
-void State::write(const kvs_kv_batch& batch) {
-  sdk::check_kv_batch(batch, applied_);
-  const kvs_applied applied = sdk::copy_options(batch.applied);
-  write_back_.write({batch.ops, batch.op_count}, applied);
-  applied_ = applied.at;
-  if ((batch.flags & KVS_KV_SYNC) != 0) write_back_.sync();
+void State::write(const sdk::Batch& batch) {
+  write_back_.write(batch);
+  if (batch.sync) write_back_.sync();
 }
 
-kvs_status State::get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
-                           void* ctx) {
-  sdk::check_table(table);
+kvs_status State::get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out) {
   const Layers layers = write_back_.current();
   std::string scratch;
-  for (uint32_t i = 0; i < n; ++i) {
-    const ChangeBuffer::Value value = layers.get(table, sdk::view(keys[i]), &scratch);
-    const kvs_slice slice = value ? sdk::slice(*value) : kvs_slice{nullptr, 0};
-    const kvs_status status = sink(ctx, i, value ? 1 : 0, &slice);
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const kvs_status status = out(i, layers.get(table, sdk::view(keys[i]), &scratch));
     if (status != KVS_OK) return status;
   }
   return KVS_OK;
@@ -102,7 +90,7 @@ std::string State::stats() {
                         {"table_files", files},
                         {"table_bytes", bytes},
                         {"memory_bytes", db.property("leveldb.approximate-memory-usage")},
-                        {"failed", latch_->is_set()}}
+                        {"failed", latch_.is_set()}}
       .dump();
 }
 
@@ -111,65 +99,38 @@ std::shared_ptr<Generation> State::new_generation() {
                                       /*waits_for_space=*/false);
 }
 
-void State::commit(std::shared_ptr<Generation> next, const kvs_applied& applied) {
-  std::string meta(sdk::view(applied.meta));
-  if (meta.empty()) meta = *write_back_.current().meta;
+void State::commit(std::shared_ptr<Generation> next, const sdk::Applied& applied) {
   WriteBatch batch;
   batch.put(to_leveldb(kAppliedKey), encode_applied(applied.at));
-  if (!meta.empty()) batch.put(to_leveldb(kMetaKey), meta);
+  if (!applied.meta.empty()) batch.put(to_leveldb(kMetaKey), applied.meta);
   next->db().wait_for_space(true);
   next->db().write(&batch, true);
   // Keep this generation even if the update of CURRENT fails: it may have taken effect.
   next->dir().keep();
-  const kvs_status status = latch_->write(nullptr, [&] {
-    generations_.set_current(next->dir().number());
-    current_->dir().discard();  // removed as soon as no view uses it
-    attach(std::move(next), applied.at, std::move(meta));
-  });
-  if (status != KVS_OK) latch_->check();
+  generations_.set_current(next->dir().number());
+  current_->dir().discard();  // removed as soon as no view uses it
+  attach(std::move(next), applied.at, applied.meta);
 }
 
 // ---- views
 
-kvs_status View::applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx) {
-  *at = layers_.applied;
-  if (meta == nullptr) return KVS_OK;
-  const kvs_slice slice = sdk::slice(*layers_.meta);
-  return meta(ctx, &slice);
-}
-
-kvs_status View::get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx) {
-  sdk::check_table(table);
+kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
   const ChangeBuffer::Value value = layers_.get(table, key, &scratch_);
-  if (!value) return KVS_E_NOT_FOUND;
-  const kvs_slice slice = sdk::slice(*value);
-  return sink(ctx, &slice);
+  return value ? out(*value) : KVS_E_NOT_FOUND;
 }
 
-kvs_status Iter::next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n) {
-  sdk::require(cap > 0, "cap is 0");
-  *n = 0;
-  pairs_.clear();
-  for (; it_.valid(); it_.next()) {
-    const std::string_view key = it_.key();
-    const std::string_view value = keys_only_ ? std::string_view() : it_.value();
-    if (!pairs_.fits(key.size() + value.size(), cap, bytes_max)) break;
-    pairs_.add(key, value);
-  }
+void Iter::fill(sdk::PairSink& out) {
+  while (it_.valid() && out.add(it_.key(), keys_only_ ? std::string_view() : it_.value()))
+    it_.next();
   it_.check_status();
-  if (pairs_.count() == 0) return KVS_E_END;
-  pairs_.export_to(out);
-  *n = pairs_.count();
-  return KVS_OK;
 }
 
 // ---- restore
 
-void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
-  sdk::check_table(table);
-  for (uint32_t i = 0; i < n; ++i) {
-    batch_.put(to_leveldb(table_key(table, sdk::view(pairs[i].key), &key_)),
-               to_leveldb(sdk::view(pairs[i].value)));
+void Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
+  for (const kvs_pair& pair : pairs) {
+    batch_.put(to_leveldb(table_key(table, sdk::view(pair.key), &key_)),
+               to_leveldb(sdk::view(pair.value)));
     if (batch_.bytes() < kChunkBytes) continue;
     next_->db().write(&batch_, false);
     batch_.clear();
@@ -184,8 +145,7 @@ void Restore::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
   if (sdk::free_bytes(next_->dir().path()) < needed) next_->db().finish_background_work();
 }
 
-void Restore::commit(const kvs_applied& applied) {
-  sdk::check_slice(applied.meta);
+void Restore::commit(const sdk::Applied& applied) {
   commit_space_.release();
   state_.commit(next_, applied);
 }

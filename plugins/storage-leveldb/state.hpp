@@ -6,11 +6,8 @@
 #include <memory>
 #include <string>
 
-#include <kvstore/abi/state.h>
-#include <kvstore/sdk/data_dir.hpp>
-#include <kvstore/sdk/failure_latch.hpp>
 #include <kvstore/sdk/generations.hpp>
-#include <kvstore/sdk/pair_buffer.hpp>
+#include <kvstore/sdk/state_table.hpp>
 
 #include "database.hpp"
 #include "write_back.hpp"
@@ -35,56 +32,47 @@ class Generation {
 
 // Concurrency: write(), get_many() and commit() on one thread.  Any thread may concurrently call
 // sync(), open a view or begin a restore.
-// Errors: throws sdk::Error.  sdk::StateTable applies the failure latch.
+// Errors: throws sdk::Error.  sdk::state_table() applies the failure latch.
 class State {
  public:
-  State(const kvs_host* host, const kvs_storage_options& options);
+  explicit State(const sdk::StorageOptions& options);
 
-  void write(const kvs_kv_batch& batch);
+  void write(const sdk::Batch& batch);
   kvs_log_id sync() { return write_back_.sync(); }
-  kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
-                      void* ctx);
+  kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   std::string stats();
 
   Layers view() const { return write_back_.view(); }
 
   std::shared_ptr<Generation> new_generation();
-  // Makes a restored generation current.  If the update of CURRENT fails, it is unknown which
-  // generation is current, so the failure is latched.
-  void commit(std::shared_ptr<Generation> next, const kvs_applied& applied);
+  // Makes a restored generation current.
+  void commit(std::shared_ptr<Generation> next, const sdk::Applied& applied);
 
   const Options& options() const { return options_; }
-  // Views share the latch, so it can outlive the State.
-  const std::shared_ptr<sdk::FailureLatch>& latch() const { return latch_; }
 
  private:
   void attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied, std::string meta);
 
   const kvs_host* host_;
-  sdk::DataDir dir_;
   const Options options_;
   sdk::Generations generations_;
-  std::shared_ptr<sdk::FailureLatch> latch_ = std::make_shared<sdk::FailureLatch>();
+  const sdk::FailureLatch& latch_;
 
   std::atomic<uint64_t> generation_number_{0};
-  // Only the writer uses these two.
-  std::shared_ptr<Generation> current_;
-  kvs_log_id applied_{};
+  std::shared_ptr<Generation> current_;  // only the writer uses it
   WriteBack write_back_;
 };
 
 // A point-in-time view of the state.  Not thread-safe.
 class View {
  public:
-  explicit View(State& state) : latch_(state.latch()), layers_(state.view()) {}
+  explicit View(State& state) : layers_(state.view()) {}
 
-  kvs_status applied(kvs_log_id* at, kvs_slice_sink meta, void* ctx);
-  kvs_status get(uint32_t table, std::string_view key, kvs_slice_sink sink, void* ctx);
+  sdk::Applied applied() const { return {layers_.applied, *layers_.meta}; }
+  kvs_status get(uint32_t table, std::string_view key, sdk::ValueSink out);
   const Layers& layers() const { return layers_; }
-  sdk::FailureLatch& latch() { return *latch_; }
 
  private:
-  std::shared_ptr<sdk::FailureLatch> latch_;
   const Layers layers_;
   std::string scratch_;
 };
@@ -92,20 +80,15 @@ class View {
 // An iterator over a view.  Not thread-safe.
 class Iter {
  public:
-  Iter(View& view, const kvs_iter_options& options)
-      : view_(view),
-        keys_only_((options.flags & KVS_ITER_KEYS_ONLY) != 0),
-        it_(view.layers(), options) {}
+  Iter(View& view, const sdk::Range& range)
+      : keys_only_(range.keys_only), it_(view.layers(), range) {}
 
-  kvs_status next(kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n);
+  void fill(sdk::PairSink& out);
   void seek(std::string_view key) { it_.seek(key); }
-  sdk::FailureLatch& latch() { return view_.latch(); }
 
  private:
-  View& view_;
   const bool keys_only_;
   MergingIterator it_;
-  sdk::PairBuffer pairs_;
 };
 
 // Fills a new generation, which is removed unless it is committed.  Not thread-safe.
@@ -114,9 +97,8 @@ class Restore {
   explicit Restore(State& state)
       : state_(state), next_(state.new_generation()), commit_space_(next_->dir()) {}
 
-  void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
-  void commit(const kvs_applied& applied);
-  State& state() { return state_; }
+  void put(uint32_t table, std::span<const kvs_pair> pairs);
+  void commit(const sdk::Applied& applied);
 
  private:
   State& state_;

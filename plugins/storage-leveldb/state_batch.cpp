@@ -150,7 +150,7 @@ void finish_interrupted_write(Database& db) {
     kvs_kv_op& op = ops.emplace_back();
     op.kind = static_cast<uint32_t>(head[0]);
     op.table = static_cast<uint32_t>(head[1]);
-    if (op.table >= kTableCount || op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
+    if (op.table >= KVS_STATE_TABLES || op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
       throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record has an invalid operation");
     }
     op.key = in.bytes();

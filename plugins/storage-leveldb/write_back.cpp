@@ -46,15 +46,15 @@ void WriteBack::attach(std::shared_ptr<Database> db, const kvs_log_id& applied, 
   writer_ = std::this_thread::get_id();
 }
 
-void WriteBack::write(std::span<const kvs_kv_op> ops, const kvs_applied& applied) {
+void WriteBack::write(const sdk::Batch& batch) {
   std::lock_guard writing(writing_);
   ChangeBuffer& buffer = *layers_.active;
   // Set the latch before unlocking, so that a concurrent flush() cannot store half of the batch.
   latch_->write(nullptr, [&] {
-    buffer.add(ops, layers_.sequence + 1);
+    buffer.add(batch.ops, layers_.sequence + 1);
     std::lock_guard lock(mutex_);
-    if (applied.meta.len > 0) layers_.meta = std::make_shared<std::string>(sdk::view(applied.meta));
-    layers_.applied = applied.at;
+    if (!batch.meta.empty()) layers_.meta = std::make_shared<std::string>(batch.meta);
+    layers_.applied = batch.at;
     ++layers_.sequence;
     writer_ = std::this_thread::get_id();
   });

@@ -14,7 +14,7 @@
 #include <thread>
 
 #include <kvstore/abi/state.h>
-#include <kvstore/sdk/failure_latch.hpp>
+#include <kvstore/sdk/state_table.hpp>
 
 #include "layers.hpp"
 
@@ -39,7 +39,7 @@ class WriteBack {
   // Continues with the content of another database.  Drops the writes in the active buffer.
   void attach(std::shared_ptr<Database> db, const kvs_log_id& applied, std::string meta);
   // Waits only if both buffers are full.
-  void write(std::span<const kvs_kv_op> ops, const kvs_applied& applied);
+  void write(const sdk::Batch& batch);
   // Makes all earlier writes durable, and returns their applied mark.
   kvs_log_id sync();
 

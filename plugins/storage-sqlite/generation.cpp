@@ -170,17 +170,17 @@ void Generation::apply(const kvs_kv_op& op) {
   pairs_->erase_range(op.table, key, sdk::view(op.value));
 }
 
-void Generation::put_applied(const kvs_applied& applied) {
-  put_meta(put_mark_, kMarkRow, applied.at.term, applied.at.index, {});
-  if (applied.meta.len > 0) put_meta(put_meta_, kBlobRow, 0, 0, sdk::view(applied.meta));
+void Generation::put_applied(const sdk::Batch& batch) {
+  put_meta(put_mark_, kMarkRow, batch.at.term, batch.at.index, {});
+  if (!batch.meta.empty()) put_meta(put_meta_, kBlobRow, 0, 0, batch.meta);
 }
 
-void Generation::write(const kvs_kv_batch& batch, const kvs_applied& applied) {
+void Generation::write(const sdk::Batch& batch) {
   std::lock_guard lock(writer_mutex_);
-  writer_->set_full_sync((batch.flags & KVS_KV_SYNC) != 0);
+  writer_->set_full_sync(batch.sync);
   writer_->transact([&] {
-    for (uint64_t i = 0; i < batch.op_count; ++i) apply(batch.ops[i]);
-    put_applied(applied);
+    for (const kvs_kv_op& op : batch.ops) apply(op);
+    put_applied(batch);
   });
 }
 
@@ -234,32 +234,28 @@ uint64_t Generation::file_bytes(const char* suffix) const {
   return failed ? 0 : size;
 }
 
-kvs_status Generation::get_many(uint32_t table, const kvs_slice* keys, uint32_t n,
-                                kvs_found_sink sink, void* ctx) {
+kvs_status Generation::get_many(uint32_t table, std::span<const kvs_slice> keys,
+                                sdk::FoundSink out) {
   std::lock_guard lock(writer_mutex_);
-  for (uint32_t i = 0; i < n; ++i) {
+  for (size_t i = 0; i < keys.size(); ++i) {
     Resetter resetter(select_value_);
     const std::string_view key = sdk::view(keys[i]);
     select_value_.bind(1, static_cast<uint64_t>(table));
     select_value_.bind(2, key);
-    const bool found = select_value_.step();
-    kvs_slice value{nullptr, 0};
-    if (found) {
-      const std::string_view bytes = select_value_.bytes(0);
-      if (select_value_.number(1) != pair_sum(table, key, bytes))
-        throw corrupt_state("a pair is damaged");
-      value = sdk::slice(bytes);
-    }
-    const kvs_status status = sink(ctx, i, found ? 1 : 0, &value);
+    std::optional<std::string_view> value;
+    if (select_value_.step()) value = select_value_.bytes(0);
+    if (value && select_value_.number(1) != pair_sum(table, key, *value))
+      throw corrupt_state("a pair is damaged");
+    const kvs_status status = out(i, value);
     if (status != KVS_OK) return status;
   }
   return KVS_OK;
 }
 
-AppliedMark Generation::mark() {
+sdk::Applied Generation::mark() {
   std::lock_guard lock(writer_mutex_);
   Statement select(*writer_, kSelectMeta);
-  AppliedMark mark;
+  sdk::Applied mark;
   mark.at = read_mark(select);
   mark.meta = read_blob(select);
   return mark;
@@ -281,16 +277,15 @@ StagedGeneration::StagedGeneration(const std::string& dir, const Options& option
   connection_->exec("BEGIN IMMEDIATE");
 }
 
-void StagedGeneration::put(uint32_t table, const kvs_pair* pairs, uint32_t n) {
-  for (uint32_t i = 0; i < n; ++i)
-    pairs_->put(table, sdk::view(pairs[i].key), sdk::view(pairs[i].value));
+void StagedGeneration::put(uint32_t table, std::span<const kvs_pair> pairs) {
+  for (const kvs_pair& pair : pairs) pairs_->put(table, sdk::view(pair.key), sdk::view(pair.value));
   // Commit in every call, so that a full disk is reported here and not by restore_commit.  The host
   // can abandon a restore, but cannot continue with a failed state.
   connection_->exec("COMMIT");
   connection_->exec("BEGIN IMMEDIATE");
 }
 
-void StagedGeneration::finish(const AppliedMark& mark) {
+void StagedGeneration::finish(const sdk::Applied& mark) {
   {
     Statement meta(*connection_, kPutMeta);
     put_meta(meta, kMarkRow, mark.at.term, mark.at.index, {});

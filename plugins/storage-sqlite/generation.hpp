@@ -9,20 +9,14 @@
 #include <string_view>
 #include <vector>
 
-#include <kvstore/abi/state.h>
 #include <kvstore/sdk/generations.hpp>
+#include <kvstore/sdk/state_table.hpp>
 
 #include "pair_writer.hpp"
 #include "reader_pool.hpp"
 #include "sqlite.hpp"
 
 namespace kvstore::storage_sqlite {
-
-// An applied mark with its meta blob, as the database stores them.
-struct AppliedMark {
-  kvs_log_id at{};
-  std::string meta;
-};
 
 // Returns a CORRUPT error for the state.
 sdk::Error corrupt_state(const std::string& what);
@@ -69,12 +63,11 @@ class Generation {
   // If `create` is set, creates a database with an empty state.
   Generation(sdk::GenerationDir dir, const Options& options, bool create);
 
-  void write(const kvs_kv_batch& batch, const kvs_applied& applied);
+  void write(const sdk::Batch& batch);
   // Makes all completed writes durable, and checkpoints the write-ahead file if it is large.
   void sync();
-  kvs_status get_many(uint32_t table, const kvs_slice* keys, uint32_t n, kvs_found_sink sink,
-                      void* ctx);
-  AppliedMark mark();
+  kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
+  sdk::Applied mark();
 
   StateReaderPool& readers() { return *readers_; }
   sdk::GenerationDir& dir() { return dir_; }
@@ -82,7 +75,7 @@ class Generation {
 
  private:
   void apply(const kvs_kv_op& op);
-  void put_applied(const kvs_applied& applied);
+  void put_applied(const sdk::Batch& batch);
   bool shrink();
   void checkpoint(bool empty_file);
 
@@ -106,9 +99,9 @@ class Generation {
 class StagedGeneration {
  public:
   StagedGeneration(const std::string& dir, const Options& options);
-  void put(uint32_t table, const kvs_pair* pairs, uint32_t n);
+  void put(uint32_t table, std::span<const kvs_pair> pairs);
   // Stores the mark, closes the database and makes it durable.
-  void finish(const AppliedMark& mark);
+  void finish(const sdk::Applied& mark);
 
  private:
   const std::string dir_;

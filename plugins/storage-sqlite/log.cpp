@@ -4,15 +4,14 @@
 #include <filesystem>
 #include <limits>
 
+#include <kvstore/sdk/file.hpp>
 #include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
 
 #include <nlohmann/json.hpp>
 
 namespace kvstore::storage_sqlite {
 namespace {
 
-constexpr sdk::EngineTag kLogTag{"sqlite", KVS_LOG_ID, 1};
 constexpr const char* kDirectory = "/sqlite-log";
 constexpr const char* kLogFile = "/log.db";
 // Compacted entries are deleted incrementally, so that no single call is slow.  A compaction
@@ -112,36 +111,34 @@ kvs_log_id LogReader::base() {
   return {m.a, m.b};
 }
 
-Log::Log(const kvs_host*, const kvs_storage_options& options)
-    : dir_(options, kLogTag),
-      options_(parse_options(options.config_json, Role::kLog)),
-      db_dir_(dir_.path() + kDirectory) {
-  if (dir_.is_new()) {
+Log::Log(const sdk::StorageOptions& options)
+    : options_(parse_options(options.config_json, Role::kLog)),
+      latch_(options.latch),
+      db_dir_(options.dir + kDirectory) {
+  if (options.create) {
     sdk::create_dirs(db_dir_);
   } else if (!std::filesystem::exists(db_dir_ + kLogFile)) {
     throw corrupt_log("the database is missing in " + db_dir_);
   }
   open_mark_ = std::make_unique<OpenMark>(db_dir_, kLogFile + 1);
-  open_database();
+  open_database(options.create);
   recover();
   open_mark_->begin(held(hard_, last_));
   writer_->keep_wal(false);
-  if (dir_.is_new()) dir_.finish_create();
 }
 
-void Log::open_database() {
+void Log::open_database(bool create) {
   writer_ = std::make_unique<Connection>(db_dir_ + kLogFile);
   writer_->keep_wal(true);  // a failed open leaves OPEN, which requires the write-ahead file
-  prepare_writer(*writer_, db_dir_, options_, kLogSchema, dir_.is_new());
+  prepare_writer(*writer_, db_dir_, options_, kLogSchema, create);
   put_meta_ = Statement(*writer_, "REPLACE INTO meta(id,a,b,c,sum) VALUES(?1,?2,?3,?4,?5)");
   insert_ =
       Statement(*writer_, "INSERT INTO entries(idx,term,kind,crc,data) VALUES(?1,?2,?3,?4,?5)");
   truncate_ = Statement(*writer_, "DELETE FROM entries WHERE idx>=?1");
   delete_range_ = Statement(*writer_, "DELETE FROM entries WHERE idx>=?1 AND idx<?2");
   delete_all_ = Statement(*writer_, "DELETE FROM entries");
-  if (dir_.is_new()) {
+  if (create) {
     writer_->transact([&] {
-      writer_->exec("DELETE FROM meta; DELETE FROM entries");
       store_hard_state(hard_);
       store_base(base_);
     });
@@ -209,16 +206,8 @@ void Log::insert_entries(const kvs_log_write& w) {
   }
 }
 
-uint64_t Log::term_of(uint64_t index) {
-  uint64_t found = 0;
-  if (term(index, &found) != KVS_OK)
-    throw corrupt_log("entry " + std::to_string(index) + " is missing");
-  return found;
-}
-
 void Log::write(const kvs_log_write& w) {
-  const kvs_log_id last =
-      sdk::check_log_write(w, base_, last_, [this](uint64_t index) { return term_of(index); });
+  const kvs_log_id last = sdk::last_after(w, *this);
   if (last.index > kIndexMax) throw sdk::Error(KVS_E_INVALID, "the entry index exceeds 2^63-1");
   const bool sync = (w.flags & KVS_LOG_SYNC) != 0;
   const bool sets_hard = (w.flags & KVS_LOG_SET_HARD_STATE) != 0;
@@ -246,8 +235,6 @@ void Log::write(const kvs_log_write& w) {
 }
 
 void Log::compact(const kvs_log_id& upto) {
-  if (!sdk::check_compaction(upto, base_, last_, [this](uint64_t index) { return term_of(index); }))
-    return;
   writer_->set_full_sync(false);
   uint64_t swept = 0;
   writer_->transact([&] {
@@ -273,17 +260,12 @@ void Log::reset(const kvs_log_id& base) {
   publish(hard_, base, base);
 }
 
-kvs_log_state Log::state() const {
+sdk::LogState Log::state() const {
   std::lock_guard lock(mutex_);
-  kvs_log_state s{};
-  s.hard = hard_;
-  s.base = base_;
-  s.last = last_;
-  return s;
+  return {hard_, base_, last_};
 }
 
-kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                     void* ctx) {
+kvs_status Log::read(uint64_t first, sdk::EntrySink& out) {
   auto reader = readers_->take(ReaderPool<LogReader>::AtLimit::kWait);
   ReadScope scope(*reader);
   const kvs_log_id base = reader->base();
@@ -291,18 +273,14 @@ kvs_status Log::read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs
   if (first > kIndexMax) return KVS_E_END;
   Statement& row = reader->select_entries;
   row.bind(1, first);
-  uint64_t bytes = 0;
   uint64_t index = first;
-  for (; index - first < max_count && row.step(); ++index) {
+  for (; row.step(); ++index) {
     if (row.number(0) != index) throw corrupt_log("entry " + std::to_string(index) + " is missing");
     const kvs_entry entry{{row.number(1), index},
                           static_cast<uint32_t>(row.number(2)),
                           static_cast<uint32_t>(row.number(3)),
                           sdk::slice(row.bytes(4))};
-    if (index > first && (bytes >= max_bytes || entry.data.len > max_bytes - bytes)) return KVS_OK;
-    const kvs_status status = sink(ctx, &entry);
-    if (status != KVS_OK) return status;
-    bytes += entry.data.len;
+    if (!out.add(entry)) return KVS_OK;
   }
   return index == first ? KVS_E_END : KVS_OK;
 }
@@ -332,7 +310,7 @@ kvs_status Log::term(uint64_t index, uint64_t* term) {
 }
 
 std::string Log::stats() {
-  const kvs_log_state s = state();
+  const sdk::LogState s = state();
   std::error_code ignored;
   auto size_of = [&](const char* suffix) -> uint64_t {
     const auto size = std::filesystem::file_size(db_dir_ + kLogFile + suffix, ignored);

@@ -6,9 +6,7 @@
 #include <mutex>
 #include <string>
 
-#include <kvstore/abi/log.h>
-#include <kvstore/sdk/data_dir.hpp>
-#include <kvstore/sdk/failure_latch.hpp>
+#include <kvstore/sdk/log_table.hpp>
 
 #include "open_mark.hpp"
 #include "reader_pool.hpp"
@@ -29,29 +27,25 @@ struct LogReader {
 // Lifecycle: one object per open instance.
 // Concurrency: write(), compact() and reset() on one thread; the other functions on any thread.
 // Each read and each write is one transaction.
-// Errors: throws sdk::Error.  sdk::LogTable applies the failure latch.
+// Errors: throws sdk::Error.  sdk::log_table() applies the failure latch.
 class Log {
  public:
-  Log(const kvs_host* host, const kvs_storage_options& options);
+  explicit Log(const sdk::StorageOptions& options);
 
   void write(const kvs_log_write& w);
   void compact(const kvs_log_id& upto);
   void reset(const kvs_log_id& base);
 
-  kvs_log_state state() const;
-  kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, kvs_entry_sink sink,
-                  void* ctx);
+  sdk::LogState state() const;
+  kvs_status read(uint64_t first, sdk::EntrySink& out);
   // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
 
-  sdk::FailureLatch& latch() { return latch_; }
-
  private:
-  void open_database();
+  void open_database(bool create);
   void recover();
   // Returns the term of the base or of an entry, which must exist.
-  uint64_t term_of(uint64_t index);
   void store_hard_state(const kvs_hard_state& hard);
   void store_base(const kvs_log_id& base);
   void insert_entries(const kvs_log_write& w);
@@ -59,9 +53,8 @@ class Log {
   uint64_t sweep(uint64_t count_max, uint64_t base_index);
   void publish(const kvs_hard_state& hard, const kvs_log_id& base, const kvs_log_id& last);
 
-  sdk::DataDir dir_;
   const Options options_;
-  sdk::FailureLatch latch_;
+  sdk::FailureLatch& latch_;
   std::string db_dir_;
 
   std::unique_ptr<Connection> writer_;

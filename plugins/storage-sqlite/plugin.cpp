@@ -1,5 +1,4 @@
 // The manifest of storage-sqlite.
-#include <cstring>
 
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/log_table.hpp>
@@ -15,16 +14,9 @@
 namespace kvstore::storage_sqlite {
 namespace {
 
-constexpr kvs_log_api kLogTable = sdk::LogTable<Log>::table();
-constexpr kvs_state_api kStateTable = sdk::StateTable<State, View, Iter, Restore>::table();
-
-const kvs_interface_ref kInterfaces[] = {{KVS_LOG_ID, 0, 0}, {KVS_STATE_ID, 0, 0}};
-
-const void* get_interface(const char* id) noexcept {
-  if (std::strcmp(id, KVS_LOG_ID) == 0) return &kLogTable;
-  if (std::strcmp(id, KVS_STATE_ID) == 0) return &kStateTable;
-  return nullptr;
-}
+constexpr kvs_log_api kLogTable = sdk::log_table<Log>({.current = 1, .oldest = 1});
+constexpr kvs_state_api kStateTable =
+    sdk::state_table<State, View, Iter, Restore>({.current = 2, .oldest = 2});
 
 // Different threads use different connections concurrently, which needs a thread-safe SQLite build.
 kvs_status load(const kvs_host*, kvs_error* err) noexcept {
@@ -32,11 +24,13 @@ kvs_status load(const kvs_host*, kvs_error* err) noexcept {
   return sdk::fail(err, KVS_E_UNSUPPORTED, "the SQLite library is built without thread support");
 }
 
-const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.storage-sqlite", "0.1.0",
-                         "Replicated log and applied state on SQLite", kInterfaces, get_interface);
-  m.build = "gcc " __VERSION__ ", sqlite " SQLITE_VERSION;
-  m.config_schema = kConfigSchema;
+constexpr kvs_plugin_manifest kManifest = [] {
+  kvs_plugin_manifest m = sdk::manifest<kLogTable, kStateTable>(
+      {.id = "kvstore.storage-sqlite",
+       .version = "0.1.0",
+       .summary = "Replicated log and applied state on SQLite",
+       .config_schema = kConfigSchema,
+       .build = KVS_COMPILER ", sqlite " SQLITE_VERSION});
   m.load = load;
   return m;
 }();

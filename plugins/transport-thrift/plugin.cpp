@@ -1,6 +1,5 @@
 // The C table and the manifest.
 #include <atomic>
-#include <cstring>
 #include <memory>
 #include <string>
 
@@ -164,17 +163,13 @@ void unload() noexcept {
   g_thrift_log.store(nullptr);
 }
 
-const void* get_interface(const char* id) noexcept {
-  return std::strcmp(id, KVS_TRANSPORT_ID) == 0 ? &kApi : nullptr;
-}
-
-const kvs_interface_ref kInterfaces[] = {{KVS_TRANSPORT_ID, 0, 0}};
-
-const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.transport-thrift", "0.1.0",
-                         "Peer messages over Apache Thrift and TCP", kInterfaces, get_interface);
-  m.build = "gcc " __VERSION__ ", Thrift " PACKAGE_VERSION;
-  m.config_schema = kConfigSchema;
+constexpr kvs_plugin_manifest kManifest = [] {
+  kvs_plugin_manifest m =
+      sdk::manifest<kApi>({.id = "kvstore.transport-thrift",
+                           .version = "0.1.0",
+                           .summary = "Peer messages over Apache Thrift and TCP",
+                           .config_schema = kConfigSchema,
+                           .build = KVS_COMPILER ", Thrift " PACKAGE_VERSION});
   m.load = load;
   m.unload = unload;
   return m;

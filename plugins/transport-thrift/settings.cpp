@@ -15,7 +15,7 @@ uint32_t read_u32(sdk::Options& options, const char* key, uint32_t fallback, uin
 }
 }  // namespace
 
-const char* const kConfigSchema = R"({
+const char kConfigSchema[] = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {

@@ -19,7 +19,7 @@ inline constexpr uint32_t kChunkBytesMin =
 // Peer and message flags that a transport must reject if it does not understand them.
 inline constexpr uint32_t kRejectFlags = 0xffff0000u;
 
-extern const char* const kConfigSchema;
+extern const char kConfigSchema[];
 
 struct Settings {
   Address listen;

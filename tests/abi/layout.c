@@ -4,6 +4,7 @@
 #include <kvstore/abi/log.h>
 #include <kvstore/abi/plugin.h>
 #include <kvstore/abi/state.h>
+#include <kvstore/abi/tls.h>
 #include <kvstore/abi/transport.h>
 
 const layout_line kLayoutInC[] = {

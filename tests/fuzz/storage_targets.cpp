@@ -2,12 +2,13 @@
 // record, and the small files that identify a data directory.  SQLite's rows have typed columns.
 #include <optional>
 
-#include <kvstore/sdk/data_dir.hpp>
+#include <kvstore/abi/log.h>
 #include <kvstore/sdk/generations.hpp>
 
 #include "database.hpp"
 #include "log_format.hpp"
 #include "options.hpp"
+#include "runtime/storage_directory.hpp"
 #include "scratch_dir.hpp"
 #include "state_batch.hpp"
 #include "state_format.hpp"
@@ -121,18 +122,19 @@ void run_data_dir_file(Bytes input) {
   KVS_ASSERT(made);
   const bool engine = take_choice(&input, 2) == 0;
   dir.write(engine ? "ENGINE" : "CURRENT", input);
+  if (engine) {
+    const auto claimed = node::runtime::StorageDirectory::claim(
+        dir.path(), {"kvstore.storage-leveldb", KVS_LOG_ID, {1, 1}}, false);
+    const Code code = claimed.status().code();
+    KVS_ASSERT(claimed ? !claimed->is_new()
+                       : code == Code::kCorrupt || code == Code::kIncompatible ||
+                             code == Code::kNotFound);
+    return;
+  }
   try {
-    if (engine) {
-      kvs_storage_options options{};
-      options.struct_size = sizeof options;
-      options.data_dir = sdk::slice(dir.path());
-      KVS_ASSERT(!sdk::DataDir(options, {"leveldb", KVS_LOG_ID, 1}).is_new());
-    } else {
-      const uint64_t number = sdk::Generations(dir.path(), "leveldb").current();
-      KVS_ASSERT(number == 3);
-    }
+    KVS_ASSERT(sdk::Generations(dir.path(), "leveldb").current() == 3);
   } catch (const sdk::Error& e) {
-    KVS_ASSERT(e.code() == KVS_E_CORRUPT || e.code() == KVS_E_INCOMPATIBLE);
+    KVS_ASSERT(e.code() == KVS_E_CORRUPT);
     KVS_ASSERT(*e.what() != '\0');
   }
 }

@@ -79,7 +79,8 @@ Task<> probe_version(Call& call, std::string_view, Reply* reply) {
 Task<> probe_metrics(Call& call, std::string_view, Reply* reply) {
   const auto collect = [&] {
     const kvs_engine& engine = *call.context().engine;
-    const kvs_status status = engine.metrics(engine.ctx, sdk::append_to_string, &reply->body);
+    const kvs_status status =
+        engine.metrics(engine.ctx, nullptr, sdk::append_to_string, &reply->body, nullptr);
     if (status != KVS_OK) throw EngineError(status, "cannot collect the metrics");
   };
   reply->content_type = "text/plain; version=0.0.4; charset=utf-8";

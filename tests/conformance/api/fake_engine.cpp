@@ -391,7 +391,8 @@ struct FakeTable {
     delete b;
   }
 
-  static kvs_status metrics(void* ctx, kvs_slice_sink text, void* sctx) noexcept {
+  static kvs_status metrics(void* ctx, const kvs_call*, kvs_slice_sink text, void* sctx,
+                            kvs_error*) noexcept {
     engine(ctx);
     for (const std::string_view line : {"# TYPE fake_total counter\n", "fake_total 1\n"}) {
       const kvs_slice slice = sdk::slice(line);

@@ -323,33 +323,6 @@ void crash_in_restore(Context& c) {
 }
 
 // After an interrupted creation the store is either absent or complete. CREATE finishes it.
-void crash_in_creation(Context& c) {
-  if (c.plugin->log() != nullptr) {
-    interpose::Recorder recorder(c.sub("log"));
-    const auto dirs = crash_images(c, "made-log", recorder, [&] { LogDriver log(c); });
-    for (const std::string& dir : dirs) {
-      kvs_log* log = nullptr;
-      const kvs_status status = open_log(*c.plugin, dir, c.config, 0, &log);
-      KIT_CHECK_MSG(status == KVS_OK || status == KVS_E_NOT_FOUND,
-                    dir + ": " + status_name(status));
-      if (status == KVS_OK) c.plugin->log()->close(log);
-      MirroredLog(c, dir).append(3, 1);
-    }
-  }
-  if (c.plugin->state() != nullptr) {
-    interpose::Recorder recorder(c.sub("state"));
-    const auto dirs = crash_images(c, "made-state", recorder, [&] { StateDriver state(c); });
-    for (const std::string& dir : dirs) {
-      kvs_state* state = nullptr;
-      const kvs_status status = open_state(*c.plugin, dir, c.config, 0, &state);
-      KIT_CHECK_MSG(status == KVS_OK || status == KVS_E_NOT_FOUND,
-                    dir + ": " + status_name(status));
-      if (status == KVS_OK) c.plugin->state()->close(state);
-      MirroredState(c, dir).write({put("a", "b")});
-    }
-  }
-}
-
 }  // namespace
 
 std::vector<Case> crash_cases() {
@@ -375,9 +348,6 @@ std::vector<Case> crash_cases() {
       {"restore-crash-at-each-step",
        "A crash at any call of a restore leaves the old or the new state.", Needs::kState, true,
        crash_in_restore},
-      {"open-crash-in-creation",
-       "An interrupted creation leaves no store or a complete one, and can be retried.",
-       Needs::kAny, true, crash_in_creation},
   };
 }
 

@@ -60,11 +60,6 @@ void log_failure_latches(Context& c) {
     reset.kind = LogStep::kReset;
     reset.id = {5, 100};
     KIT_STATUS(plan.expected, log.driver.step(reset));
-    if (plan.expected == KVS_E_NO_SPACE) {
-      std::vector<Entry> got;  // readers continue
-      KIT_STATUS(KVS_OK, log.driver.read(1, 10, 1u << 20, &got));
-      KIT_CHECK(got.size() == 10);
-    }
     log.driver.reopen();
     const LogModel found = log.driver.contents();
     KIT_CHECK_MSG(found.last().index == 10 || found.last().index == 11,

@@ -1,5 +1,6 @@
 #include "log_driver.hpp"
 
+#include <filesystem>
 #include <limits>
 
 #include <kvstore/sdk/guard.hpp>
@@ -24,6 +25,8 @@ kvs_status collect(void* ctx, const kvs_entry* e) noexcept {
 
 kvs_status open_log(const PluginFile& plugin, const std::string& dir, const std::string& config,
                     uint32_t flags, kvs_log** out, std::string* message) {
+  std::filesystem::create_directories(dir);
+  if (!std::filesystem::is_empty(dir)) flags &= ~uint32_t{KVS_STORAGE_CREATE};
   kvs_storage_options options{};
   options.struct_size = sizeof options;
   options.flags = flags;

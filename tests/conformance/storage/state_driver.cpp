@@ -1,6 +1,7 @@
 #include "state_driver.hpp"
 
 #include <algorithm>
+#include <filesystem>
 
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
@@ -25,6 +26,8 @@ kvs_status collect_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice*
 
 kvs_status open_state(const PluginFile& plugin, const std::string& dir, const std::string& config,
                       uint32_t flags, kvs_state** out, std::string* message) {
+  std::filesystem::create_directories(dir);
+  if (!std::filesystem::is_empty(dir)) flags &= ~uint32_t{KVS_STORAGE_CREATE};
   kvs_storage_options options{};
   options.struct_size = sizeof options;
   options.flags = flags;

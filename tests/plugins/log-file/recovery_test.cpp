@@ -24,12 +24,9 @@ struct Fixture {
   std::unique_ptr<Log> log = open(dir, KVS_STORAGE_CREATE);
 
   static std::unique_ptr<Log> open(const std::string& path, uint32_t flags = 0) {
-    kvs_storage_options options{};
-    options.struct_size = sizeof options;
-    options.flags = flags;
-    options.data_dir = sdk::slice(path);
-    options.config_json = sdk::slice(R"({"segment_bytes": 65536})");
-    return std::make_unique<Log>(test::quiet_host(), options);
+    static sdk::FailureLatch latch;
+    return std::make_unique<Log>(sdk::StorageOptions{
+        test::quiet_host(), path, flags != 0, sdk::slice(R"({"segment_bytes": 65536})"), latch});
   }
 
   static void append(Log& to, size_t bytes = kEntryBytes) {

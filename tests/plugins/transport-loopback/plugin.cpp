@@ -1,5 +1,4 @@
 // The C table, the manifest and the instance.
-#include <cstring>
 #include <list>
 #include <map>
 #include <shared_mutex>
@@ -232,18 +231,10 @@ const kvs_transport_api kApi = {
     stream_abort,
 };
 
-const void* get_interface(const char* id) noexcept {
-  return std::strcmp(id, KVS_TRANSPORT_ID) == 0 ? &kApi : nullptr;
-}
-
-const kvs_interface_ref kInterfaces[] = {{KVS_TRANSPORT_ID, 0, 0}};
-
-const kvs_plugin_manifest kManifest = [] {
-  auto m = sdk::manifest("kvstore.transport-loopback", "0.1.0", "Peer messages inside one process",
-                         kInterfaces, get_interface);
-  m.config_schema = R"({"type": "object", "additionalProperties": false})";
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kApi>({.id = "kvstore.transport-loopback",
+                         .version = "0.1.0",
+                         .summary = "Peer messages inside one process"});
 
 }  // namespace
 

@@ -161,7 +161,7 @@ TEST_CASE_FIXTURE(Fixture,
   engine.complete();
   CHECK(outcome.count == 2);
   int pieces = 0;
-  CHECK(e->metrics(e->ctx, count_slice, &pieces) == KVS_OK);
+  CHECK(e->metrics(e->ctx, nullptr, count_slice, &pieces, nullptr) == KVS_OK);
   CHECK(pieces == 1);
   CHECK(e->get_extension(e->ctx, "x") != nullptr);
   api.close();

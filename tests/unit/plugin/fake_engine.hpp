@@ -152,7 +152,8 @@ inline kvs_engine fake_engine_table(FakeEngine* engine) {
     engine_of(ctx).verb = verb;
     return accept_call(engine_of(ctx), done, user);
   };
-  t.metrics = [](void*, kvs_slice_sink sink, void* sctx) noexcept -> kvs_status {
+  t.metrics = [](void*, const kvs_call*, kvs_slice_sink sink, void* sctx,
+                 kvs_error*) noexcept -> kvs_status {
     kvs_slice s{reinterpret_cast<const uint8_t*>("m 1\n"), 4};
     return sink(sctx, &s);
   };

@@ -527,12 +527,12 @@ TEST_CASE_FIXTURE(Fixture, "control verbs, metrics, and unsupported calls") {
   CHECK(node.control("no.such", "{}").wait().status == KVS_E_UNSUPPORTED);
   std::string text;
   CHECK(node.engine()->metrics(
-            node.engine()->ctx,
+            node.engine()->ctx, nullptr,
             [](void* ctx, const kvs_slice* s) noexcept -> kvs_status {
               *static_cast<std::string*>(ctx) += plugin::to_bytes(*s);
               return KVS_OK;
             },
-            &text) == KVS_OK);
+            &text, nullptr) == KVS_OK);
   CHECK(text == "figures");
 }
 

@@ -6,12 +6,10 @@
 #include <set>
 #include <string>
 
-#include <kvstore/sdk/data_dir.hpp>
 #include <kvstore/sdk/failure_latch.hpp>
 #include <kvstore/sdk/generations.hpp>
-#include <kvstore/sdk/pair_buffer.hpp>
 #include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
+#include <kvstore/sdk/state_table.hpp>
 
 #include <doctest/doctest.h>
 #include <sys/syscall.h>
@@ -31,24 +29,6 @@ int g_full_opens = 0;
 struct TempDir : kvstore::test::TempDir {
   std::string sub(const std::string& name) const { return path() + "/" + name; }
 };
-
-constexpr EngineTag kOurs{"ours", KVS_LOG_ID, 2};
-
-// Opens the directory, completes any pending creation and returns the status.
-kvs_status open(const std::string& dir, uint32_t flags, const EngineTag& tag,
-                std::string* message) {
-  kvs_storage_options options{};
-  options.struct_size = sizeof options;
-  options.flags = flags;
-  options.data_dir = slice(dir);
-  kvs_error err = make_error();
-  const kvs_status status = guard(&err, [&] {
-    DataDir data_dir(options, tag);
-    if (data_dir.is_new()) data_dir.finish_create();
-  });
-  *message = err.message;
-  return status;
-}
 
 }  // namespace
 
@@ -113,64 +93,12 @@ TEST_CASE("creating a file waits while the disk is full") {
   CHECK(read_small_file(tmp.sub("file")) == "content");
 }
 
-TEST_CASE("a data directory knows its engine, interface and format") {
-  TempDir tmp;
-  std::string message;
-  const std::string dir = tmp.sub("a/b/c");
-  CHECK(open(dir, 0, kOurs, &message) == KVS_E_NOT_FOUND);
-  CHECK_FALSE(fs::exists(dir));
-  CHECK(open(dir, KVS_STORAGE_CREATE, kOurs, &message) == KVS_OK);
-  CHECK(open(dir, 0, kOurs, &message) == KVS_OK);
-  CHECK(open(dir, KVS_STORAGE_CREATE, {"theirs", KVS_LOG_ID, 2}, &message) == KVS_E_INCOMPATIBLE);
-  CHECK(message.find("ours") != std::string::npos);
-  CHECK(message.find("theirs") != std::string::npos);
-  CHECK(open(dir, 0, {"ours", KVS_STATE_ID, 2}, &message) == KVS_E_INCOMPATIBLE);
-  CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 1}, &message) == KVS_E_INCOMPATIBLE);
-  CHECK(message.find("upgrade") != std::string::npos);
-  CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 3}, &message) == KVS_OK);
-  CHECK(open(dir, 0, {"ours", KVS_LOG_ID, 3, 3}, &message) == KVS_E_INCOMPATIBLE);
-  CHECK(message.find("needs at least 3") != std::string::npos);
-}
-
-TEST_CASE("a damaged marker is CORRUPT, whatever the flags") {
-  TempDir tmp;
-  std::string message;
-  for (const char* text : {"", "rubbish", "kvstore-storage 1\nengine ours\n",
-                           "kvstore-storage 9\nengine ours\ninterface kvstore.log/1\nformat 1\n"}) {
-    fs::create_directories(tmp.sub("d"));
-    std::ofstream(tmp.sub("d/ENGINE")) << text;
-    CHECK(open(tmp.sub("d"), 0, kOurs, &message) == KVS_E_CORRUPT);
-    CHECK(open(tmp.sub("d"), KVS_STORAGE_CREATE, kOurs, &message) == KVS_E_CORRUPT);
-  }
-}
-
-TEST_CASE("a data directory is exclusive while it is open") {
-  TempDir tmp;
-  std::string message;
-  const std::string dir = tmp.sub("d");
-  REQUIRE(open(dir, KVS_STORAGE_CREATE, kOurs, &message) == KVS_OK);
-  kvs_storage_options options{};
-  options.struct_size = sizeof options;
-  options.data_dir = slice(dir);
-  {
-    DataDir first(options, kOurs);
-    CHECK(open(dir, 0, kOurs, &message) == KVS_E_BUSY);
-    CHECK(message.find(dir) != std::string::npos);
-  }
-  CHECK(open(dir, 0, kOurs, &message) == KVS_OK);
-}
-
-TEST_CASE("directories and names that an interrupted start left behind become durable") {
+TEST_CASE("directories that an interrupted start left behind become durable") {
   TempDir tmp;
   fs::create_directories(tmp.sub("a/b"));
   g_synced.clear();
   create_dirs(tmp.sub("a/b/c"));
   for (const char* parent : {"", "/a", "/a/b"}) CHECK(g_synced.count(tmp.path() + parent) == 1);
-  std::string message;
-  REQUIRE(open(tmp.sub("d"), KVS_STORAGE_CREATE, kOurs, &message) == KVS_OK);
-  g_synced.clear();
-  REQUIRE(open(tmp.sub("d"), 0, kOurs, &message) == KVS_OK);
-  CHECK(g_synced.count(tmp.sub("d")) == 1);
 }
 
 TEST_CASE("the commit of a staged generation has space of its own") {
@@ -231,8 +159,8 @@ TEST_CASE("a latch repeats the first environment failure and nothing else") {
   CHECK(latch.write(&err, [&] { ran = true; }) == KVS_E_NO_SPACE);
   CHECK_FALSE(ran);
   CHECK(std::string(err.message) == "stopped after an earlier failure: disk full");
-  CHECK(latch.read(&err, [&] { ran = true; }) == KVS_OK);
-  CHECK(ran);
+  CHECK(latch.read(&err, [&] { ran = true; }) == KVS_E_NO_SPACE);
+  CHECK_FALSE(ran);
   CHECK(latch.write(nullptr, [] { throw Error(KVS_E_IO, "another"); }) == KVS_E_NO_SPACE);
 
   FailureLatch broken;
@@ -253,17 +181,21 @@ TEST_CASE("a read that lacked memory, descriptors or space does not stop the ins
   CHECK(latch.write(nullptr, [] {}) == KVS_E_IO);
 }
 
-TEST_CASE("a pair buffer always takes the first pair and keeps to its limits after") {
-  PairBuffer buffer;
-  CHECK_FALSE(buffer.fits(1, 0, 100));
-  CHECK(buffer.fits(1000, 1, 0));
-  buffer.add("key", std::string("\0v", 2));
-  CHECK_FALSE(buffer.fits(1, 1, 100));
-  CHECK(buffer.fits(95, 2, 100));
-  CHECK_FALSE(buffer.fits(96, 2, 100));
-  buffer.add("", "");
+TEST_CASE("a pair sink always takes the first pair and keeps to its limits after") {
+  PairSink sink;
+  sink.reset(1, 0, false);
+  CHECK(sink.add("key", std::string(1000, 'v')));
+  CHECK_FALSE(sink.add("", ""));
+  sink.reset(2, 100, true);
+  CHECK(sink.add("key", std::string(1000, 'v')));
+  CHECK_FALSE(sink.add(std::string(98, 'k'), ""));
+  CHECK(sink.add(std::string(97, 'k'), "dropped"));
+  sink.reset(2, 100, false);
+  CHECK(sink.add("key", std::string("\0v", 2)));
+  CHECK(sink.add("", ""));
+  CHECK_FALSE(sink.add("", ""));
   kvs_pair pairs[2];
-  buffer.export_to(pairs);
+  CHECK(sink.export_to(pairs) == 2);
   CHECK(view(pairs[0].key) == "key");
   CHECK(view(pairs[0].value) == std::string_view("\0v", 2));
   CHECK(pairs[1].key.len + pairs[1].value.len == 0);
@@ -271,10 +203,7 @@ TEST_CASE("a pair buffer always takes the first pair and keeps to its limits aft
 
 TEST_CASE("an applied mark follows in index and never goes back in term") {
   auto status = [](kvs_log_id stored, kvs_log_id at) {
-    kvs_applied applied{};
-    applied.struct_size = sizeof applied;
-    applied.at = at;
-    return guard(nullptr, [&] { check_applied(&applied, stored); });
+    return guard(nullptr, [&] { detail::check_mark(at, stored); });
   };
   CHECK(status({0, 0}, {0, 0}) == KVS_OK);
   CHECK(status({0, 0}, {1, 1}) == KVS_OK);

@@ -39,7 +39,7 @@ kvs_status stats(kvs_log*, kvs_slice_sink, void*) noexcept {
 }
 
 const kvs_log_api kLog = {KVS_BAD == KVS_BAD_SMALL_TABLE ? 40u : uint32_t{sizeof(kvs_log_api)},
-                          0,
+                          {},
                           open_log,
                           close_log,
                           extension,

@@ -100,6 +100,7 @@ typedef struct kvs_handshake {
   kvs_node_id dialed;       /* the peer that this side dialled; 0 when incoming */
   kvs_slice remote;         /* the other side's handshake, at most 4 KiB */
   kvs_slice remote_address; /* for error messages */
+  kvs_slice principal; /* the other side's identity as kvs_tls reported it; empty without TLS */
 } kvs_handshake;
 
 /* The host's callbacks.

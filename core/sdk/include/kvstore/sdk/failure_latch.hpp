@@ -29,8 +29,8 @@ class FailureLatch {
   kvs_status write(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/false);
   }
-  // Runs a read.  Like write(), except that a latched NO_SPACE does not prevent it, and running out
-  // of memory, descriptors or space does not set the latch.
+  // Runs a read.  Like write(), except that running out of memory, descriptors or space does not
+  // set the latch.
   template <typename Fn>
   kvs_status read(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/true);
@@ -49,8 +49,7 @@ class FailureLatch {
     if (err == nullptr) err = &local;
     bool threw = false;
     kvs_status status = guard(err, [&]() -> kvs_status {
-      kvs_status latched = code_.load(std::memory_order_acquire);
-      if (latched != KVS_OK && !(reads && latched == KVS_E_NO_SPACE)) throw_latched();
+      check();
       threw = true;
       if constexpr (std::is_void_v<std::invoke_result_t<Fn>>) {
         fn();

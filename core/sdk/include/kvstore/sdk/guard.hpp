@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdio>
 #include <cstring>
 #include <exception>
 #include <new>
@@ -28,6 +29,19 @@ class Error : public std::runtime_error {
   kvs_status code_;
   int sys_errno_;
 };
+
+// Throws INVALID unless `condition` holds.
+inline void require(bool condition, const char* message) {
+  if (!condition) throw Error(KVS_E_INVALID, message);
+}
+
+// Throws UNSUPPORTED if `flags` has a bit that is not in `known`.  `call` names the function.
+inline void check_flags(uint32_t flags, uint32_t known, const char* call) {
+  if ((flags & ~known) == 0) return;
+  char text[96];
+  std::snprintf(text, sizeof text, "%s: unknown flags %#x", call, flags & ~known);
+  throw Error(KVS_E_UNSUPPORTED, text);
+}
 
 // Fills *err and returns `code`.  Writes nothing if err is NULL or its struct_size is too small.
 // Truncates a message that does not fit.
@@ -84,6 +98,14 @@ T copy_options(const T* in) {
   std::memcpy(&out, in, std::min<size_t>(in->struct_size, sizeof out));
   out.struct_size = sizeof out;
   return out;
+}
+
+// Fills an out-parameter up to the caller's struct_size.
+template <typename T>
+void copy_result(T* out, T value) {
+  require(out != nullptr && out->struct_size >= sizeof(uint32_t), "struct_size is not set");
+  value.struct_size = out->struct_size;
+  std::memcpy(static_cast<void*>(out), &value, std::min<size_t>(out->struct_size, sizeof value));
 }
 
 }  // namespace kvstore::sdk

@@ -1,151 +1,414 @@
-// Adapts C++ classes to kvstore.state/1, adding argument checks, the exception guard and the
-// failure latch.
+// Builds the table of kvstore.state/1 from four C++ classes:
 //
-//   const kvs_state_api kTable = kvstore::sdk::StateTable<State, View, Iter, Restore>::table();
+//   constexpr kvs_state_api kState = kvstore::sdk::state_table<State, View, Iter, Restore>();
 //
-// Requirements:
-// - State(const kvs_host*, const kvs_storage_options&), View(State&), Iter(View&, options) and
-//   Restore(State&) open the object, and the destructors close it.
-// - The methods have the signatures used below.
-// - Failures are thrown as sdk::Error.  Normal outcomes are returned as a status.
-// - latch() returns the instance's FailureLatch, which its children share.
+//   class State {
+//    public:
+//     explicit State(const sdk::StorageOptions& options);  // opens; the destructor closes
+//     void write(const sdk::Batch& batch);                 // one call at a time
+//     kvs_log_id sync();    // concurrent with everything; returns the durable mark
+//     std::string stats();  // optional; a JSON object
+//     // Optional, on the writer's thread.  Without it, get_many() opens a View.
+//     kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
+//   };
+//   class View {  // one thread at a time, but not always the same one
+//    public:
+//     explicit View(State& state);  // any thread, concurrent with everything
+//     sdk::Applied applied();
+//     // Returns out(value), or KVS_E_NOT_FOUND.
+//     kvs_status get(uint32_t table, std::string_view key, sdk::ValueSink out);
+//   };
+//   class Iter {
+//    public:
+//     Iter(View& view, const sdk::Range& range);  // `range` is not empty and outlives the Iter
+//     // Adds the next pairs until out.add() returns false or the range ends.  The next call begins
+//     // with the pair that was refused.
+//     void fill(sdk::PairSink& out);
+//     // Optional; see iter_seek.  Without it, a seek constructs a new Iter with a smaller range.
+//     void seek(std::string_view key);
+//   };
+//   class Restore {  // the destructor discards the pairs unless they were committed
+//    public:
+//     explicit Restore(State& state);  // concurrent with write(), as is put()
+//     void put(uint32_t table, std::span<const kvs_pair> pairs);
+//     void commit(const sdk::Applied& applied);  // on the writer's thread
+//   };
+//
+// state.h describes each function.  The table validates all arguments before it calls the classes.
+// Report a failure by throwing sdk::Error.  The table converts it to a status, and poisons the
+// state if it is an environment error.  A failure of Restore() or put() ends only the restore.
 #pragma once
 
+#include <cstdint>
 #include <memory>
+#include <optional>
+#include <span>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include <kvstore/abi/state.h>
-#include <kvstore/sdk/guard.hpp>
-#include <kvstore/sdk/slice.hpp>
-#include <kvstore/sdk/storage_rules.hpp>
+#include <kvstore/sdk/storage.hpp>
 
 namespace kvstore::sdk {
 
-template <typename State, typename View, typename Iter, typename Restore>
-struct StateTable {
-  static constexpr kvs_state_api table() {
-    return {sizeof(kvs_state_api),
-            0,
-            state_open,
-            state_close,
-            state_get_extension,
-            state_write,
-            state_sync,
-            state_get_many,
-            view_open,
-            view_close,
-            view_applied,
-            view_get,
-            iter_open,
-            iter_next,
-            iter_seek,
-            iter_close,
-            restore_begin,
-            restore_put,
-            restore_commit,
-            restore_abort,
-            state_stats};
+// The applied mark and the blob.
+struct Applied {
+  kvs_log_id at{};
+  std::string meta;
+};
+
+// One atomic write.
+struct Batch {
+  std::span<const kvs_kv_op> ops;  // apply them in order
+  kvs_log_id at;                   // the new applied mark
+  std::string_view meta;           // the new blob; empty: keep the stored one
+  bool sync;                       // the batch and all earlier ones must be durable on return
+};
+
+// The keys of an iterator: lower <= key < upper.  `upper` can be one byte longer than the longest
+// key.
+struct Range {
+  uint32_t table = 0;
+  std::string lower;
+  std::optional<std::string> upper;  // nullopt: to the end of the table
+  bool reverse = false;              // descending order
+  bool keys_only = false;            // values are not needed, and PairSink drops them
+
+  bool contains(std::string_view key) const { return key >= lower && (!upper || key < *upper); }
+};
+
+// Passes one value to the host, which copies it.
+struct ValueSink {
+  kvs_status operator()(std::string_view value) const {
+    const kvs_slice s = slice(value);
+    return sink(ctx, &s);
+  }
+  kvs_slice_sink sink;
+  void* ctx;
+};
+
+// Passes the result for key i of get_many() to the host; nullopt means that the key is absent.
+// Return a status other than OK from get_many() at once.
+struct FoundSink {
+  kvs_status operator()(size_t i, std::optional<std::string_view> value) const {
+    const kvs_slice s = slice(value.value_or(""));
+    return sink(ctx, static_cast<uint32_t>(i), value ? 1 : 0, &s);
+  }
+  kvs_found_sink sink;
+  void* ctx;
+};
+
+// Copies the pairs of one call of iter_next() and applies its limits.
+class PairSink {
+ public:
+  // Copies a pair, or returns false if it does not fit.  The first pair always fits.
+  bool add(std::string_view key, std::string_view value) {
+    if (keys_only_) value = {};
+    const bool fits = count() < cap_ && bytes_.size() < bytes_max_ &&
+                      key.size() + value.size() <= bytes_max_ - bytes_.size();
+    if (!fits && count() > 0) return false;
+    ends_.push_back(bytes_.append(key).size());
+    ends_.push_back(bytes_.append(value).size());
+    return true;
+  }
+
+  // The remaining functions are for the table.
+  void reset(uint32_t cap, uint64_t bytes_max, bool keys_only) {
+    if (bytes_.capacity() > kKeepBytes) std::string().swap(bytes_);
+    bytes_.clear();
+    ends_.clear();
+    cap_ = cap;
+    bytes_max_ = bytes_max;
+    keys_only_ = keys_only;
+  }
+  // Writes pairs that point into this object, and returns their number.
+  uint32_t export_to(kvs_pair* out) const {
+    const std::string_view bytes = bytes_;
+    size_t begin = 0;
+    for (size_t i = 0; i < ends_.size(); i += 2) {
+      out[i / 2] = {slice(bytes.substr(begin, ends_[i] - begin)),
+                    slice(bytes.substr(ends_[i], ends_[i + 1] - ends_[i]))};
+      begin = ends_[i + 1];
+    }
+    return count();
   }
 
  private:
-  static State& self(kvs_state* s) { return *reinterpret_cast<State*>(s); }
-  static View& self(kvs_view* v) { return *reinterpret_cast<View*>(v); }
-  static Iter& self(kvs_iter* i) { return *reinterpret_cast<Iter*>(i); }
-  static Restore& self(kvs_restore* r) { return *reinterpret_cast<Restore*>(r); }
+  // A larger buffer is freed instead of reused.
+  static constexpr size_t kKeepBytes = 1u << 20;
 
-  static kvs_status state_open(const kvs_host* host, const kvs_storage_options* opt,
-                               kvs_state** out, kvs_error* err) noexcept {
-    return guard(err,
-                 [&] { *out = reinterpret_cast<kvs_state*>(new State(host, copy_options(opt))); });
+  uint32_t count() const { return static_cast<uint32_t>(ends_.size() / 2); }
+
+  std::string bytes_;
+  std::vector<size_t> ends_;  // end offsets of key, value, key, value, ...
+  uint32_t cap_ = 0;
+  uint64_t bytes_max_ = 0;
+  bool keys_only_ = false;
+};
+
+namespace detail {
+
+inline void check_table(uint32_t table) {
+  require(table < KVS_STATE_TABLES, "table must be less than 16");
+}
+
+inline kvs_applied checked_applied(const kvs_applied* raw) {
+  require(raw != nullptr && KVS_COVERS(raw, at), "applied is missing");
+  const kvs_applied applied = copy_options(raw);
+  check_slice(applied.meta);
+  return applied;
+}
+
+// The mark may stay the same or advance.  Its term must not decrease.
+inline void check_mark(const kvs_log_id& at, const kvs_log_id& stored) {
+  if (at.index == stored.index && at.term == stored.term) return;
+  if (at.index > stored.index && at.term >= stored.term) return;
+  throw Error(KVS_E_INVALID, "applied mark (term " + std::to_string(at.term) + ", index " +
+                                 std::to_string(at.index) + ") does not follow (term " +
+                                 std::to_string(stored.term) + ", index " +
+                                 std::to_string(stored.index) + ")");
+}
+
+inline Batch checked_batch(const kvs_kv_batch& b, const kvs_log_id& stored) {
+  check_flags(b.flags, KVS_KV_SYNC, "write");
+  require(b.ops != nullptr || b.op_count == 0, "ops is NULL but op_count is not 0");
+  const kvs_applied applied = checked_applied(b.applied);
+  check_mark(applied.at, stored);
+  const Batch batch{{b.ops, b.op_count}, applied.at, view(applied.meta), b.flags != 0};
+  for (const kvs_kv_op& op : batch.ops) {
+    if (op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
+      throw Error(KVS_E_UNSUPPORTED, "unknown operation kind " + std::to_string(op.kind));
+    }
+    check_table(op.table);
+    check_slice(op.key);
+    check_slice(op.value);
+  }
+  return batch;
+}
+
+inline Range checked_range(const kvs_iter_options& o) {
+  check_flags(o.flags, KVS_ITER_REVERSE | KVS_ITER_KEYS_ONLY, "iter_open");
+  check_table(o.table);
+  check_slice(o.lower);
+  check_slice(o.upper);
+  Range range{o.table, std::string(view(o.lower)), std::nullopt, (o.flags & KVS_ITER_REVERSE) != 0,
+              (o.flags & KVS_ITER_KEYS_ONLY) != 0};
+  if (o.upper.len > 0) range.upper = view(o.upper);
+  return range;
+}
+
+// The objects behind the handles, and the functions of the table.
+template <typename State, typename View, typename Iter, typename Restore>
+struct StateAdapter {
+  struct StateHandle {
+    StateHandle(const kvs_host* host, const kvs_storage_options* options)
+        : state(storage_options(host, options, latch)), mark(View(state).applied().at) {}
+    FailureLatch latch;
+    State state;
+    kvs_log_id mark;  // only the writer uses it
+  };
+  struct ViewHandle {
+    explicit ViewHandle(StateHandle& s) : latch(s.latch), view(s.state) {}
+    FailureLatch& latch;
+    View view;
+  };
+  struct IterHandle {
+    IterHandle(ViewHandle& v, Range range) : parent(v), whole(std::move(range)) { start(whole); }
+    void start(const Range& range) {
+      iter.reset();
+      if (!range.upper || range.lower < *range.upper) iter.emplace(parent.view, range);
+    }
+    void seek(std::string_view key) {
+      if constexpr (requires { iter->seek(key); }) {
+        if (iter) iter->seek(key);
+      } else {
+        iter.reset();
+        rest = whole;
+        if (!rest.reverse && key > rest.lower) rest.lower = key;
+        // The upper bound is exclusive, so it becomes the key's immediate successor.
+        if (rest.reverse && (!rest.upper || key < *rest.upper))
+          rest.upper = std::string(key) + '\0';
+        start(rest);
+      }
+    }
+    ViewHandle& parent;
+    const Range whole;
+    Range rest;
+    std::optional<Iter> iter;  // absent if the range is empty
+    PairSink pairs;
+  };
+  struct RestoreHandle {
+    explicit RestoreHandle(StateHandle& s) : parent(s), restore(s.state) {}
+    StateHandle& parent;
+    Restore restore;
+  };
+
+  static StateHandle& of(kvs_state* s) { return *reinterpret_cast<StateHandle*>(s); }
+  static ViewHandle& of(kvs_view* v) { return *reinterpret_cast<ViewHandle*>(v); }
+  static IterHandle& of(kvs_iter* it) { return *reinterpret_cast<IterHandle*>(it); }
+  static RestoreHandle& of(kvs_restore* r) { return *reinterpret_cast<RestoreHandle*>(r); }
+
+  template <typename Handle>
+  static void close(Handle* handle) noexcept {
+    delete &of(handle);
   }
 
-  static void state_close(kvs_state* s) noexcept { delete &self(s); }
-
-  static const void* state_get_extension(kvs_state*, const char*) noexcept { return nullptr; }
-
-  static kvs_status state_write(kvs_state* s, const kvs_kv_batch* b, kvs_error* err) noexcept {
-    return self(s).latch()->write(err, [&] { self(s).write(copy_options(b)); });
+  static kvs_status open(const kvs_host* host, const kvs_storage_options* options, kvs_state** out,
+                         kvs_error* err) noexcept {
+    return guard(err, [&] { *out = reinterpret_cast<kvs_state*>(new StateHandle(host, options)); });
   }
 
-  static kvs_status state_sync(kvs_state* s, kvs_log_id* durable, kvs_error* err) noexcept {
-    return self(s).latch()->write(err, [&] { *durable = self(s).sync(); });
+  static kvs_status write(kvs_state* s, const kvs_kv_batch* b, kvs_error* err) noexcept {
+    return of(s).latch.write(err, [&] {
+      const Batch batch = checked_batch(copy_options(b), of(s).mark);
+      of(s).state.write(batch);
+      of(s).mark = batch.at;
+    });
   }
 
-  static kvs_status state_get_many(kvs_state* s, uint32_t table, const kvs_slice* keys, uint32_t n,
-                                   kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
-    return self(s).latch()->read(err, [&] { return self(s).get_many(table, keys, n, sink, ctx); });
+  static kvs_status sync(kvs_state* s, kvs_log_id* durable, kvs_error* err) noexcept {
+    return of(s).latch.write(err, [&] { *durable = of(s).state.sync(); });
+  }
+
+  static kvs_status get_many(kvs_state* s, uint32_t table, const kvs_slice* keys, uint32_t n,
+                             kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
+    return of(s).latch.read(err, [&] {
+      check_table(table);
+      return get_each(of(s).state, table, {keys, n}, {sink, ctx});
+    });
+  }
+
+  static kvs_status get_each(State& state, uint32_t table, std::span<const kvs_slice> keys,
+                             FoundSink out) {
+    if constexpr (requires { state.get_many(table, keys, out); }) {
+      return state.get_many(table, keys, out);
+    } else {
+      struct Lookup {
+        FoundSink out;
+        size_t i;
+        bool found;
+      };
+      const kvs_slice_sink on_value = [](void* ctx, const kvs_slice* value) noexcept {
+        Lookup& lookup = *static_cast<Lookup*>(ctx);
+        lookup.found = true;
+        return lookup.out(lookup.i, view(*value));
+      };
+      View latest(state);
+      for (size_t i = 0; i < keys.size(); ++i) {
+        Lookup lookup{out, i, false};
+        kvs_status status = latest.get(table, view(keys[i]), {on_value, &lookup});
+        if (status == KVS_E_NOT_FOUND && !lookup.found) status = out(i, std::nullopt);
+        if (status != KVS_OK) return status;
+      }
+      return KVS_OK;
+    }
   }
 
   static kvs_status view_open(kvs_state* s, kvs_view** out, kvs_error* err) noexcept {
-    return self(s).latch()->read(err,
-                                 [&] { *out = reinterpret_cast<kvs_view*>(new View(self(s))); });
+    return of(s).latch.read(err,
+                            [&] { *out = reinterpret_cast<kvs_view*>(new ViewHandle(of(s))); });
   }
-
-  static void view_close(kvs_view* v) noexcept { delete &self(v); }
 
   static kvs_status view_applied(kvs_view* v, kvs_log_id* at, kvs_slice_sink meta, void* ctx,
                                  kvs_error* err) noexcept {
-    return self(v).latch().read(err, [&] { return self(v).applied(at, meta, ctx); });
+    return of(v).latch.read(err, [&]() -> kvs_status {
+      const Applied applied = of(v).view.applied();
+      *at = applied.at;
+      return meta == nullptr ? KVS_OK : ValueSink{meta, ctx}(applied.meta);
+    });
   }
 
   static kvs_status view_get(kvs_view* v, uint32_t table, const kvs_slice* key, kvs_slice_sink sink,
                              void* ctx, kvs_error* err) noexcept {
-    return self(v).latch().read(err,
-                                [&] { return self(v).get(table, sdk::view(*key), sink, ctx); });
+    return of(v).latch.read(err, [&] {
+      check_table(table);
+      return of(v).view.get(table, view(*key), {sink, ctx});
+    });
   }
 
-  static kvs_status iter_open(kvs_view* v, const kvs_iter_options* opt, kvs_iter** out,
+  static kvs_status iter_open(kvs_view* v, const kvs_iter_options* options, kvs_iter** out,
                               kvs_error* err) noexcept {
-    return self(v).latch().read(err, [&] {
-      const kvs_iter_options options = copy_options(opt);
-      check_iter_options(options);
-      *out = reinterpret_cast<kvs_iter*>(new Iter(self(v), options));
+    return of(v).latch.read(err, [&] {
+      *out =
+          reinterpret_cast<kvs_iter*>(new IterHandle(of(v), checked_range(copy_options(options))));
     });
   }
 
   static kvs_status iter_next(kvs_iter* it, kvs_pair* out, uint32_t cap, uint64_t bytes_max,
                               uint32_t* n, kvs_error* err) noexcept {
-    return self(it).latch().read(err, [&] { return self(it).next(out, cap, bytes_max, n); });
+    IterHandle& self = of(it);
+    return self.parent.latch.read(err, [&]() -> kvs_status {
+      require(cap > 0, "cap is 0");
+      *n = 0;
+      self.pairs.reset(cap, bytes_max, self.whole.keys_only);
+      if (self.iter) self.iter->fill(self.pairs);
+      *n = self.pairs.export_to(out);
+      return *n == 0 ? KVS_E_END : KVS_OK;
+    });
   }
 
   static kvs_status iter_seek(kvs_iter* it, const kvs_slice* key, kvs_error* err) noexcept {
-    return self(it).latch().read(err, [&] { self(it).seek(view(*key)); });
+    return of(it).parent.latch.read(err, [&] { of(it).seek(view(*key)); });
   }
 
-  static void iter_close(kvs_iter* it) noexcept { delete &self(it); }
-
-  // A restore uses separate files, so only a failure of the final switch sets the latch.
   static kvs_status restore_begin(kvs_state* s, kvs_restore** out, kvs_error* err) noexcept {
     return guard(err, [&] {
-      self(s).latch()->check();
-      *out = reinterpret_cast<kvs_restore*>(new Restore(self(s)));
+      of(s).latch.check();
+      *out = reinterpret_cast<kvs_restore*>(new RestoreHandle(of(s)));
     });
   }
 
   static kvs_status restore_put(kvs_restore* r, uint32_t table, const kvs_pair* pairs, uint32_t n,
                                 kvs_error* err) noexcept {
-    return guard(err, [&] { self(r).put(table, pairs, n); });
-  }
-
-  static kvs_status restore_commit(kvs_restore* r, const kvs_applied* applied,
-                                   kvs_error* err) noexcept {
-    std::unique_ptr<Restore> restore(&self(r));
     return guard(err, [&] {
-      restore->state().latch()->check();
-      require(applied != nullptr, "applied is missing");
-      restore->commit(copy_options(applied));
+      check_table(table);
+      of(r).restore.put(table, {pairs, n});
     });
   }
 
-  static void restore_abort(kvs_restore* r) noexcept { delete &self(r); }
-
-  static kvs_status state_stats(kvs_state* s, kvs_slice_sink sink, void* ctx) noexcept {
-    return guard(nullptr, [&] {
-      const std::string json = self(s).stats();
-      const kvs_slice text = sdk::slice(json);
-      return sink(ctx, &text);
+  static kvs_status restore_commit(kvs_restore* r, const kvs_applied* raw,
+                                   kvs_error* err) noexcept {
+    const std::unique_ptr<RestoreHandle> self(&of(r));
+    return self->parent.latch.write(err, [&] {
+      const kvs_applied applied = checked_applied(raw);
+      self->restore.commit({applied.at, std::string(view(applied.meta))});
+      self->parent.mark = applied.at;
     });
   }
 };
+
+}  // namespace detail
+
+// `format` has the versions of the plugin's files; see kvs_storage_format.
+template <typename State, typename View, typename Iter, typename Restore>
+constexpr kvs_state_api state_table(kvs_storage_format format = {}) {
+  using Adapter = detail::StateAdapter<State, View, Iter, Restore>;
+  kvs_state_api t{};
+  t.struct_size = sizeof t;
+  t.format = format;
+  t.open = Adapter::open;
+  t.close = Adapter::close;
+  t.get_extension = [](kvs_state*, const char*) noexcept -> const void* { return nullptr; };
+  t.write = Adapter::write;
+  t.sync = Adapter::sync;
+  t.get_many = Adapter::get_many;
+  t.view_open = Adapter::view_open;
+  t.view_close = Adapter::close;
+  t.view_applied = Adapter::view_applied;
+  t.view_get = Adapter::view_get;
+  t.iter_open = Adapter::iter_open;
+  t.iter_next = Adapter::iter_next;
+  t.iter_seek = Adapter::iter_seek;
+  t.iter_close = Adapter::close;
+  t.restore_begin = Adapter::restore_begin;
+  t.restore_put = Adapter::restore_put;
+  t.restore_commit = Adapter::restore_commit;
+  t.restore_abort = Adapter::close;
+  t.stats = [](kvs_state* s, kvs_slice_sink sink, void* ctx) noexcept {
+    return detail::deliver_stats(Adapter::of(s).state, sink, ctx);
+  };
+  return t;
+}
 
 }  // namespace kvstore::sdk

@@ -1,0 +1,55 @@
+// The directory of one log or state: its lock, and the marker that names the plugin and the format
+// of the files.  storage.h has the promises that this makes to plugins.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include <kvstore/abi/storage.h>
+
+#include "base/status.hpp"
+#include "runtime/durable_file.hpp"
+
+namespace kvstore::node::runtime {
+
+// The user of a directory.
+struct StorageOwner {
+  std::string plugin_id;
+  std::string interface_id;
+  kvs_storage_format format{};
+};
+
+// Lifecycle: call claim(), and open the plugin's instance with KVS_STORAGE_CREATE if is_new(). Then
+// call finish_creation(), before the first write.  Close the instance before destroying this
+// object.
+class StorageDirectory {
+ public:
+  // Locks the directory and checks its marker.  With `may_create`, it also prepares a directory
+  // that has no instance, and removes the remains of an interrupted creation. Errors:
+  // - kNotFound if there is no instance and `may_create` is false.
+  // - kBusy if the directory is in use.
+  // - kIncompatible for another owner, a format that it does not support, or unrelated files.
+  // - kCorrupt if the marker is damaged.
+  static Result<StorageDirectory> claim(const std::string& path, StorageOwner owner,
+                                        bool may_create);
+  StorageDirectory() = default;
+
+  // The absolute path.
+  const std::string& path() const { return path_; }
+  bool is_new() const { return is_new_; }
+  // Records that the instance exists.  Does nothing unless is_new().
+  Status finish_creation();
+
+ private:
+  Status lock();
+  Status adopt(const std::string& engine, const std::string& interface_id, uint32_t format);
+  Status begin_creation(bool was_begun);
+  Status write_marker() const;
+
+  std::string path_;
+  StorageOwner owner_;
+  bool is_new_ = false;
+  std::unique_ptr<File> lock_;
+};
+
+}  // namespace kvstore::node::runtime

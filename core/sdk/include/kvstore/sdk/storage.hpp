@@ -1,0 +1,49 @@
+// Definitions shared by log_table.hpp and state_table.hpp.
+#pragma once
+
+#include <string>
+
+#include <kvstore/abi/storage.h>
+#include <kvstore/sdk/failure_latch.hpp>
+#include <kvstore/sdk/guard.hpp>
+#include <kvstore/sdk/slice.hpp>
+
+namespace kvstore::sdk {
+
+// The argument for the constructor of a log or a state.  See kvs_storage_options.
+struct StorageOptions {
+  const kvs_host* host;
+  std::string dir;        // exists and is exclusive to the instance
+  bool create;            // the instance is new; otherwise its files must exist
+  kvs_slice config_json;  // valid during the constructor; sdk::Options reads it
+  // Outlives the instance.  The tables apply it to every call, so a plugin needs it only for writes
+  // in its own threads and in its destructor.
+  FailureLatch& latch;
+};
+
+namespace detail {
+
+inline StorageOptions storage_options(const kvs_host* host, const kvs_storage_options* raw,
+                                      FailureLatch& latch) {
+  const kvs_storage_options o = copy_options(raw);
+  check_flags(o.flags, KVS_STORAGE_CREATE, "open");
+  require(o.data_dir.len > 0, "data_dir is empty");
+  return {host, std::string(view(o.data_dir)), o.flags != 0, o.config_json, latch};
+}
+
+inline void check_slice(const kvs_slice& s) {
+  require(s.data != nullptr || s.len == 0, "a slice has a length but no data");
+}
+
+template <typename Store>
+kvs_status deliver_stats(Store& store, kvs_slice_sink sink, void* ctx) noexcept {
+  return guard(nullptr, [&] {
+    std::string json = "{}";
+    if constexpr (requires { store.stats(); }) json = store.stats();
+    const kvs_slice text = slice(json);
+    return sink(ctx, &text);
+  });
+}
+
+}  // namespace detail
+}  // namespace kvstore::sdk
