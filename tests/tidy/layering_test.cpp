@@ -50,6 +50,8 @@ const Rule kRules[] = {
     {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
+    {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
+    {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"client/",
      "client/cli/",
      {},

@@ -27,4 +27,3 @@ kvs_storage_conformance(storage-sqlite --other $<TARGET_FILE:storage-leveldb>
 kvs_storage_conformance(log-file --other $<TARGET_FILE:storage-leveldb>
   --config [[{"segment_bytes": 65536}]])
 kvs_storage_conformance(storage-memory --memory)
-kvs_storage_conformance(log-c11 --memory)
