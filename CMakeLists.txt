@@ -4,12 +4,13 @@ project(kvstore VERSION 0.1.0 LANGUAGES C CXX)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(KvsBuild)
 include(core/sdk/cmake/KvsAddPlugin.cmake)
+include(plugin-check/cmake/KvsCheckPlugin.cmake)
 enable_testing()
 
 add_subdirectory(core)
 # Ninja starts the targets in this order.  The largest come first, so that all cores finish together.
 foreach(dir host client proto plugins/api-grpc plugins/api-http plugins/transport-thrift plugins/storage-leveldb plugins/storage-sqlite
-            plugins/log-file plugins/net tests)
+            plugins/log-file plugins/net plugin-check tests)
   add_subdirectory(${dir})
 endforeach()
 add_subdirectory(bench EXCLUDE_FROM_ALL)
@@ -18,5 +19,5 @@ add_custom_target(kvstore-http DEPENDS kvstore-server kvstore-client storage-lev
   log-file transport-thrift api-http)
 # Everything except the tests.
 add_custom_target(kvstore)
-add_dependencies(kvstore kvstore-http api-grpc)
+add_dependencies(kvstore kvstore-http api-grpc kvstore-plugin-check)
 include(cmake/KvsInstall.cmake)

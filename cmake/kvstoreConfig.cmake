@@ -1,9 +1,11 @@
-# find_package(kvstore): kvstore::abi (the C headers), kvstore::sdk (the C++ helpers) and
-# kvs_add_plugin().  <kvstore/sdk/options.hpp> also needs nlohmann_json, which the caller must find.
+# find_package(kvstore): kvstore::abi (the C headers), kvstore::sdk (the C++ helpers),
+# kvs_add_plugin() and kvs_check_plugin().
+# <kvstore/sdk/options.hpp> also needs nlohmann_json, which the caller must find.
 # find_package(kvstore COMPONENTS client): also kvstore::client, the C++ client library, which is
 # linked with Poco.
 include(${CMAKE_CURRENT_LIST_DIR}/kvstoreTargets.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/KvsAddPlugin.cmake)
+include(${CMAKE_CURRENT_LIST_DIR}/KvsCheckPlugin.cmake)
 foreach(kvstore_component ${kvstore_FIND_COMPONENTS})
   if(NOT kvstore_component STREQUAL client)
     set(kvstore_FOUND FALSE)

@@ -13,9 +13,10 @@ add_subdirectory(support/sim)
 foreach(group unit grouping datadriven conformance abi plugins node sim cluster grpc fuzz install tidy)
   add_subdirectory(${group})
 endforeach()
+include(checked_plugins.cmake)
 
 # Under a sanitizer, tests are not optimised, except for those that compute much.
-foreach(program api_test cluster_test grouping_test kv_test node_cluster_test raft_random_test storage-conformance)
+foreach(program api_test cluster_test grouping_test kv_test node_cluster_test raft_random_test)
   if(KVS_SANITIZE AND TARGET ${program})
     kvs_optimise_lightly(${program})
   endif()

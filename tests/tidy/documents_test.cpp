@@ -83,7 +83,8 @@ TEST_CASE("the tests that PITFALLS.md names exist") {
   for (const auto& [file, words] : named) {
     CAPTURE(file);
     CAPTURE(words);
-    const std::string folder = ends_with(file, ".txt") ? "tests/datadriven/raft/traces/" : "tests/";
+    std::string folder = ends_with(file, ".txt") ? "tests/datadriven/raft/traces/" : "tests/";
+    if (starts_with(file, "plugin-check/")) folder = "";
     CHECK(flowing(texts[folder + file]).find(words) != std::string::npos);
   }
 }

@@ -6,3 +6,6 @@ kvs_test(storage_leveldb_test LABEL conformance
           ${plugin_dir}/change_buffer.cpp ${plugin_dir}/state_batch.cpp
   LINK kvstore::sdk ${LEVELDB_LIBRARY} isal nlohmann_json::nlohmann_json)
 target_include_directories(storage_leveldb_test PRIVATE ${plugin_dir})
+
+# tests/checked_plugins.cmake registers these cases.
+kvs_check_program(storage-leveldb-check SOURCES buffer_cases.cpp PARTS check_drivers check_disk)

@@ -1,0 +1,147 @@
+// Random operations against an in-memory model, with reopens.  The seed is printed by the runner.
+#include <algorithm>
+#include <memory>
+
+#include "log_driver.hpp"
+#include "scripts.hpp"
+#include "state_driver.hpp"
+
+namespace kvstore::check {
+namespace {
+
+void log_random(Context& c) {
+  MirroredLog log(c);
+  LogScript script(c.seed, true);
+  Random random(c.seed + 17);
+  for (int i = 0; i < 1500; ++i) {
+    log.apply(script.next());
+    if (random.chance(3)) log.check();
+    if (random.chance(1)) log.check_after_reopen();
+  }
+  log.check_after_reopen();
+}
+
+void state_random(Context& c) {
+  MirroredState state(c);
+  StateScript script(c.seed);
+  Random& random = script.random();
+  std::vector<std::pair<StateModel, std::unique_ptr<ViewDriver>>> views;
+  for (int i = 0; i < 1500; ++i) {
+    if (random.chance(1)) {
+      RestoreDriver restore(state.driver);
+      const StateModel next = script.next_restore();
+      restore.put(next);
+      KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
+      state.model = next;
+    } else {
+      state.apply(script.next());
+    }
+    if (random.chance(2)) KIT_CHECK(state.driver.sync() == state.model.applied);
+    if (random.chance(3)) state.check();
+    if (random.chance(5) && views.size() < 8) {
+      views.emplace_back(state.model,
+                         std::make_unique<ViewDriver>(state.driver.api(), state.driver.handle()));
+    }
+    if (random.chance(5) && !views.empty()) {
+      const size_t at = random.below(views.size());
+      const std::string wrong = difference(views[at].first, views[at].second->contents());
+      KIT_REQUIRE(wrong.empty(), "an old view changed: " + wrong);
+      views.erase(views.begin() + static_cast<std::ptrdiff_t>(at));
+    }
+    if (random.chance(1)) {
+      views.clear();
+      state.check_after_reopen();
+    }
+  }
+  views.clear();
+  state.check_after_reopen();
+}
+
+std::string short_key(Random& random) {
+  std::string key(random.below(5), '\0');
+  for (char& byte : key) byte = "\0ab\xff"[random.below(4)];
+  return key;
+}
+
+// A view with a random iterator, and the pairs that they must return.
+class OpenScan {
+ public:
+  OpenScan(MirroredState& state, Random& random)
+      : scan_{.table = static_cast<uint32_t>(random.below(2)),
+              .lower = random.chance(50) ? "" : short_key(random),
+              .upper = random.chance(50) ? "" : short_key(random),
+              .reverse = random.chance(50),
+              .cap = 3},
+        table_(state.model.tables[scan_.table]),
+        view_(state.driver.api(), state.driver.handle()),
+        iter_(state.driver.api(), view_.handle(), scan_) {
+    for (const auto& [key, value] : table_) {
+      if (key >= scan_.lower && (scan_.upper.empty() || key < scan_.upper))
+        pairs_.emplace_back(key, value);
+    }
+    if (scan_.reverse) std::ranges::reverse(pairs_);
+    next_ = pairs_.begin();
+  }
+
+  void step(Random& random) {
+    const std::string key = short_key(random);
+    const std::optional<std::string> value = view_.get(key, scan_.table);
+    KIT_CHECK(table_.contains(key) ? value == table_.at(key) : !value);
+    if (random.chance(25)) {
+      iter_.seek(key);
+      next_ = std::ranges::find_if(pairs_, [&](const auto& pair) {
+        return scan_.reverse ? pair.first <= key : pair.first >= key;
+      });
+    }
+    Pairs found;
+    KIT_CHECK(iter_.next(&found) == (next_ != pairs_.end()));
+    for (const auto& pair : found) KIT_CHECK(next_ != pairs_.end() && pair == *next_++);
+  }
+
+ private:
+  const Scan scan_;
+  const StateModel::Table table_;
+  ViewDriver view_;
+  IterDriver iter_;
+  Pairs pairs_;
+  Pairs::iterator next_;
+};
+
+Op short_op(Random& random) {
+  const auto table = static_cast<uint32_t>(random.below(2));
+  const std::string key = short_key(random);
+  if (random.chance(1)) return del_range(key, short_key(random), table);
+  if (random.chance(3)) return del_range(key, key + "b", table);
+  if (random.chance(20)) return del(key, table);
+  return put(key, make_entry(1, random.below(1000), random.below(600)).data, table);
+}
+
+void random_iterators(Context& c) {
+  MirroredState state(c);
+  Random random(c.seed);
+  std::array<std::unique_ptr<OpenScan>, 6> scans;
+  for (int i = 0; i < 3000; ++i) {
+    state.write({short_op(random), short_op(random), short_op(random)}, random.chance(1));
+    for (std::unique_ptr<OpenScan>& scan : scans) {
+      if (!scan || random.chance(2)) scan = std::make_unique<OpenScan>(state, random);
+      scan->step(random);
+    }
+  }
+  state.check();
+}
+
+}  // namespace
+
+void add_random_cases(Suite& suite) {
+  suite.add({
+      {"log-random-operations", "Random steps equal the model, with reopens.", kMust, kLog,
+       log_random},
+      {"state-random-operations",
+       "Random writes, restores and views equal the model, with reopens.", kMust, kState,
+       state_random},
+      {"state-random-iterators", "Iterators that stay open during random writes keep their pairs.",
+       kMust, kState, random_iterators},
+  });
+}
+
+}  // namespace kvstore::check

@@ -1,0 +1,70 @@
+// Seeded random workloads. A child process runs them and its parent regenerates them for checking.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "log_model.hpp"
+#include "state_model.hpp"
+
+namespace kvstore::check {
+
+class Random {
+ public:
+  explicit Random(uint64_t seed) : engine_(seed) {}
+  // 0 .. n - 1
+  uint64_t below(uint64_t n) { return engine_() % n; }
+  bool chance(uint64_t percent) { return below(100) < percent; }
+
+ private:
+  std::mt19937_64 engine_;
+};
+
+// Generates the steps of a log writer. The caller must apply every step.
+class LogScript {
+ public:
+  LogScript(uint64_t seed, bool with_resets) : random_(seed), with_resets_(with_resets) {}
+  LogStep next();
+  const LogModel& model() const { return model_; }
+
+ private:
+  LogStep write_step();
+
+  Random random_;
+  bool with_resets_;
+  LogModel model_;
+  uint64_t salt_ = 0;
+};
+
+// Generates the writes of a state.
+class StateScript {
+ public:
+  explicit StateScript(uint64_t seed) : random_(seed) {}
+  Batch next();
+  // Returns new content to restore. The script continues from that content.
+  StateModel next_restore();
+  const StateModel& model() const { return model_; }
+  Random& random() { return random_; }
+
+ private:
+  std::string key();
+  Op op();
+
+  Random random_;
+  StateModel model_;
+};
+
+// Checks a log found after a crash during the script with this seed.  `done`: steps that returned;
+// `synced`: how many of them, from the start, are durable; one more may have been in progress.
+// Returns what is wrong, or empty.
+std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
+                                 const LogModel& found);
+
+// Checks a recovered state. It must match the model after `synced` to `done` + 1 writes.
+std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
+                                   const StateModel& found);
+
+}  // namespace kvstore::check

@@ -1,0 +1,28 @@
+# The project's plugins, and the arguments with which kvstore-plugin-check checks each of them.
+
+# kvs_check_own(TARGET KIND [ARGS ...] ...): like kvs_check_plugin(), but every SHOULD is required too.
+function(kvs_check_own target kind)
+  set(limit TIMEOUT 600)
+  kvs_scale_timeout(limit)
+  list(GET limit 1 seconds)
+  kvs_check_plugin(${target} KIND ${kind} ${ARGN} ARGS --strict --timeout ${seconds}
+    PROPERTIES LABELS conformance
+      ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+endfunction()
+
+# Small buffers and write-ahead files, so that switches, flushes and checkpoints happen in every case.
+set(leveldb_options [[{"write_buffer_bytes": 65536, "max_file_bytes": 1048576}]])
+set(sqlite_options [[{"wal_checkpoint_bytes": 65536, "wal_bytes_max": 1048576}]])
+
+foreach(kind log state)
+  kvs_check_own(storage-leveldb ${kind} NO_SKIPS ARGS --config ${leveldb_options})
+  kvs_check_own(storage-sqlite ${kind} NO_SKIPS ARGS --config ${sqlite_options})
+  kvs_check_own(storage-memory ${kind} NO_SKIPS ARGS --memory)
+endforeach()
+kvs_check_own(log-file log NO_SKIPS ARGS --config [[{"segment_bytes": 65536}]])
+
+# Cases that go beyond the contract, from tests/plugins.
+kvs_check_own(storage-leveldb state NAME storage-leveldb.own PROGRAM storage-leveldb-check NO_SKIPS
+  ARGS --config ${leveldb_options})
+kvs_check_own(storage-sqlite state NAME storage-sqlite.own PROGRAM storage-sqlite-check NO_SKIPS
+  ARGS --config ${sqlite_options})

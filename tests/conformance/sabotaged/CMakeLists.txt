@@ -1,0 +1,47 @@
+# Plugins with one deliberate fault each, and the cases of kvstore-plugin-check that catch them.
+set(KVS_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/plugins)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS README.md)
+file(READ README.md readme)
+
+# kvs_wrapper(NAME SOURCE...): a plugin that is built with wrapper.hpp.
+function(kvs_wrapper name)
+  kvs_add_plugin(NAME ${name} SOURCES ${ARGN} LINK Threads::Threads ${CMAKE_DL_LIBS})
+  kvs_warnings(${name})
+endfunction()
+
+# kvs_sabotage(NAME KIND kind CASE case PLUGIN wrapper [WRAPS good-plugin] [PROBLEM regex]
+#              [ARGS ...] [FAULT_ARGS ...]): the CTest entry sabotaged.NAME.
+# PROBLEM must occur in the message of the failure.  FAULT_ARGS apply only to the run with the fault.
+function(kvs_sabotage name)
+  cmake_parse_arguments(PARSE_ARGV 1 ARG "" "KIND;CASE;PLUGIN;WRAPS;PROBLEM" "ARGS;FAULT_ARGS")
+  if(NOT readme MATCHES "\n\\| `${name}` \\|[^\n]*\\| `${ARG_CASE}` \\|\n")
+    message(SEND_ERROR "add a row to tests/conformance/sabotaged/README.md: | `${name}` | ... | `${ARG_CASE}` |")
+  endif()
+  set(words "")
+  foreach(argument IN LISTS ARG_ARGS)
+    string(APPEND words " [==[${argument}]==]")
+  endforeach()
+  if(NOT ARG_WRAPS)
+    set(ARG_WRAPS ${ARG_PLUGIN})
+  endif()
+  set(script ${CMAKE_CURRENT_BINARY_DIR}/${name}.cmake)
+  file(GENERATE OUTPUT ${script} CONTENT "
+    set(name ${name})
+    set(case ${ARG_CASE})
+    set(problem [==[${ARG_PROBLEM}]==])
+    set(with_fault ${ARG_FAULT_ARGS})
+    set(ENV{KVS_WRAPPED} [==[$<TARGET_FILE:${ARG_WRAPS}>]==])
+    function(run_check extra)
+      execute_process(COMMAND [==[$<TARGET_FILE:kvstore-plugin-check>]==] ${ARG_KIND}
+        [==[$<TARGET_FILE:${ARG_PLUGIN}>]==] --strict --seed 1 --case ${ARG_CASE} ${words} \${\${extra}}
+        RESULT_VARIABLE status OUTPUT_VARIABLE output ERROR_VARIABLE output)
+      set(status \"\${status}\" PARENT_SCOPE)
+      set(output \"\${output}\" PARENT_SCOPE)
+    endfunction()
+    include([==[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/expect_caught.cmake]==])\n")
+  add_test(NAME sabotaged.${name} COMMAND ${CMAKE_COMMAND} -P ${script})
+  set_tests_properties(sabotaged.${name} PROPERTIES LABELS conformance
+    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+endfunction()
+
+# ---- logs and states
