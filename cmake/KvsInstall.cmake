@@ -8,13 +8,19 @@ install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-htt
   LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)
 install(DIRECTORY proto/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/proto FILES_MATCHING PATTERN *.proto)
+# Documents keep their places in the source tree, so that the links between them work.
 install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} USE_SOURCE_PERMISSIONS
+  PATTERN build EXCLUDE PATTERN __pycache__ EXCLUDE)
+file(GLOB references RELATIVE ${CMAKE_SOURCE_DIR} core/abi/*.md core/sdk/*.md plugin-check/*.md
+  plugin-check/*/*.md plugins/*/README.md client/README.md config/README.md host/METRICS.md)
+foreach(reference ${references})
+  cmake_path(GET reference PARENT_PATH folder)
+  install(FILES ${reference} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})
+endforeach()
 
 # For plugin authors: find_package(kvstore), target kvstore::sdk, kvs_add_plugin().
 install(DIRECTORY core/abi/include/kvstore core/sdk/include/kvstore DESTINATION include)
-install(FILES core/abi/VERBS.md core/abi/COMPATIBILITY.md core/abi/CHANGES.md
-  DESTINATION ${CMAKE_INSTALL_DOCDIR}/abi)
 # For programs that use a cluster: find_package(kvstore COMPONENTS client), target kvstore::client.
 install(DIRECTORY client/include/kvstore DESTINATION include)
 set(KVS_PACKAGE_DIR lib/cmake/kvstore)

@@ -77,7 +77,7 @@ struct SyncedFile {
 
 // Returns nullopt if the record does not exist.
 std::optional<SyncedFile> read_record(const std::string& dir, const char* record) {
-  const std::optional<std::string> text = sdk::read_small_file(dir + "/" + record);
+  const std::optional<std::string> text = sdk::read_file(dir + "/" + record);
   if (!text.has_value()) return std::nullopt;
   std::istringstream fields(*text);
   SyncedFile out;
@@ -207,7 +207,7 @@ void prepare_wals(const std::string& dir) {
 // A record for a MANIFEST other than the current one is ignored: a crash preceded the switch.
 void prepare_manifest(const std::string& dir) {
   const std::optional<SyncedFile> synced = read_record(dir, kTablesRecord);
-  const std::optional<std::string> current = sdk::read_small_file(dir + "/CURRENT");
+  const std::optional<std::string> current = sdk::read_file(dir + "/CURRENT");
   if (!synced.has_value() || current != synced->name + "\n") return;
   const std::string path = dir + "/" + synced->name;
   if (::access(path.c_str(), F_OK) != 0) {
@@ -296,7 +296,7 @@ Status SafeEnv::RemoveFile(const std::string& name) {
   if (is_manifest(name)) {
     std::optional<std::string> current;
     Status status =
-        guarded_status([&] { current = sdk::read_small_file(parent_of(name) + "/CURRENT"); });
+        guarded_status([&] { current = sdk::read_file(parent_of(name) + "/CURRENT"); });
     if (!status.ok()) return status;
     if (current == leaf_of(name) + "\n") return Status::IOError(name, "in use by CURRENT");
   }

@@ -62,9 +62,9 @@ bool Held::covers(const Held& older) const {
 
 OpenMark::OpenMark(std::string dir, const std::string& name)
     : dir_(std::move(dir)), path_(dir_ + "/" + kName), closed_path_(dir_ + "/" + kClosedName) {
-  const std::optional<std::string> text = sdk::read_small_file(path_);
+  const std::optional<std::string> text = sdk::read_file(path_);
   if (!text.has_value()) {
-    if (const auto closed = sdk::read_small_file(closed_path_))
+    if (const auto closed = sdk::read_file(closed_path_))
       found_ = parse(closed_path_, *closed);
     return;
   }

@@ -6,3 +6,10 @@ foreach(dir ${plugin_dirs})
     add_subdirectory(${dir})
   endif()
 endforeach()
+
+# The two templates, which many tests use.
+foreach(template storage-memory transport-loopback)
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/examples/${template}/*.cpp)
+  kvs_add_plugin(NAME ${template} SOURCES ${sources})
+  kvs_warnings(${template})
+endforeach()

@@ -21,7 +21,7 @@ function(kvs_add_plugin)
   elseif(KVS_PLUGIN_OUTPUT_DIRECTORY)
     set_target_properties(${ARG_NAME} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${KVS_PLUGIN_OUTPUT_DIRECTORY})
   endif()
-  target_compile_options(${ARG_NAME} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-fno-gnu-unique> -fno-semantic-interposition)
+  target_compile_options(${ARG_NAME} PRIVATE $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fno-gnu-unique> -fno-semantic-interposition)
   target_link_options(${ARG_NAME} PRIVATE -Wl,-z,relro,-z,now -Wl,--exclude-libs,ALL
     -Wl,--version-script=${KVS_PLUGIN_VERSION_SCRIPT})
   if(NOT KVS_SANITIZE) # sanitizer runtimes are resolved from the program

@@ -86,11 +86,11 @@ TEST_CASE("creating a file waits while the disk is full") {
   g_full_opens = 2;
   write_file_durably(tmp.path(), "file", "content");
   CHECK(g_full_opens == 0);
-  CHECK(read_small_file(tmp.sub("file")) == "content");
+  CHECK(read_file(tmp.sub("file")) == "content");
   g_free_bytes = 100u << 20;
   g_full_opens = 1 + SpaceWait::kRetriesWithSpace;
   CHECK_THROWS_AS(write_file_durably(tmp.path(), "file", "more"), Error);
-  CHECK(read_small_file(tmp.sub("file")) == "content");
+  CHECK(read_file(tmp.sub("file")) == "content");
 }
 
 TEST_CASE("directories that an interrupted start left behind become durable") {

@@ -1,4 +1,4 @@
-// Durable operations on small files and directories, for storage plugins.
+// Durable operations on files and directories, for storage plugins.
 #pragma once
 
 #include <atomic>
@@ -162,6 +162,22 @@ inline void create_dirs(const std::string& path) {
   if (!fs::is_directory(path, ignored)) throw system_error("create directory", path, ENOTDIR);
 }
 
+// Writes all of `content` at the file's current position, and waits while the disk is full.  `path`
+// is the name of the file.  `waits` is as for SpaceWait.
+inline void write_all(const Fd& fd, const std::string& path, std::string_view content,
+                      const std::atomic<bool>* waits = nullptr) {
+  SpaceWait space(path, waits);
+  while (!content.empty()) {
+    const ssize_t n = ::write(fd.get(), content.data(), content.size());
+    const int error = errno;
+    if (n >= 0) {
+      content.remove_prefix(static_cast<size_t>(n));
+    } else if (error != EINTR && !(error == ENOSPC && space.again(content.size()))) {
+      throw system_error("write", path, error);
+    }
+  }
+}
+
 // Atomically replaces dir/name with `content`.  The new content is durable on return.
 inline void write_file_durably(const std::string& dir, const std::string& name,
                                std::string_view content, const std::atomic<bool>* waits = nullptr) {
@@ -170,14 +186,7 @@ inline void write_file_durably(const std::string& dir, const std::string& name,
   {
     Fd fd(open_when_space(temporary, O_WRONLY | O_CREAT | O_TRUNC, 0644, waits));
     if (fd.get() < 0) throw system_error("open", temporary, errno);
-    SpaceWait space(dir, waits);
-    while (!content.empty()) {
-      ssize_t n = ::write(fd.get(), content.data(), content.size());
-      if (n < 0 && errno == EINTR) continue;
-      if (n < 0 && errno == ENOSPC && space.again(content.size())) continue;
-      if (n < 0) throw system_error("write", temporary, errno);
-      content.remove_prefix(static_cast<size_t>(n));
-    }
+    write_all(fd, temporary, content, waits);
     if (::fsync(fd.get()) != 0) throw system_error("sync", temporary, errno);
   }
   rename_when_space(temporary, target, waits);
@@ -186,24 +195,21 @@ inline void write_file_durably(const std::string& dir, const std::string& name,
 
 // Returns the file's content, or nullopt if it does not exist.  Throws CORRUPT if the file is
 // larger than bytes_max.
-inline std::optional<std::string> read_small_file(const std::string& path,
-                                                  size_t bytes_max = 4096) {
+inline std::optional<std::string> read_file(const std::string& path, size_t bytes_max = 4096) {
   int raw = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (raw < 0 && (errno == ENOENT || errno == ENOTDIR)) return std::nullopt;
   if (raw < 0) throw system_error("open", path, errno);
   Fd fd(raw);
-  std::string content(bytes_max + 1, '\0');
-  size_t size = 0;
-  while (size < content.size()) {
-    ssize_t n = ::read(fd.get(), content.data() + size, content.size() - size);
+  std::string content;
+  char buffer[16 << 10];
+  for (;;) {
+    const ssize_t n = ::read(fd.get(), buffer, sizeof buffer);
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) throw system_error("read", path, errno);
-    if (n == 0) break;
-    size += static_cast<size_t>(n);
+    if (n == 0) return content;
+    content.append(buffer, static_cast<size_t>(n));
+    if (content.size() > bytes_max) throw Error(KVS_E_CORRUPT, path + " is larger than expected");
   }
-  if (size > bytes_max) throw Error(KVS_E_CORRUPT, path + " is larger than expected");
-  content.resize(size);
-  return content;
 }
 
 }  // namespace kvstore::sdk

@@ -93,7 +93,7 @@ class Generations {
 
   // Returns the current generation, or 0 if none was set.  Throws CORRUPT if it is missing.
   uint64_t current() const {
-    std::optional<std::string> text = read_small_file(data_dir_ + "/CURRENT");
+    std::optional<std::string> text = read_file(data_dir_ + "/CURRENT");
     if (!text.has_value()) return 0;
     if (!text->empty() && text->back() == '\n') text->pop_back();
     uint64_t number = number_of(*text);

@@ -1,0 +1,5 @@
+cmake_minimum_required(VERSION 3.25)
+project(storage-memory CXX)
+find_package(kvstore REQUIRED)
+find_package(nlohmann_json REQUIRED) # for <kvstore/sdk/options.hpp>
+kvs_add_plugin(NAME storage-memory SOURCES storage_memory.cpp LINK nlohmann_json::nlohmann_json)

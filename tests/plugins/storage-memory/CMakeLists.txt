@@ -1,2 +1,0 @@
-kvs_add_plugin(NAME storage-memory SOURCES storage_memory.cpp)
-kvs_warnings(storage-memory)
