@@ -1,0 +1,9 @@
+cmake_minimum_required(VERSION 3.25)
+project(api_redis LANGUAGES CXX)
+find_package(kvstore 0.1 REQUIRED)
+find_package(Boost 1.74 REQUIRED)
+find_package(nlohmann_json REQUIRED)
+find_package(Threads REQUIRED)
+kvs_add_plugin(NAME api-redis SOURCES server.cpp session.cpp
+  LINK Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
+target_compile_options(api-redis PRIVATE -Wno-missing-field-initializers) # omitted members are zero
