@@ -16,6 +16,7 @@ add_executable(cluster_test
   faults/random_test.cpp
   faults/service_test.cpp
   faults/space_test.cpp
+  engines_test.cpp
   hostile_test.cpp
   lease_test.cpp
   limits_test.cpp
@@ -29,11 +30,12 @@ target_include_directories(cluster_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(cluster_test PRIVATE
   kvs_test_main kvs_history kvs_io_faults kvstore_client kvstore_host Poco::Net Poco::Foundation Threads::Threads)
 target_compile_definitions(cluster_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}"
-  KVS_SERVER_DEFAULT="$<TARGET_FILE:kvstore-server>" KVS_CLIENT_DEFAULT="$<TARGET_FILE:kvstore-client>")
+  KVS_SERVER_DEFAULT="$<TARGET_FILE:kvstore-server>" KVS_CLIENT_DEFAULT="$<TARGET_FILE:kvstore-client>"
+  KVS_STORAGE_LMDB="$<TARGET_FILE:storage-lmdb>")
 kvs_warnings(cluster_test)
 kvs_precompile(cluster_test test)
 add_dependencies(cluster_test
-  kvstore-server kvstore-client log-file storage-leveldb storage-sqlite transport-thrift api-http)
+  kvstore-server kvstore-client log-file storage-leveldb storage-lmdb storage-sqlite transport-thrift api-http)
 
 add_library(kvs_count_allocations MODULE cost/count_allocations.c)
 target_link_libraries(kvs_count_allocations PRIVATE ${CMAKE_DL_LIBS})
