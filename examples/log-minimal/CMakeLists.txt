@@ -5,3 +5,6 @@ find_package(kvstore 0.1 REQUIRED)
 find_package(Threads REQUIRED)
 
 kvs_add_plugin(NAME log-minimal SOURCES log_minimal.c LINK Threads::Threads)
+
+enable_testing()
+kvs_check_plugin(log-minimal KIND log)

@@ -1,8 +1,52 @@
-if(KVS_SANITIZE) # the out-of-tree plugin is built without the sanitizer
-  return()
+set(prefix ${CMAKE_CURRENT_BINARY_DIR}/prefix)
+add_test(NAME install.prefix COMMAND ${CMAKE_COMMAND} -DBUILD=${CMAKE_BINARY_DIR} -DPREFIX=${prefix}
+  -P ${CMAKE_CURRENT_SOURCE_DIR}/install.cmake)
+set_tests_properties(install.prefix PROPERTIES LABELS conformance FIXTURES_SETUP installed)
+
+# kvs_install_test(NAME SCRIPT [-DVARIABLE=VALUE ...]): the entry install.NAME runs a script of this
+# folder on the installed tree.
+function(kvs_install_test name script)
+  add_test(NAME install.${name} COMMAND ${CMAKE_COMMAND} -DPREFIX=${prefix} -DGENERATOR=${CMAKE_GENERATOR}
+    -DWORK=${CMAKE_CURRENT_BINARY_DIR}/${name} ${ARGN} -P ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600
+    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+  kvs_scale_timeout(properties)
+  set_tests_properties(install.${name} PROPERTIES ${properties})
+endfunction()
+
+# scripts/install-deps --test installs clang.
+find_program(KVS_CLANG clang)
+find_program(KVS_CLANGXX clang++)
+
+# kvs_plugin_project(NAME DIRECTORY KINDS kind... QUICK regex): tests a project that builds one plugin
+# and calls kvs_check_plugin().
+# * install.NAME builds it with this build's compiler and sanitizers, and runs its CTest entries.
+# * install.NAME-clang builds it with clang, and runs the cases that match QUICK for each kind.
+function(kvs_plugin_project name directory)
+  cmake_parse_arguments(ARG "" "QUICK" "KINDS" ${ARGN})
+  list(JOIN KVS_WARNINGS " " warnings)
+  set(project check_project.cmake -DSOURCE=${directory})
+  if(KVS_CCACHE)
+    list(APPEND project -DLAUNCHER=${KVS_CCACHE})
+  endif()
+  set(flags "${warnings} -O1")
+  if(KVS_SANITIZE)
+    string(APPEND flags " -g1 -fsanitize=${KVS_SANITIZE} -fno-sanitize-recover=all")
+  endif()
+  kvs_install_test(${name} ${project} -DCC=${CMAKE_C_COMPILER} -DCXX=${CMAKE_CXX_COMPILER}
+    -DFLAGS=${flags} -DSANITIZE=${KVS_SANITIZE})
+  if(KVS_CLANG AND KVS_CLANGXX AND NOT KVS_SANITIZE)
+    list(JOIN ARG_KINDS "," kinds)
+    kvs_install_test(${name}-clang ${project} -DCC=${KVS_CLANG} -DCXX=${KVS_CLANGXX}
+      "-DFLAGS=${warnings} -O0" -DKINDS=${kinds} -DQUICK=${ARG_QUICK})
+  endif()
+endfunction()
+
+set(examples ${CMAKE_SOURCE_DIR}/examples)
+kvs_plugin_project(log-minimal ${examples}/log-minimal KINDS log QUICK "symbol|reopen")
+kvs_plugin_project(storage-lmdb ${examples}/storage-lmdb KINDS log state QUICK "symbol|reopen")
+
+if(NOT KVS_SANITIZE) # these projects are built without the sanitizer
+  kvs_install_test(third-party-build check_install.cmake -DCXX_FLAGS=-Werror
+    -DSOURCE=${examples}/storage-memory/storage_memory.cpp)
 endif()
-add_test(NAME install.third-party-build COMMAND ${CMAKE_COMMAND} -DBUILD=${CMAKE_BINARY_DIR}
-  -DSOURCE=${CMAKE_SOURCE_DIR}/examples/storage-memory/storage_memory.cpp
-  -DWORK=${CMAKE_CURRENT_BINARY_DIR}/work -DGENERATOR=${CMAKE_GENERATOR} -DCXX_FLAGS=-Werror
-  -P ${CMAKE_CURRENT_SOURCE_DIR}/check_install.cmake)
-set_tests_properties(install.third-party-build PROPERTIES LABELS conformance TIMEOUT 600)
