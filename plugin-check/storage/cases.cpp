@@ -7,9 +7,11 @@ namespace kvstore::check {
 
 // One for each file of cases.
 void add_open_cases(Suite& suite);
+void add_instance_cases(Suite& suite);
 void add_log_cases(Suite& suite);
 void add_log_edge_cases(Suite& suite);
 void add_state_cases(Suite& suite);
+void add_key_cases(Suite& suite);
 void add_iterator_cases(Suite& suite);
 void add_restore_cases(Suite& suite);
 void add_concurrency_cases(Suite& suite);
@@ -17,13 +19,18 @@ void add_random_cases(Suite& suite);
 void add_durability_cases(Suite& suite);
 void add_crash_cases(Suite& suite);
 void add_fault_cases(Suite& suite);
+void add_full_disk_cases(Suite& suite);
+void add_damage_cases(Suite& suite);
 void add_space_cases(Suite& suite);
+void add_perf_cases(Suite& suite);
 
 void add_storage_cases(Suite& suite) {
   add_open_cases(suite);
+  add_instance_cases(suite);
   add_log_cases(suite);
   add_log_edge_cases(suite);
   add_state_cases(suite);
+  add_key_cases(suite);
   add_iterator_cases(suite);
   add_restore_cases(suite);
   add_concurrency_cases(suite);
@@ -31,7 +38,10 @@ void add_storage_cases(Suite& suite) {
   add_durability_cases(suite);
   add_crash_cases(suite);
   add_fault_cases(suite);
+  add_full_disk_cases(suite);
+  add_damage_cases(suite);
   add_space_cases(suite);
+  add_perf_cases(suite);
 }
 
 namespace {

@@ -11,17 +11,6 @@ namespace {
 
 using namespace std::string_literals;
 
-// Returns the expected result of the scan.
-Pairs expected(const StateModel& model, const Scan& scan) {
-  Pairs out;
-  for (const auto& [key, value] : model.tables[scan.table]) {
-    if (key < scan.lower || (!scan.upper.empty() && key >= scan.upper)) continue;
-    out.emplace_back(key, scan.keys_only ? "" : value);
-  }
-  if (scan.reverse) std::reverse(out.begin(), out.end());
-  return out;
-}
-
 const std::vector<std::string> kSortedKeys = {""s,   "\0"s,   "a"s,    "a\0"s,  "ab"s,      "b"s,
                                               "ba"s, "\x7F"s, "\x80"s, "\xFF"s, "\xFF\xFF"s};
 
@@ -35,7 +24,7 @@ void fill(MirroredState& state) {
 void bounds(Context& c) {
   MirroredState state(c);
   fill(state);
-  ViewDriver view(state.driver.api(), state.driver.handle());
+  ViewDriver view(state.driver);
   std::vector<std::string> limits = kSortedKeys;
   limits.insert(limits.end(), {"aa", "zz", "\xFF\xFE", "\xFF\xFF\xFF"});
   for (const std::string& lower : limits) {
@@ -46,7 +35,7 @@ void bounds(Context& c) {
         scan.upper = upper;
         scan.reverse = (flags & 1) != 0;
         scan.keys_only = (flags & 2) != 0;
-        KIT_CHECK(view.scan(scan) == expected(state.model, scan));
+        view.expect_scan(state.model, scan);
       }
     }
   }
@@ -61,51 +50,38 @@ void batch_sizes(Context& c) {
         put("k" + std::to_string(i), make_entry(1, n, static_cast<size_t>(i * 7 % 300)).data));
   }
   state.write(std::move(ops));
-  ViewDriver view(state.driver.api(), state.driver.handle());
+  ViewDriver view(state.driver);
   for (bool reverse : {false, true}) {
     Scan scan;
     scan.reverse = reverse;
-    const Pairs all = expected(state.model, scan);
     for (uint32_t cap : {1u, 2u, 7u, 1000u}) {
       for (uint64_t bytes :
            {uint64_t{0}, uint64_t{1}, uint64_t{200}, uint64_t{5000}, uint64_t{1} << 30}) {
         scan.cap = cap;
         scan.bytes_max = bytes;
-        KIT_CHECK(view.scan(scan) == all);
+        const Step step("with cap " + show(cap) + " and bytes_max " + show(bytes));
+        view.expect_scan(state.model, scan);
       }
     }
   }
 }
 
-// Returns the pairs expected after a seek to `key`.
-Pairs after_seek(const Pairs& all, const std::string& key, bool reverse) {
-  Pairs out;
-  for (const auto& pair : all) {
-    if (reverse ? pair.first <= key : pair.first >= key) out.push_back(pair);
-  }
-  return out;
-}
-
-void seek(Context& c) {
+// Seeks to each key that is inside the bounds, or to each one that is not.
+void seek_everywhere(Context& c, bool inside) {
   MirroredState state(c);
   fill(state);
-  ViewDriver view(state.driver.api(), state.driver.handle());
+  ViewDriver view(state.driver);
   for (bool reverse : {false, true}) {
-    for (const auto& [lower, upper] : Pairs{{"", ""}, {"a", "b"}, {"ab", "\xFF"}, {"b", "a"}}) {
-      Scan scan;
-      scan.reverse = reverse;
-      scan.lower = lower;
-      scan.upper = upper;
-      scan.cap = 2;
-      const Pairs all = expected(state.model, scan);
+    for (const auto& [lower, upper] :
+         Pairs{{"", ""}, {"a", "b"}, {"aa", "bb"}, {"ab", "\xFF"}, {"b", "a"}}) {
+      const Scan scan{.lower = lower, .upper = upper, .reverse = reverse, .cap = 2};
       IterDriver iter(state.driver.api(), view.handle(), scan);
-      for (std::string key : {""s, "\0"s, "a"s, "a\0"s, "aa"s, "ab"s, "b"s, "bz"s, "\x7F"s, "\xFF"s,
-                              "\xFF\xFF\xFF"s}) {
-        // Skip reverse seeks below the lower bound. The contract leaves open whether a pair exactly
-        // at the bound is returned.
-        if (reverse && key < lower) continue;
+      for (const std::string& key : {""s, "\0"s, "a"s, "a\0"s, "aa"s, "ab"s, "b"s, "bz"s, "\x7F"s,
+                                     "\xFF"s, "\xFF\xFF\xFF"s, ""s}) {
+        if (inside != (key >= lower && (upper.empty() || key < upper))) continue;
+        const Step step(describe(scan) + ", after iter_seek(" + show(key) + ")");
         iter.seek(key);
-        KIT_CHECK(iter.rest() == after_seek(all, key, reverse));
+        expect_pairs(iter.rest(), expected_pairs(state.model, scan, key));
       }
     }
   }
@@ -114,17 +90,22 @@ void seek(Context& c) {
 void seek_in_the_middle(Context& c) {
   MirroredState state(c);
   fill(state);
-  ViewDriver view(state.driver.api(), state.driver.handle());
-  Scan scan;
-  scan.cap = 1;
-  IterDriver iter(state.driver.api(), view.handle(), scan);
-  Pairs got;
-  for (int i = 0; i < 3; ++i) KIT_CHECK(iter.next(&got));
-  iter.seek("a");
-  KIT_CHECK(iter.next(&got) && got.back().first == "a");
-  iter.seek("");
-  KIT_CHECK(iter.next(&got) && got.back().first.empty());
-  KIT_CHECK(iter.next(&got) && got.back().first == "\0"s);
+  ViewDriver view(state.driver);
+  for (bool reverse : {false, true}) {
+    const Scan scan{.reverse = reverse, .cap = 1};
+    IterDriver iter(state.driver.api(), view.handle(), scan);
+    Pairs got;
+    for (int i = 0; i < 3; ++i) iter.next(&got);
+    for (const std::string& key : {"a"s, "\0"s, "\xFF"s, "b"s, "b"s}) {
+      const Step step(describe(scan) + " that is in use, after iter_seek(" + show(key) + ")");
+      iter.seek(key);
+      got.clear();
+      for (int i = 0; i < 2; ++i) iter.next(&got);
+      Pairs expected = expected_pairs(state.model, scan, key);
+      expected.resize(2);
+      expect_pairs(got, expected);
+    }
+  }
 }
 
 void slices_live_until_next_call(Context& c) {
@@ -133,30 +114,32 @@ void slices_live_until_next_call(Context& c) {
   for (int i = 0; i < 100; ++i)
     ops.push_back(put("key" + std::to_string(i), std::string(100, 'v')));
   state.write(std::move(ops));
-  ViewDriver view(state.driver.api(), state.driver.handle());
+  ViewDriver view(state.driver);
   kvs_iter_options options{};
   options.struct_size = sizeof options;
   kvs_iter* iter = nullptr;
-  KIT_STATUS(KVS_OK, state.driver.api().iter_open(view.handle(), &options, &iter, nullptr));
+  const kvs_state_api& api = state.driver.api();
+  expect_call("iter_open", KVS_OK, api.iter_open, view.handle(), &options, &iter);
   kvs_pair pairs[64];
   uint32_t n = 0;
-  KIT_STATUS(KVS_OK, state.driver.api().iter_next(iter, pairs, 64, 1u << 20, &n, nullptr));
-  // Other operations must not invalidate the returned pairs.
+  expect_call("iter_next", KVS_OK, api.iter_next, iter, pairs, 64u, uint64_t{1} << 20, &n);
+  Pairs expected = expected_pairs(state.model, {});
+  expected.resize(n);
   for (int i = 0; i < 50; ++i) state.write({put("new" + std::to_string(i), std::string(300, 'w'))});
-  (void)view.scan({});
-  KIT_CHECK(view.get("key5").has_value());
-  auto expected_pair = state.model.tables[0].begin();
-  for (uint32_t i = 0; i < n; ++i, ++expected_pair) {
-    KIT_CHECK(sdk::view(pairs[i].key) == expected_pair->first);
-    KIT_CHECK(sdk::view(pairs[i].value) == expected_pair->second);
-  }
-  state.driver.api().iter_close(iter);
+  (void)view.scan({.reverse = true});
+  (void)view.get("key5");
+  Pairs found;
+  for (uint32_t i = 0; i < n; ++i)
+    found.emplace_back(sdk::view(pairs[i].key), sdk::view(pairs[i].value));
+  api.iter_close(iter);
+  const Step step("reading the slices again after writes, a view_get and another iterator");
+  expect_pairs(found, expected);
 }
 
 void several_iterators(Context& c) {
   MirroredState state(c);
   fill(state);
-  ViewDriver view(state.driver.api(), state.driver.handle());
+  ViewDriver view(state.driver);
   Scan forward;
   forward.cap = 1;
   Scan backward = forward;
@@ -166,44 +149,53 @@ void several_iterators(Context& c) {
   IterDriver other(state.driver.api(), view.handle(), forward);
   Pairs from_a;
   Pairs from_b;
-  while (a.next(&from_a)) KIT_CHECK(b.next(&from_b));
-  std::reverse(from_b.begin(), from_b.end());
-  KIT_CHECK(from_a == from_b && from_a == other.rest());
+  const Step step("three iterators of one view, used in turn");
+  for (size_t i = 0; i <= kSortedKeys.size(); ++i) {
+    a.next(&from_a);
+    b.next(&from_b);
+  }
+  expect_pairs(from_a, expected_pairs(state.model, forward));
+  expect_pairs(from_b, expected_pairs(state.model, backward));
+  expect_pairs(other.rest(), from_a);
 }
 
-void refused_options(Context& c) {
+void unknown_iter_flag(Context& c) {
   StateDriver state(c);
-  ViewDriver view(state.api(), state.handle());
-  kvs_iter* iter = nullptr;
-  kvs_iter_options options{};
-  options.struct_size = sizeof options;
-  options.table = 16;
-  KIT_STATUS(KVS_E_INVALID, state.api().iter_open(view.handle(), &options, &iter, nullptr));
-  options.table = 0;
-  options.flags = 0x40000000u;
-  KIT_STATUS(KVS_E_UNSUPPORTED, state.api().iter_open(view.handle(), &options, &iter, nullptr));
-  KIT_REQUIRE(iter == nullptr, "a failed iter_open touched *out");
+  ViewDriver view(state);
+  for (const uint32_t flag : kUnknownFlags) {
+    const Step step("with the unknown flag " + show_flags(flag));
+    const kvs_iter_options options{sizeof options, KVS_ITER_REVERSE | flag, 0, 0, {}, {}};
+    kvs_iter* iter = nullptr;
+    expect_call("iter_open", KVS_E_UNSUPPORTED, state.api().iter_open, view.handle(), &options,
+                &iter);
+    KIT_REQUIRE(iter == nullptr, "iter_open failed but changed *out");
+  }
 }
 
 }  // namespace
 
 void add_iterator_cases(Suite& suite) {
   suite.add({
-      {"iter-bounds", "Lower inclusive, upper exclusive, both directions, keys only.", kMust,
-       kState, bounds},
-      {"iter-batch-sizes", "The result does not depend on the count and byte limits.", kMust,
+      {"iter-bounds",
+       "An iterator includes its lower bound and excludes its upper one, in both directions.",
+       kMust, kState, bounds},
+      {"iter-batch-sizes",
+       "iter_next keeps cap and bytes_max, and they do not change the sequence of pairs.", kMust,
        kState, batch_sizes},
-      {"iter-seek", "A seek continues at or after the key, in reverse at or before it.", kMust,
-       kState, seek},
-      {"iter-seek-in-the-middle", "A seek back during a walk, and from the end.", kMust, kState,
-       seek_in_the_middle},
+      {"iter-seek", "A seek continues at or after its key, and in reverse at or before it.", kMust,
+       kState, [](Context& c) { seek_everywhere(c, true); }},
+      {"iter-seek-outside-bounds",
+       "After a seek outside the bounds, no pair is outside them or on the wrong side of the key.",
+       kMust, kState, [](Context& c) { seek_everywhere(c, false); }},
+      {"iter-seek-in-the-middle", "An iterator that is in use can seek forwards and backwards.",
+       kMust, kState, seek_in_the_middle},
       {"iter-slices-live-until-next-call",
-       "Delivered slices remain valid while other calls are made.", kMust, kState,
+       "The slices from iter_next are valid until the next call on that iterator.", kMust, kState,
        slices_live_until_next_call},
-      {"iter-several-on-one-view", "Iterators of one view do not disturb each other.", kMust,
-       kState, several_iterators},
-      {"iter-refused-options", "An unknown table or flag is refused.", kMust, kState,
-       refused_options},
+      {"iter-several-on-one-view", "The iterators of one view are independent.", kMust, kState,
+       several_iterators},
+      {"iter-unknown-flag-is-refused", "iter_open with an unknown flag is UNSUPPORTED.", kMust,
+       kState, unknown_iter_flag},
   });
 }
 

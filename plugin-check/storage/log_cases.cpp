@@ -1,18 +1,16 @@
 // Cases about the log's writer.  Method: each case does steps on the plugin and on a model,
 // compares them, closes, opens again and compares once more.
+#include <algorithm>
 #include <limits>
 
+#include "kit/guarded.hpp"
 #include "log_driver.hpp"
 
 namespace kvstore::check {
 namespace {
 
 void new_log_is_empty(Context& c) {
-  MirroredLog log(c);
-  log.check_after_reopen();
-  const kvs_log_state s = log.driver.state();
-  KIT_CHECK(s.base.index == 0 && s.base.term == 0 && s.last.index == 0 && s.hard.term == 0 &&
-            s.hard.voted_for == 0 && s.hard.commit == 0);
+  MirroredLog(c).check_after_reopen();
 }
 
 void append_one(Context& c) {
@@ -130,19 +128,16 @@ void term_going_back_is_refused(Context& c) {
 
 void unknown_write_flag_is_refused(Context& c) {
   MirroredLog log(c);
-  log.append(1, 1);
-  const Entry e = make_entry(1, 2, 4);
-  const kvs_entry raw{
-      e.id, e.kind, e.crc32c, {reinterpret_cast<const uint8_t*>(e.data.data()), e.data.size()}};
-  for (uint32_t flag : {8u, 0x10000u, 0x80000000u}) {
-    kvs_log_write w{};
-    w.struct_size = sizeof w;
-    w.flags = KVS_LOG_SYNC | flag;
-    w.entries = &raw;
-    w.entry_count = 1;
-    KIT_STATUS(KVS_E_UNSUPPORTED, log.driver.api().write(log.driver.handle(), &w, nullptr));
+  log.append(2, 1);
+  for (const uint32_t flag : kUnknownFlags) {
+    const Step step("with the unknown flag " + show_flags(flag));
+    log.refuse({.sync = true,
+                .hard = kvs_hard_state{2, 1, 0},
+                .truncate_from = 2,
+                .entries = {make_entry(2, 2, 4)},
+                .other_flags = flag},
+               KVS_E_UNSUPPORTED);
   }
-  log.check();
 }
 
 void truncate_positions(Context& c) {
@@ -198,6 +193,87 @@ void vote_truncate_append_in_one(Context& c) {
   log.check_after_reopen();
 }
 
+void largest_entry(Context& c) {
+  MirroredLog log(c);
+  log.append(1, 1, KVS_LOG_ENTRY_BYTES_MAX);
+  log.append(1, 1);
+  log.driver.reopen();
+  log.check();
+}
+
+void crc_is_not_verified(Context& c) {
+  constexpr uint32_t kCrcOfDigits = 0xE3069283;
+  MirroredLog log(c);
+  for (const uint32_t crc : {kCrcOfDigits, kCrcOfDigits + 1, 0u}) {
+    const Step step(crc == kCrcOfDigits ? "with a correct crc32c"
+                                        : "with a crc32c that does not match");
+    log.apply({.sync = true, .entries = {{{1, log.model.last().index + 1}, 1, crc, "123456789"}}});
+    log.check_after_reopen();
+  }
+}
+
+void close_keeps_every_write(Context& c) {
+  MirroredLog log(c);
+  log.append(5, 1, 20, true);
+  log.check_after_reopen();
+  log.append(5, 1, 20, false);
+  log.check_after_reopen();
+  log.apply({.hard = kvs_hard_state{2, 3, 4}});
+  log.check_after_reopen();
+  log.apply({.hard = kvs_hard_state{2, 3, 5}});  // only the commit index changes
+  log.check_after_reopen();
+  log.apply({.truncate_from = 8});
+  log.check_after_reopen();
+}
+
+// Members count only if their flag is set.
+void members_without_flags(Context& c) {
+  MirroredLog log(c);
+  log.append(3, 1);
+  const kvs_log_write w{sizeof w, KVS_LOG_SYNC, {9, 9, 9}, 2, nullptr, 0};
+  const Step step("after a write that has `hard` and truncate_from, but only the flag SYNC");
+  expect_call("write", KVS_OK, log.driver.api().write, log.driver.handle(), &w);
+  log.check();
+}
+
+// Calls state() with a struct of `size` bytes.  It may fail only if that is less than the whole.
+void state_with_size(LogDriver& log, uint32_t size) {
+  const Step step("state with struct_size " + show(size));
+  constexpr unsigned char kUntouched = 0x5A;
+  struct {
+    kvs_log_state state;
+    char after[128];
+  } out;
+  std::memset(&out, kUntouched, sizeof out);
+  out.state.struct_size = size;
+  const kvs_status status = log.api().state(log.handle(), &out.state, nullptr);
+  if (size >= sizeof out.state) expect_ok("the call", status);
+  const auto* bytes = reinterpret_cast<const unsigned char*>(&out);
+  for (size_t i = size; i < sizeof out; ++i) {
+    KIT_REQUIRE(bytes[i] == kUntouched,
+                "the plugin wrote to byte " + show(i) + ", beyond the struct");
+  }
+  KIT_REQUIRE(out.state.struct_size <= size, "the plugin increased struct_size");
+  if (status == KVS_OK) expect_equal<uint64_t>("hard.term", out.state.hard.term, 7);
+}
+
+void struct_sizes(Context& c) {
+  MirroredLog log(c);
+  for (const uint32_t extra : {0u, 64u}) {
+    const Guarded<kvs_log_write> w(
+        {sizeof(kvs_log_write), KVS_LOG_SET_HARD_STATE, {7, 0, 0}, 0, nullptr, 0}, extra);
+    expect_call("write with struct_size " + show(w.get()->struct_size), KVS_OK,
+                log.driver.api().write, log.driver.handle(), w.get());
+    state_with_size(log.driver, static_cast<uint32_t>(sizeof(kvs_log_state)) + extra);
+  }
+}
+
+void shorter_state_struct(Context& c) {
+  MirroredLog log(c);
+  log.vote(7, 1);
+  state_with_size(log.driver, offsetof(kvs_log_state, last));
+}
+
 }  // namespace
 
 void add_log_cases(Suite& suite) {
@@ -206,32 +282,55 @@ void add_log_cases(Suite& suite) {
        new_log_is_empty},
       {"log-append-one", "Single entries are read back, also after a reopen.", kMust, kLog,
        append_one},
-      {"log-append-thousand", "Large batches and unsynced ones are read back.", kMust, kLog,
-       append_thousand},
+      {"log-append-thousand", "Writes of many entries are read back, whether synced or not.", kMust,
+       kLog, append_thousand},
       {"log-entry-sizes", "Entries of 0 bytes to 8 MiB are read back.", kMust, kLog, entry_sizes},
-      {"log-fields-are-verbatim", "Kind, checksum, terms and any bytes come back as given.", kMust,
-       kLog, fields_are_verbatim},
+      {"log-largest-entry", "An entry of KVS_LOG_ENTRY_BYTES_MAX bytes is read back.", kMust, kLog,
+       largest_entry},
+      {"log-fields-are-verbatim",
+       "Every field of an entry and of the hard state keeps all its bits.", kMust, kLog,
+       fields_are_verbatim},
+      {"log-crc-is-not-verified",
+       "An entry is stored and read even if its crc32c does not match its data.", kMust, kLog,
+       crc_is_not_verified},
       {"log-hard-state", "The hard state is kept across other writes and reopens.", kMust, kLog,
        hard_state},
-      {"log-vote-and-entries-in-one-write", "Hard state and entries are written in one step.",
+      {"log-vote-and-entries-in-one-write", "One write can store the hard state and entries.",
        kMust, kLog, vote_and_entries_in_one_write},
-      {"log-empty-sync", "A step with nothing but SYNC, or nothing at all, is legal.", kMust, kLog,
+      {"log-empty-sync", "A write may consist of SYNC alone, or of nothing.", kMust, kLog,
        empty_sync},
-      {"log-gap-is-refused", "A non-contiguous entry is INVALID and changes nothing.", kMust, kLog,
+      {"log-members-need-their-flags",
+       "A write ignores hard and truncate_from unless their flags are set.", kMust, kLog,
+       members_without_flags},
+      {"log-close-keeps-every-write",
+       "After a clean close, open finds every write, whether synced or not.", kMust, kLog | kOnDisk,
+       close_keeps_every_write},
+      {"log-gap-is-refused",
+       "A write whose entries are not contiguous is INVALID and changes nothing.", kMust, kLog,
        gap_is_refused},
-      {"log-term-going-back-is-refused", "A decreasing term is INVALID and changes nothing.", kMust,
+      {"log-term-going-back-is-refused",
+       "An entry with a lower term than its predecessor is INVALID and changes nothing.", kMust,
        kLog, term_going_back_is_refused},
-      {"log-unknown-flag-is-refused", "An unknown flag is UNSUPPORTED and changes nothing.", kMust,
-       kLog, unknown_write_flag_is_refused},
-      {"log-truncate-positions", "Truncation at the first, a middle, the last entry and after it.",
-       kMust, kLog, truncate_positions},
-      {"log-truncate-and-append", "Truncation and new entries, fewer or more, in one step.", kMust,
-       kLog, truncate_and_append},
+      {"log-unknown-flag-is-refused",
+       "A write with an unknown flag is UNSUPPORTED and changes nothing.", kMust, kLog,
+       unknown_write_flag_is_refused},
+      {"log-truncate-positions",
+       "A truncation removes the entry at truncate_from and all later ones.", kMust, kLog,
+       truncate_positions},
+      {"log-truncate-and-append", "One write can replace the last entries with fewer or more.",
+       kMust, kLog, truncate_and_append},
       {"log-truncate-out-of-range",
-       "Truncation at or below the base or beyond last + 1 is INVALID.", kMust, kLog,
-       truncate_out_of_range},
-      {"log-vote-truncate-append-in-one", "All three parts of a step together.", kMust, kLog,
+       "A truncation at or below the base, or beyond last + 1, is INVALID and changes nothing.",
+       kMust, kLog, truncate_out_of_range},
+      {"log-vote-truncate-append-in-one",
+       "One write can store the hard state, truncate and append.", kMust, kLog,
        vote_truncate_append_in_one},
+      {"log-respects-struct-size",
+       "write and state accept larger structs, and access nothing beyond struct_size.", kMust, kLog,
+       struct_sizes},
+      {"log-state-fits-a-shorter-struct",
+       "state writes nothing beyond the shorter struct of an earlier host.", kShould, kLog,
+       shorter_state_struct},
   });
 }
 

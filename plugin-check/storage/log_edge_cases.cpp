@@ -1,12 +1,8 @@
 // Cases about compaction, reset and the windows of read().
-#include <limits>
-
 #include "log_driver.hpp"
 
 namespace kvstore::check {
 namespace {
-
-constexpr uint64_t kAll = std::numeric_limits<uint64_t>::max();
 
 void compact_positions(Context& c) {
   for (uint64_t upto : {1u, 5u, 9u, 10u}) {
@@ -47,6 +43,13 @@ void compact_beyond_last(Context& c) {
   step.id = {1, 6};
   log.refuse(step, KVS_E_INVALID);
   log.check_after_reopen();
+}
+
+void compact_wrong_term(Context& c) {
+  MirroredLog log(c);
+  log.append(5, 2);
+  log.refuse({.kind = LogStep::kCompact, .id = {1, 3}}, KVS_E_INVALID);
+  log.refuse({.kind = LogStep::kCompact, .id = {3, 5}}, KVS_E_INVALID);
 }
 
 // Compacts more entries than one call removes, to exercise lazy deletion.
@@ -109,46 +112,52 @@ void reset_after_many(Context& c) {
   log.check_after_reopen();
 }
 
+// Requires a read to return `status` after it has delivered `count` entries.
+void expect_read(MirroredLog& log, uint64_t first, uint64_t max_count, uint64_t max_bytes,
+                 kvs_status status, size_t count) {
+  const auto limit = [](uint64_t n) { return n == kUnlimited ? "UINT64_MAX" : show(n); };
+  const Step step("read(first " + limit(first) + ", max_count " + limit(max_count) +
+                  ", max_bytes " + limit(max_bytes) + ") in a log with the entries " +
+                  show(log.model.base.index + 1) + ".." + show(log.model.last().index));
+  std::vector<Entry> got;
+  expect_status("the call", log.driver.read(first, max_count, max_bytes, &got), status);
+  expect_equal("the number of entries delivered", got.size(), count);
+  for (size_t i = 0; i < got.size(); ++i) {
+    const std::string wrong =
+        difference(log.model.entries[first - log.model.base.index - 1 + i], got[i]);
+    KIT_REQUIRE(wrong.empty(), wrong);
+  }
+}
+
 void read_windows(Context& c) {
   MirroredLog log(c);
   log.append(20, 1, 100);
   log.compact(5);
-  std::vector<Entry> got;
-  auto expect = [&](uint64_t first, uint64_t count, uint64_t bytes, uint64_t want) {
-    KIT_STATUS(KVS_OK, log.driver.read(first, count, bytes, &got));
-    KIT_REQUIRE(got.size() == want, "read " + std::to_string(got.size()) + " entries, expected " +
-                                        std::to_string(want));
-    for (size_t i = 0; i < got.size(); ++i) KIT_CHECK(got[i] == log.model.entries[first - 6 + i]);
-  };
-  expect(6, kAll, kAll, 15);
-  expect(6, 1, kAll, 1);
-  expect(6, 14, kAll, 14);
-  expect(20, 10, kAll, 1);
-  expect(10, 3, kAll, 3);
-  for (uint64_t bytes : {0u, 1u, 99u, 100u, 199u}) expect(7, kAll, bytes, 1);
-  expect(7, kAll, 200, 2);
-  expect(7, kAll, 350, 3);
-  expect(7, 2, 350, 2);
-  for (uint64_t first : {0u, 1u, 5u}) {
-    KIT_STATUS(KVS_E_COMPACTED, log.driver.read(first, kAll, kAll, &got));
-    KIT_CHECK(got.empty());
-  }
-  for (uint64_t first : {uint64_t{21}, uint64_t{22}, uint64_t{1} << 40, kAll}) {
-    KIT_STATUS(KVS_E_END, log.driver.read(first, kAll, kAll, &got));
-    KIT_CHECK(got.empty());
+  const Step step("each entry has 100 bytes");
+  expect_read(log, 6, kUnlimited, kUnlimited, KVS_OK, 15);
+  expect_read(log, 6, 1, kUnlimited, KVS_OK, 1);
+  expect_read(log, 6, 14, kUnlimited, KVS_OK, 14);
+  expect_read(log, 20, 10, kUnlimited, KVS_OK, 1);
+  expect_read(log, 10, 3, kUnlimited, KVS_OK, 3);
+  for (uint64_t bytes : {0u, 1u, 99u, 100u, 199u})
+    expect_read(log, 7, kUnlimited, bytes, KVS_OK, 1);
+  expect_read(log, 7, kUnlimited, 200, KVS_OK, 2);
+  expect_read(log, 7, kUnlimited, 350, KVS_OK, 3);
+  expect_read(log, 7, 2, 350, KVS_OK, 2);
+  for (uint64_t first : {0u, 1u, 5u})
+    expect_read(log, first, kUnlimited, kUnlimited, KVS_E_COMPACTED, 0);
+  for (uint64_t first : {uint64_t{21}, uint64_t{22}, uint64_t{1} << 40, kUnlimited}) {
+    expect_read(log, first, kUnlimited, kUnlimited, KVS_E_END, 0);
   }
 }
 
 void read_mixed_sizes(Context& c) {
   MirroredLog log(c);
   for (size_t bytes : {0u, 0u, 500u, 10u, 0u, 300u}) log.append(1, 1, bytes);
-  std::vector<Entry> got;
-  KIT_STATUS(KVS_OK, log.driver.read(1, kAll, 400, &got));
-  KIT_CHECK(got.size() == 2);
-  KIT_STATUS(KVS_OK, log.driver.read(3, kAll, 400, &got));
-  KIT_REQUIRE(got.size() == 1, "the first entry comes even if larger, and alone");
-  KIT_STATUS(KVS_OK, log.driver.read(4, kAll, 310, &got));
-  KIT_CHECK(got.size() == 3);
+  const Step step("the entries have 0, 0, 500, 10, 0 and 300 bytes");
+  expect_read(log, 1, kUnlimited, 400, KVS_OK, 2);
+  expect_read(log, 3, kUnlimited, 400, KVS_OK, 1);
+  expect_read(log, 4, kUnlimited, 310, KVS_OK, 3);
 }
 
 struct StopAfter {
@@ -165,9 +174,10 @@ void sink_stops_read(Context& c) {
   log.append(10, 1);
   for (kvs_status with : {KVS_E_CANCELLED, KVS_E_NO_MEMORY, KVS_E_INTERNAL}) {
     StopAfter s{3, with};
-    KIT_STATUS(with,
-               log.driver.api().read(log.driver.handle(), 1, kAll, kAll, stop_after, &s, nullptr));
-    KIT_CHECK(s.left == 0);
+    const Step step("the sink returns " + status_name(with) + " for the third entry");
+    expect_call("read", with, log.driver.api().read, log.driver.handle(), uint64_t{1}, kUnlimited,
+                kUnlimited, stop_after, &s);
+    expect_equal("the number of calls of the sink", 3 - s.left, 3);
   }
   // An error from the sink does not affect the log.
   log.append(1, 1);
@@ -178,13 +188,9 @@ void term_lookups(Context& c) {
   MirroredLog log(c);
   for (uint64_t term = 1; term <= 9; ++term) log.append(3, term);
   log.compact(8);
-  uint64_t term = 0;
-  KIT_STATUS(KVS_OK, log.driver.api().term(log.driver.handle(), 8, &term, nullptr));
-  KIT_REQUIRE(term == 3, "the term of the base");
-  KIT_STATUS(KVS_E_COMPACTED, log.driver.api().term(log.driver.handle(), 7, &term, nullptr));
-  KIT_STATUS(KVS_E_COMPACTED, log.driver.api().term(log.driver.handle(), 0, &term, nullptr));
-  KIT_STATUS(KVS_E_END, log.driver.api().term(log.driver.handle(), 28, &term, nullptr));
-  KIT_STATUS(KVS_E_END, log.driver.api().term(log.driver.handle(), kAll, &term, nullptr));
+  const Step step("the base has index 8, and the last entry 27");
+  for (uint64_t index : {0u, 7u}) log.driver.term(index, KVS_E_COMPACTED);
+  for (uint64_t index : {uint64_t{28}, kUnlimited}) log.driver.term(index, KVS_E_END);
   log.check_after_reopen();
 }
 
@@ -192,28 +198,35 @@ void term_lookups(Context& c) {
 
 void add_log_edge_cases(Suite& suite) {
   suite.add({
-      {"log-compact-positions", "Compaction to the first, a middle and the last entry.", kMust,
-       kLog, compact_positions},
-      {"log-compact-repeatedly", "Compaction twice, backwards and in turn with appends.", kMust,
-       kLog, compact_repeatedly},
-      {"log-compact-beyond-last-is-refused", "Compaction beyond the last entry is INVALID.", kMust,
-       kLog, compact_beyond_last},
-      {"log-compact-many", "A compaction of many thousand entries is complete at once for readers.",
+      {"log-compact-positions", "compact discards the entries up to and including its argument.",
+       kMust, kLog, compact_positions},
+      {"log-compact-repeatedly", "A compaction at or below the base returns OK and does nothing.",
+       kMust, kLog, compact_repeatedly},
+      {"log-compact-beyond-last-is-refused", "A compaction beyond the last entry is INVALID.",
+       kMust, kLog, compact_beyond_last},
+      {"log-compact-wrong-term-is-refused",
+       "A compaction whose term is not that of the entry is INVALID.", kMust, kLog,
+       compact_wrong_term},
+      {"log-compact-many", "Readers see the whole of a large compaction as soon as it returns.",
        kMust, kLog, compact_many},
-      {"log-compact-then-truncate", "Truncation down to a compacted base, and appends after it.",
+      {"log-compact-then-truncate", "A log can be truncated down to its base, and then grow again.",
        kMust, kLog, compact_then_truncate},
-      {"log-reset-positions", "Reset ahead, inside, behind and to zero keeps the hard state only.",
+      {"log-reset-positions", "reset moves the log to any position, and keeps only the hard state.",
        kMust, kLog, reset_positions},
       {"log-reset-after-many", "Entries from before a reset never reappear.", kMust, kLog,
        reset_after_many},
-      {"log-read-windows", "Windows by count and bytes; COMPACTED below and END above.", kMust,
-       kLog, read_windows},
-      {"log-read-mixed-sizes", "The byte limit counts data and never withholds the first entry.",
-       kMust, kLog, read_mixed_sizes},
-      {"log-sink-stops-read", "A sink's status ends the read, is returned, and harms nothing.",
-       kMust, kLog, sink_stops_read},
-      {"log-term-lookups", "term() at the base, inside, below and above.", kMust, kLog,
-       term_lookups},
+      {"log-read-windows",
+       "read keeps its limits, and returns COMPACTED or END outside the entries.", kMust, kLog,
+       read_windows},
+      {"log-read-mixed-sizes",
+       "max_bytes counts only data, and only the first entry may exceed it.", kMust, kLog,
+       read_mixed_sizes},
+      {"log-sink-stops-read",
+       "A sink's error ends the read, is returned, and does not poison the log.", kMust, kLog,
+       sink_stops_read},
+      {"log-term-lookups",
+       "term answers for the base and every entry, and is COMPACTED or END outside them.", kMust,
+       kLog, term_lookups},
   });
 }
 

@@ -1,4 +1,4 @@
-// Random operations against an in-memory model, with reopens.  The seed is printed by the runner.
+// Cases with random operations.  Method: --seed chooses them, and a model gives their results.
 #include <algorithm>
 #include <memory>
 
@@ -27,16 +27,15 @@ void state_random(Context& c) {
   Random& random = script.random();
   std::vector<std::pair<StateModel, std::unique_ptr<ViewDriver>>> views;
   for (int i = 0; i < 1500; ++i) {
+    const Step step("at random step " + show(i));
     if (random.chance(1)) {
-      RestoreDriver restore(state.driver);
-      const StateModel next = script.next_restore();
-      restore.put(next);
-      KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
-      state.model = next;
+      state.restore(script.next_restore());
     } else {
       state.apply(script.next());
     }
-    if (random.chance(2)) KIT_CHECK(state.driver.sync() == state.model.applied);
+    if (random.chance(2)) {
+      expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
+    }
     if (random.chance(3)) state.check();
     if (random.chance(5) && views.size() < 8) {
       views.emplace_back(state.model,
@@ -45,7 +44,7 @@ void state_random(Context& c) {
     if (random.chance(5) && !views.empty()) {
       const size_t at = random.below(views.size());
       const std::string wrong = difference(views[at].first, views[at].second->contents());
-      KIT_REQUIRE(wrong.empty(), "an old view changed: " + wrong);
+      KIT_REQUIRE(wrong.empty(), "in a view that was opened earlier: " + wrong);
       views.erase(views.begin() + static_cast<std::ptrdiff_t>(at));
     }
     if (random.chance(1)) {
@@ -75,18 +74,15 @@ class OpenScan {
         table_(state.model.tables[scan_.table]),
         view_(state.driver.api(), state.driver.handle()),
         iter_(state.driver.api(), view_.handle(), scan_) {
-    for (const auto& [key, value] : table_) {
-      if (key >= scan_.lower && (scan_.upper.empty() || key < scan_.upper))
-        pairs_.emplace_back(key, value);
-    }
-    if (scan_.reverse) std::ranges::reverse(pairs_);
+    pairs_ = expected_pairs(state.model, scan_);
     next_ = pairs_.begin();
   }
 
   void step(Random& random) {
     const std::string key = short_key(random);
-    const std::optional<std::string> value = view_.get(key, scan_.table);
-    KIT_CHECK(table_.contains(key) ? value == table_.at(key) : !value);
+    const Step step(describe(scan_) + ", in a view that was opened before later writes");
+    view_.expect_get(key, table_.contains(key) ? std::optional(table_.at(key)) : std::nullopt,
+                     scan_.table);
     if (random.chance(25)) {
       iter_.seek(key);
       next_ = std::ranges::find_if(pairs_, [&](const auto& pair) {
@@ -94,8 +90,10 @@ class OpenScan {
       });
     }
     Pairs found;
-    KIT_CHECK(iter_.next(&found) == (next_ != pairs_.end()));
-    for (const auto& pair : found) KIT_CHECK(next_ != pairs_.end() && pair == *next_++);
+    iter_.next(&found);
+    const auto count = std::min(std::max<ptrdiff_t>(std::ssize(found), 1), pairs_.end() - next_);
+    expect_pairs(found, {next_, next_ + count});
+    next_ += count;
   }
 
  private:
@@ -134,13 +132,15 @@ void random_iterators(Context& c) {
 
 void add_random_cases(Suite& suite) {
   suite.add({
-      {"log-random-operations", "Random steps equal the model, with reopens.", kMust, kLog,
+      {"log-random-operations",
+       "Random writes, compactions, resets and reopens have the results of a model.", kMust, kLog,
        log_random},
       {"state-random-operations",
-       "Random writes, restores and views equal the model, with reopens.", kMust, kState,
+       "Random writes, restores, views and reopens have the results of a model.", kMust, kState,
        state_random},
-      {"state-random-iterators", "Iterators that stay open during random writes keep their pairs.",
-       kMust, kState, random_iterators},
+      {"state-random-iterators",
+       "Iterators that stay open during random writes keep the pairs of their views.", kMust,
+       kState, random_iterators},
   });
 }
 

@@ -1,14 +1,8 @@
 // Cases about replacing the whole state.  Method: stage another content, commit or abort, and
 // compare with the old or the new model.
-#include <cerrno>
-#include <chrono>
-#include <filesystem>
+#include <algorithm>
 #include <memory>
-#include <thread>
 
-#include <kvstore/sdk/slice.hpp>
-
-#include "interpose.hpp"
 #include "state_driver.hpp"
 
 namespace kvstore::check {
@@ -40,46 +34,40 @@ void commit_replaces_all(Context& c) {
   const StateModel next = other_content();
   RestoreDriver restore(state.driver);
   restore.put(next);
-  state.check();  // invisible before the commit
-  KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
+  {
+    const Step step("before restore_commit");
+    state.check();
+  }
+  const Step step("after restore_commit");
+  restore.finish(next.applied, next.meta);
   state.model = next;
   state.check_after_reopen();
   state.apply({{put("after", "1"), del("restored0")}, {8, 501}, "", false});
   state.check_after_reopen();
 }
 
-void commit_is_durable_mark(Context& c) {
+void commit_moves_the_marks(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
-  StateModel next = other_content();
-  RestoreDriver restore(state.driver);
-  restore.put(next);
-  KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
-  KIT_CHECK(state.driver.sync() == next.applied);
-  state.model = next;
+  state.restore(other_content());
+  const Step step("after restore_commit at " + show(state.model.applied));
+  expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
   state.refuse({{put("x", "y")}, {1, 21}, "", false}, KVS_E_INVALID);  // the old mark's successor
-  KIT_CHECK(state.driver.get_many({"old1", ""})[1] == "empty key");
-  KIT_CHECK(!state.driver.get_many({"old1", ""})[0].has_value());
+  const auto found = state.driver.get_many({"old1", ""});
+  expect_value("get_many of a key of the old state", found[0], std::nullopt);
+  expect_value("get_many of a restored key", found[1], "empty key");
 }
 
 void abort_changes_nothing(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
-  const auto files = [&] {
-    size_t n = 0;
-    for (const auto& e : std::filesystem::recursive_directory_iterator(state.driver.dir())) {
-      n += e.is_directory() ? 1 : 0;
-    }
-    return n;
-  };
-  const size_t before = c.persists ? files() : 0;
   for (int i = 0; i < 3; ++i) {
     RestoreDriver restore(state.driver);
     restore.put(other_content());
     restore.abort();
+    const Step step("after restore_abort");
     state.check();
   }
-  if (c.persists) KIT_REQUIRE(files() == before, "an aborted restore left files");
   state.write({put("goes", "on")});
   state.check_after_reopen();
 }
@@ -94,7 +82,7 @@ void writes_while_staging(Context& c) {
     state.write({put("during" + std::to_string(table), "x")}, table % 2 == 0);
     state.check();
   }
-  KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
+  restore.finish(next.applied, next.meta);
   state.model = next;
   state.check_after_reopen();
 }
@@ -103,7 +91,7 @@ void empty_restore(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
   RestoreDriver restore(state.driver);
-  KIT_STATUS(KVS_OK, restore.commit({3, 100}, "m"));
+  restore.finish({3, 100}, "m");
   state.model = StateModel();
   state.model.applied = {3, 100};
   state.model.meta = "m";
@@ -114,12 +102,12 @@ void unordered_and_large(Context& c) {
   MirroredState state(c);
   StateModel next;
   next.applied = {1, 9};
-  next.meta = std::string(100000, 'm');
+  next.meta = std::string(1u << 20, 'm');
   Pairs pairs;
   for (uint64_t i = 0; i < 3000; ++i) {
     pairs.emplace_back("k" + std::to_string((i * 7919) % 3000), make_entry(3, i, 2000).data);
   }
-  pairs.emplace_back("large", std::string(3u << 20, 'l'));
+  pairs.emplace_back("large", std::string(KVS_STATE_VALUE_BYTES_MAX, 'l'));
   for (const auto& [key, value] : pairs) next.tables[1][key] = value;
   RestoreDriver restore(state.driver);
   for (size_t i = 0; i < pairs.size(); i += 100) {
@@ -127,7 +115,7 @@ void unordered_and_large(Context& c) {
         1, Pairs(pairs.begin() + static_cast<std::ptrdiff_t>(i),
                  pairs.begin() + static_cast<std::ptrdiff_t>(std::min(i + 100, pairs.size()))));
   }
-  KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
+  restore.finish(next.applied, next.meta);
   state.model = next;
   state.check_after_reopen();
 }
@@ -136,109 +124,49 @@ void views_survive_commit(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
   const StateModel old = state.model;
-  auto view = std::make_unique<ViewDriver>(state.driver.api(), state.driver.handle());
-  auto iter = std::make_unique<IterDriver>(state.driver.api(), view->handle(), Scan{});
+  auto view = std::make_unique<ViewDriver>(state.driver);
+  auto iter = std::make_unique<IterDriver>(state.driver.api(), view->handle(), Scan{.cap = 3});
   Pairs first;
-  KIT_CHECK(iter->next(&first));
+  iter->next(&first);
   for (uint64_t round = 0; round < 3; ++round) {
     StateModel next = other_content();
     next.applied.index += round;
-    RestoreDriver restore(state.driver);
-    restore.put(next);
-    KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
-    state.model = next;
+    state.restore(next);
     state.check();
   }
-  KIT_REQUIRE(difference(old, view->contents()).empty(), "a restore changed an open view");
-  const Pairs rest = iter->rest();
-  first.insert(first.end(), rest.begin(), rest.end());
-  KIT_CHECK(first.size() == old.tables[0].size());
+  {
+    const Step step("in a view that was opened before restore_commit");
+    view->expect_contents(old);
+    const Pairs rest = iter->rest();
+    first.insert(first.end(), rest.begin(), rest.end());
+    expect_pairs(first, expected_pairs(old, {}));
+  }
   iter.reset();
   view.reset();
   state.check_after_reopen();
 }
 
-void old_files_go(Context& c) {
-  MirroredState state(c);
-  auto size = [&] {
-    uintmax_t n = 0;
-    for (const auto& e : std::filesystem::recursive_directory_iterator(state.driver.dir())) {
-      if (e.is_directory()) ++n;
-    }
-    return n;
-  };
-  StateModel next = other_content();
-  uintmax_t after_first = 0;
-  for (int i = 0; i < 5; ++i) {
-    next.applied.index += 1;
-    RestoreDriver restore(state.driver);
-    restore.put(next);
-    KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
-    if (i == 0) after_first = size();
-  }
-  KIT_REQUIRE(size() == after_first, "replaced states pile up on disk");
-}
-
-// A host can abandon a restore whose put fails, but must stop if the commit fails.
-void put_meets_full_disk(Context& c) {
+void empty_meta(Context& c) {
   MirroredState state(c);
   fill_old_state(state);
-  const kvs_state_api& api = state.driver.api();
-  kvs_restore* restore = nullptr;
-  KIT_STATUS(KVS_OK, api.restore_begin(state.driver.handle(), &restore, nullptr));
-  const std::string value(1000, 'v');
-  const kvs_pair pair{sdk::slice("key"), sdk::slice(value)};
-  kvs_status status = KVS_OK;
-  {
-    const interpose::Fault full(state.driver.dir(), interpose::Kind::kWrite, 1, ENOSPC, true);
-    status = api.restore_put(restore, 0, &pair, 1, nullptr);
-    api.restore_abort(restore);
-  }
-  KIT_STATUS(KVS_E_NO_SPACE, status);
+  StateModel next = other_content();
+  next.meta.clear();
+  state.restore(next);
+  const Step step("after restore_commit with an empty meta");
+  state.check_after_reopen();
+  state.write({put("a", "1")});
+  state.check_after_reopen();
+}
+
+void mark_moves_backwards(Context& c) {
+  MirroredState state(c);
+  state.apply({{put("old", "1")}, {9, 900}, "old meta", true});
+  state.restore(other_content());
+  const Step step("after restore_commit moved the mark from index 900 to 500");
   state.check();
-}
-
-// Stages `count` pairs, one in each call.  Null if the disk was full.
-kvs_restore* stage(StateDriver& state, int count) {
-  kvs_restore* restore = nullptr;
-  kvs_status status = state.api().restore_begin(state.handle(), &restore, nullptr);
-  const std::string value(40'000, 'v');
-  for (int i = 0; i < count && status == KVS_OK; ++i) {
-    const std::string key = std::to_string(i);
-    const kvs_pair pair{sdk::slice(key), sdk::slice(value)};
-    status = state.api().restore_put(restore, 0, &pair, 1, nullptr);
-    if (status != KVS_OK) state.api().restore_abort(restore);
-  }
-  if (status == KVS_OK) return restore;
-  KIT_STATUS(KVS_E_NO_SPACE, status);
-  return nullptr;
-}
-
-// Staging must not wait for space, because it holds the space that it would wait for.
-void staging_never_waits(Context& c) {
-  StateDriver state(c);
-  const interpose::FullDisk full;
-  for (uint64_t n = 1, hits = 1; hits > 0; ++n) {
-    const interpose::Fault fault(state.dir(), interpose::Kind::kWrite, n, ENOSPC, true);
-    if (kvs_restore* restore = stage(state, 3)) state.api().restore_abort(restore);
-    hits = fault.hits();
-  }
-}
-
-void background_meets_full_disk(Context& c) {
-  for (int count = 1; count <= 4; ++count) {
-    StateDriver state(c, "state" + std::to_string(count));
-    const interpose::FullDisk full;
-    const interpose::Fault fault(state.dir(), interpose::Kind::kBackgroundWrite, 1, ENOSPC, false);
-    kvs_restore* restore = stage(state, count);
-    if (restore == nullptr) continue;
-    std::this_thread::sleep_for(std::chrono::milliseconds(50));
-    kvs_applied applied{};
-    applied.struct_size = sizeof applied;
-    applied.at = {2, 50};
-    KIT_STATUS(KVS_OK, state.api().restore_commit(restore, &applied, nullptr));
-    KIT_STATUS(KVS_OK, state.write({{put("a", "1")}, {2, 51}, "", true}));
-  }
+  expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
+  state.write({put("new", "1")});
+  state.check_after_reopen();
 }
 
 }  // namespace
@@ -246,30 +174,28 @@ void background_meets_full_disk(Context& c) {
 void add_restore_cases(Suite& suite) {
   suite.add({
       {"restore-commit-replaces-all",
-       "A restore is invisible before its commit and complete after it.", kMust, kState,
+       "A restore is invisible before its commit, and then replaces everything.", kMust, kState,
        commit_replaces_all},
-      {"restore-moves-the-marks", "After a commit, writes, get_many and sync use the new mark.",
-       kMust, kState, commit_is_durable_mark},
-      {"restore-abort-changes-nothing", "An aborted restore leaves no trace.", kMust, kState,
-       abort_changes_nothing},
-      {"restore-with-writes-while-staging", "Writes during staging are normal until the commit.",
-       kMust, kState, writes_while_staging},
+      {"restore-moves-the-marks",
+       "After a commit, write, get_many and sync use the restored state.", kMust, kState,
+       commit_moves_the_marks},
+      {"restore-may-move-the-mark-back",
+       "A restore may have an earlier mark than the state that it replaces.", kMust, kState,
+       mark_moves_backwards},
+      {"restore-empty-meta-clears-the-blob",
+       "restore_commit with an empty meta leaves an empty blob.", kMust, kState, empty_meta},
+      {"restore-abort-changes-nothing", "An aborted restore does not change the state.", kMust,
+       kState, abort_changes_nothing},
+      {"restore-with-writes-while-staging",
+       "Writes work as usual while a restore is staged, and its commit replaces them.", kMust,
+       kState, writes_while_staging},
       {"restore-empty", "A restore without a pair empties the state.", kMust, kState,
        empty_restore},
-      {"restore-unordered-and-large", "Staged pairs may come in any order and size.", kMust, kState,
+      {"restore-unordered-and-large",
+       "Staged pairs may arrive in any order, and have the largest value.", kMust, kState,
        unordered_and_large},
-      {"restore-put-meets-a-full-disk",
-       "A full disk is reported by restore_put, not by the commit.", kMust, kState | kOnDisk,
-       put_meets_full_disk},
-      {"restore-never-waits-for-space", "Staging ends with NO_SPACE, whichever write fails.", kMust,
-       kState | kOnDisk, staging_never_waits},
-      {"restore-background-meets-a-full-disk",
-       "A background write that finds the disk full does not fail the commit.", kMust,
-       kState | kOnDisk, background_meets_full_disk},
       {"restore-keeps-open-views", "Open views and iterators keep showing the replaced state.",
        kMust, kState, views_survive_commit},
-      {"restore-removes-old-files", "What a restore replaced is removed from disk.", kMust,
-       kState | kOnDisk, old_files_go},
   });
 }
 
