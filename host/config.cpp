@@ -183,6 +183,10 @@ Status check_apis(const Config& c) {
       return bad(pointer + "/listen",
                  '"' + api.listen + "\" is already in use; choose another port");
     }
+    if (api.keyspace != ApiChoice().keyspace) {
+      return bad(pointer + "/keyspace", "there is no keyspace \"" + api.keyspace +
+                                            "\"; this version has only \"default\"");
+    }
     if (!names.insert(api.name).second) {
       return bad(pointer + "/name",
                  "two APIs are named \"" + api.name + "\"; give each a unique name");

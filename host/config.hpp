@@ -25,6 +25,7 @@ struct ApiChoice {
   std::string listen;
   std::string advertise;  // empty: listen
   std::string options_json = "{}";
+  std::string keyspace = "default";
 };
 
 struct RaftConfig {

@@ -98,6 +98,7 @@ void api_fields(Visit&& visit, Api& c) {
   visit("plugin", c.plugin);
   visit("listen", c.listen);
   visit("advertise", c.advertise);
+  visit("keyspace", c.keyspace);
 }
 
 }  // namespace kvstore::host

@@ -1,8 +1,10 @@
 #include "host/manifest_check.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstring>
 #include <span>
+#include <string_view>
 
 #include <kvstore/abi/api.h>
 #include <kvstore/abi/log.h>
@@ -29,6 +31,16 @@ Status check_strings(const std::string& path, const kvs_plugin_manifest& m) {
       return plugin_error(Code::kInvalid, path,
                           std::string("its manifest has no ") + name + "; fill it in and rebuild");
     }
+  }
+  // The id is written into a line of the marker in a storage directory.
+  const std::string_view id = m.id;
+  const auto bad =
+      std::find_if(id.begin(), id.end(), [](unsigned char c) { return c <= ' ' || c == 0x7f; });
+  if (bad != id.end()) {
+    return plugin_error(Code::kInvalid, path,
+                        "its manifest's id has white space or a control character after \"" +
+                            std::string(id.begin(), bad) +
+                            "\"; use an id such as \"example.storage-mine\" and rebuild");
   }
   return Status();
 }
@@ -111,6 +123,14 @@ std::span<const Slot> slots_of(const std::string& id) {
   return kApiSlots;
 }
 
+Status check_format(const std::string& path, const std::string& id, kvs_storage_format format) {
+  if (format.oldest <= format.current) return Status();
+  return plugin_error(Code::kInvalid, path,
+                      "its " + id + " table has format.oldest " + std::to_string(format.oldest) +
+                          ", which is above format.current " + std::to_string(format.current) +
+                          "; correct them and rebuild");
+}
+
 }  // namespace
 
 Status plugin_error(Code code, const std::string& path, const std::string& what) {
@@ -190,6 +210,10 @@ Status check_table(const std::string& path, const std::string& interface_id, con
                               "; provide it and rebuild");
     }
   }
+  if (interface_id == KVS_LOG_ID)
+    return check_format(path, interface_id, static_cast<const kvs_log_api*>(table)->format);
+  if (interface_id == KVS_STATE_ID)
+    return check_format(path, interface_id, static_cast<const kvs_state_api*>(table)->format);
   return Status();
 }
 

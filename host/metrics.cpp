@@ -170,6 +170,8 @@ struct Metrics::Impl {
     if (kind < KVS_METRIC_COUNTER || kind > KVS_METRIC_HISTOGRAM) return nullptr;
     Labels labels;
     if (!parse_labels(labels_text, &labels)) return nullptr;
+    // Reserved: the host will add this label to the series of each keyspace.
+    if (labels.contains("keyspace")) return nullptr;
     std::lock_guard lock(mutex);
     Family& f = family(kind, name, help);
     if (f.kind != kind) return nullptr;

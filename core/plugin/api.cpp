@@ -19,6 +19,7 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
   raw.advertise_address = to_slice(options.advertise_address);
   raw.config_json = to_slice(options.config_json);
   raw.engine = engine;
+  raw.node_name = to_slice(options.node_name);
   CallError error;
   kvs_api* api = nullptr;
   const Contract contract(host, instance.plugin, "api");

@@ -15,6 +15,7 @@ struct ApiOptions {
   std::string listen_address;     // "127.0.0.1:8081"; port 0: any free one
   std::string advertise_address;  // the address given to clients; empty: the bound address
   std::string config_json;        // the plugin's "options" object
+  std::string node_name;          // this node's name in the cluster
 };
 
 // Owns one API instance of a plugin.

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "plugin/checked_api_parts.hpp"
+#include "plugin/extensible.hpp"
 
 namespace kvstore::plugin::checked_api {
 namespace {
@@ -20,13 +21,16 @@ const kvs_engine& host_of(const CheckedApi& api) {
   return *api.host_engine;
 }
 
-std::string call_violation(const CheckedApi& api, const kvs_call* c) {
+std::string call_violation(const CheckedApi& api, const kvs_call* call) {
   if (!api.running) return "called before start() or after stop()";
-  if (c == nullptr || c->struct_size < sizeof *c) return "without a complete kvs_call";
-  for (const kvs_slice* s : {&c->request_id, &c->principal, &c->credential, &c->remote_address}) {
+  if (call == nullptr) return "";  // the engine decides whether the plugin may ask for itself
+  if (!has_size(call)) return "with a kvs_call whose struct_size is not set";
+  const kvs_call c = full_copy(call);
+  for (const kvs_slice* s :
+       {&c.request_id, &c.principal, &c.credential, &c.remote_address, &c.keyspace}) {
     if (!valid_slice(s)) return "with a kvs_call that has a NULL slice";
   }
-  return c->request_id.len > kRequestIdBytesMax ? "with a request_id above 128 bytes" : "";
+  return c.request_id.len > kRequestIdBytesMax ? "with a request_id above 128 bytes" : "";
 }
 
 std::string range_violation(const kvs_range& r) {
@@ -90,28 +94,30 @@ std::string ops_violation(const CheckedApi& api, const kvs_op* ops, uint32_t cou
   return "";
 }
 
-std::string txn_violation(const CheckedApi& api, const kvs_txn* t, uint32_t depth) {
+std::string txn_violation(const CheckedApi& api, const kvs_txn* given, uint32_t depth) {
   if (depth == kCycleDepth) return "with a transaction that contains itself";
-  if (t == nullptr || t->struct_size < sizeof *t) return "without a complete kvs_txn";
-  if (t->compare_count > 0 && t->compares == nullptr) return "with compares that are NULL";
-  for (uint32_t i = 0; i < t->compare_count; ++i) {
-    if (std::string violation = range_violation(t->compares[i].range); !violation.empty())
+  if (!has_size(given)) return "without a kvs_txn whose struct_size is set";
+  const kvs_txn t = full_copy(given);
+  if (t.compare_count > 0 && t.compares == nullptr) return "with compares that are NULL";
+  for (uint32_t i = 0; i < t.compare_count; ++i) {
+    if (std::string violation = range_violation(t.compares[i].range); !violation.empty())
       return violation;
-    if (!valid_slice(&t->compares[i].value)) return "with a compare whose value is NULL";
+    if (!valid_slice(&t.compares[i].value)) return "with a compare whose value is NULL";
   }
-  std::string violation = ops_violation(api, t->then_ops, t->then_count, depth);
-  return violation.empty() ? ops_violation(api, t->else_ops, t->else_count, depth) : violation;
+  std::string violation = ops_violation(api, t.then_ops, t.then_count, depth);
+  return violation.empty() ? ops_violation(api, t.else_ops, t.else_count, depth) : violation;
 }
 
 // A copy of a transaction with the upload handles unwrapped.
 struct HostTxn {
-  explicit HostTxn(const kvs_txn& t) : txn(t), ops(t.then_ops, t.then_ops + t.then_count) {
-    ops.insert(ops.end(), t.else_ops, t.else_ops + t.else_count);
+  explicit HostTxn(const kvs_txn* t)
+      : txn(full_copy(t)), ops(txn.then_ops, txn.then_ops + txn.then_count) {
+    ops.insert(ops.end(), txn.else_ops, txn.else_ops + txn.else_count);
     txn.then_ops = ops.data();
-    txn.else_ops = ops.data() + t.then_count;
+    txn.else_ops = ops.data() + txn.then_count;
     for (kvs_op& op : ops) {
       if (op.upload != nullptr) op.upload = reinterpret_cast<Upload*>(op.upload)->inner;
-      if (op.kind == KVS_OP_TXN) op.txn = &nested.emplace_back(*op.txn).txn;
+      if (op.kind == KVS_OP_TXN) op.txn = &nested.emplace_back(op.txn).txn;
     }
   }
   HostTxn(const HostTxn&) = delete;
@@ -129,7 +135,7 @@ kvs_status txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, vo
   if (violation.empty()) violation = txn_violation(api, t, 0);
   if (violation.empty() && done == nullptr) violation = "without a completion";
   if (!violation.empty()) return api.contract.plugin_bug(err, "engine.txn", violation);
-  const HostTxn proxied(*t);
+  const HostTxn proxied(t);
   return submit(api, {&api, user, done, nullptr}, [&](Pending* call) {
     return host_of(api).txn(host_of(api).ctx, c, &proxied.txn, complete, call, err);
   });
@@ -152,8 +158,7 @@ kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* o, kv
                      void* user, kvs_reader** now, kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
   std::string violation = call_violation(api, c);
-  if (violation.empty() && (o == nullptr || o->struct_size < sizeof *o))
-    violation = "without options";
+  if (violation.empty() && !has_size(o)) violation = "without options";
   if (violation.empty() && (done == nullptr || now == nullptr))
     violation = "without a callback or an output pointer";
   if (!violation.empty()) return api.contract.plugin_bug(err, "engine.read_open", violation);
@@ -305,9 +310,8 @@ kvs_status watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o, 
                       void* user, kvs_watch** out, kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
   std::string violation = call_violation(api, c);
-  if (violation.empty() && (o == nullptr || o->struct_size < sizeof *o))
-    violation = "without options";
-  if (violation.empty()) violation = range_violation(o->range);
+  if (violation.empty() && !has_size(o)) violation = "without options";
+  if (violation.empty()) violation = range_violation(full_copy(o).range);
   if (violation.empty() && (fn == nullptr || out == nullptr))
     violation = "without a callback or an output pointer";
   if (!violation.empty()) return api.contract.plugin_bug(err, "engine.watch_open", violation);
@@ -315,7 +319,7 @@ kvs_status watch_open(void* ctx, const kvs_call* c, const kvs_watch_options* o, 
   watch->api = &api;
   watch->fn = fn;
   watch->user = user;
-  watch->credit = o->credit;
+  watch->credit = full_copy(o).credit;
   // Set the handle first: the callback may run before the host's function returns.
   *out = reinterpret_cast<kvs_watch*>(api.watches.add(watch));
   kvs_status status =
@@ -400,10 +404,9 @@ void blob_close(kvs_blob* b) noexcept {
 kvs_status metrics(void* ctx, const kvs_call* c, kvs_slice_sink text, void* sctx,
                    kvs_error* err) noexcept {
   CheckedApi& api = api_of(ctx);
-  if (text == nullptr || !api.running) {
-    return api.contract.plugin_bug(err, "engine.metrics",
-                                   "without a sink, or before start() or after stop()");
-  }
+  std::string violation = call_violation(api, c);
+  if (violation.empty() && text == nullptr) violation = "without a sink";
+  if (!violation.empty()) return api.contract.plugin_bug(err, "engine.metrics", violation);
   return host_of(api).metrics(host_of(api).ctx, c, text, sctx, err);
 }
 

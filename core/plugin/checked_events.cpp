@@ -211,7 +211,8 @@ kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                         kvs_error* err) noexcept {
   CheckedTransport& t = transport_of(ctx);
   if (!event_is_legal(t, "on_handshake")) return KVS_E_CLOSED;
-  if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1) {
+  if (h == nullptr || peer == nullptr || !valid_slice(&h->remote) || h->incoming > 1 ||
+      (KVS_COVERS(h, principal) && !valid_slice(&h->principal))) {
     return t.contract.plugin_bug(err, "on_handshake", "called with malformed arguments");
   }
   if (h->remote.len > kHandshakeBytesMax) {

@@ -103,7 +103,7 @@ void assert_valid_write(const Mirror& now, const kvs_log_write& w) {
   for (uint64_t i = 0; i < w.entry_count; ++i) {
     const kvs_entry& e = w.entries[i];
     KVS_ASSERT(e.id.index == next + i && e.id.term >= term && e.id.term > 0);
-    KVS_ASSERT(valid_slice(&e.data));
+    KVS_ASSERT(valid_slice(&e.data) && e.data.len <= KVS_LOG_ENTRY_BYTES_MAX);
     term = e.id.term;
   }
 }

@@ -30,13 +30,14 @@ namespace {
 void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
   KVS_ASSERT(b.struct_size >= sizeof b && (b.flags & ~uint32_t{KVS_KV_SYNC}) == 0);
   KVS_ASSERT(b.applied != nullptr && b.applied->struct_size >= sizeof *b.applied);
-  KVS_ASSERT(valid_slice(&b.applied->meta));
+  KVS_ASSERT(valid_meta(&b.applied->meta));
   KVS_ASSERT(b.applied->at.index >= now.index && b.applied->at.term >= now.term);
   KVS_ASSERT(b.op_count == 0 || b.ops != nullptr);
   for (uint64_t i = 0; i < b.op_count; ++i) {
     const kvs_kv_op& op = b.ops[i];
     KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE && op.table < kTables);
-    KVS_ASSERT(valid_slice(&op.key) && valid_slice(&op.value));
+    KVS_ASSERT(valid_key(&op.key));
+    KVS_ASSERT(op.kind == KVS_KV_DELETE_RANGE ? valid_key(&op.value) : valid_value(&op.value));
   }
 }
 
@@ -126,6 +127,7 @@ kvs_status get_many(kvs_state* handle, uint32_t table, const kvs_slice* keys, ui
                     kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
   CheckedState& state = *self(handle);
   KVS_ASSERT(table < kTables && (n == 0 || keys != nullptr) && sink != nullptr);
+  for (uint32_t i = 0; i < n; ++i) KVS_ASSERT(valid_key(&keys[i]));
   FoundCheck check{sink, ctx, 0, n, KVS_OK, ""};
   kvs_status status = state.table->get_many(state.inner, table, keys, n, check_found, &check, err);
   if (check.violation.empty() && check.stopped != KVS_OK) {
@@ -163,7 +165,7 @@ kvs_status restore_put(kvs_restore* handle, uint32_t table, const kvs_pair* pair
   Exclusive::Scope exclusive(restore.user);
   KVS_ASSERT(table < kTables && (n == 0 || pairs != nullptr));
   for (uint32_t i = 0; i < n; ++i) {
-    KVS_ASSERT(valid_slice(&pairs[i].key) && valid_slice(&pairs[i].value));
+    KVS_ASSERT(valid_key(&pairs[i].key) && valid_value(&pairs[i].value));
   }
   const CheckedState& state = *restore.state;
   return check_result(state.contract, "restore_put",
@@ -175,7 +177,7 @@ kvs_status restore_commit(kvs_restore* handle, const kvs_applied* applied,
   std::unique_ptr<CheckedRestore> restore(self(handle));
   CheckedState& state = *restore->state;
   KVS_ASSERT(applied != nullptr && applied->struct_size >= sizeof *applied);
-  KVS_ASSERT(valid_slice(&applied->meta) && !restore->user.busy());
+  KVS_ASSERT(valid_meta(&applied->meta) && !restore->user.busy());
   return run_writer(state, "restore_commit", applied->at, err,
                     [&] { return state.table->restore_commit(restore->inner, applied, err); });
 }

@@ -14,6 +14,17 @@ namespace kvstore::plugin::checked_state {
 
 constexpr uint32_t kTables = 16;
 
+// Keys, bounds, values and blobs as the host may pass them.
+inline bool valid_key(const kvs_slice* s) {
+  return valid_slice(s) && s->len <= KVS_STATE_KEY_BYTES_MAX;
+}
+inline bool valid_value(const kvs_slice* s) {
+  return valid_slice(s) && s->len <= KVS_STATE_VALUE_BYTES_MAX;
+}
+inline bool valid_meta(const kvs_slice* s) {
+  return valid_slice(s) && s->len <= kMetaBytesMax;
+}
+
 struct CheckedState {
   CheckedState(const kvs_state_api* t, const Contract& c) : table(t), contract(c) {}
 

@@ -91,7 +91,7 @@ kvs_status view_get(kvs_view* handle, uint32_t table, const kvs_slice* key, kvs_
                     void* ctx, kvs_error* err) noexcept {
   CheckedView& view = *self(handle);
   Exclusive::Scope exclusive(view.user);
-  KVS_ASSERT(table < kTables && valid_slice(key) && sink != nullptr);
+  KVS_ASSERT(table < kTables && valid_key(key) && sink != nullptr);
   const Contract& contract = view.state->contract;
   ValueCheck check{sink, ctx};
   kvs_status status = view.state->table->view_get(view.inner, table, key, check_value, &check, err);
@@ -119,7 +119,7 @@ kvs_status iter_open(kvs_view* handle, const kvs_iter_options* opt, kvs_iter** o
   Exclusive::Scope exclusive(view.user);
   constexpr uint32_t kKnown = KVS_ITER_REVERSE | KVS_ITER_KEYS_ONLY;
   KVS_ASSERT(opt != nullptr && opt->struct_size >= sizeof *opt && (opt->flags & ~kKnown) == 0);
-  KVS_ASSERT(opt->table < kTables && valid_slice(&opt->lower) && valid_slice(&opt->upper));
+  KVS_ASSERT(opt->table < kTables && valid_key(&opt->lower) && valid_key(&opt->upper));
   KVS_ASSERT(out != nullptr);
   const Contract& contract = view.state->contract;
   auto iter = std::make_unique<CheckedIter>();
@@ -193,7 +193,7 @@ kvs_status iter_next(kvs_iter* handle, kvs_pair* out, uint32_t cap, uint64_t byt
 kvs_status iter_seek(kvs_iter* handle, const kvs_slice* key, kvs_error* err) noexcept {
   CheckedIter& iter = *self(handle);
   Exclusive::Scope exclusive(iter.view->user);
-  KVS_ASSERT(valid_slice(key));
+  KVS_ASSERT(valid_key(key));
   const CheckedState& state = *iter.view->state;
   iter.sought = to_bytes(*key);
   iter.has_sought = true;

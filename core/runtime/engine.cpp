@@ -4,6 +4,7 @@
 
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
+#include "runtime/engine_convert.hpp"
 #include "runtime/identity_file.hpp"
 
 namespace kvstore::node::runtime {
@@ -14,17 +15,25 @@ bool only_reads(Bytes verb) {
          verb == "admin.hash" || verb == "lease.get" || verb == "lease.list";
 }
 
-kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const kvs_slice* json,
+// Returns true if a plugin may use the verb for itself.
+bool takes_null_call(Bytes verb) {
+  return verb == "health" || verb == "cluster.status";
+}
+
+kvs_status engine_control(void* ctx, const kvs_call* call, const char* verb, const kvs_slice* json,
                           kvs_done done, void* user, kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
+  const Result<kvs_call> c =
+      takes_null_call(verb) ? optional_call_from_abi(call) : call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
   if (!engine.reads().try_acquire(0)) {
     return plugin::fill_error(err, Status(Code::kBusy, "too many requests are waiting"));
   }
   auto control = std::make_unique<Control>();
   control->verb = verb;
   if (json != nullptr) control->json = plugin::to_bytes(*json);
-  control->deadline_ms = engine.deadline_ms(c);
+  control->deadline_ms = engine.deadline_ms(&*c);
   control->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
   control->done = Completion<ControlOutcome>(
       [frontend, done, user, reads = only_reads(verb)](ControlOutcome&& outcome) {
@@ -43,8 +52,9 @@ kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const 
   return KVS_OK;
 }
 
-kvs_status engine_metrics(void* ctx, const kvs_call*, kvs_slice_sink text, void* sctx,
-                          kvs_error*) noexcept {
+kvs_status engine_metrics(void* ctx, const kvs_call* call, kvs_slice_sink text, void* sctx,
+                          kvs_error* err) noexcept {
+  if (const auto c = optional_call_from_abi(call); !c) return plugin::fill_error(err, c.status());
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   std::string out = frontend->engine().parts().metrics_text();
   kvs_slice slice = plugin::to_slice(out);

@@ -8,6 +8,7 @@
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine.hpp"
+#include "runtime/engine_convert.hpp"
 
 // Streams a view as a snapshot file. The first read opens the view on the caller's thread, because
 // opening may block on the disk. The view includes everything applied before blob_open().
@@ -84,9 +85,10 @@ Status fill(kvs_blob* b, uint64_t bytes) {
 
 }  // namespace
 
-kvs_status engine_blob_open(void* ctx, const kvs_call*, const char* what, kvs_blob** out,
+kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, kvs_blob** out,
                             kvs_error* err) noexcept {
   Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
+  if (const auto c = call_from_abi(call); !c) return plugin::fill_error(err, c.status());
   if (Bytes(what) != "snapshot") {
     return plugin::fill_error(
         err, Status(Code::kUnsupported, "unknown download: only 'snapshot' is supported"));

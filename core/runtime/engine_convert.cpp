@@ -10,6 +10,19 @@
 namespace kvstore::node::runtime {
 namespace {
 
+constexpr uint32_t kCallFlags = KVS_CALL_NO_FORWARD | KVS_CALL_SECURE | KVS_CALL_MORE;
+// The flags of all kinds of operations. validate_txn() checks that they suit the kind.
+constexpr uint32_t kOpFlags = [] {
+  uint32_t all = 0;
+  for (const kv::OpTraits& traits : kv::kOpTraits) all |= traits.flags;
+  return all;
+}();
+constexpr size_t kShownKeyspaceBytesMax = 64;
+
+Status unknown_value(const char* field, uint32_t value) {
+  return {Code::kUnsupported, fmt::format("{}: unknown value {}", field, value)};
+}
+
 std::string copy(const kvs_slice& s) {
   return std::string(plugin::to_bytes(s));
 }
@@ -20,16 +33,11 @@ Status oversized_key(const std::string& key, const EngineLimits& limits) {
 }
 
 Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& limits) {
-  if (c.target < KVS_CMP_VALUE || c.target > KVS_CMP_LEASE) {
-    return Status(Code::kUnsupported, fmt::format("unknown compare target {}", c.target));
-  }
-  if (c.op < KVS_CMP_EQ || c.op > KVS_CMP_GT) {
-    return Status(Code::kUnsupported, fmt::format("unknown compare operator {}", c.op));
-  }
-  // Unknown flags in the low 16 bits are ignored (COMPATIBILITY.md).
-  if ((c.flags & ~uint32_t{KVS_CMP_ABSENT_AS_ZERO}) > UINT16_MAX) {
-    return Status(Code::kUnsupported, fmt::format("unknown compare flags {:#x}", c.flags));
-  }
+  if (c.target < KVS_CMP_VALUE || c.target > KVS_CMP_LEASE)
+    return unknown_value("kvs_compare.target", c.target);
+  if (c.op < KVS_CMP_EQ || c.op > KVS_CMP_GT) return unknown_value("kvs_compare.op", c.op);
+  if ((c.flags & ~uint32_t{KVS_CMP_ABSENT_AS_ZERO}) != 0)
+    return unknown_flags("kvs_compare.flags", c.flags, KVS_CMP_ABSENT_AS_ZERO);
   Result<kv::Range> range = range_from_abi(c.range, limits);
   if (!range) return range.status();
   kv::Compare out;
@@ -43,9 +51,7 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
 }
 
 Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
-  if (op.kind == 0 || op.kind > kv::kOpKindMax) {
-    return Status(Code::kUnsupported, fmt::format("unknown operation kind {}", op.kind));
-  }
+  if (op.kind == 0 || op.kind > kv::kOpKindMax) return unknown_value("kvs_op.kind", op.kind);
   Result<kv::Range> range = range_from_abi(op.range, limits);
   if (!range) return range.status();
   kv::Op out;
@@ -76,6 +82,7 @@ class TxnConverter {
 
   // `ops_max` limits each of the three lists.
   Status convert(const kvs_txn& txn, uint64_t ops_max, kv::Txn* out) {
+    if (txn.flags != 0) return unknown_flags("kvs_txn.flags", txn.flags, 0);
     if (txn.compare_count > ops_max)
       return invalid(fmt::format("{} compares, the limit is {}", txn.compare_count, ops_max));
     const uint32_t longest = std::max({txn.compare_count, txn.then_count, txn.else_count});
@@ -97,6 +104,8 @@ class TxnConverter {
                 std::vector<kv::Op>* out) {
     out->reserve(count);
     for (uint32_t i = 0; i < count; ++i) {
+      if ((ops[i].flags & ~kOpFlags) != 0)
+        return unknown_flags("kvs_op.flags", ops[i].flags, kOpFlags);
       Result<kv::Op> op =
           ops[i].kind == KVS_OP_TXN ? nested(ops[i], nested_ops_max) : op_from_abi(ops[i], limits_);
       if (!op) return op.status();
@@ -112,9 +121,11 @@ class TxnConverter {
     if (op.txn == nullptr || op.flags != 0 || op.upload != nullptr)
       return invalid("a nested transaction needs `txn`, and takes no flags or upload");
     if (++depth_ > kv::kTxnDepthMax) return kv::nested_too_deeply();
+    Result<kvs_txn> txn = struct_from_abi(op.txn, "kvs_txn");
+    if (!txn) return txn.status();
     kv::Op out;
     out.kind = kv::Op::Kind::kTxn;
-    if (Status s = convert(*op.txn, ops_max, &out.nested.emplace_back()); !s.ok()) return s;
+    if (Status s = convert(*txn, ops_max, &out.nested.emplace_back()); !s.ok()) return s;
     --depth_;
     return out;
   }
@@ -138,10 +149,32 @@ class TxnConverter {
 
 }  // namespace
 
-Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits) {
-  if (range.kind > KVS_RANGE_ALL) {
-    return Status(Code::kUnsupported, fmt::format("unknown range kind {}", range.kind));
+Status unknown_flags(const char* field, uint32_t flags, uint32_t known) {
+  return {Code::kUnsupported, fmt::format("{}: unsupported flags {:#x}", field, flags & ~known)};
+}
+
+Result<kvs_call> call_from_abi(const kvs_call* call) {
+  Result<kvs_call> c = struct_from_abi(call, "kvs_call");
+  if (!c) return c;
+  const Bytes keyspace = plugin::to_bytes(c->keyspace);
+  if ((c->flags & ~kCallFlags) != 0) {
+    c = unknown_flags("kvs_call.flags", c->flags, kCallFlags);
+  } else if (!keyspace.empty() && keyspace != KVS_KEYSPACE_DEFAULT) {
+    c = Status(Code::kNotFound,
+               fmt::format("there is no keyspace '{}': this cluster has only '{}'",
+                           keyspace.substr(0, kShownKeyspaceBytesMax), KVS_KEYSPACE_DEFAULT),
+               Reason::kKeyspaceNotFound);
   }
+  return c;
+}
+
+Result<kvs_call> optional_call_from_abi(const kvs_call* call) {
+  if (call == nullptr) return kvs_call{};
+  return call_from_abi(call);
+}
+
+Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits) {
+  if (range.kind > KVS_RANGE_ALL) return unknown_value("kvs_range.kind", range.kind);
   kv::Range out;
   out.kind = static_cast<kv::Range::Kind>(range.kind);
   out.key = copy(range.key);

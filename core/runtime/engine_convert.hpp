@@ -10,15 +10,33 @@
 #include "base/status.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/types.hpp"
+#include "plugin/extensible.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/engine_limits.hpp"
 
 namespace kvstore::node::runtime {
 
+// Returns a copy of the current size, or INVALID. `name` is the type, for the message.
+template <typename T>
+Result<T> struct_from_abi(const T* s, const char* name) {
+  if (plugin::has_size(s)) return plugin::full_copy(s);
+  return invalid(std::string(name) + (s == nullptr ? " is NULL" : ".struct_size is not set"));
+}
+
+// Returns UNSUPPORTED for the bits of `flags` that are not in `known`. `field` is for the message.
+Status unknown_flags(const char* field, uint32_t flags, uint32_t known);
+
+// The checks of every function that takes a kvs_call; see "Calls" in VERBS.md.
+Result<kvs_call> call_from_abi(const kvs_call* call);
+// The same for functions that a plugin may call for itself. NULL becomes a call with no members
+// set.
+Result<kvs_call> optional_call_from_abi(const kvs_call* call);
+
 // Sets the upload id and size of an operation.
 using AttachUpload = FunctionRef<Status(kvs_upload* upload, kv::Op* op)>;
 
 // Returns INVALID or UNSUPPORTED, naming the field, if the limits or the data model are violated.
+// `txn` must have the current size.
 // Calls `attach` for each operation with an upload, in the order of kv::for_each_op().
 Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits, AttachUpload attach);
 Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits);

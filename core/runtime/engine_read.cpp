@@ -103,6 +103,12 @@ Status open_view(kvs_reader* r) {
   return Status();
 }
 
+// Like open_view(). A key that is too long to exist must not reach the state plugin.
+Status open_view_for(kvs_reader* r, const kvs_slice& key) {
+  Status status = open_view(r);
+  return status.ok() && key.len > kv::kKeyBytesMax ? Status(Code::kNotFound) : status;
+}
+
 // Reports a failed read. An unreadable or damaged state stops the node, because the next read might
 // silently return wrong data.
 kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
@@ -164,14 +170,20 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
 
 }  // namespace
 
-kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options* o,
+kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_options* options,
                             kvs_read_done done, void* user, kvs_reader** now,
                             kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
   *now = nullptr;
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
+  const Result<kvs_read_options> o = struct_from_abi(options, "kvs_read_options");
+  if (!o) return plugin::fill_error(err, o.status());
   if (o->consistency > KVS_READ_STALE) {
-    return plugin::fill_error(err, Status(Code::kUnsupported, "unknown consistency level"));
+    return plugin::fill_error(
+        err, Status(Code::kUnsupported,
+                    fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
   }
   if (engine.can_read_locally(*o)) {
     if (Status s = check_revision(engine, o->revision); !s.ok()) return plugin::fill_error(err, s);
@@ -188,7 +200,7 @@ kvs_status engine_read_open(void* ctx, const kvs_call* c, const kvs_read_options
   read->consistency = static_cast<Consistency>(o->consistency);
   read->max_staleness_ms = o->max_staleness_ms;
   read->min_revision = o->min_revision;
-  read->deadline_ms = engine.deadline_ms(c);
+  read->deadline_ms = engine.deadline_ms(&*c);
   read->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
   read->done =
       Completion<ReadOutcome>([frontend, done, user, wanted = o->revision](ReadOutcome&& outcome) {
@@ -211,7 +223,7 @@ kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* er
 kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                       kvs_error* err) noexcept {
   std::lock_guard lock(r->mutex);
-  Status status = open_view(r);
+  Status status = open_view_for(r, *key);
   SinkState state;
   if (status.ok()) {
     status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
@@ -227,10 +239,8 @@ kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, v
 kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
                        uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                        kvs_error* err) noexcept {
-  if ((flags & ~(KVS_OP_KEYS_ONLY | KVS_OP_REVERSE)) != 0) {
-    return plugin::fill_error(
-        err, Status(Code::kUnsupported, "a scan supports only the flags KEYS_ONLY and REVERSE"));
-  }
+  constexpr uint32_t kKnown = KVS_OP_KEYS_ONLY | KVS_OP_REVERSE;
+  if ((flags & ~kKnown) != 0) return plugin::fill_error(err, unknown_flags("scan", flags, kKnown));
   Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
   if (!bounds) return plugin::fill_error(err, bounds.status());
   std::lock_guard lock(r->mutex);
@@ -275,7 +285,7 @@ kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                              kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
   std::lock_guard lock(r->mutex);
-  Status status = open_view(r);
+  Status status = open_view_for(r, *key);
   SinkState state;
   if (status.ok()) {
     status =

@@ -176,10 +176,14 @@ struct ChunkWait {
 
 }  // namespace
 
-kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
-                      kvs_error* err) noexcept {
+kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, kvs_done done,
+                      void* user, kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
+  const Result<kvs_txn> t = struct_from_abi(request, "kvs_txn");
+  if (!t) return plugin::fill_error(err, t.status());
   std::vector<kvs_upload*> uploads;
   Result<kv::Txn> txn = make_txn(*c, *t, engine.limits(), &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
@@ -187,7 +191,7 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
   if (txn->request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
     txn->request->revision = 0;
   ProposalPtr proposal =
-      make_proposal(frontend, kv::Command(std::move(*txn)), engine.deadline_ms(c), c->flags,
+      make_proposal(frontend, kv::Command(std::move(*txn)), engine.deadline_ms(&*c), c->flags,
                     [frontend, done, user](const ProposalOutcome& outcome) {
                       deliver(frontend, outcome, done, user);
                     });
@@ -198,10 +202,12 @@ kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done d
   return KVS_OK;
 }
 
-kvs_status engine_upload_open(void* ctx, const kvs_call* c, uint64_t total_bytes, kvs_upload** out,
-                              kvs_error* err) noexcept {
+kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_bytes,
+                              kvs_upload** out, kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
   Engine& engine = frontend->engine();
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
   if (total_bytes > engine.limits().value_bytes_max) {
     return plugin::fill_error(
         err,

@@ -9,10 +9,8 @@ namespace kvstore::node::runtime {
 namespace {
 
 Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const EngineLimits& limits) {
-  if ((o.flags & ~(KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED)) != 0) {
-    return Status(Code::kUnsupported,
-                  "a watch supports only the flags PREV, PROGRESS and REPORT_COMPACTED");
-  }
+  constexpr uint32_t kKnown = KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED;
+  if ((o.flags & ~kKnown) != 0) return unknown_flags("kvs_watch_options.flags", o.flags, kKnown);
   Result<kv::Range> range = range_from_abi(o.range, limits);
   if (!range) return range.status();
   if (Status s = kv::validate_range(*range); !s.ok()) return s;
@@ -31,9 +29,12 @@ WatchService& service_of(void* ctx) {
 
 }  // namespace
 
-kvs_status engine_watch_open(void* ctx, const kvs_call*, const kvs_watch_options* o,
+kvs_status engine_watch_open(void* ctx, const kvs_call* call, const kvs_watch_options* given,
                              kvs_watch_fn fn, void* user, kvs_watch** out,
                              kvs_error* err) noexcept {
+  if (const auto c = call_from_abi(call); !c) return plugin::fill_error(err, c.status());
+  const Result<kvs_watch_options> o = struct_from_abi(given, "kvs_watch_options");
+  if (!o) return plugin::fill_error(err, o.status());
   const EngineLimits& limits = static_cast<Engine::Frontend*>(ctx)->engine().limits();
   Result<kv::WatchOptions> options = options_from_abi(*o, limits);
   if (!options) return plugin::fill_error(err, options.status());

@@ -170,6 +170,7 @@ Status Server::Impl::start_parts() {
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
   lock = std::move(*locked);
+  if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
   ballast.release();
   if (Status s = check_not_damaged(options.data_dir); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
@@ -440,10 +441,10 @@ Status Server::Impl::start_apis() {
   for (const ApiUse& use : options.apis) {
     frontends.push_back(std::make_unique<Engine::Frontend>(engine.get(), use.name));
     std::string advertise = advertised_address(use, identity.raft_address);
-    Result<plugin::Api> api =
-        plugin::Api::open(static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
-                          {use.name, use.listen_address, advertise, use.plugin.config_json},
-                          frontends.back()->table(), {options.checked, use.plugin.id});
+    Result<plugin::Api> api = plugin::Api::open(
+        static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
+        {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
+        frontends.back()->table(), {options.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
     apis.push_back(std::move(*api));
     if (Status s = apis.back().start(); !s.ok()) return with_role("api", use.plugin, s);

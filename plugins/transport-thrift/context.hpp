@@ -33,6 +33,8 @@ inline kvs_status checked_status(int32_t status) {
     case KVS_E_INVALID:
     case KVS_E_UNSUPPORTED:
     case KVS_E_INCOMPATIBLE:
+    case KVS_E_UNAUTHENTICATED:
+    case KVS_E_DENIED:
     case KVS_E_NOT_FOUND:
     case KVS_E_END:
     case KVS_E_COMPACTED:

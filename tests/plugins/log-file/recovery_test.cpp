@@ -113,6 +113,29 @@ TEST_CASE("damage after a crash is not mistaken for an interrupted write") {
   CHECK(status_of_open(f.killed(0, "")) == KVS_OK);
 }
 
+TEST_CASE("a record of another group is refused, not read as part of this log") {
+  Fixture f;
+  for (int i = 0; i < 5; ++i) Fixture::append(*f.log);
+  // Rewrites a frame with valid checksums.
+  const auto status_with_group = [&](uint64_t index, uint8_t group) {
+    FrameHeader frame{};
+    std::string records(sizeof(RecordHeader) + kEntryBytes, '\0');
+    std::ifstream file(Fixture::segment(f.dir, 1), std::ios::binary);
+    file.seekg(static_cast<std::streamoff>(begin_of_frame(index)));
+    file.read(reinterpret_cast<char*>(&frame), sizeof frame);
+    file.read(records.data(), static_cast<std::streamsize>(records.size()));
+    records[offsetof(RecordHeader, group)] = static_cast<char>(group);
+    frame.records_crc32c = crc32c(records.data(), records.size());
+    frame.crc32c = crc32c(&frame, offsetof(FrameHeader, crc32c));
+    const std::string head(reinterpret_cast<const char*>(&frame), sizeof frame);
+    return status_of_open(f.killed(begin_of_frame(index), head + records));
+  };
+  for (const uint64_t index : {1u, 5u}) {
+    CHECK(status_with_group(index, 0) == KVS_OK);
+    CHECK(status_with_group(index, 1) == KVS_E_INCOMPATIBLE);
+  }
+}
+
 TEST_CASE("zeros in place of acknowledged writes are damage") {
   Fixture f;
   for (int i = 0; i < 100; ++i) Fixture::append(*f.log, 10);

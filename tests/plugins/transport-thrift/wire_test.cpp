@@ -47,14 +47,17 @@ TEST_CASE("a stock Thrift server reads what the plugin sends") {
 }
 
 TEST_CASE("a refusal with an invalid status reaches the host as INCOMPATIBLE") {
-  for (int32_t verdict : {-999, 1, int32_t{KVS_E_CONFLICT}}) {
+  for (int32_t verdict : std::initializer_list<int32_t>{-999, 1, -6, KVS_E_CONFLICT,
+                                                        KVS_E_UNAUTHENTICATED, KVS_E_DENIED}) {
     StockServer server;
     server.verdict.store(verdict);
     Node node({.id = 1});
     node.set_peer(2, server.address());
     CHECK(node.wait([&] { return !node.events(KVS_PEER_REJECTED).empty(); }));
     auto event = node.events(KVS_PEER_REJECTED).front();
-    CHECK(event.why == (verdict == KVS_E_CONFLICT ? KVS_E_CONFLICT : KVS_E_INCOMPATIBLE));
+    const bool is_known =
+        verdict == KVS_E_CONFLICT || verdict == KVS_E_UNAUTHENTICATED || verdict == KVS_E_DENIED;
+    CHECK(event.why == (is_known ? verdict : KVS_E_INCOMPATIBLE));
     CHECK(event.message == "verdict");
   }
 }

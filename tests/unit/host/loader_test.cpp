@@ -137,11 +137,17 @@ TEST_CASE_FIXTURE(Fixture, "errors in the manifest") {
                 "built for ABI 9.3, this host has 0.3", "rebuild");
   check_message(load_log("minor"), Code::kIncompatible, "minor.so",
                 "built for ABI 0.99, this host has 0.3", "rebuild");
+  check_message(load_log("old_minor"), Code::kIncompatible, "old_minor.so",
+                "built for ABI 0.2, this host has 0.3", "rebuild it with this host's headers");
   check_message(load_log("pointers"), Code::kIncompatible, "pointers.so", "32-bit pointers",
                 "rebuild it for this machine");
   check_message(load_log("endian"), Code::kIncompatible, "endian.so", "big-endian",
                 "rebuild it for this machine");
   check_message(load_log("no_id"), Code::kInvalid, "no_id.so", "has no id", "fill it in");
+  check_message(load_log("id_space"), Code::kInvalid, "id_space.so",
+                "white space or a control character after \"test\"", "use an id such as");
+  check_message(load_log("id_control"), Code::kInvalid, "id_control.so",
+                "control character after \"test.plugin\"", "use an id such as");
   check_message(load_log("no_load"), Code::kInvalid, "no_load.so", "lacks load", "provide them");
   check_message(load_log("no_interfaces"), Code::kInvalid, "no_interfaces.so",
                 "offers no interface", "list them");
@@ -158,6 +164,8 @@ TEST_CASE_FIXTURE(Fixture, "interfaces and tables") {
                 "get_interface returned NULL", "rebuild");
   check_message(load_log("small_table"), Code::kIncompatible, "small_table.so",
                 "has 40 bytes and ends before compact", "rebuild");
+  check_message(load_log("format"), Code::kInvalid, "format.so",
+                "format.oldest 3, which is above format.current 2", "correct them");
   check_message(load_log("null_function"), Code::kInvalid, "null_function.so",
                 "has no function reset", "provide it");
 }

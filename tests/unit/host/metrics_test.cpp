@@ -93,6 +93,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse is refused") {
   CHECK(make(KVS_METRIC_GAUGE, "kvstore_x", R"(a="1",)") == KVS_E_INVALID);
   CHECK(make(KVS_METRIC_GAUGE, "kvstore_x", R"(a="1",a="2")") == KVS_E_INVALID);
   CHECK(make(KVS_METRIC_GAUGE, "kvstore_x", R"(bad-name="1")") == KVS_E_INVALID);
+  CHECK(make(KVS_METRIC_GAUGE, "kvstore_x", R"(a="1",keyspace="default")") == KVS_E_INVALID);
   REQUIRE(make(KVS_METRIC_GAUGE, "kvstore_y", "") == KVS_OK);
   CHECK(make(KVS_METRIC_COUNTER, "kvstore_y", "") == KVS_E_INVALID);
   t->add(t->ctx, 0, 1);  // the handle of a series that could not be made

@@ -26,7 +26,7 @@ struct FakeApi {
   const kvs_engine* engine = nullptr;
   bool open = false;
   bool started = false;
-  std::string name;
+  std::string name, node_name;
   kvs_status start_status = KVS_OK;
 };
 FakeApi* g_api = nullptr;
@@ -39,6 +39,7 @@ kvs_api_api fake_api_table() {
     g_api->open = true;
     g_api->engine = o->engine;
     g_api->name = plugin::to_bytes(o->name);
+    g_api->node_name = plugin::to_bytes(o->node_name);
     *out = reinterpret_cast<kvs_api*>(g_api);
     return KVS_OK;
   };
@@ -92,7 +93,7 @@ struct Fixture {
   ~Fixture() { g_api = nullptr; }
 
   Result<Api> open(bool checked = true) {
-    return Api::open(&table, host.raw(), {"main", "h:0", "", "{}"}, &engine_table,
+    return Api::open(&table, host.raw(), {"main", "h:0", "", "{}", "node1"}, &engine_table,
                      InstanceOptions{checked, "fake"});
   }
   Api started(bool checked = true) {
@@ -131,6 +132,7 @@ TEST_CASE_FIXTURE(Fixture, "the lifecycle of an API plugin, with and without the
     fake = FakeApi();
     Api api = started(checked);
     CHECK(fake.name == "main");
+    CHECK(fake.node_name == "node1");
     CHECK((fake.engine == &engine_table) == !checked);
     CHECK(api.bound_address().value() == "h:1");
     Api moved = std::move(api);
@@ -293,8 +295,13 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the plugin never reaches the engine") {
   CHECK(reported("engine.txn: called before start() or after stop()"));
   REQUIRE(api.start().ok());
 
-  CHECK(e->txn(e->ctx, nullptr, &txn, note, &outcome, nullptr) == KVS_E_INTERNAL);
-  CHECK(reported("without a complete kvs_call"));
+  const kvs_call unset{};
+  CHECK(e->txn(e->ctx, &unset, &txn, note, &outcome, nullptr) == KVS_E_INTERNAL);
+  CHECK(reported("a kvs_call whose struct_size is not set"));
+  call.keyspace = {nullptr, 1};
+  CHECK(e->metrics(e->ctx, &call, count_slice, nullptr, nullptr) == KVS_E_INTERNAL);
+  CHECK(reported("a NULL slice"));
+  call.keyspace = {};
   CHECK(e->txn(e->ctx, &call, &txn, nullptr, &outcome, nullptr) == KVS_E_INTERNAL);
   CHECK(reported("without a completion"));
   std::string id(129, 'x');
@@ -315,7 +322,7 @@ TEST_CASE_FIXTURE(Fixture, "misuse by the plugin never reaches the engine") {
   op = {};
   op.kind = KVS_OP_TXN;
   CHECK(submit() == KVS_E_INTERNAL);
-  CHECK(reported("without a complete kvs_txn"));
+  CHECK(reported("without a kvs_txn"));
   op.txn = &txn;
   CHECK(submit() == KVS_E_INTERNAL);
   CHECK(reported("contains itself"));

@@ -213,6 +213,8 @@ TEST_CASE_FIXTURE(Fixture, "misuse of a log by the host aborts") {
   CHECK(aborts([&] { (void)store.write(KVS_LOG_SET_HARD_STATE, {5, 2, 0}, 0, {}); }));
   CHECK(aborts([&] { (void)store.write(1u << 20, {}, 0, {}); }));
   CHECK(aborts([&] { (void)store.compact({2, 3}); }));
+  const kvs_entry huge{{2, 3}, 0, 0, {entry(2, 3, "x").data.data, KVS_LOG_ENTRY_BYTES_MAX + 1}};
+  CHECK(aborts([&] { (void)append(store, {huge}); }));
   // The same child without misuse exits normally.
   CHECK(!aborts([&] { (void)append(store, {entry(2, 3, "fine")}); }));
 }

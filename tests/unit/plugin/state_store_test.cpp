@@ -264,6 +264,44 @@ TEST_CASE_FIXTURE(Fixture, "misuse of a state by the host aborts") {
   CHECK(!aborts([&] { (void)store.write({}, {1, 3, ""}); }));
 }
 
+TEST_CASE_FIXTURE(Fixture, "the host may pass keys, values and blobs up to their limits only") {
+  StateStore store = open().value();
+  const auto write = [&](const kv::WriteOp& op) { (void)store.write({&op, 1}, {1, 1, ""}); };
+  for (const size_t excess : {0u, 1u}) {
+    const std::string key(KVS_STATE_KEY_BYTES_MAX + excess, 'k');
+    const std::string value(KVS_STATE_VALUE_BYTES_MAX + excess, 'v');
+    const std::string meta((1 << 20) + excess, 'm');
+    const kvs_pair long_key{plugin::to_slice(key), {}}, long_value{{}, plugin::to_slice(value)};
+    const std::function<void()> uses[] = {
+        [&] { write(put(key, "")); },
+        [&] { write(put("k", value)); },
+        [&] {
+          write({kv::WriteOp::Kind::kDeleteRange, 0, "a", key});
+        },
+        [&] {
+          (void)store.write({}, {1, 1, meta});
+        },
+        [&] { (void)get(*store.open_view().value(), 0, key); },
+        [&] {
+          (void)store.open_view().value()->cursor({0, key, ""});
+        },
+        [&] {
+          (void)store.open_view().value()->cursor({0, "", key});
+        },
+        [&] { (void)store.open_view().value()->cursor({}).value()->seek(key); },
+        [&] {
+          (void)store.restore().value().put(0, {&long_key, 1});
+        },
+        [&] {
+          (void)store.restore().value().put(0, {&long_value, 1});
+        },
+        [&] {
+          (void)store.restore().value().commit({1, 1, meta});
+        }};
+    for (const auto& use : uses) CHECK_MESSAGE(aborts(use) == (excess != 0), (&use - uses));
+  }
+}
+
 TEST_CASE_FIXTURE(Fixture, "calls are measured when the host has metrics") {
   host.with_metrics = true;
   host.step_ns(500);

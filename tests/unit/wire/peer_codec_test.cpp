@@ -47,6 +47,15 @@ SharedBytes forged(std::string frame, Change change) {
 
 }  // namespace
 
+TEST_CASE("the refusal of a user survives the wire") {
+  for (const Code code : {Code::kUnauthenticated, Code::kDenied}) {
+    const ForwardResponse forward{1, code, "no", 0, 0, {}};
+    const ControlResponse control{1, code, "no", ""};
+    CHECK(*decode_forward_response(shared(encode(forward))) == forward);
+    CHECK(*decode_control_response(shared(encode(control))) == control);
+  }
+}
+
 TEST_CASE("requests and responses survive the wire") {
   CHECK(*decode_forward_request(shared(encode(forward_request()))) == forward_request());
   CHECK(*decode_forward_response(shared(encode(forward_response()))) == forward_response());

@@ -39,7 +39,7 @@ kvs_status stats(kvs_log*, kvs_slice_sink, void*) noexcept {
 }
 
 const kvs_log_api kLog = {KVS_BAD == KVS_BAD_SMALL_TABLE ? 40u : uint32_t{sizeof(kvs_log_api)},
-                          {},
+                          {2, KVS_BAD == KVS_BAD_FORMAT ? 3 : 2},
                           open_log,
                           close_log,
                           extension,
@@ -73,12 +73,17 @@ const kvs_plugin_manifest kManifest = {
     KVS_BAD == KVS_BAD_SMALL_MANIFEST ? 16u : uint32_t{sizeof(kvs_plugin_manifest)},
     KVS_BAD == KVS_BAD_MAGIC ? 1u : KVS_PLUGIN_MAGIC,
     KVS_BAD == KVS_BAD_MAJOR ? uint16_t{9} : uint16_t{KVS_ABI_MAJOR},
-    KVS_BAD == KVS_BAD_MINOR ? uint16_t{99} : uint16_t{KVS_ABI_MINOR},
+    KVS_BAD == KVS_BAD_MINOR       ? uint16_t{99}
+    : KVS_BAD == KVS_BAD_OLD_MINOR ? uint16_t{2}
+                                   : uint16_t{KVS_ABI_MINOR},
     KVS_BAD == KVS_BAD_POINTERS ? uint8_t{32} : uint8_t{64},
     KVS_BAD == KVS_BAD_ENDIAN ? uint8_t{0} : uint8_t{1},
     0,
     0,
-    KVS_BAD == KVS_BAD_NO_ID ? nullptr : "test.plugin",
+    KVS_BAD == KVS_BAD_NO_ID        ? nullptr
+    : KVS_BAD == KVS_BAD_ID_SPACE   ? "test plugin"
+    : KVS_BAD == KVS_BAD_ID_CONTROL ? "test.plugin\n"
+                                    : "test.plugin",
     "1.2.3",
     "for tests",
     "some compiler",
