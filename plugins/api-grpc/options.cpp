@@ -79,6 +79,7 @@ Options parse_options(const kvs_api_options& api) {
   };
   Options options;
   options.name = sdk::view(api.name);
+  options.node_name = sdk::view(api.node_name);
   options.emulated_version =
       given.string("emulated_version", schema.at("emulated_version").value("default", ""));
   check_emulated_version(options.emulated_version);

@@ -11,6 +11,7 @@ namespace kvstore::grpc {
 
 struct Options {
   std::string name;  // of this instance in `apis`
+  std::string node_name;
   std::string emulated_version;
   uint64_t progress_notify_ms = 0;
 

@@ -22,6 +22,8 @@ constexpr StatusRow kStatusTable[] = {
     {KVS_E_INVALID, "invalid", 400, false, 0},
     {KVS_E_UNSUPPORTED, "unsupported", 501, false, 0},
     {KVS_E_INCOMPATIBLE, "incompatible", 500, false, 0},
+    {KVS_E_UNAUTHENTICATED, "unauthenticated", 401, false, 0},
+    {KVS_E_DENIED, "permission_denied", 403, false, 0},
     {KVS_E_NOT_FOUND, "not_found", 404, false, 0},
     {KVS_E_END, "end", 500, false, 0},
     {KVS_E_COMPACTED, "compacted", 410, false, 0},
@@ -109,6 +111,7 @@ ApiError error_from_status(kvs_status status, std::string_view message) {
   error.retryable = row.retryable;
   error.retry_after_s = row.retry_after_s;
   error.committed_unknown = status == KVS_E_INDETERMINATE;
+  if (status == KVS_E_UNAUTHENTICATED) error.headers = net::kChallengeField;
   return error;
 }
 

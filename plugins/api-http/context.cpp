@@ -1,21 +1,10 @@
 #include "context.hpp"
 
-#include <kvstore/sdk/text/ascii.hpp>
-
+#include "net/web_access.hpp"
 #include "text/scalar.hpp"
 
 namespace kvstore::http {
 namespace {
-
-constexpr std::string_view kBearer = "Bearer ";
-
-std::string_view bearer_token(std::string_view authorization) {
-  if (authorization.size() <= kBearer.size() ||
-      !sdk::equal_ignoring_case(authorization.substr(0, kBearer.size()), kBearer)) {
-    return {};
-  }
-  return authorization.substr(kBearer.size());
-}
 
 // Returns the newest revision that the client knew before its first attempt, or 0 if it sent none.
 uint64_t request_revision_of(const Request& request) {
@@ -35,12 +24,13 @@ kvs_call make_call(const Context& context, const Request& request, const Params&
   kvs_call call{};
   call.struct_size = sizeof call;
   if (!params.boolean("forward", true)) call.flags |= KVS_CALL_NO_FORWARD;
+  if (net::is_loopback_client(request.remote_address)) call.flags |= KVS_CALL_SECURE;
   const auto timeout = params.duration_ms("timeout");
   if (timeout && *timeout == 0) throw bad_request("parameter \"timeout\" must not be zero");
   const uint64_t timeout_ms =
       timeout.value_or(deadline_ms != 0 ? deadline_ms : context.config.request_timeout_ms);
   if (timeout_ms != 0) call.deadline_ns = context.host().now_ns() + timeout_ms * kNsPerMs;
-  call.credential = sdk::slice(bearer_token(request.header("Authorization")));
+  call.credential = sdk::slice(request.header("Authorization"));
   call.remote_address = sdk::slice(request.remote_address);
   call.request_revision = request_revision_of(request);
   return call;

@@ -137,11 +137,11 @@ Snapshot Engine::snapshot_open(const kvs_call& call) {
   return Snapshot(shared_from_this(), blob);
 }
 
-std::string Engine::metrics() const {
+std::string Engine::metrics(const kvs_call& call) const {
   std::string text;
-  const kvs_status status =
-      table_->metrics(table_->ctx, nullptr, sdk::append_to_string, &text, nullptr);
-  if (status != KVS_OK) throw error_from_status(status, "the metrics could not be read");
+  kvs_error err = sdk::make_error();
+  const kvs_status status = table_->metrics(table_->ctx, &call, sdk::append_to_string, &text, &err);
+  if (status != KVS_OK) throw error_from_status(status, err.message);
   return text;
 }
 

@@ -123,6 +123,9 @@ class Engine : public std::enable_shared_from_this<Engine> {
   template <typename Fn>
   void control_any(const ExchangePtr& exchange, const kvs_call& call, const char* verb,
                    std::string_view json, Fn fn);
+  // Like control(), for a request of the plugin itself.
+  template <typename Fn>
+  void control_own(const ExchangePtr& exchange, const char* verb, std::string_view json, Fn fn);
   template <typename Fn>
   void upload_write(const ExchangePtr& exchange, const Upload& upload, std::string_view chunk,
                     Fn fn);
@@ -143,7 +146,8 @@ class Engine : public std::enable_shared_from_this<Engine> {
   Upload upload_open(const kvs_call& call, uint64_t total_bytes);
   // Throws ApiError.
   Snapshot snapshot_open(const kvs_call& call);
-  std::string metrics() const;
+  // Throws ApiError.
+  std::string metrics(const kvs_call& call) const;
 
   // Called by an event loop at the end of each round. After the first call, the engine defers this
   // thread's calls until the next end_calls(), so that a whole round wakes the engine only once.

@@ -123,6 +123,16 @@ void Engine::control_any(const ExchangePtr& exchange, const kvs_call& call, cons
 }
 
 template <typename Fn>
+void Engine::control_own(const ExchangePtr& exchange, const char* verb, std::string_view json,
+                         Fn fn) {
+  const kvs_slice document = sdk::slice(json);
+  Completion<Fn, false>::start_or_fail(
+      shared_from_this(), exchange, std::move(fn), [&](kvs_done done, void* user, kvs_error* err) {
+        return table_->control(table_->ctx, nullptr, verb, &document, done, user, err);
+      });
+}
+
+template <typename Fn>
 void Engine::upload_write(const ExchangePtr& exchange, const Upload& upload, std::string_view chunk,
                           Fn fn) {
   const kvs_slice bytes = sdk::slice(chunk);

@@ -8,6 +8,7 @@ namespace kvstore::http {
 Instance::Instance(const kvs_host* host, const kvs_api_options& options)
     : host_(host),
       name_(sdk::view(options.name)),
+      node_name_(sdk::view(options.node_name)),
       engine_table_(options.engine),
       config_(parse_config(options.config_json)),
       listen_(net::parse_listen_address(std::string(sdk::view(options.listen_address)))) {
@@ -18,9 +19,10 @@ void Instance::start() {
   std::lock_guard lock(mutex_);
   if (server_ != nullptr) return;
   auto engine = std::make_shared<Engine>(engine_table_, host_);
-  auto service = std::make_unique<Service>(engine, config_, name_, net::is_loopback(listen_));
+  auto service =
+      std::make_unique<Service>(engine, config_, name_, node_name_, net::is_loopback(listen_));
   auto server = std::make_unique<Server>(service.get(), listen_);
-  service->learn_names();
+  service->learn_cluster_id();
   server->start();
   engine_ = std::move(engine);
   service_ = std::move(service);

@@ -30,7 +30,7 @@ class Instance {
 
  private:
   const sdk::Host host_;
-  const std::string name_;
+  const std::string name_, node_name_;
   const kvs_engine* const engine_table_;
   const Config config_;
   const sdk::HostPort listen_;

@@ -18,7 +18,7 @@ constexpr uint64_t kSmallBodyBytes = 64 << 10;
 // Memory charged for a BodySource: one piece, and the buffer from which it was encoded.
 constexpr uint64_t kSourceBytes = 2 << 20;
 // The engine normally returns its status immediately. If it does not, the server must still start.
-constexpr std::chrono::milliseconds kNameWait{500};
+constexpr std::chrono::milliseconds kStatusWait{500};
 constexpr size_t kShownClusterBytesMax = 64;  // length limit for a cluster id in a message
 
 ApiError saturated(const char* option, uint64_t limit,
@@ -71,8 +71,8 @@ net::Load requests_of(const sdk::Host& host, std::string_view instance_name, con
 
 }  // namespace
 
-// A dummy exchange for fetch_names(), which has no client.
-class Service::NamesQuery final : public Exchange {
+// A dummy exchange for fetch_cluster_id(), which has no client.
+class Service::StatusQuery final : public Exchange {
  public:
   void respond(Response) override {}
   void post(UniqueFunction<void()>) override {}
@@ -80,8 +80,9 @@ class Service::NamesQuery final : public Exchange {
 };
 
 Service::Service(std::shared_ptr<Engine> engine, const Config& config,
-                 std::string_view instance_name, bool on_loopback)
+                 std::string_view instance_name, std::string node_name, bool on_loopback)
     : context_{std::move(engine), config},
+      node_name_(std::move(node_name)),
       router_(all_routes()),
       web_access_(config.allowed_origins, config.allowed_hosts, on_loopback),
       metrics_(context_.host(), router_, instance_name),
@@ -199,32 +200,27 @@ void Service::count(const Admission& admission, int http_status, const std::stri
   metrics_.count(admission.route, http_status, error_code, host().now_ns() - admission.started_ns);
 }
 
-void Service::learn_names() {
-  fetch_names();
-  std::unique_lock lock(names_mutex_);
-  names_learnt_.wait_for(lock, kNameWait, [this] { return node_name_.is_known(); });
+void Service::learn_cluster_id() {
+  fetch_cluster_id();
+  std::unique_lock lock(status_mutex_);
+  status_arrived_.wait_for(lock, kStatusWait, [this] { return has_status_; });
 }
 
-void Service::fetch_names() {
+void Service::fetch_cluster_id() {
   const uint64_t now = host().now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
-  kvs_call call{};
-  call.struct_size = sizeof call;
-  context_.engine->control(std::make_shared<NamesQuery>(), call, "cluster.status", "{}",
-                           [this](const kvs_result& result) {
-                             const auto status =
-                                 nlohmann::json::parse(sdk::view(result.json), nullptr, false);
-                             std::string node = status.at("node").at("node_id").get<std::string>();
-                             std::string cluster = status.value("cluster_id", "");
-                             // The names go into header fields.
-                             if ((node + cluster).find_first_of("\r\n") != std::string::npos)
-                               return;
-                             std::lock_guard lock(names_mutex_);
-                             node_name_.set(std::move(node));
-                             cluster_id_.set(std::move(cluster));
-                             names_learnt_.notify_all();
-                           });
+  const auto take = [this](const kvs_result& result) {
+    const auto status = nlohmann::json::parse(sdk::view(result.json), nullptr, false);
+    std::string id = status.value("cluster_id", "");
+    std::lock_guard lock(status_mutex_);
+    // The id goes into a header field.
+    if (id.find_first_of("\r\n") == std::string::npos) cluster_id_.set(std::move(id));
+    has_status_ = true;
+    status_arrived_.notify_all();
+  };
+  context_.engine->control_own(std::make_shared<StatusQuery>(), "cluster.status",
+                               R"({"local":true})", take);
 }
 
 uint64_t Service::newest(std::atomic<uint64_t>* seen, uint64_t own) {

@@ -31,7 +31,7 @@ class Service {
  public:
   // on_loopback: the server listens on the loopback interface only.
   Service(std::shared_ptr<Engine> engine, const Config& config, std::string_view instance_name,
-          bool on_loopback);
+          std::string node_name, bool on_loopback);
 
   struct Admission {
     const Route* route = nullptr;  // NULL: unknown path or method
@@ -53,13 +53,16 @@ class Service {
   // An event loop that calls handle() must call this at the end of each round.
   void end_round() const { context_.engine->end_calls(); }
 
-  // Requests the node name and the cluster id from the engine, and waits briefly for the result.
-  void learn_names();
-  // Returns the value of X-Kvstore-Node. While it is unknown, returns an empty string and queries
-  // the engine again in the background.
-  std::string_view node_name() { return get_or_fetch(node_name_); }
-  // The same for X-Kvstore-Cluster. It is also empty while the node belongs to no cluster.
-  std::string_view cluster_id() { return get_or_fetch(cluster_id_); }
+  // Requests the cluster id from the engine, and waits briefly for the result.
+  void learn_cluster_id();
+  // Returns the value of X-Kvstore-Node.
+  std::string_view node_name() const { return node_name_; }
+  // Returns the value of X-Kvstore-Cluster. While it is unknown or the node belongs to no cluster,
+  // returns an empty string and queries the engine again in the background.
+  std::string_view cluster_id() {
+    if (!cluster_id_.is_known()) fetch_cluster_id();
+    return cluster_id_.get();
+  }
   // These return the values of X-Kvstore-Term and X-Kvstore-Revision: the argument or, if that is
   // 0, the newest value seen.
   uint64_t newest_term(uint64_t term) { return newest(&newest_term_, term); }
@@ -72,7 +75,7 @@ class Service {
   const sdk::Host& host() const { return context_.host(); }
 
  private:
-  class NamesQuery;
+  class StatusQuery;
   // A string that is set once and can then be read by any thread.
   class WriteOnceString {
    public:
@@ -91,17 +94,14 @@ class Service {
   };
 
   static uint64_t newest(std::atomic<uint64_t>* seen, uint64_t own);
-  std::string_view get_or_fetch(const WriteOnceString& name) {
-    if (!name.is_known()) fetch_names();
-    return name.get();
-  }
-  void fetch_names();
+  void fetch_cluster_id();
   void check_cluster(const Route& route, const Request& request);
   void check_and_enter(const Request& request, Admission* admission);
   void reserve_body(const Route& route, const Request& request, Admission* admission);
   void reserve_bytes(uint64_t bytes, Admission* admission);
 
   Context context_;
+  const std::string node_name_;
   const Router router_;
   const net::WebAccess web_access_;
   RequestMetrics metrics_;
@@ -110,9 +110,10 @@ class Service {
   std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
 
   std::atomic<uint64_t> next_fetch_ns_{0};
-  std::mutex names_mutex_;  // serializes updates of the names
-  std::condition_variable names_learnt_;
-  WriteOnceString node_name_, cluster_id_;
+  std::mutex status_mutex_;  // guards has_status_, and serializes updates of cluster_id_
+  std::condition_variable status_arrived_;
+  bool has_status_ = false;
+  WriteOnceString cluster_id_;
 };
 
 }  // namespace kvstore::http

@@ -113,4 +113,10 @@ bool is_loopback(const sdk::HostPort& address) {
   return address.host == "localhost" || address.host == "::1";
 }
 
+bool is_loopback_client(std::string_view remote_address) {
+  // An IPv6 socket reports an IPv4 client in the last form.
+  return remote_address.starts_with("127.") || remote_address.starts_with("[::1]:") ||
+         remote_address.starts_with("[::ffff:127.");
+}
+
 }  // namespace kvstore::net

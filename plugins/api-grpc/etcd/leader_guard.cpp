@@ -12,7 +12,7 @@ Task<bool> is_outside_cluster(Call& call) {
   const nlohmann::json request = nlohmann::json::object();
   bool is_outside = false;
   try {
-    co_await control(call, "health", request);
+    co_await control(call, kOwnCall, "health", request);
   } catch (const EngineError& error) {
     const auto report = nlohmann::json::parse(error.json, nullptr, false);
     const nlohmann::json::json_pointer is_member("/checks/membership/ok");

@@ -51,6 +51,10 @@ Status translate(const EngineError& error) {
       return etcd_error(Code::kUnavailable, "server stopped");
     case KVS_E_NOT_LEADER:
       return etcd_error(Code::kFailedPrecondition, "not leader");
+    case KVS_E_UNAUTHENTICATED:
+      return etcd_error(Code::kUnauthenticated, "invalid auth token");
+    case KVS_E_DENIED:
+      return etcd_error(Code::kPermissionDenied, "permission denied");
     case KVS_E_INVALID:
       return {Code::kInvalidArgument, error.message};
     default:

@@ -38,6 +38,7 @@ Task<std::string> find_problem(Call& call, bool needs_quorum, bool needs_space) 
       co_await read(call, read_options(KVS_READ_LINEARIZABLE), nothing);
     }
   } catch (const EngineError& error) {
+    if (error.is_access_error()) throw;
     // A node that is merely busy must not be restarted.
     if (needs_quorum || error.status != KVS_E_BUSY) co_return "RANGE ERROR:" + error.message;
   }
@@ -77,14 +78,8 @@ Task<> probe_version(Call& call, std::string_view, Reply* reply) {
 }
 
 Task<> probe_metrics(Call& call, std::string_view, Reply* reply) {
-  const auto collect = [&] {
-    const kvs_engine& engine = *call.context().engine;
-    const kvs_status status =
-        engine.metrics(engine.ctx, nullptr, sdk::append_to_string, &reply->body, nullptr);
-    if (status != KVS_OK) throw EngineError(status, "cannot collect the metrics");
-  };
   reply->content_type = "text/plain; version=0.0.4; charset=utf-8";
-  co_await run_blocking(call, collect);
+  return collect_metrics(call, &reply->body);
 }
 
 }  // namespace

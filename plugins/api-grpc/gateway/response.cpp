@@ -5,6 +5,8 @@
 #include <Poco/Net/HTTPResponse.h>
 #include <Poco/NumberFormatter.h>
 
+#include "net/http.hpp"
+
 namespace kvstore::grpc::gateway {
 namespace {
 
@@ -22,6 +24,7 @@ void ResponseWriter::append_head(const Reply& reply) {
   buffer_.append(reason_phrase(reply.status)).append("\r\n");
   buffer_.append("Content-Type: ").append(reply.content_type).append("\r\n");
   buffer_.append("X-Content-Type-Options: nosniff\r\n").append(framing.fields);
+  if (reply.status == 401) buffer_.append(net::kChallengeField);
   if (!is_streaming_) {
     buffer_.append("Content-Length: ").append(std::to_string(reply.body.size())).append("\r\n");
   } else if (framing.http_1_1) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include <kvstore/sdk/text/ascii.hpp>
-
 namespace kvstore::grpc::h2 {
 namespace {
 
@@ -13,12 +11,6 @@ constexpr size_t kStatusMessageBytesMax = 2048;
 bool is_grpc_content_type(std::string_view value) {
   value = value.substr(0, value.find(';'));
   return value == "application/grpc" || value == "application/grpc+proto";
-}
-
-std::string_view without_bearer(std::string_view value) {
-  constexpr std::string_view kScheme = "Bearer ";
-  const bool has_scheme = sdk::equal_ignoring_case(value.substr(0, kScheme.size()), kScheme);
-  return has_scheme ? value.substr(kScheme.size()) : value;
 }
 
 }  // namespace
@@ -77,7 +69,7 @@ void RequestHeaders::add(std::string_view name, std::string_view value, const Ro
   } else if (name == "hasleader") {
     metadata.requires_leader = value == "true";
   } else if (name == "token" || name == "authorization") {
-    metadata.credential = without_bearer(value);
+    metadata.credential = value;
   }
 }
 

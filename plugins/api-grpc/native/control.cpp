@@ -62,12 +62,7 @@ Task<> handle_health(Call& call, const v1::EmptyRequest& request, v1::HealthResp
 }
 
 Task<> handle_metrics(Call& call, const v1::EmptyRequest&, v1::MetricsResponse* response) {
-  const kvs_engine* engine = call.context().engine;
-  return run_blocking(call, [engine, response] {
-    const kvs_status status = engine->metrics(engine->ctx, nullptr, sdk::append_to_string,
-                                              response->mutable_text(), nullptr);
-    if (status != KVS_OK) throw EngineError(status, "cannot collect the metrics");
-  });
+  return collect_metrics(call, response->mutable_text());
 }
 
 }  // namespace

@@ -20,6 +20,8 @@ struct ErrorKind {
 // The last row is the default.
 constexpr ErrorKind kErrorKinds[] = {
     {KVS_E_INVALID, "invalid", 400},
+    {KVS_E_UNAUTHENTICATED, "unauthenticated", 401},
+    {KVS_E_DENIED, "permission_denied", 403},
     {KVS_E_NOT_FOUND, "not_found", 404},
     {KVS_E_CONFLICT, "conflict", 409},
     {KVS_E_COMPACTED, "compacted", 410},
@@ -44,6 +46,10 @@ Code grpc_code_of(const v1::Error& error) {
     case 413:
     case 422:
       return Code::kInvalidArgument;
+    case 401:
+      return Code::kUnauthenticated;
+    case 403:
+      return Code::kPermissionDenied;
     case 404:
       return Code::kNotFound;
     case 409:

@@ -19,7 +19,7 @@ v1::ResponseHeader* complete_header(const Call& call, Message* response) {
   auto* header = static_cast<v1::ResponseHeader*>(
       response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
   header->set_cluster_id(call.node().cluster_uuid);
-  header->set_node_id(call.node().name);
+  header->set_node_id(call.context().options.node_name);
   header->set_term(call.node().term);
   return header;
 }

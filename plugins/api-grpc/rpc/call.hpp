@@ -47,7 +47,7 @@ class Stream {
 struct Metadata {
   uint64_t deadline_ns = net::kNever;  // from `grpc-timeout`
   bool requires_leader = false;        // `hasleader: true`
-  std::string credential;              // `token` or `authorization`
+  std::string credential;              // `authorization` with its scheme, or etcd's bare `token`
   std::string remote_address;
 };
 

@@ -9,6 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "net/web_access.hpp"
 #include "rpc/memory_charge.hpp"
 
 namespace kvstore::grpc {
@@ -188,6 +189,12 @@ uint64_t fold_hex_id(const nlohmann::json& id) {
   return folded;
 }
 
+// Each keyspace is a cluster of its own to etcd's clients, so each Raft group has another id.
+uint64_t cluster_id_of(const nlohmann::json& status) {
+  const uint64_t folded = fold_hex_id(status.at("cluster_id"));
+  return folded == 0 ? 0 : folded ^ status.value("group", uint64_t{0});
+}
+
 // Marks a refresh of NodeInfo as in progress.  At its end, resumes the calls that have joined it.
 class NodeRefresh {
  public:
@@ -235,6 +242,7 @@ void check(kvs_status status, const kvs_error& error) {
 kvs_call engine_call(Call& call) {
   kvs_call out{};
   out.struct_size = sizeof out;
+  if (net::is_loopback_client(call.metadata().remote_address)) out.flags = KVS_CALL_SECURE;
   out.deadline_ns = std::min(call.metadata().deadline_ns, call.now_ns() + kEngineTimeoutNs);
   out.credential = sdk::slice(call.metadata().credential);
   out.remote_address = sdk::slice(call.metadata().remote_address);
@@ -422,7 +430,14 @@ Task<> upload_part(Call& call, kvs_upload* target, std::string_view part) {
   co_await pending.wait();
 }
 
-Task<nlohmann::json> control(Call& call, kvs_call options, const char* verb,
+Task<> collect_metrics(Call& call, std::string* text) {
+  return run_blocking(call, [&engine = *call.context().engine, caller = engine_call(call), text] {
+    kvs_error error = sdk::make_error();
+    check(engine.metrics(engine.ctx, &caller, sdk::append_to_string, text, &error), error);
+  });
+}
+
+Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const char* verb,
                              const nlohmann::json& request) {
   const std::string text = request.dump();
   const kvs_slice document = sdk::slice(text);
@@ -430,11 +445,11 @@ Task<nlohmann::json> control(Call& call, kvs_call options, const char* verb,
   PendingResult pending(call);
   pending.on_result = [&](const kvs_result& result) { response = sdk::view(result.json); };
   const kvs_engine& engine = *call.context().engine;
-  options.flags |= call.scheduler().defer_engine_call();
+  if (options) options->flags |= call.scheduler().defer_engine_call();
+  const kvs_call* caller = options ? &*options : nullptr;
   kvs_error error = sdk::make_error();
-  check(
-      engine.control(engine.ctx, &options, verb, &document, PendingResult::done, &pending, &error),
-      error);
+  check(engine.control(engine.ctx, caller, verb, &document, PendingResult::done, &pending, &error),
+        error);
   co_await pending.wait();
   co_return nlohmann::json::parse(response);
 }
@@ -453,17 +468,14 @@ Task<> refresh_node(Call& call) {
   }
   const NodeRefresh refresh(call);
   node.refreshed_ns = call.now_ns();
-  kvs_call caller = engine_call(call);
-  caller.deadline_ns = call.now_ns() + kEngineTimeoutNs;  // other calls share the result
   nlohmann::json request;
   request["local"] = true;
   try {
-    nlohmann::json status = co_await control(call, caller, "cluster.status", request);
-    node.cluster_id = fold_hex_id(status["cluster_id"]);
+    nlohmann::json status = co_await control(call, kOwnCall, "cluster.status", request);
+    node.cluster_id = cluster_id_of(status);
     node.member_id = fold_hex_id(status["node"].value("admission_id", status["node"]["id"]));
     node.term = std::max(node.term, status["term"].get<uint64_t>());
     node.cluster_uuid = status["cluster_id"].get<std::string>();
-    node.name = status["node"]["node_id"].get<std::string>();
     node.revision = status["revision"].get<uint64_t>();
     node.has_leader = !status["leader"].is_null();
   } catch (const EngineError& error) {

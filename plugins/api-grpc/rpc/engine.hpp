@@ -98,8 +98,14 @@ Task<Upload> upload(Call& call, std::string_view value);
 // Appends at most kInlineValueBytesMax to an open upload.
 Task<> upload_part(Call& call, kvs_upload* target, std::string_view part);
 
+// Returns the node's metrics.
+Task<> collect_metrics(Call& call, std::string* text);
+
+// Stands for the caller if the plugin itself needs the result, not the client of the call.
+inline constexpr std::optional<kvs_call> kOwnCall;
+
 // Runs a verb of VERBS.md.
-Task<nlohmann::json> control(Call& call, kvs_call options, const char* verb,
+Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const char* verb,
                              const nlohmann::json& request);
 Task<nlohmann::json> control(Call& call, const char* verb, const nlohmann::json& request);
 

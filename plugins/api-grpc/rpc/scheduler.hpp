@@ -43,9 +43,9 @@ struct Context {
 
 // A recent view of this node; see refresh_node().
 struct NodeInfo {
-  uint64_t cluster_id = 0;  // derived from the UUID; 0: the node has no cluster yet
+  uint64_t cluster_id = 0;  // from the UUID and the group; 0: the node has no cluster yet
   uint64_t member_id = 0;
-  std::string cluster_uuid, name;
+  std::string cluster_uuid;
   uint64_t term = 0;
   uint64_t revision = 0;
   bool has_leader = false;

@@ -46,6 +46,9 @@ struct EngineError {
       : status(engine_status), message(std::move(text)) {}
   explicit EngineError(const kvs_result& result);
 
+  // Returns true if the engine has refused the user.
+  bool is_access_error() const { return status == KVS_E_UNAUTHENTICATED || status == KVS_E_DENIED; }
+
   kvs_status status;
   std::string message;
   std::string code;  // more specific than the status (VERBS.md), or empty

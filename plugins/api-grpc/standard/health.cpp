@@ -26,6 +26,8 @@ struct PolledHealth {
 };
 
 Status translate_health_error(const EngineError& error) {
+  if (error.status == KVS_E_UNAUTHENTICATED) return {Code::kUnauthenticated, error.message};
+  if (error.status == KVS_E_DENIED) return {Code::kPermissionDenied, error.message};
   return {Code::kUnavailable, error.message};
 }
 
@@ -35,10 +37,10 @@ bool has_health_status(const std::string& service) {
          google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(service) != nullptr;
 }
 
-Task<ServingStatus> serving_status(Call& call) {
+Task<ServingStatus> serving_status(Call& call, std::optional<kvs_call> caller) {
   const nlohmann::json request = nlohmann::json::object();
   try {
-    co_await control(call, "health", request);
+    co_await control(call, caller, "health", request);
   } catch (const EngineError& error) {
     if (error.status != KVS_E_UNREACHABLE) throw;
     co_return HealthCheckResponse::NOT_SERVING;
@@ -48,7 +50,7 @@ Task<ServingStatus> serving_status(Call& call) {
 
 Task<> check_health(Call& call, const HealthCheckRequest& request, HealthCheckResponse* response) {
   if (!has_health_status(request.service())) throw Status(Code::kNotFound, "unknown service");
-  const ServingStatus status = co_await serving_status(call);
+  const ServingStatus status = co_await serving_status(call, engine_call(call));
   response->set_status(status);
 }
 
@@ -70,7 +72,8 @@ Task<> watch_health(Call& call, PolledHealth* polled) {
   for (bool is_first = true;; is_first = false) {
     if (is_first || call.now_ns() >= polled->next_poll_ns) {
       polled->next_poll_ns = call.now_ns() + kHealthPollNs;
-      const ServingStatus status = co_await serving_status(call);
+      // All watchers share the result.
+      const ServingStatus status = co_await serving_status(call, kOwnCall);
       polled->status = status;
     }
     const ServingStatus latest = polled->status;

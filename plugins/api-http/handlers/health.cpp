@@ -9,6 +9,7 @@
 #include "context.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/stream_call.hpp"
 #include "text/json_text.hpp"
 #include "text/percent.hpp"
 
@@ -145,11 +146,9 @@ void sync_first(Context& context, const Request& request, const Params& params,
   options.struct_size = sizeof options;
   const kvs_call call = make_call(context, request, params, kSyncMs);
   context.engine->read_open(exchange, call, options,
-                            [&context, exchange, plan = std::move(plan),
+                            [&context, exchange, plan = std::move(plan), caller = StreamCall(call),
                              slot = SyncSlot(&context.sync_waiters)](Reader) mutable {
-                              kvs_call health_call{};
-                              health_call.struct_size = sizeof health_call;
-                              query_health(context, exchange, health_call, std::move(plan));
+                              query_health(context, exchange, caller.make(0), std::move(plan));
                             });
 }
 

@@ -1,6 +1,7 @@
 // Serves the host's metrics in the Prometheus text format.
 #include "context.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/stream_call.hpp"
 
 namespace kvstore::http {
 namespace {
@@ -8,11 +9,11 @@ namespace {
 void handle_metrics(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {});
   // Collecting metrics may take locks and visit many series, so it must not run on the event loop.
-  exchange->post([&context, exchange] {
+  exchange->post([&context, exchange, caller = StreamCall(make_call(context, request, params))] {
     guarded(context.host(), *exchange, [&] {
       Response response;
       response.content_type = "text/plain; version=0.0.4; charset=utf-8";
-      response.body = context.engine->metrics();
+      response.body = context.engine->metrics(caller.make(0));
       exchange->respond(std::move(response));
     });
   });

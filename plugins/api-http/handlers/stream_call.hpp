@@ -1,4 +1,4 @@
-// Call attributes for long-running responses.
+// Call attributes for engine calls that follow the handler.
 #pragma once
 
 #include <string>

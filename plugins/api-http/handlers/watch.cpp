@@ -1,6 +1,7 @@
 // GET /api/v1/watch: delivers changes as Server-Sent Events, as NDJSON or by long polling.
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/stream_call.hpp"
 #include "handlers/watch_stream.hpp"
 #include "text/key_range.hpp"
 #include "text/scalar.hpp"
@@ -113,8 +114,7 @@ void handle_watch(Context& context, const Request& request, const ExchangePtr& e
   // A watch is served from this node's state, so read the local revision.
   context.engine->read_open(exchange, call, now,
                             [&context, exchange, head_only, plan, target = std::move(target),
-                             credential = std::string(sdk::view(call.credential)),
-                             remote = std::string(request.remote_address)](Reader reader) mutable {
+                             caller = StreamCall(call)](Reader reader) mutable {
                               const uint64_t revision = reader.revision();
                               reader = Reader();
                               Response response = stream_response(plan.format);
@@ -122,12 +122,8 @@ void handle_watch(Context& context, const Request& request, const ExchangePtr& e
                               if (!head_only) {
                                 if (plan.from_revision == 0) plan.from_revision = revision + 1;
                                 plan.range = target.to_abi();
-                                kvs_call watch_call{};
-                                watch_call.struct_size = sizeof watch_call;
-                                watch_call.credential = sdk::slice(credential);
-                                watch_call.remote_address = sdk::slice(remote);
                                 response.stream =
-                                    WatchStream::open(context.engine, watch_call, plan);
+                                    WatchStream::open(context.engine, caller.make(0), plan);
                               }
                               exchange->respond(std::move(response));
                             });

@@ -13,6 +13,10 @@ ApiError end_error(kvs_status status, uint64_t revision) {
     return error_from_status(
         status, "the changes below revision " + std::to_string(revision) + " are compacted");
   }
+  if (status == KVS_E_UNAUTHENTICATED)
+    return error_from_status(status, "the watch ended: the credential is no longer valid");
+  if (status == KVS_E_DENIED)
+    return error_from_status(status, "the watch ended: the user may no longer read these keys");
   const std::string next = std::to_string(revision + 1);
   if (status == KVS_E_BUSY) {
     return error_from_status(status,

@@ -19,6 +19,9 @@ constexpr Row kRows[] = {
     {KVS_E_INVALID, 400, "invalid", false},
     {KVS_E_UNSUPPORTED, 501, "unsupported", false},
     {KVS_E_INCOMPATIBLE, 500, "incompatible", false},
+    {KVS_E_UNAUTHENTICATED, 401, "unauthenticated", false},
+    {KVS_E_DENIED, 403, "permission_denied", false},
+    {-99, 500, "internal", false},  // from a newer host
     {KVS_E_NOT_FOUND, 404, "not_found", false},
     {KVS_E_COMPACTED, 410, "compacted", false},
     {KVS_E_CONFLICT, 409, "conflict", false},
@@ -50,6 +53,7 @@ void check_error(const Answer& answer, const Row& row) {
   CHECK(error["committed"] == (row.status == KVS_E_INDETERMINATE ? "unknown" : "no"));
   const bool wait = row.http == 429 || row.http == 503;
   CHECK(answer.headers.count("retry-after") == (wait ? 1 : 0));
+  CHECK(answer.headers.count("www-authenticate") == (row.http == 401 ? 1 : 0));
 }
 
 }  // namespace
@@ -145,9 +149,9 @@ TEST_CASE("forward=false reaches the engine as a flag, and 421 names the leader"
   const json error = json::parse(answer.body)["error"];
   CHECK(error["leader"]["node_id"] == "node2");
   CHECK(error["leader"]["api_address"] == "10.0.0.2:8081");
-  CHECK(f.engine.last_call().flags == KVS_CALL_NO_FORWARD);
+  CHECK(f.engine.last_call().flags == (KVS_CALL_NO_FORWARD | KVS_CALL_SECURE));
   f.fetch("PUT", "/api/v1/kv/k", "v");
-  CHECK(f.engine.last_call().flags == 0);
+  CHECK(f.engine.last_call().flags == KVS_CALL_SECURE);
 }
 
 TEST_CASE("timeout= sets the deadline, otherwise the engine's default applies") {
@@ -248,9 +252,6 @@ TEST_CASE("a node without a cluster rejects requests that name one") {
 TEST_CASE("responses carry revision, term and node, and are counted") {
   ApiFixture f;
   f.fetch("PUT", "/api/v1/kv/k", "v");
-  // The first response triggers a lookup of the node's name, which completes soon after.
-  ApiFixture::eventually(
-      [&] { return f.fetch("GET", "/livez").header("x-kvstore-node") == "node-x"; });
   const Answer answer = f.fetch("GET", "/api/v1/kv/k");
   CHECK(answer.header("x-kvstore-revision") == "2");
   CHECK(answer.header("x-kvstore-term") == "7");

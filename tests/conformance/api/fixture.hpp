@@ -133,6 +133,7 @@ class ApiFixture {
     options.listen_address = sdk::slice(listen);
     options.config_json = sdk::slice(config);
     options.engine = engine.table();
+    options.node_name = sdk::slice("node-x");
     kvs_error err = sdk::make_error();
     REQUIRE_MESSAGE(api().open(host.raw(), &options, &api_, &err) == KVS_OK, err.message);
     if (start_now) start();

@@ -219,7 +219,7 @@ TEST_CASE("timeout, forward and outcomes work as for any write") {
   const std::string body = R"({"then": [{"op": "put", "key": "k", "text": "v"}],
                                "else": [{"op": "get", "key": "k"}]})";
   CHECK(post(f, body, "?forward=false&timeout=20m").status == 200);
-  CHECK(f.engine.last_call().flags == KVS_CALL_NO_FORWARD);
+  CHECK(f.engine.last_call().flags == (KVS_CALL_NO_FORWARD | KVS_CALL_SECURE));
   CHECK(f.engine.last_call().deadline_ns > 0);
   Scripted unknown;
   unknown.status = KVS_E_TIMEOUT;
