@@ -20,7 +20,17 @@ kvs_warnings(abi_headers_alone)
 # Checks that C and C++ agree on the layout and that it matches layout.golden.
 kvs_test(abi_test LABEL unit SOURCES layout_test.cpp layout.c LINK kvstore::abi)
 target_link_libraries(abi_test PRIVATE $<TARGET_OBJECTS:abi_headers_alone>)
-target_compile_definitions(abi_test PRIVATE KVS_LAYOUT_GOLDEN="${CMAKE_CURRENT_SOURCE_DIR}/layout.golden")
+target_compile_definitions(abi_test PRIVATE KVS_LAYOUT_GOLDEN="${CMAKE_CURRENT_SOURCE_DIR}/layout.golden"
+  KVS_ABI_HEADERS="${CMAKE_SOURCE_DIR}/core/abi/include/kvstore/abi")
+
+# Passes the shorter structs of an older host to the real plugins.
+set(plugins api-grpc api-http log-file storage-leveldb storage-sqlite transport-thrift)
+kvs_test(older_host_test LABEL unit
+  SOURCES older_host_test.cpp layout.c ../unit/runtime/plugin_set.cpp ../unit/runtime/server_fixture.cpp
+  LINK kvstore_runtime ${CMAKE_DL_LIBS}
+  ENV KVS_STORAGE_PLUGIN=$<TARGET_FILE:storage-memory> KVS_TRANSPORT_PLUGIN=$<TARGET_FILE:transport-loopback>
+      KVS_PLUGIN_DIR=${KVS_PLUGIN_OUTPUT_DIRECTORY})
+add_dependencies(older_host_test ${plugins} storage-memory transport-loopback)
 
 # Every plugin of this build exports one symbol.
 add_test(NAME abi.plugin-exports COMMAND ${CMAKE_COMMAND}

@@ -5,7 +5,9 @@
 #include "layout.h"
 
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
+#include <set>
 #include <sstream>
 #include <string>
 
@@ -50,6 +52,20 @@ TEST_CASE("C and C++ see the same layout, the one in layout.golden") {
     return;
   }
   CHECK_MESSAGE(version + actual == golden.str(), "a new layout needs a new KVS_ABI_MINOR");
+}
+
+TEST_CASE("layout_members.h lists every struct of the headers") {
+  std::set<std::string> listed;
+  for (const layout_line* line = kLayoutInCpp; line->name != nullptr; ++line) {
+    if (std::string(line->name).find('.') == std::string::npos) listed.insert(line->name);
+  }
+  for (const auto& header : std::filesystem::directory_iterator(KVS_ABI_HEADERS)) {
+    std::ifstream words(header.path());
+    for (std::string keyword, name, word; words >> word; keyword = name, name = word) {
+      if (keyword == "struct" && word == "{") CHECK_MESSAGE(listed.erase(name) == 1, name);
+    }
+  }
+  CHECK(listed.empty());
 }
 
 TEST_CASE("constants and macros") {
