@@ -36,8 +36,11 @@ kvs_check_library(check_runner SOURCES runner/runner.cpp runner/pool.cpp runner/
   LINK kvstore_host nlohmann_json::nlohmann_json)
 kvs_check_library(check_abi SOURCES abi/abi_cases.cpp)
 add_subdirectory(storage)
+add_subdirectory(transport)
+add_subdirectory(api)
 
 kvs_check_program(kvstore-plugin-check SOURCES main.cpp PARTS
   check_abi
+  check_transport_node check_transport check_api
   check_drivers check_disk check_log_cases check_state_cases check_storage_cases check_fault_cases)
 add_executable(kvstore::plugin-check ALIAS kvstore-plugin-check)

@@ -6,6 +6,11 @@ endif()
 add_library(kvs_test_main STATIC support/main.cpp)
 target_include_directories(kvs_test_main PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/core)
 
+# The arguments that give kvstore-plugin-check a client of api-http.
+foreach(command put get watch)
+  list(APPEND KVS_HTTP_CLIENT_ARGS --${command}-command "'${CMAKE_SOURCE_DIR}/tests/plugins/api-http/client' ${command}")
+endforeach()
+
 add_subdirectory(support/history)
 add_subdirectory(support/io_faults)
 add_subdirectory(support/raft)

@@ -26,3 +26,11 @@ kvs_check_own(storage-leveldb state NAME storage-leveldb.own PROGRAM storage-lev
   ARGS --config ${leveldb_options})
 kvs_check_own(storage-sqlite state NAME storage-sqlite.own PROGRAM storage-sqlite-check NO_SKIPS
   ARGS --config ${sqlite_options})
+
+kvs_check_own(transport-thrift transport NO_SKIPS)
+kvs_check_own(transport-loopback transport NO_SKIPS)
+
+kvs_check_own(api-http api NO_SKIPS ARGS ${KVS_HTTP_CLIENT_ARGS})
+set(etcdctl "etcdctl --endpoints $HOST:$PORT")
+kvs_check_own(api-grpc api NO_SKIPS ARGS --put-command "${etcdctl} put $KEY $VALUE"
+  --get-command "${etcdctl} get $KEY" --watch-command "${etcdctl} watch $KEY")

@@ -182,6 +182,7 @@ kvs_status Peer::send(uint32_t lane_number, const kvs_tx_message* m, uint32_t n,
   if (remote_ == nullptr) return sdk::fail(err, KVS_E_UNREACHABLE, "the peer is not connected");
   for (; *accepted < n; ++*accepted) {
     const kvs_tx_message& message = m[*accepted];
+    if (message.flags != 0) return sdk::fail(err, KVS_E_UNSUPPORTED, "unknown message flags");
     uint64_t size = size_of(message);
     if (size > shared_.message_bytes_max)
       return sdk::fail(err, KVS_E_INVALID, "the message is too large");

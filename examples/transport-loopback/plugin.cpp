@@ -58,6 +58,7 @@ kvs_status open_transport(const kvs_host* host, const kvs_transport_options* opt
                           kvs_transport** out, kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
     kvs_transport_options options = sdk::copy_options(opt);
+    sdk::check_flags(options.flags, 0, "open");
     if (options.events == nullptr) throw sdk::Error(KVS_E_INVALID, "events is NULL");
     sdk::Options(options.config_json).reject_unknown();
     auto t = std::make_unique<kvs_transport>(host);
@@ -131,6 +132,7 @@ kvs_status stats(kvs_transport* t, kvs_slice_sink json, void* ctx) noexcept {
 kvs_status peer_set(kvs_transport* t, const kvs_peer* p, kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
     kvs_peer peer = sdk::copy_options(p);
+    sdk::check_flags(peer.flags, 0, "peer_set");
     std::string address(sdk::view(peer.address));
     if (peer.id == 0) throw sdk::Error(KVS_E_INVALID, "0 is never a valid node id");
     if (address.rfind(':') == std::string::npos) {

@@ -105,6 +105,11 @@ void Report::print_summary() const {
                 skipped);
   }
   if (a_.memory) std::printf("Durability was not checked, because of --memory.\n");
+  if (a_.kind == "api") {
+    if (a_.put_command.empty()) std::printf("Writes were not checked: add --put-command.\n");
+    if (a_.get_command.empty()) std::printf("Reads were not checked: add --get-command.\n");
+    if (a_.watch_command.empty()) std::printf("Watches were not checked: add --watch-command.\n");
+  }
   const bool warned = count(kShould, "fail") + count(kPerf, "fail") > 0;
   std::printf("Result: %s\n", exit_status() != kExitPassed ? "FAILED"
                               : warned                     ? "passed, with warnings"

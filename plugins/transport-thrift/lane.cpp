@@ -97,7 +97,7 @@ bool Lane::failed() const {
 // Requires mutex_.
 kvs_status Lane::take(const kvs_tx_message& m, kvs_error* err) {
   const uint64_t max = context_.settings.message_bytes_max;
-  if ((m.flags & kRejectFlags) != 0) return sdk::fail(err, KVS_E_INVALID, "unknown message flags");
+  if (m.flags != 0) return sdk::fail(err, KVS_E_UNSUPPORTED, "unknown message flags");
   if (m.part_count != 0 && m.parts == nullptr)
     return sdk::fail(err, KVS_E_INVALID, "parts is NULL");
   uint64_t size = total_bytes(m, max);

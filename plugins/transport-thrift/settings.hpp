@@ -16,9 +16,6 @@ inline constexpr uint64_t kMessageBytesLimit = 1u << 30;  // largest message_byt
 inline constexpr uint32_t kChunkBytesMin =
     (1 << 20) + (64 << 10);  // a chunk of this size is always accepted
 
-// Peer and message flags that a transport must reject if it does not understand them.
-inline constexpr uint32_t kRejectFlags = 0xffff0000u;
-
 extern const char kConfigSchema[];
 
 struct Settings {

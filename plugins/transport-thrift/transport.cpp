@@ -77,7 +77,7 @@ void Transport::reap() {
 
 void Transport::peer_set(const kvs_peer& peer) {
   if (peer.id == 0) throw sdk::Error(KVS_E_INVALID, "0 is never a valid node id");
-  if ((peer.flags & kRejectFlags) != 0) throw sdk::Error(KVS_E_UNSUPPORTED, "unknown peer flags");
+  sdk::check_flags(peer.flags, 0, "peer_set");
   Address address = parse_address(sdk::view(peer.address));
   if (address.port == 0)
     throw sdk::Error(KVS_E_INVALID, "address '" + address.text() + "': port 0 is not allowed");

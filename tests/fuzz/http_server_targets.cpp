@@ -8,7 +8,7 @@
 #include <Poco/Net/SocketAddress.h>
 #include <nlohmann/json.hpp>
 
-#include "conformance/api/fake_engine.hpp"
+#include "api/engine/fake_engine.hpp"
 #include "engine.hpp"
 #include "net/body_decoder.hpp"
 #include "net/request_head.hpp"
@@ -178,7 +178,7 @@ bool take_answer(Bytes* stream) {
 void run_http_connection(Bytes input) {
   static const TcpPairs pairs;
   static const http::Config config = http::parse_config(sdk::slice(Bytes("{}")));
-  conformance::FakeEngine fake;
+  check::FakeEngine fake;
   fake.put("k", "value");
   std::string answers;
   {

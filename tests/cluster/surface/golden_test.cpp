@@ -225,7 +225,7 @@ void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
 // ---- coverage of the API
 
 // Statuses caused by a fault, load or a slow client. They are covered by
-// tests/conformance/api/error_table_test.cpp over HTTP and by tests/cluster/faults.
+// tests/plugins/api-http/error_table_test.cpp over HTTP and by tests/cluster/faults.
 const std::set<std::string> kOfTrouble = {"408", "429", "500", "503", "504", "507"};
 
 // Converts an OpenAPI path to a regex. Only {key} may contain slashes.

@@ -45,3 +45,30 @@ function(kvs_sabotage name)
 endfunction()
 
 # ---- logs and states
+
+# ---- transports
+kvs_wrapper(sabotaged-transport transport.cpp)
+set(transport KIND transport PLUGIN sabotaged-transport WRAPS transport-loopback)
+kvs_sabotage(double-release ${transport} CASE release-on-stop PROBLEM "released twice")
+kvs_sabotage(no-release ${transport} CASE release-on-stop PROBLEM "had not been released")
+kvs_sabotage(blocking-send ${transport} CASE send-does-not-block PROBLEM "must not block")
+kvs_sabotage(reorders-messages ${transport} CASE messages-keep-order PROBLEM "message 0 on lane")
+kvs_sabotage(event-after-stop ${transport} CASE no-event-after-stop PROBLEM "after stop")
+kvs_sabotage(no-writable ${transport} CASE writable-follows-busy PROBLEM "for a WRITABLE event")
+kvs_sabotage(ignores-message-flags ${transport} CASE message-unknown-flags PROBLEM "expected UNSUPPORTED")
+kvs_sabotage(finish-ignores-receiver ${transport} CASE stream-finish-fails PROBLEM "expected CORRUPT")
+
+# ---- API plugins
+kvs_wrapper(sabotaged-api api.cpp)
+set(api KIND api PLUGIN sabotaged-api WRAPS api-http ARGS ${KVS_HTTP_CLIENT_ARGS})
+kvs_sabotage(answers-before-commit ${api} CASE response-follows-completion PROBLEM "before the transaction")
+kvs_sabotage(success-on-indeterminate ${api} CASE indeterminate-is-not-success PROBLEM "told of success")
+kvs_sabotage(success-on-denied ${api} CASE failed-put-is-not-success PROBLEM "DENIED")
+kvs_sabotage(resubmits-indeterminate ${api} CASE indeterminate-is-not-resubmitted PROBLEM "submitted again")
+kvs_sabotage(stale-reads ${api} CASE get-is-linearizable PROBLEM "KVS_READ_STALE")
+kvs_sabotage(keeps-borrowed-item ${api} CASE borrowed-data-is-copied) # or a sanitizer reports it
+kvs_sabotage(reads-in-completion ${api} CASE completions-do-not-block PROBLEM "inside a completion")
+kvs_sabotage(no-calls-end ${api} CASE call-more-is-ended PROBLEM "calls_end")
+kvs_sabotage(leaks-reader ${api} CASE readers-are-closed PROBLEM "did not close")
+kvs_sabotage(calls-engine-after-stop ${api} CASE no-engine-call-after-stop PROBLEM "after stop")
+kvs_sabotage(no-watch-credit ${api} CASE watch-returns-credit PROBLEM "watch_credit")

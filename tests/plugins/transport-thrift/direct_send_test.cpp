@@ -8,11 +8,9 @@
 
 #include <doctest/doctest.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 
 namespace kvstore::transport_thrift_test::direct_send_test {
-
-using conformance::Node;
 
 namespace {
 
@@ -39,7 +37,7 @@ struct Link {
   // Starts a new receiver.
   void connect() {
     sent.clear();
-    to.emplace(conformance::NodeOptions{.id = 2});
+    to.emplace(NodeOptions{.id = 2});
     from.set_peer(*to);
     REQUIRE(from.connected(2));
   }
@@ -47,7 +45,7 @@ struct Link {
   uint64_t direct_frames() const {
     const std::string key = "\"frames_sent_directly\":";
     std::string stats;
-    conformance::api().stats(from.raw(), sdk::append_to_string, &stats);
+    api().stats(from.raw(), sdk::append_to_string, &stats);
     return std::stoull(stats.substr(stats.find(key) + key.size()));
   }
 
@@ -125,7 +123,7 @@ TEST_CASE("WRITABLE follows when an idle lane accepts only a part of a small bat
   const kvs_tx_message m[2] = {link.from.outbox().make(link.sent),
                                link.from.outbox().make(link.sent)};
   uint32_t accepted = 0;
-  CHECK(conformance::api().send(link.from.raw(), 2, kLane, m, 2, &accepted, nullptr) == KVS_E_BUSY);
+  CHECK(api().send(link.from.raw(), 2, kLane, m, 2, &accepted, nullptr) == KVS_E_BUSY);
   REQUIRE(accepted == 1);
   m[1].release(m[1].owner);
   CHECK(link.from.wait([&] { return link.from.events(KVS_PEER_WRITABLE).size() == 1; }));

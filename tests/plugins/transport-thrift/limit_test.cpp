@@ -7,15 +7,10 @@
 
 #include <doctest/doctest.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 #include "stock_peer.hpp"
 
 namespace kvstore::transport_thrift_test::limit_test {
-
-using conformance::api;
-using conformance::Node;
-using conformance::NodeOptions;
-using conformance::Received;
 
 namespace {
 
@@ -130,7 +125,7 @@ TEST_CASE("peers are bounded in number") {
     p.struct_size = sizeof p;
     p.id = id;
     p.address = sdk::slice("127.0.0.1:1");
-    kvs_error err = conformance::new_error();
+    kvs_error err = sdk::make_error();
     kvs_status s = api().peer_set(node.raw(), &p, &err);
     if (s != KVS_OK) CHECK(std::string(err.message).find("peers_max") != std::string::npos);
     return s;

@@ -5,13 +5,12 @@
 
 #include <doctest/doctest.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 #include "socket.hpp"
 #include "support/fake_names.hpp"
 
 namespace kvstore::transport_thrift_test::lookup_test {
 
-using conformance::Node;
 using std::chrono::milliseconds;
 using test::FakeNames;
 
@@ -86,7 +85,7 @@ TEST_CASE("while the name server is dead the last addresses are used") {
   FakeNames names;
   names.set("named.test", {"127.0.0.1"});
   Node a({.id = 1});
-  auto b = std::make_unique<Node>(conformance::NodeOptions{.id = 2});
+  auto b = std::make_unique<Node>(NodeOptions{.id = 2});
   const std::string port = port_of(*b);
   a.set_peer(2, "named.test:" + port);
   REQUIRE(a.connected(2));

@@ -6,12 +6,9 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "node.hpp"
+#include "fixture.hpp"
 
 namespace kvstore::transport_thrift_test::option_test {
-
-using conformance::api;
-using conformance::NodeOptions;
 
 namespace {
 
@@ -33,9 +30,9 @@ std::string try_open(const NodeOptions& options) {
   o.lane_queue_bytes_max = options.lane_queue_bytes_max;
   o.message_bytes_max = options.message_bytes_max;
   o.events = &events;
-  kvs_error err = conformance::new_error();
+  kvs_error err = sdk::make_error();
   kvs_transport* t = nullptr;
-  kvs_status s = api().open(conformance::test_host(), &o, &t, &err);
+  kvs_status s = api().open(test_host(), &o, &t, &err);
   if (s != KVS_OK) {
     CHECK(s == KVS_E_INVALID);
     return err.message;
@@ -56,7 +53,7 @@ std::string try_option(const std::string& key, const nlohmann::json& value) {
 }  // namespace
 
 TEST_CASE("the schema's options exist with the stated ranges") {
-  auto schema = nlohmann::json::parse(conformance::manifest().config_schema);
+  auto schema = nlohmann::json::parse(manifest().config_schema);
   CHECK(schema["properties"].size() == 10);
   for (const auto& [key, property] : schema["properties"].items()) {
     CAPTURE(key);

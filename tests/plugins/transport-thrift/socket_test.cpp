@@ -11,12 +11,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 
 namespace kvstore::transport_thrift_test::socket_test {
 
 using namespace transport_thrift;
-using conformance::Node;
 
 namespace {
 
@@ -68,8 +67,8 @@ TEST_CASE("a name that does not resolve says so, and the peer stays unreachable"
 
 TEST_CASE("IPv6 in brackets: works, or says that the host has no IPv6") {
   Node probe({.id = 2, .listen = "[::1]:0"}, false);
-  kvs_error err = conformance::new_error();
-  if (conformance::api().start(probe.raw(), &err) != KVS_OK) {
+  kvs_error err = sdk::make_error();
+  if (probe.try_start(&err) != KVS_OK) {
     CHECK(std::string(err.message).find("[::1]:0") != std::string::npos);
     return;
   }

@@ -9,13 +9,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 #include "stock_peer.hpp"
 
 namespace kvstore::transport_thrift_test::unknown_peer_test {
-
-using conformance::Node;
-using conformance::NodeOptions;
 
 namespace {
 

@@ -2,12 +2,10 @@
 // `deliver` without the generated code.  Method: talk to it with Thrift's stock client and server.
 #include <doctest/doctest.h>
 
-#include "node.hpp"
+#include "fixture.hpp"
 #include "stock_peer.hpp"
 
 namespace kvstore::transport_thrift_test::wire_test {
-
-using conformance::Node;
 
 TEST_CASE("a stock Thrift client's deliver arrives, message by message") {
   Node node({.id = 1});
@@ -36,7 +34,7 @@ TEST_CASE("a stock Thrift server reads what the plugin sends") {
   }
   kvs_tx_message m[2] = {node.outbox().make({"he", "llo"}), node.outbox().make({})};
   uint32_t accepted = 0;
-  REQUIRE(conformance::api().send(node.raw(), 2, lane, m, 2, &accepted, nullptr) == KVS_OK);
+  REQUIRE(api().send(node.raw(), 2, lane, m, 2, &accepted, nullptr) == KVS_OK);
   std::string all;
   CHECK(node.wait([&] {
     all.clear();
@@ -69,11 +67,11 @@ TEST_CASE("many messages share a frame") {
   std::vector<kvs_tx_message> all;
   for (int i = 0; i < 10'000; ++i) all.push_back(a.outbox().make({"small"}));
   uint32_t accepted = 0;
-  conformance::api().send(a.raw(), 2, KVS_LANE_LOG, all.data(), 10'000, &accepted, nullptr);
+  api().send(a.raw(), 2, KVS_LANE_LOG, all.data(), 10'000, &accepted, nullptr);
   REQUIRE(accepted == 10'000);
   CHECK(b.wait([&] { return b.received_count(1, KVS_LANE_LOG) == 10'000; }));
   std::string stats;
-  conformance::api().stats(
+  api().stats(
       a.raw(),
       [](void* ctx, const kvs_slice* s) noexcept -> kvs_status {
         static_cast<std::string*>(ctx)->assign(reinterpret_cast<const char*>(s->data), s->len);
