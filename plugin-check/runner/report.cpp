@@ -105,15 +105,17 @@ void Report::print_summary() const {
                 skipped);
   }
   if (a_.memory) std::printf("Durability was not checked, because of --memory.\n");
+  std::string missing;
   if (a_.kind == "api") {
-    if (a_.put_command.empty()) std::printf("Writes were not checked: add --put-command.\n");
-    if (a_.get_command.empty()) std::printf("Reads were not checked: add --get-command.\n");
-    if (a_.watch_command.empty()) std::printf("Watches were not checked: add --watch-command.\n");
+    if (a_.put_command.empty()) missing += "Writes were not checked: add --put-command.\n";
+    if (a_.get_command.empty()) missing += "Reads were not checked: add --get-command.\n";
+    if (a_.watch_command.empty()) missing += "Watches were not checked: add --watch-command.\n";
   }
   const bool warned = count(kShould, "fail") + count(kPerf, "fail") > 0;
-  std::printf("Result: %s\n", exit_status() != kExitPassed ? "FAILED"
-                              : warned                     ? "passed, with warnings"
-                                                           : "passed");
+  const bool failed = exit_status() != kExitPassed;
+  const char* const result = failed ? "FAILED" : warned ? "passed, with warnings" : "passed";
+  std::printf("%sResult: %s%s\n", missing.c_str(), result,
+              failed || missing.empty() ? "" : ", but the check is incomplete");
 }
 
 int Report::exit_status() const {
