@@ -122,7 +122,7 @@ void large_volume(Context& c) {
   Pair pair(c, {.lane_queue_bytes_max = 8 << 20});
   pair.b.keep_messages = false;
   const std::string mebibyte = pattern(1 << 20);
-  const uint64_t count = 320;
+  const uint64_t count = 320 / kRoundsDivisor;
   for (uint64_t i = 0; i < count; ++i) pair.a.send_surely(2, KVS_LANE_LOG, mebibyte);
   pair.b.await_messages(1, KVS_LANE_LOG, count);
   expect_equal("the number of CONNECTED events", pair.a.events(KVS_PEER_CONNECTED).size(), 1);
