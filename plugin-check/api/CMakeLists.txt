@@ -1,8 +1,8 @@
 # The tests and fuzz targets of api-http use the fake engine too.
-kvs_library(kvs_fake_engine SOURCES engine/fake_engine.cpp engine/fake_table.cpp engine/fake_watches.cpp
-  LINK kvstore_runtime kvstore::sdk)
+add_library(kvs_fake_engine STATIC engine/fake_engine.cpp engine/fake_table.cpp engine/fake_watches.cpp)
+target_link_libraries(kvs_fake_engine PUBLIC kvstore_runtime kvstore::sdk PRIVATE check_options)
 target_include_directories(kvs_fake_engine PUBLIC .. PRIVATE ${CMAKE_SOURCE_DIR}/tests) # for memory_store.hpp
-target_compile_options(kvs_fake_engine PRIVATE ${KVS_TEST_OPTIMISATION})
+kvs_warnings(kvs_fake_engine)
 
 kvs_check_library(check_api
   SOURCES cases.cpp client.cpp connection.cpp server.cpp
