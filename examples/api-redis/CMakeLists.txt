@@ -7,3 +7,9 @@ find_package(Threads REQUIRED)
 kvs_add_plugin(NAME api-redis SOURCES server.cpp session.cpp
   LINK Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_options(api-redis PRIVATE -Wno-missing-field-initializers) # omitted members are zero
+
+enable_testing()
+kvs_check_plugin(api-redis KIND api NO_SKIPS ARGS --strict
+  --put-command [[redis-cli -e -h $HOST -p $PORT set $KEY $VALUE]]
+  --get-command [[redis-cli -e -h $HOST -p $PORT get $KEY]]
+  --watch-command [[redis-cli -e -h $HOST -p $PORT subscribe $KEY]])

@@ -131,7 +131,6 @@ class Server {
       while (sdk::guard(&err, [&] { loop_.run(); }) != KVS_OK)
         host->fatal(host, err.code, err.message);
     });
-    shared_.host.log(KVS_LEVEL_INFO, "listening on redis://" + bound_address_);
   }
 
   // The loop ends when the last connection is gone and the last engine call has completed.

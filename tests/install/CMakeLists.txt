@@ -46,6 +46,24 @@ set(examples ${CMAKE_SOURCE_DIR}/examples)
 kvs_plugin_project(log-minimal ${examples}/log-minimal KINDS log QUICK "symbol|reopen")
 kvs_plugin_project(storage-lmdb ${examples}/storage-lmdb KINDS log state QUICK "symbol|reopen")
 
+# api_redis_test.py uses the plugin that install.api-redis has built.
+kvs_plugin_project(api-redis ${examples}/api-redis KINDS api QUICK "symbol|stop-closes")
+set_tests_properties(install.api-redis PROPERTIES FIXTURES_SETUP api-redis)
+set(groups Source OneNode Lifecycle ThreeNodes)
+find_program(KVS_REDIS_SERVER redis-server) # scripts/install-deps --dev installs it
+if(KVS_REDIS_SERVER)
+  list(APPEND groups RealRedis)
+endif()
+foreach(group ${groups})
+  add_test(NAME install.api-redis.${group} COMMAND ${CMAKE_COMMAND} -E env
+    KVS_SERVER=${prefix}/bin/kvstore-server KVS_REDIS_PLUGIN=${CMAKE_CURRENT_BINARY_DIR}/api-redis/api-redis.so
+    python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/api_redis_test.py ${group})
+  set(properties LABELS cluster FIXTURES_REQUIRED api-redis TIMEOUT 300
+    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+  kvs_scale_timeout(properties)
+  set_tests_properties(install.api-redis.${group} PROPERTIES ${properties})
+endforeach()
+
 if(NOT KVS_SANITIZE) # these projects are built without the sanitizer
   kvs_install_test(third-party-build check_install.cmake -DCXX_FLAGS=-Werror
     -DSOURCE=${examples}/storage-memory/storage_memory.cpp)
