@@ -101,6 +101,20 @@ TEST_CASE("a full map is NO_SPACE, and a larger one continues") {
   CHECK_NOTHROW(Database(dir.path(), false, kMapBytes).write(put));
 }
 
+TEST_CASE("a file that lacks only free pages at its end is valid") {
+  const kvstore::test::TempDir dir;
+  // LMDB counts the pages of the large value, but does not write them.
+  for (size_t bytes = 100'000; bytes < 4'000'000; bytes *= 2) {
+    Database(dir.path(), bytes == 100'000, kMapBytes).write([&](Transaction& txn) {
+      txn.put("small", "v");
+      txn.put("large", std::string(bytes, 'v'));
+      txn.erase("large");
+    });
+  }
+  REQUIRE(fs::file_size(dir.path() + "/data.mdb") < 1'000'000);
+  CHECK(open_status(dir.path()) == KVS_OK);
+}
+
 TEST_CASE("truncated and missing files are refused and not created again") {
   const kvstore::test::TempDir dir;
   const fs::path data = fs::path(dir.path()) / "data.mdb";
