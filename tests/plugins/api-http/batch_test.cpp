@@ -4,7 +4,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::batch_test {
+namespace kvstore::api_http_test::batch_test {
 using nlohmann::json;
 
 namespace {
@@ -235,4 +235,4 @@ TEST_CASE("a bad batch never reaches the engine") {
   CHECK(f.engine.data_calls() == 0);
 }
 
-}  // namespace kvstore::conformance::batch_test
+}  // namespace kvstore::api_http_test::batch_test

@@ -5,7 +5,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::cluster_test {
+namespace kvstore::api_http_test::cluster_test {
 using nlohmann::json;
 
 namespace {
@@ -237,4 +237,4 @@ TEST_CASE("administrative and data requests have separate limits") {
   CHECK(f.fetch("PUT", "/api/v1/kv/k", "v").status == 200);
 }
 
-}  // namespace kvstore::conformance::cluster_test
+}  // namespace kvstore::api_http_test::cluster_test

@@ -4,7 +4,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::completion_test {
+namespace kvstore::api_http_test::completion_test {
 using nlohmann::json;
 
 namespace {
@@ -279,4 +279,4 @@ TEST_CASE("responses carry revision, term and node, and are counted") {
   CHECK(f.host.metric("kvstore_http_request_seconds{api=\"http-test\",kind=\"write\"}") == 1);
 }
 
-}  // namespace kvstore::conformance::completion_test
+}  // namespace kvstore::api_http_test::completion_test

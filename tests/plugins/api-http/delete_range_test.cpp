@@ -4,7 +4,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::delete_range_test {
+namespace kvstore::api_http_test::delete_range_test {
 using nlohmann::json;
 
 namespace {
@@ -179,4 +179,4 @@ TEST_CASE("nothing is deleted by mistake") {
   CHECK(wrong.header("allow") == "GET, HEAD, DELETE");
 }
 
-}  // namespace kvstore::conformance::delete_range_test
+}  // namespace kvstore::api_http_test::delete_range_test

@@ -11,7 +11,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::error_table_test {
+namespace kvstore::api_http_test::error_table_test {
 using nlohmann::json;
 
 namespace fs = std::filesystem;
@@ -255,4 +255,4 @@ TEST_CASE("every row of the table, over HTTP") {
   }
 }
 
-}  // namespace kvstore::conformance::error_table_test
+}  // namespace kvstore::api_http_test::error_table_test

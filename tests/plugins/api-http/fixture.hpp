@@ -24,7 +24,7 @@
 #include "http_client.hpp"
 #include "support/sanitizer.hpp"
 
-namespace kvstore::conformance {
+namespace kvstore::api_http_test {
 
 using check::FakeChange;
 using check::FakeEngine;
@@ -189,7 +189,7 @@ class ApiFixture {
 
   Answer fetch(std::string_view method, std::string_view target, std::string_view body = {},
                std::string_view headers = {}) const {
-    return conformance::fetch(port, method, target, body, headers);
+    return api_http_test::fetch(port, method, target, body, headers);
   }
 
   // Waits for another thread to make the condition true. Fails the test after a long timeout.
@@ -211,4 +211,4 @@ class ApiFixture {
   bool started_ = false;
 };
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::api_http_test

@@ -11,7 +11,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::hostile_test {
+namespace kvstore::api_http_test::hostile_test {
 namespace {
 
 using Clients = std::vector<std::unique_ptr<HttpClient>>;
@@ -393,4 +393,4 @@ TEST_CASE("chunk extensions, trailers and a chunk of any announced size") {
   ApiFixture::eventually([&] { return f.engine.open_uploads() == 0; });
 }
 
-}  // namespace kvstore::conformance::hostile_test
+}  // namespace kvstore::api_http_test::hostile_test

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-namespace kvstore::conformance {
+namespace kvstore::api_http_test {
 
 namespace {
 
@@ -181,4 +181,4 @@ Answer fetch(uint16_t port, std::string_view method, std::string_view target, st
   return HttpClient(port).exchange(text, method == "HEAD");
 }
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::api_http_test

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvstore::conformance {
+namespace kvstore::api_http_test {
 
 struct Answer {
   int status = 0;                              // 0: the connection ended before a response
@@ -67,4 +67,4 @@ std::string request_text(std::string_view method, std::string_view target, std::
 Answer fetch(uint16_t port, std::string_view method, std::string_view target,
              std::string_view body = {}, std::string_view headers = {});
 
-}  // namespace kvstore::conformance
+}  // namespace kvstore::api_http_test

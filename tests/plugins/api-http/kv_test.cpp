@@ -6,7 +6,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::kv_test {
+namespace kvstore::api_http_test::kv_test {
 using nlohmann::json;
 
 namespace {
@@ -402,4 +402,4 @@ TEST_CASE("bad input never reaches the engine") {
   CHECK(f.engine.data_calls() == 0);
 }
 
-}  // namespace kvstore::conformance::kv_test
+}  // namespace kvstore::api_http_test::kv_test

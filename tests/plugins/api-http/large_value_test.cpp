@@ -5,7 +5,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::large_value_test {
+namespace kvstore::api_http_test::large_value_test {
 using nlohmann::json;
 
 namespace {
@@ -269,4 +269,4 @@ TEST_CASE("HEAD of a large value tells its length without reading it") {
   CHECK(client.request("GET", "/livez").status == 200);
 }
 
-}  // namespace kvstore::conformance::large_value_test
+}  // namespace kvstore::api_http_test::large_value_test

@@ -5,7 +5,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::lease_test {
+namespace kvstore::api_http_test::lease_test {
 using nlohmann::json;
 
 namespace {
@@ -160,4 +160,4 @@ TEST_CASE("malformed lease requests get a specific error and never reach the eng
   CHECK(lease_calls(f) == 0);
 }
 
-}  // namespace kvstore::conformance::lease_test
+}  // namespace kvstore::api_http_test::lease_test

@@ -6,7 +6,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::lifecycle_test {
+namespace kvstore::api_http_test::lifecycle_test {
 namespace {
 
 size_t entries_of(const char* directory) {
@@ -182,4 +182,4 @@ TEST_CASE("a body that still arrives when the server stops may be sent again") {
   }
 }
 
-}  // namespace kvstore::conformance::lifecycle_test
+}  // namespace kvstore::api_http_test::lifecycle_test

@@ -7,7 +7,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::list_test {
+namespace kvstore::api_http_test::list_test {
 using nlohmann::json;
 
 namespace {
@@ -275,4 +275,4 @@ TEST_CASE("NDJSON: a mid-stream error is the last line") {
   CHECK(last["error"]["retryable"] == false);
 }
 
-}  // namespace kvstore::conformance::list_test
+}  // namespace kvstore::api_http_test::list_test

@@ -7,7 +7,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::once_test {
+namespace kvstore::api_http_test::once_test {
 using nlohmann::json;
 
 namespace {
@@ -377,4 +377,4 @@ TEST_CASE("a read-only batch does not consume the idempotency key") {
   CHECK(post(f, put("a")).status == 200);
 }
 
-}  // namespace kvstore::conformance::once_test
+}  // namespace kvstore::api_http_test::once_test

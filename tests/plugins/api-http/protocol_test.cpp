@@ -4,7 +4,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::protocol_test {
+namespace kvstore::api_http_test::protocol_test {
 using nlohmann::json;
 
 namespace {
@@ -319,4 +319,4 @@ TEST_CASE("one address cannot take every connection") {
   CHECK(c.receive().status == 503);
 }
 
-}  // namespace kvstore::conformance::protocol_test
+}  // namespace kvstore::api_http_test::protocol_test

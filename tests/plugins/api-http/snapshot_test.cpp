@@ -5,7 +5,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::snapshot_test {
+namespace kvstore::api_http_test::snapshot_test {
 using nlohmann::json;
 
 namespace {
@@ -115,4 +115,4 @@ TEST_CASE("a snapshot is taken on the node that receives the request") {
   CHECK(f.fetch("POST", std::string(kPath) + "?timeout=0").status == 400);
 }
 
-}  // namespace kvstore::conformance::snapshot_test
+}  // namespace kvstore::api_http_test::snapshot_test

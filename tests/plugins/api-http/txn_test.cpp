@@ -4,7 +4,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::txn_test {
+namespace kvstore::api_http_test::txn_test {
 using nlohmann::json;
 
 namespace {
@@ -246,4 +246,4 @@ TEST_CASE("a body of exactly the limit is accepted, also in chunks") {
   CHECK(client.exchange(head + "200001\r\n" + body + " \r\n0\r\n\r\n").status == 413);
 }
 
-}  // namespace kvstore::conformance::txn_test
+}  // namespace kvstore::api_http_test::txn_test

@@ -11,7 +11,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::waiting_test {
+namespace kvstore::api_http_test::waiting_test {
 using nlohmann::json;
 
 namespace {
@@ -380,4 +380,4 @@ TEST_CASE("a thousand waiting requests take little memory and no thread") {
   for (auto& client : writers) CHECK(client->receive().status == 200);
 }
 
-}  // namespace kvstore::conformance::waiting_test
+}  // namespace kvstore::api_http_test::waiting_test

@@ -9,7 +9,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::watch_test {
+namespace kvstore::api_http_test::watch_test {
 namespace {
 
 constexpr const char* kLines = "Accept: application/x-ndjson\r\n";
@@ -395,4 +395,4 @@ TEST_CASE("HTTP/1.0 clients read a stream up to the connection's end") {
 
 }  // namespace
 
-}  // namespace kvstore::conformance::watch_test
+}  // namespace kvstore::api_http_test::watch_test

@@ -6,7 +6,7 @@
 
 #include "fixture.hpp"
 
-namespace kvstore::conformance::web_access_test {
+namespace kvstore::api_http_test::web_access_test {
 using nlohmann::json;
 
 namespace {
@@ -158,4 +158,4 @@ TEST_CASE("responses forbid content type sniffing") {
   }
 }
 
-}  // namespace kvstore::conformance::web_access_test
+}  // namespace kvstore::api_http_test::web_access_test
