@@ -30,8 +30,8 @@ function(kvs_plugin_project name directory)
     list(APPEND project -DLAUNCHER=${KVS_CCACHE})
   endif()
   set(flags "${warnings} -O1")
-  if(KVS_SANITIZE)
-    string(APPEND flags " -g1 -fsanitize=${KVS_SANITIZE} -fno-sanitize-recover=all")
+  if(KVS_SANITIZE) # gcc 12 gives false warnings for instrumented code
+    string(APPEND flags " -Wno-error -g1 -fsanitize=${KVS_SANITIZE} -fno-sanitize-recover=all")
   endif()
   kvs_install_test(${name} ${project} -DCC=${CMAKE_C_COMPILER} -DCXX=${CMAKE_CXX_COMPILER}
     -DFLAGS=${flags} -DSANITIZE=${KVS_SANITIZE})
