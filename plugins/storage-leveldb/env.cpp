@@ -166,17 +166,19 @@ class ManifestFile : public leveldb::WritableFile {
       : target_(target), name_(std::move(name)), waits_(waits) {}
 
   Status Append(const Slice& data) override {
-    Status status = target_->Append(data);
+    // A record can reach the disk before Sync(), so the tables that it lists need durable names
+    // now.
+    Status status = bytes_ == synced_bytes_ ? sync_parent_dir(name_) : Status::OK();
+    if (status.ok()) status = target_->Append(data);
     if (status.ok()) bytes_ += data.size();
     return status;
   }
   Status Flush() override { return target_->Flush(); }
   Status Close() override { return target_->Close(); }
   Status Sync() override {
-    // The directory entries of the tables that the MANIFEST lists must be durable first.
-    Status status = sync_parent_dir(name_);
-    if (status.ok()) status = target_->Sync();
+    Status status = target_->Sync();
     if (!status.ok()) return status;
+    synced_bytes_ = bytes_;
     return guarded_status([&] {
       sdk::write_file_durably(parent_of(name_), kTablesRecord, record_text(name_, bytes_), waits_);
     });
@@ -187,6 +189,7 @@ class ManifestFile : public leveldb::WritableFile {
   const std::string name_;
   const std::atomic<bool>* waits_;
   uint64_t bytes_ = 0;
+  uint64_t synced_bytes_ = 0;
 };
 
 // Only the newest file can have a torn tail.  Older files were synced before it was created.
@@ -295,8 +298,7 @@ Status SafeEnv::RenameFile(const std::string& from, const std::string& to) {
 Status SafeEnv::RemoveFile(const std::string& name) {
   if (is_manifest(name)) {
     std::optional<std::string> current;
-    Status status =
-        guarded_status([&] { current = sdk::read_file(parent_of(name) + "/CURRENT"); });
+    Status status = guarded_status([&] { current = sdk::read_file(parent_of(name) + "/CURRENT"); });
     if (!status.ok()) return status;
     if (current == leaf_of(name) + "\n") return Status::IOError(name, "in use by CURRENT");
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/file.hpp>
 #include <kvstore/sdk/slice.hpp>
 
 #include <nlohmann/json.hpp>
@@ -29,6 +30,8 @@ Log::Log(const sdk::StorageOptions& options) : host_(options.host), latch_(optio
   const Options parsed = parse_options(options.config_json, Role::kLog);
   db_ = std::make_unique<Database>(host_, options.dir + kDatabase, parsed, options.create);
   create_or_recover(options.create);
+  // LevelDB does not sync the name of the directory that it creates.
+  if (options.create) sdk::sync_dir(options.dir);
 }
 
 void Log::create_or_recover(bool create) {

@@ -1,5 +1,6 @@
 #include "torn_tail.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 
@@ -73,6 +74,20 @@ void check_synced(const std::string& path, uint64_t end, uint64_t synced_bytes) 
                                       std::to_string(synced_bytes) + " bytes were synced");
 }
 
+// After a failed sync the kernel considers pages clean that are not on disk.  A later sync covers
+// them only if they are written again.
+void rewrite(int fd, const std::string& path, uint64_t begin, uint64_t end) {
+  std::array<uint8_t, kBlockBytes> block;
+  while (begin < end) {
+    const auto at = static_cast<off_t>(begin);
+    ssize_t n = ::pread(fd, block.data(), std::min<uint64_t>(block.size(), end - begin), at);
+    if (n <= 0) throw sdk::system_error("read", path, n < 0 ? errno : EIO);
+    n = ::pwrite(fd, block.data(), static_cast<size_t>(n), at);
+    if (n < 0) throw sdk::system_error("write", path, errno);
+    begin += static_cast<uint64_t>(n);
+  }
+}
+
 }  // namespace
 
 void truncate_torn_tail(const std::string& path, uint64_t synced_bytes) {
@@ -87,6 +102,7 @@ void truncate_torn_tail(const std::string& path, uint64_t synced_bytes) {
   if (end < size && ::ftruncate(fd.get(), static_cast<off_t>(end)) != 0) {
     throw sdk::system_error("truncate", path, errno);
   }
+  rewrite(fd.get(), path, synced_bytes, end);
   if (::fsync(fd.get()) != 0) throw sdk::system_error("sync", path, errno);
 }
 

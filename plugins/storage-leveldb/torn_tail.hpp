@@ -10,9 +10,9 @@
 
 namespace kvstore::storage_leveldb {
 
-// Truncates the file at the first damaged or incomplete record, and syncs it.  Throws CORRUPT if
-// that record starts before `synced_bytes`.  LevelDB mistakes some damage for the end of the file,
-// and would lose synced data.
+// Truncates the file at the first damaged or incomplete record, and makes the rest durable.  Throws
+// CORRUPT if that record starts before `synced_bytes`.  LevelDB mistakes some damage for the end of
+// the file, and would lose synced data.
 void truncate_torn_tail(const std::string& path, uint64_t synced_bytes);
 
 // Verifies a file that was synced completely.  Throws CORRUPT if any record is damaged.
