@@ -42,5 +42,5 @@ add_subdirectory(api)
 kvs_check_program(kvstore-plugin-check SOURCES main.cpp PARTS
   check_abi
   check_transport_node check_transport check_api
-  check_drivers check_disk check_log_cases check_state_cases check_storage_cases check_fault_cases)
+  check_drivers check_disk_model check_disk check_log_cases check_state_cases check_storage_cases check_fault_cases)
 add_executable(kvstore::plugin-check ALIAS kvstore-plugin-check)

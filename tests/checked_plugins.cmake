@@ -34,3 +34,13 @@ kvs_check_own(api-http api NO_SKIPS ARGS ${KVS_HTTP_CLIENT_ARGS})
 set(etcdctl "etcdctl --endpoints $HOST:$PORT")
 kvs_check_own(api-grpc api NO_SKIPS ARGS --put-command "${etcdctl} put $KEY $VALUE"
   --get-command "${etcdctl} get $KEY" --watch-command "${etcdctl} watch $KEY")
+
+# The contract allows a sync for every write, but these plugins must not be that slow.
+foreach(pair storage-leveldb.log storage-leveldb.state storage-sqlite.log storage-sqlite.state log-file.log)
+  cmake_path(GET pair STEM plugin)
+  string(REPLACE "${plugin}." "" kind ${pair})
+  add_test(NAME ${pair}.syncs-only-on-request
+    COMMAND kvstore-plugin-check ${kind} $<TARGET_FILE:${plugin}> --case ${kind}-syncs-per-write)
+  set_tests_properties(${pair}.syncs-only-on-request PROPERTIES LABELS conformance
+    PASS_REGULAR_EXPRESSION "without SYNC: 0(\\.[0-4][0-9]*)? syncs each")
+endforeach()

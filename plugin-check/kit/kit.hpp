@@ -92,6 +92,9 @@ struct Context {
   std::function<std::string(const std::string& options)> schema_refusal;
   // Calls the plugin's unload() now.  Otherwise the runner calls it after the case.
   std::function<void()> unload;
+  // Sets the end of the message for a crash or a timeout, and returns the previous one.  The
+  // default is "during the case".
+  std::function<std::string(const std::string& phase)> set_phase;
   Resources before_load;
 };
 

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <thread>
+#include <utility>
 
 #include <dlfcn.h>
 #include <sys/resource.h>
@@ -101,7 +102,12 @@ void load_and_run(const Arguments& a, const std::string& dir, void (*run)(Contex
   };
   emit({{"plugin", {{"id", info.id}, {"version", info.version}, {"path", info.path}}}});
   if (run == nullptr) return;
-  emit({{"phase", "during the case"}});
+  std::string phase;
+  c.set_phase = [&](const std::string& next) {
+    emit({{"phase", next}});
+    return std::exchange(phase, next);
+  };
+  c.set_phase("during the case");
   run(c);
   emit({{"phase", "in unload()"}});
   c.unload();

@@ -1,12 +1,10 @@
-// Cases about crashes of the process.
-// Method: children that acknowledge their steps and are killed at random moments; and crash images
-// of the directory before every single system call of one operation, each of which must open as the
-// old or the new state.
+// Cases about crashes during one call, and about killed processes.
+// Method: open the images that a kill or a power cut could leave at each file operation of the
+// call (README.md); kill a child that reports its progress.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
-#include <functional>
 #include <thread>
 
 #include <fcntl.h>
@@ -14,339 +12,222 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "interpose.hpp"
-#include "log_driver.hpp"
+#include "recorded_run.hpp"
 #include "scripts.hpp"
-#include "state_driver.hpp"
-
-extern char** environ;
 
 namespace kvstore::check {
 namespace {
 
 // ---- kill -9
 
-void acknowledge(uint64_t done, uint64_t synced) {
-  char line[64];
-  const int n =
-      std::snprintf(line, sizeof line, "%llu %llu\n", static_cast<unsigned long long>(done),
-                    static_cast<unsigned long long>(synced));
-  if (::write(STDOUT_FILENO, line, static_cast<size_t>(n)) != n) std::_Exit(3);
+// The calls of a child: the same in the child and in its parent.
+LogStep next_call(LogScript& script, size_t /*done*/) {
+  return script.next();
 }
 
-void log_child(Context& c) {
-  LogDriver log(c);
-  LogScript script(c.seed, true);
-  uint64_t synced = 0;
-  for (uint64_t done = 1;; ++done) {
-    const LogStep step = script.next();
-    KIT_STATUS(KVS_OK, log.step(step));
-    if (step.durable_on_return()) synced = done;
-    acknowledge(done, synced);
+StateCall next_call(StateScript& script, size_t done) {
+  return done % 40 == 39 ? StateHistory::sync_call() : StateCall{StateCall::kWrite, script.next()};
+}
+
+template <typename History, typename Script>
+void write_until_killed(Context& c) {
+  typename History::Driver driver(c, "instance");
+  Script script(c.seed);
+  for (size_t done = 0, synced = 0;;) {
+    const typename History::Call call = next_call(script, done++);
+    History::run(driver, call);
+    if (call.durable_on_return()) synced = done;
+    const std::string line = show(synced) + " " + show(done) + "\n";
+    KIT_REQUIRE(::write(STDOUT_FILENO, line.data(), line.size()) > 0, "the parent is gone");
   }
 }
 
-void state_child(Context& c) {
-  StateDriver state(c);
-  StateScript script(c.seed);
-  uint64_t synced = 0;
-  for (;;) {
-    const Batch batch = script.next();
-    KIT_STATUS(KVS_OK, state.write(batch));
-    if (batch.sync) synced = batch.at.index;
-    if (batch.at.index % 40 == 0) synced = state.sync().index;
-    acknowledge(batch.at.index, synced);
-  }
-}
-
-struct Acked {
-  uint64_t done = 0;
-  uint64_t synced = 0;
-};
-
-// Runs a child in `dir`, kills it some time after its first acknowledgement and returns its last
-// one.
-Acked run_and_kill(const Context& c, const std::string& child, const std::string& dir,
-                   uint64_t seed, uint64_t after_ms) {
+// Runs a child, and kills it `after_ms` after its first call has returned.
+Progress run_and_kill(std::vector<std::string> command, uint64_t after_ms) {
   int pipe_fds[2];
-  KIT_CHECK(::pipe2(pipe_fds, O_CLOEXEC) == 0);
+  KIT_REQUIRE(::pipe2(pipe_fds, O_CLOEXEC) == 0, "cannot create a pipe");
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
   posix_spawn_file_actions_adddup2(&actions, pipe_fds[1], STDOUT_FILENO);
-  std::vector<std::string> args = c.child_command(child, dir, seed);
   std::vector<char*> argv;
-  for (std::string& a : args) argv.push_back(a.data());
+  for (std::string& word : command) argv.push_back(word.data());
   argv.push_back(nullptr);
   pid_t pid = 0;
-  KIT_CHECK(::posix_spawn(&pid, argv[0], &actions, nullptr, argv.data(), environ) == 0);
+  const int error = ::posix_spawn(&pid, argv[0], &actions, nullptr, argv.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
   ::close(pipe_fds[1]);
+  KIT_REQUIRE(error == 0, "cannot start " + command[0]);
   FILE* in = ::fdopen(pipe_fds[0], "r");
   std::thread killer;
-  Acked acked;
-  unsigned long long done = 0;
-  unsigned long long synced = 0;
-  char line[128];
-  while (std::fgets(line, sizeof line, in) != nullptr) {
-    if (std::sscanf(line, "%llu %llu\n", &done, &synced) != 2) continue;
-    acked = {done, synced};
-    if (!killer.joinable()) {
-      killer = std::thread([pid, after_ms] {
-        std::this_thread::sleep_for(std::chrono::milliseconds(after_ms));
-        ::kill(pid, SIGKILL);
-      });
-    }
+  Progress progress;
+  for (char line[128]; std::fgets(line, sizeof line, in) != nullptr;) {
+    size_t synced = 0;
+    size_t done = 0;
+    if (std::sscanf(line, "%zu %zu", &synced, &done) != 2) continue;
+    progress = {synced, done + 1};
+    if (killer.joinable()) continue;
+    killer = std::thread([pid, after_ms] {
+      std::this_thread::sleep_for(std::chrono::milliseconds(after_ms));
+      ::kill(pid, SIGKILL);
+    });
   }
   std::fclose(in);
   if (killer.joinable()) killer.join();
   int status = 0;
-  KIT_CHECK(::waitpid(pid, &status, 0) == pid);
-  KIT_REQUIRE(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL, "the child ended by itself");
-  KIT_CHECK(acked.done > 0);
-  return acked;
+  KIT_REQUIRE(
+      ::waitpid(pid, &status, 0) == pid && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL,
+      "the writing process ended before it was killed");
+  return progress;
 }
 
-void log_kill_9(Context& c) {
+template <typename History, typename Script>
+void kill_9(Context& c) {
   Random random(c.seed);
   for (uint64_t round = 0; round < 6; ++round) {
     const uint64_t seed = c.seed + round;
-    const std::string dir = c.sub("round" + std::to_string(round));
+    const std::string dir = c.sub("round" + show(round));
     std::filesystem::create_directory(dir);
-    const Acked acked = run_and_kill(c, "log", dir, seed, 1 + random.below(120));
-    LogDriver log(c, dir + "/log", 0);
-    const std::string wrong =
-        verify_recovered_log(seed, true, acked.done, acked.synced, log.contents());
-    KIT_REQUIRE(wrong.empty(), wrong);
-    // The recovered log accepts further writes.
-    LogStep step;
-    step.sync = true;
-    step.entries = {make_entry(1000, log.state().last.index + 1, 10)};
-    KIT_STATUS(KVS_OK, log.step(step));
-  }
-}
-
-void state_kill_9(Context& c) {
-  Random random(c.seed);
-  for (uint64_t round = 0; round < 6; ++round) {
-    const uint64_t seed = c.seed + round;
-    const std::string dir = c.sub("round" + std::to_string(round));
-    std::filesystem::create_directory(dir);
-    const Acked acked = run_and_kill(c, "state", dir, seed, 1 + random.below(120));
-    StateDriver state(c, dir + "/state", 0);
-    const StateModel found = state.contents();
-    const std::string wrong = verify_recovered_state(seed, acked.done, acked.synced, found);
-    KIT_REQUIRE(wrong.empty(), wrong);
-    KIT_STATUS(KVS_OK,
-               state.write({{put("on", "it goes")}, {1000, found.applied.index + 1}, "", true}));
-  }
-}
-
-// ---- a crash at every call
-
-// Three kinds of image: a kill, a power cut, and a power cut during writeback.
-constexpr size_t kKinds = 3;
-
-// Crash images of all kinds, taken before every `every`-th call that changes a file while `work`
-// runs, and after it.
-std::vector<std::string> crash_images(Context& c, const std::string& label,
-                                      interpose::Recorder& recorder,
-                                      const std::function<void()>& work, size_t every = 1) {
-  constexpr size_t kImagesMax = 400;
-  std::vector<std::string> dirs;
-  size_t calls = 0;
-  auto take = [&] {
-    const std::string name = c.sub(label + std::to_string(dirs.size()));
-    recorder.kill_image(name + "-kill");
-    recorder.power_image(name + "-power");
-    recorder.torn_image(name + "-torn", c.seed + calls);
-    for (const char* kind : {"-kill", "-power", "-torn"}) dirs.push_back(name + kind);
-  };
-  recorder.set_hook([&] {
-    if (calls++ % every == 0 && dirs.size() < kImagesMax) take();
-  });
-  work();
-  recorder.set_hook(nullptr);
-  take();
-  KIT_REQUIRE(dirs.size() > kKinds, "the operation touched no file");
-  return dirs;
-}
-
-// The last crash images show the operation done; a power cut may undo one that is not durable on
-// return.
-bool is_done(const std::vector<std::string>& dirs, size_t i, bool durable_on_return) {
-  return i + kKinds == dirs.size() || (durable_on_return && i + kKinds > dirs.size());
-}
-
-// Every crash image must match one of `allowed`. If the operation completed, it must match the
-// last.
-void expect_logs(Context& c, const std::vector<std::string>& dirs,
-                 const std::vector<LogModel>& allowed, bool durable_on_return) {
-  for (size_t i = 0; i < dirs.size(); ++i) {
-    const LogModel found = LogDriver(c, dirs[i], 0).contents();
-    const bool after = is_done(dirs, i, durable_on_return);
-    bool ok = false;
-    for (size_t k = after ? allowed.size() - 1 : 0; k < allowed.size(); ++k) {
-      ok = ok || difference(allowed[k], found, allowed[k].base.index).empty();
+    const Progress progress = run_and_kill(
+        c.child_command(c.kind == kLog ? "log" : "state", dir, seed), 1 + random.below(120));
+    History history;
+    for (Script script(seed); history.calls.size() < progress.started;) {
+      history.calls.push_back(next_call(script, history.calls.size()));
     }
-    KIT_REQUIRE(ok, dirs[i] + " of " + std::to_string(dirs.size()) +
-                        " is neither the old nor the new log: " +
-                        difference(allowed.back(), found, allowed.back().base.index));
+    const Step step("after kill -9 in call " + show(progress.started));
+    expect_recovery(c, dir + "/instance", history, progress);
   }
 }
 
-// The models after each part of a step.
-std::vector<LogModel> stages(const LogModel& before, const LogStep& step) {
-  std::vector<LogModel> out{before};
-  for (size_t parts = 1; step.kind == LogStep::kWrite && parts < LogModel::part_count(step);
-       ++parts) {
-    out.push_back(before);
-    out.back().apply_parts(step, parts);
-  }
-  out.push_back(before);
-  out.back().apply(step);
-  return out;
-}
+// ---- a crash during one call
 
-void crash_in_log_step(Context& c, const LogStep& step) {
-  interpose::Recorder recorder(c.sub("log"));
-  MirroredLog log(c);
-  for (uint64_t term = 1; term <= 4; ++term) log.append(20, term, 50);
-  log.vote(5, 2);
-  const std::vector<LogModel> allowed = stages(log.model, step);
-  const auto dirs = crash_images(c, "image", recorder, [&] { log.apply(step); });
-  expect_logs(c, dirs, allowed, step.durable_on_return());
+constexpr Search kOneCall{kImages / 2};
+
+// Entries 1..80 in four terms.  The last ones are not synced.
+void crash_in_log_call(Context& c, const LogStep& call) {
+  RecordedLog log(c);
+  for (uint64_t term = 1; term <= 4; ++term) {
+    LogStep write;
+    write.sync = term < 4;
+    write.hard = kvs_hard_state{term, 2, 0};
+    for (uint64_t i = 1; i <= 20; ++i)
+      write.entries.push_back(make_entry(term, (term - 1) * 20 + i, 200));
+    log.call(std::move(write));
+  }
+  log.test_from_here();
+  log.call(call);
+  log.test(kOneCall);
 }
 
 void crash_in_log_write(Context& c) {
-  LogStep step;
-  step.sync = true;
-  step.hard = kvs_hard_state{6, 3, 70};
-  step.truncate_from = 61;
-  for (uint64_t i = 61; i < 75; ++i) step.entries.push_back(make_entry(6, i, 3000, 1));
-  crash_in_log_step(c, step);
+  LogStep call = LogHistory::sync_call();
+  call.hard = kvs_hard_state{6, 3, 50};
+  call.truncate_from = 51;
+  for (uint64_t i = 51; i < 65; ++i) call.entries.push_back(make_entry(6, i, 3000, 1));
+  crash_in_log_call(c, call);
 }
 
 void crash_in_log_compact(Context& c) {
-  LogStep step;
-  step.kind = LogStep::kCompact;
-  step.id = {3, 55};
-  crash_in_log_step(c, step);
+  LogStep call;
+  call.kind = LogStep::kCompact;
+  call.id = {3, 55};
+  crash_in_log_call(c, call);
 }
 
 void crash_in_log_reset(Context& c) {
-  LogStep step;
-  step.kind = LogStep::kReset;
-  step.id = {9, 200};
-  crash_in_log_step(c, step);
+  LogStep call;
+  call.kind = LogStep::kReset;
+  call.id = {9, 200};
+  crash_in_log_call(c, call);
 }
 
-void expect_states(Context& c, const std::vector<std::string>& dirs, const StateModel& before,
-                   const StateModel& after, bool durable_on_return) {
-  for (size_t i = 0; i < dirs.size(); ++i) {
-    StateDriver state(c, dirs[i], 0);
-    const StateModel found = state.contents();
-    const bool must_be_new = is_done(dirs, i, durable_on_return);
-    const std::string wrong = difference(after, found);
-    const bool ok = wrong.empty() || (!must_be_new && difference(before, found).empty());
-    KIT_REQUIRE(ok, dirs[i] + " of " + std::to_string(dirs.size()) +
-                        " is neither the old nor the new state: " + wrong);
-    // An interrupted restore does not block the next one.
-    RestoreDriver restore(state);
-    restore.put(0, {{"x", "y"}});
-    KIT_STATUS(KVS_OK, restore.commit({100, 100000}, "m"));
-  }
+void write_synced(RecordedState& state, std::vector<Op> ops, const std::string& meta = {}) {
+  const kvs_log_id at{1, state.history().calls.size() + 1};
+  state.call({StateCall::kWrite, {std::move(ops), at, meta, true}});
 }
 
-void fill_before_crash(MirroredState& state) {
+void fill_before_crash(RecordedState& state) {
   for (int i = 0; i < 30; ++i) {
-    state.write(
-        {put("key" + std::to_string(i), std::string(200, 'v')), put("same", std::to_string(i))},
-        true, "old meta");
+    write_synced(state, {put("key" + show(i), std::string(200, 'v')), put("same", show(i))},
+                 "old meta");
   }
+  state.test_from_here();
 }
 
 void crash_in_state_write(Context& c) {
-  interpose::Recorder recorder(c.sub("state"));
-  MirroredState state(c);
+  RecordedState state(c);
   fill_before_crash(state);
-  const StateModel before = state.model;
-  const auto dirs = crash_images(c, "image", recorder, [&] {
-    state.write({del_range("key1", "key2"), put("key15", "again"),
-                 put("big", std::string(40000, 'b')), del("key3")},
-                true, "new meta");
-  });
-  expect_states(c, dirs, before, state.model, true);
+  write_synced(state,
+               {del_range("key1", "key2"), put("key15", "again"),
+                put("big", std::string(40000, 'b')), del("key3")},
+               "new meta");
+  state.test(kOneCall);
 }
 
 void crash_in_large_delete(Context& c) {
-  interpose::Recorder recorder(c.sub("state"));
-  MirroredState state(c);
+  RecordedState state(c);
   // Use long keys, so that a plugin that splits large deletes has to split this one.
-  const std::string prefix(150, 'p');
-  constexpr int kKeys = 18000;
-  for (int i = 0; i < kKeys; i += 6000) {
+  const std::string prefix(400, 'p');
+  for (int first = 0; first < 7500; first += 2500) {
     std::vector<Op> ops;
-    for (int k = i; k < i + 6000; ++k) ops.push_back(put(prefix + std::to_string(100000 + k), ""));
-    state.write(std::move(ops), true);
+    for (int k = first; k < first + 2500; ++k) ops.push_back(put(prefix + show(100000 + k), ""));
+    write_synced(state, std::move(ops));
   }
-  state.write({put("other", "kept")}, true);
-  const StateModel before = state.model;
-  const auto work = [&] {
-    state.write({put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays"),
-                 put("other", "changed")},
-                true);
-  };
-  const auto dirs = crash_images(c, "image", recorder, work, 60 * kRoundsDivisor);
-  expect_states(c, dirs, before, state.model, true);
+  write_synced(state, {put("other", "kept")});
+  state.test_from_here();
+  write_synced(state, {put(prefix + "z", "goes"), del_range("p", "q"), put(prefix + "a", "stays"),
+                       put("other", "changed")});
+  state.test({kImages / 6});
 }
 
 void crash_in_restore(Context& c) {
-  interpose::Recorder recorder(c.sub("state"));
-  MirroredState state(c);
+  RecordedState state(c);
   fill_before_crash(state);
-  const StateModel before = state.model;
-  StateModel next;
-  next.applied = {9, 900};
-  next.meta = "restored";
+  StateCall restore{StateCall::kRestore};
+  restore.restored.applied = {9, 900};
+  restore.restored.meta = "restored";
   for (uint64_t i = 0; i < 100; ++i)
-    next.tables[i % 3]["r" + std::to_string(i)] = make_entry(1, i, 300).data;
-  const auto dirs = crash_images(c, "image", recorder, [&] {
-    RestoreDriver restore(state.driver);
-    restore.put(next);
-    KIT_STATUS(KVS_OK, restore.commit(next.applied, next.meta));
+    restore.restored.tables[i % 3]["r" + show(i)] = make_entry(1, i, 300).data;
+  state.call(restore);
+  state.close();
+  test_power_cuts(c, state.recording(), kOneCall, [&](const std::string& dir, Progress progress) {
+    expect_recovery(c, dir, state.history(), progress);
+    const Step step("in the next restore");
+    StateDriver recovered(c, dir, 0);
+    StateHistory::run(recovered, restore);
+    const std::string wrong = difference(restore.restored, recovered.contents());
+    KIT_REQUIRE(wrong.empty(), wrong);
   });
-  expect_states(c, dirs, before, next, true);
 }
 
-// After an interrupted creation the store is either absent or complete. CREATE finishes it.
 }  // namespace
 
-void add_crash_cases(Suite& suite) {
-  suite.add({
+void add_crash_cases(Suite& s) {
+  s.children.push_back({"log", write_until_killed<LogHistory, LogScript>});
+  s.children.push_back({"state", write_until_killed<StateHistory, StateScript>});
+  s.add({
       {"log-kill-9-keeps-acked",
-       "A killed writer's log is a prefix of its steps with all that was synced.", kMust,
-       kLog | kOnDisk, log_kill_9},
+       "A killed process leaves a prefix of its writes, with all that were synced.", kMust,
+       kLog | kOnDisk, kill_9<LogHistory, LogScript>},
       {"state-kill-9-keeps-acked",
-       "After a kill, the state matches some write and includes all synced writes.", kMust,
-       kState | kOnDisk, state_kill_9},
-      {"log-crash-in-write", "A crash at any call of a write keeps its parts in order.", kMust,
+       "A killed process leaves a prefix of its writes, with all that were synced.", kMust,
+       kState | kOnDisk, kill_9<StateHistory, StateScript>},
+      {"log-crash-in-write",
+       "A crash during a write keeps its hard state, truncation and entries in order.", kMust,
        kLog | kOnDisk, crash_in_log_write},
-      {"log-crash-in-compact",
-       "A crash at any call of a compaction leaves the old or the new base.", kMust, kLog | kOnDisk,
-       crash_in_log_compact},
-      {"log-crash-in-reset", "A crash at any call of a reset leaves the old or the new log.", kMust,
-       kLog | kOnDisk, crash_in_log_reset},
-      {"state-crash-in-write", "A crash at any call of a write leaves the old or the new state.",
-       kMust, kState | kOnDisk, crash_in_state_write},
+      {"log-crash-in-compact", "A crash during a compaction loses no entry after the base.", kMust,
+       kLog | kOnDisk, crash_in_log_compact},
+      {"log-crash-in-reset", "A reset is atomic, and durable on return.", kMust, kLog | kOnDisk,
+       crash_in_log_reset},
+      {"state-crash-in-write",
+       "A crash during a write leaves the old or the new pairs, mark and blob.", kMust,
+       kState | kOnDisk, crash_in_state_write},
       {"state-crash-in-large-delete",
        "A crash during a large range delete leaves the old or the new state.", kMust,
        kState | kOnDisk, crash_in_large_delete},
       {"restore-crash-at-each-step",
-       "A crash at any call of a restore leaves the old or the new state.", kMust, kState | kOnDisk,
+       "A restore is atomic, and durable when restore_commit() returns.", kMust, kState | kOnDisk,
        crash_in_restore},
   });
-  suite.children.push_back({"log", log_child});
-  suite.children.push_back({"state", state_child});
 }
 
 }  // namespace kvstore::check

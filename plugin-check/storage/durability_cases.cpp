@@ -1,296 +1,329 @@
 // Cases about what must reach the disk.
-// Method: count the syncs, and open crash images of the directory as a power cut at random moments
-// would leave it (interpose.hpp).
-#include <cerrno>
+// Method: count the syncs; record a random workload, and open the images that power cuts could
+// leave of it (README.md).
+#include <atomic>
+#include <future>
+#include <thread>
 
 #include "interpose.hpp"
-#include "log_driver.hpp"
+#include "recorded_run.hpp"
 #include "scripts.hpp"
-#include "state_driver.hpp"
 
 namespace kvstore::check {
 namespace {
 
-using Found = interpose::Recorder::Found;
+// ---- counted syncs
 
-constexpr uint64_t kTornImages = 40;
+// `work` includes the write that it makes durable, because a plugin may sync before it is asked to.
+void expect_sync(const std::string& what, const std::function<void()>& work) {
+  const uint64_t before = interpose::sync_count();
+  work();
+  KIT_REQUIRE(
+      interpose::sync_count() > before,
+      "no sync was seen during " + what +
+          ": expected fsync, fdatasync, syncfs, msync with MS_SYNC or a write with O_DSYNC. "
+          "Syncs by raw system calls or io_uring cannot be checked");
+}
 
 void log_sync_flag(Context& c) {
   MirroredLog log(c);
   for (int i = 0; i < 20; ++i) {
-    const uint64_t before = interpose::sync_count();
-    log.append(1, 1, 300, true);
-    KIT_REQUIRE(interpose::sync_count() > before, "a synced write did not sync");
+    expect_sync("write(entries, KVS_LOG_SYNC)", [&] { log.append(1, 1, 300, true); });
   }
-  uint64_t before = interpose::sync_count();
-  log.vote(2, 1);
-  KIT_REQUIRE(interpose::sync_count() > before, "a synced vote did not sync");
-  log.append(1, 2, 300, false);
-  before = interpose::sync_count();
-  LogStep only_sync;
-  only_sync.sync = true;
-  log.apply(only_sync);
-  KIT_REQUIRE(interpose::sync_count() > before, "SYNC alone did not sync what came before");
-  before = interpose::sync_count();
-  log.reset(3, 50);
-  KIT_REQUIRE(interpose::sync_count() > before, "reset did not sync");
-  before = interpose::sync_count();
-  for (int i = 0; i < 200; ++i) log.append(1, 3, 100, false);
-  KIT_REQUIRE(interpose::sync_count() - before < 100, "writes without the flag sync one by one");
+  expect_sync("write(hard state, KVS_LOG_SYNC)", [&] { log.vote(2, 1); });
+  expect_sync("write(entries) and write(KVS_LOG_SYNC)", [&] {
+    log.append(1, 2, 300, false);
+    log.apply(LogHistory::sync_call());
+  });
+  expect_sync("reset()", [&] { log.reset(3, 50); });
 }
 
 void state_sync_flag(Context& c) {
   MirroredState state(c);
-  uint64_t before = interpose::sync_count();
-  state.write({put("a", "1")}, true);
-  KIT_REQUIRE(interpose::sync_count() > before, "a synced write did not sync");
-  state.write({put("a", "2")});
-  before = interpose::sync_count();
-  (void)state.driver.sync();
-  KIT_REQUIRE(interpose::sync_count() > before, "sync() did not sync");
-  before = interpose::sync_count();
-  for (int i = 0; i < 200; ++i) state.write({put("k" + std::to_string(i), std::string(100, 'v'))});
-  KIT_REQUIRE(interpose::sync_count() - before < 100, "writes without the flag sync one by one");
-  before = interpose::sync_count();
-  RestoreDriver restore(state.driver);
-  restore.put(0, {{"x", "y"}});
-  KIT_STATUS(KVS_OK, restore.commit({1, 1000}, "m"));
-  KIT_REQUIRE(interpose::sync_count() > before, "restore_commit did not sync");
+  for (int i = 0; i < 5; ++i) {
+    expect_sync("write(KVS_KV_SYNC)", [&] { state.write({put("a", show(i))}, true); });
+    expect_sync("write() and sync()", [&] {
+      state.write({put("b", show(i))});
+      state.driver.sync();
+    });
+  }
+  expect_sync("a restore", [&] {
+    StateHistory::run(state.driver, {StateCall::kRestore, {}, StateScript(c.seed).next_restore()});
+  });
 }
 
-void log_power_cut(Context& c) {
-  constexpr int kImages = 12;
-  const interpose::Recorder recorder(c.sub("log"));
-  LogDriver log(c);
-  LogScript script(c.seed, true);
-  uint64_t done = 0;
-  uint64_t synced = 0;
-  Random random(c.seed + 1);
-  for (int image = 0; image < kImages; ++image) {
-    for (uint64_t steps = 20 + random.below(60); steps > 0; --steps) {
-      const LogStep step = script.next();
-      KIT_STATUS(KVS_OK, log.step(step));
-      ++done;
-      if (step.durable_on_return()) synced = done;
-    }
-    const std::string dir = c.sub("image" + std::to_string(image));
-    recorder.power_image(dir);
-    LogDriver found(c, dir, 0);
-    const std::string wrong = verify_recovered_log(c.seed, true, done, synced, found.contents());
-    KIT_REQUIRE(wrong.empty(), wrong);
+template <typename History>
+void report_syncs(Context& c) {
+  constexpr int kWrites = 100;
+  typename History::Driver driver(c);
+  typename History::Model model;
+  for (const bool sync : {true, false}) {
+    const uint64_t before = interpose::sync_count();
+    for (int i = 0; i < kWrites; ++i) History::run(driver, History::next_write(&model, sync));
+    figure(sync ? "writes with SYNC" : "writes without SYNC",
+           static_cast<double>(interpose::sync_count() - before) / kWrites, "syncs each");
   }
 }
 
-void state_power_cut(Context& c) {
-  constexpr int kImages = 12;
-  const interpose::Recorder recorder(c.sub("state"));
-  StateDriver state(c);
-  StateScript script(c.seed);
-  uint64_t done = 0;
-  uint64_t synced = 0;
-  Random random(c.seed + 1);
-  for (int image = 0; image < kImages; ++image) {
-    for (uint64_t steps = 30 + random.below(100); steps > 0; --steps) {
-      const Batch batch = script.next();
-      KIT_STATUS(KVS_OK, state.write(batch));
-      done = batch.at.index;
-      if (batch.sync) synced = done;
-      if (random.chance(3)) synced = state.sync().index;
-    }
-    const std::string dir = c.sub("image" + std::to_string(image));
-    recorder.power_image(dir);
-    StateDriver found(c, dir, 0);
-    const std::string wrong = verify_recovered_state(c.seed, done, synced, found.contents());
-    KIT_REQUIRE(wrong.empty(), wrong);
+// ---- workloads
+
+// Bursts of unsynced writes alternate with the script's own mixture.
+void run_workload(RecordedLog& log, uint64_t seed, int calls) {
+  LogScript script(seed, true);
+  for (int i = 0; i < calls; ++i) {
+    LogStep step = script.next();
+    if (i % 30 >= 20) step.sync = false;
+    log.call(std::move(step));
   }
 }
 
-// No sync is requested. Whatever the backend persists on its own must have no gaps.
-void state_power_cut_unsynced(Context& c) {
-  const interpose::Recorder recorder(c.sub("state"));
-  MirroredState state(c);
-  StateScript script(c.seed);
-  for (int image = 0; image < 10; ++image) {
-    for (int i = 0; i < 80; ++i) {
+// Long bursts of unsynced writes fill a plugin's buffers, and short ones do not.
+void run_workload(RecordedState& state, uint64_t seed, int calls) {
+  StateScript script(seed);
+  Random random(seed + 1);
+  for (int done = 0; done < calls;) {
+    const uint64_t burst = 1 + (random.chance(30) ? random.below(50) : random.below(4));
+    const bool ends_with_flag = random.chance(40);
+    for (uint64_t i = 1; i <= burst && done < calls; ++i, ++done) {
       Batch batch = script.next();
-      batch.sync = false;
-      state.apply(batch);
+      batch.sync = ends_with_flag && i == burst;
+      state.call({StateCall::kWrite, std::move(batch)});
     }
-    const std::string dir = c.sub("image" + std::to_string(image));
-    recorder.power_image(dir);
-    StateDriver found(c, dir, 0);
-    const std::string wrong =
-        verify_recovered_state(c.seed, state.model.applied.index, 0, found.contents());
-    KIT_REQUIRE(wrong.empty(), wrong);
+    if (!ends_with_flag && done < calls) state.call(StateHistory::sync_call());
   }
 }
 
-// Opens crash images of power cuts during kernel writeback.
-void log_torn_pages(Context& c) {
-  const interpose::Recorder recorder(c.sub("log"));
-  LogDriver log(c);
-  LogScript script(c.seed, true);
-  uint64_t done = 0;
-  uint64_t synced = 0;
-  for (uint64_t image = 0; image < kTornImages; ++image) {
-    for (int i = 0; i < 10; ++i) {
-      const LogStep step = script.next();
-      KIT_STATUS(KVS_OK, log.step(step));
-      ++done;
-      if (step.durable_on_return()) synced = done;
+// Calls that typically create, rename and remove files.
+void replace_files(RecordedLog& log, uint64_t /*seed*/) {
+  for (uint64_t term = 1; term <= 3; ++term) {
+    const uint64_t base = (term - 1) * 100;
+    for (uint64_t index = base + 1; index <= base + 8; ++index) {
+      LogStep write = LogHistory::sync_call();
+      write.hard = kvs_hard_state{term, 1, base};
+      write.entries = {make_entry(term, index, 25000)};
+      log.call(std::move(write));
     }
-    const std::string dir = c.sub("image" + std::to_string(image));
-    recorder.torn_image(dir, c.seed + image);
-    LogDriver found(c, dir, 0);
-    const std::string wrong = verify_recovered_log(c.seed, true, done, synced, found.contents());
-    KIT_REQUIRE(wrong.empty(), dir + ": " + wrong);
+    LogStep step;
+    step.kind = LogStep::kCompact;
+    step.id = {term, base + 7};
+    log.call(step);
+    step.kind = LogStep::kReset;
+    step.id = {term, base + 100};
+    log.call(step);
   }
 }
 
-void state_torn_pages(Context& c) {
-  const interpose::Recorder recorder(c.sub("state"));
-  StateDriver state(c);
+void replace_files(RecordedState& state, uint64_t seed) {
+  StateScript script(seed);
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < 25; ++i) state.call({StateCall::kWrite, script.next()});
+    state.call({StateCall::kRestore, {}, script.next_restore()});
+  }
+}
+
+// ---- one power cut
+
+template <typename History>
+void cut_after_create(Context& c) {
+  RecordedRun<History>(c).test({kImages / 4});
+}
+
+template <typename History>
+void cut_keeps_synced(Context& c) {
+  RecordedRun<History> run(c);
+  run_workload(run, c.seed, 150);
+  run.test({kImages / 2, false});
+}
+
+template <typename History>
+void cut_tears_writes(Context& c) {
+  RecordedRun<History> run(c);
+  run_workload(run, c.seed + 1, 120);
+  run.test({kImages});
+}
+
+template <typename History, disk::Rules kRules>
+void cut_while_files_change(Context& c) {
+  RecordedRun<History> run(c);
+  replace_files(run, c.seed);
+  run.test({kImages, true, kRules});
+}
+
+// No sync is requested.  Whatever the backend persists on its own must have no gaps.
+void state_cut_without_sync(Context& c) {
+  RecordedState state(c);
   StateScript script(c.seed);
-  uint64_t done = 0;
-  uint64_t synced = 0;
-  for (uint64_t image = 0; image < kTornImages; ++image) {
-    for (int i = 0; i < 30; ++i) {
-      Batch batch = script.next();
-      batch.sync = false;
-      KIT_STATUS(KVS_OK, state.write(batch));
-      done = batch.at.index;
+  for (int i = 0; i < 200; ++i) {
+    Batch batch = script.next();
+    batch.sync = false;
+    state.call({StateCall::kWrite, std::move(batch)});
+  }
+  state.test({kImages / 2});
+}
+
+// The mark that sync() reports must not include a write that overtook it.
+void state_cut_in_concurrent_sync(Context& c) {
+  RecordedState state(c);
+  std::atomic<int> syncs = 0;
+  std::atomic<bool> stop = false;
+  std::future<void> syncer = std::async(std::launch::async, [&] {
+    for (uint64_t last = 0; !stop; std::this_thread::sleep_for(std::chrono::microseconds(200))) {
+      const kvs_log_id durable = state.driver().sync();
+      if (std::exchange(last, durable.index) == durable.index) continue;
+      state.promise("sync() on another thread, with mark " + show(durable), durable.index);
+      ++syncs;
     }
-    if (image % 4 == 3) synced = state.sync().index;
-    const std::string dir = c.sub("image" + std::to_string(image));
-    recorder.torn_image(dir, c.seed + image);
-    StateDriver found(c, dir, 0);
-    const std::string wrong = verify_recovered_state(c.seed, done, synced, found.contents());
-    KIT_REQUIRE(wrong.empty(), dir + ": " + wrong);
+  });
+  try {
+    StateModel model;  // call n has the mark n
+    for (int i = 0; i < 600 && syncs < 40; ++i) state.call(StateHistory::next_write(&model, false));
+  } catch (...) {
+    stop = true;
+    throw;
   }
+  stop = true;
+  syncer.get();
+  state.test({kImages / 2, false});
 }
 
-// A process must be able to sync the unsynced writes of its killed predecessor.
-void log_found_is_synced(Context& c, Found how) {
-  const std::string killed = c.sub("killed");
-  const std::string on_disk = c.sub("on-disk");
-  constexpr uint64_t kSteps = 50;
-  {
-    const interpose::Recorder recorder(c.sub("log"));
-    LogDriver log(c);
-    LogScript script(c.seed, true);
-    for (uint64_t i = 0; i < kSteps; ++i) KIT_STATUS(KVS_OK, log.step(script.next()));
-    recorder.kill_image(killed);
-    recorder.power_image(on_disk);
+// ---- two crashes
+
+enum class FirstCrash { kKill, kFailedSync, kPowerCut };
+
+// Returns the first crashes to test.  A kill leaves most unsynced data just before a sync.
+std::vector<disk::Outcome> first_crashes(const Recording& recording, FirstCrash kind,
+                                         uint64_t seed) {
+  constexpr size_t kCount = kImages / 12;
+  if (kind == FirstCrash::kPowerCut) return choose_outcomes(recording, {kCount}, seed);
+  const std::vector<disk::Event>& events = recording.trace.events;
+  std::vector<size_t> cuts;
+  for (size_t cut = recording.first_cut; cut < events.size(); ++cut) {
+    if (events[cut].kind == disk::Event::kSync) cuts.push_back(cut);
   }
-  const interpose::Recorder recorder(killed, on_disk, how);
-  LogDriver found(c, killed, 0);
-  const LogModel before = found.contents();
-  LogStep only_sync;
-  only_sync.sync = true;
-  KIT_STATUS(KVS_OK, found.step(only_sync));
-  recorder.power_image(c.sub("after"));
-  LogDriver after(c, c.sub("after"), 0);
-  const std::string wrong = difference(before, after.contents(), before.base.index);
-  KIT_REQUIRE(wrong.empty(), wrong);
+  std::vector<disk::Outcome> outcomes;
+  if (kind == FirstCrash::kKill) outcomes.push_back({events.size()});  // like a clean close
+  Random random(seed);
+  while (outcomes.size() < kCount && !cuts.empty()) {
+    std::swap(cuts[random.below(cuts.size())], cuts.back());
+    outcomes.push_back({cuts.back()});
+    cuts.pop_back();
+  }
+  return outcomes;
 }
 
-void state_killed_before_sync(Context& c, Found how) {
-  const std::string killed = c.sub("killed");
-  const std::string on_disk = c.sub("on-disk");
-  uint64_t done = 0;
-  {
-    const interpose::Recorder recorder(c.sub("state"));
-    StateDriver state(c);
-    StateScript script(c.seed);
-    for (int i = 0; i < 50; ++i) {
-      Batch batch = script.next();
-      batch.sync = false;
-      KIT_STATUS(KVS_OK, state.write(batch));
-      done = batch.at.index;
-    }
-    recorder.kill_image(killed);
-    recorder.power_image(on_disk);
+// Returns the trace that the next process continues, or nullopt after a power cut.
+std::optional<disk::Trace> trace_until(const disk::Trace& trace, size_t cut, FirstCrash kind) {
+  if (kind == FirstCrash::kPowerCut) return std::nullopt;
+  disk::Trace until = trace;
+  until.events.resize(kind == FirstCrash::kFailedSync ? cut + 1 : cut);
+  if (kind == FirstCrash::kFailedSync) {
+    until.events[cut].kind = disk::Event::kFailedSync;
+    until.events[cut].text += " fails, and the kernel marks the pages clean";
   }
-  const interpose::Recorder recorder(killed, on_disk, how);
-  StateDriver found(c, killed, 0);
-  // The kill may have lost unsynced writes.  Those that it left must become durable.
-  const uint64_t kept = found.sync().index;
-  KIT_CHECK(kept <= done);
-  KIT_CHECK(verify_recovered_state(c.seed, kept, kept, found.contents()).empty());
-  recorder.power_image(c.sub("after"));
-  StateDriver after(c, c.sub("after"), 0);
-  const std::string wrong = verify_recovered_state(c.seed, kept, kept, after.contents());
-  KIT_REQUIRE(wrong.empty(), wrong);
+  return until;
 }
 
-// A state that buffers its writes may have unsynced data in its files only during a sync.
-void state_killed_in_sync(Context& c, Found how) {
-  const std::string killed = c.sub("killed-in-sync");
-  const std::string on_disk = c.sub("on-disk-in-sync");
-  StateModel written;
-  {
-    const interpose::Recorder recorder(c.sub("syncing"));
-    MirroredState state(c, "syncing");
-    state.write({put("a", "synced")}, true);
-    state.write({put("b", std::string(10000, 'v'))});
-    written = state.model;
-    const interpose::Fault fault(state.driver.dir(), interpose::Kind::kSync, 1, EIO, true);
-    kvs_log_id durable{};
-    KIT_STATUS(KVS_E_IO, state.driver.api().sync(state.driver.handle(), &durable, nullptr));
-    recorder.kill_image(killed);
-    recorder.power_image(on_disk);
+// After the first crash the instance is opened, synced and written to.  The power fails meanwhile.
+template <typename History, FirstCrash kKind>
+void cut_after_crash(Context& c) {
+  RecordedRun<History> first(c, "first");
+  run_workload(first, c.seed + 2, 60);
+  first.close();
+  const Recording& recording = first.recording();
+  const disk::Replay replay(recording.trace, disk::Rules::kLinux);
+  for (const disk::Outcome& crash : first_crashes(recording, kKind, c.seed)) {
+    const Progress before = recording.at(crash.cut).progress;
+    std::optional<Step> step;
+    if (kKind == FirstCrash::kFailedSync)
+      step.emplace("after the sync #" + show(crash.cut) + " failed");
+    after_crash(c, recording, replay, crash, [&](const disk::Image& image) {
+      if (kKind == FirstCrash::kPowerCut) image.write(c.sub("second"));
+      RecordedRun<History> second(c, "second", trace_until(recording.trace, crash.cut, kKind));
+      typename History::Model model = second.history().initial;
+      const std::string wrong = first.history().mismatch(before, model);
+      KIT_REQUIRE(wrong.empty(), "open() found wrong content: " + wrong);
+      second.call(History::sync_call());
+      for (const bool sync : {false, true}) second.call(History::next_write(&model, sync));
+      second.close();
+      Context varied = c;
+      varied.seed += crash.cut;
+      test_power_cuts(varied, second.recording(), {9}, [&](const std::string& dir, Progress now) {
+        // Until the sync has returned, only the promises of the first process hold.
+        expect_recovery(c, dir, now.synced == 0 ? first.history() : second.history(),
+                        now.synced == 0 ? before : now);
+      });
+    });
   }
-  const interpose::Recorder recorder(killed, on_disk, how);
-  StateDriver found(c, killed, 0);
-  KIT_REQUIRE(found.sync().index > StateDriver(c, on_disk, 0).contents().applied.index,
-              "the kill left no unsynced write, so this case tests nothing");
-  recorder.power_image(c.sub("after-sync"));
-  const std::string wrong = difference(written, StateDriver(c, "after-sync", 0).contents());
-  KIT_REQUIRE(wrong.empty(), wrong);
-}
-
-void state_found_is_synced(Context& c, Found how) {
-  state_killed_before_sync(c, how);
-  state_killed_in_sync(c, how);
 }
 
 }  // namespace
 
-void add_durability_cases(Suite& suite) {
-  suite.add({
-      {"log-sync-flag-calls-fsync",
-       "SYNC writes and reset call fsync; other writes do not sync every time.", kMust,
-       kLog | kOnDisk, log_sync_flag},
-      {"state-sync-calls-fsync",
-       "SYNC, sync() and restore_commit sync; other writes do not sync every time.", kMust,
-       kState | kOnDisk, state_sync_flag},
+void add_durability_cases(Suite& s) {
+  using disk::Rules;
+  constexpr uint32_t kLogs = kLog | kOnDisk;
+  constexpr uint32_t kStates = kState | kOnDisk;
+  s.add({
+      {"log-sync-flag-calls-fsync", "Writes with KVS_LOG_SYNC and reset() sync a file.", kMust,
+       kLogs, log_sync_flag},
+      {"state-sync-calls-fsync", "KVS_KV_SYNC, sync() and a restore sync a file.", kMust, kStates,
+       state_sync_flag},
+      {"log-syncs-per-write", "Counts the syncs of writes with and without KVS_LOG_SYNC.", kPerf,
+       kLogs, report_syncs<LogHistory>},
+      {"state-syncs-per-write", "Counts the syncs of writes with and without KVS_KV_SYNC.", kPerf,
+       kStates, report_syncs<StateHistory>},
+      {"log-power-cut-after-create",
+       "A new log survives a power cut as soon as open() has returned.", kMust, kLogs,
+       cut_after_create<LogHistory>},
+      {"state-power-cut-after-create",
+       "A new state survives a power cut as soon as open() has returned.", kMust, kStates,
+       cut_after_create<StateHistory>},
       {"log-power-cut-keeps-synced",
-       "A power cut at any moment leaves a prefix of the steps with everything synced.", kMust,
-       kLog | kOnDisk, log_power_cut},
+       "A power cut that loses all unsynced data keeps every synced write.", kMust, kLogs,
+       cut_keeps_synced<LogHistory>},
       {"state-power-cut-keeps-synced",
-       "A power cut leaves the state of some write, not before the last durable mark.", kMust,
-       kState | kOnDisk, state_power_cut},
+       "A power cut that loses all unsynced data keeps every synced write.", kMust, kStates,
+       cut_keeps_synced<StateHistory>},
       {"log-power-cut-tears-writes",
-       "Synced log writes survive a power cut that keeps arbitrary unsynced pages.", kMust,
-       kLog | kOnDisk, log_torn_pages},
+       "A power cut that keeps any of the unsynced sectors leaves a prefix of the writes.", kMust,
+       kLogs, cut_tears_writes<LogHistory>},
       {"state-power-cut-tears-writes",
-       "Synced state survives a power cut that keeps arbitrary unsynced pages.", kMust,
-       kState | kOnDisk, state_torn_pages},
-      {"log-sync-covers-what-open-found",
-       "After kill -9 and open, SYNC makes durable what the earlier process did not sync.", kMust,
-       kLog | kOnDisk, [](Context& c) { log_found_is_synced(c, Found::kUnsynced); }},
-      {"log-open-rewrites-what-a-failed-sync-left",
-       "After a failed sync and reopen, SYNC also covers pages that the kernel marked clean.",
-       kMust, kLog | kOnDisk, [](Context& c) { log_found_is_synced(c, Found::kSyncFailed); }},
-      {"state-sync-covers-what-open-found",
-       "After kill -9 and open, sync() makes durable what the earlier process did not sync.", kMust,
-       kState | kOnDisk, [](Context& c) { state_found_is_synced(c, Found::kUnsynced); }},
-      {"state-open-rewrites-what-a-failed-sync-left",
-       "After a failed sync and reopen, sync() also covers pages that the kernel marked clean.",
-       kMust, kState | kOnDisk, [](Context& c) { state_found_is_synced(c, Found::kSyncFailed); }},
+       "A power cut that keeps any of the unsynced sectors leaves a prefix of the writes.", kMust,
+       kStates, cut_tears_writes<StateHistory>},
       {"state-power-cut-leaves-no-gap",
-       "Without any sync a power cut still leaves exactly the state of some write.", kMust,
-       kState | kOnDisk, state_power_cut_unsynced},
+       "Without any sync, a power cut still leaves a prefix of the writes.", kMust, kStates,
+       state_cut_without_sync},
+      {"state-power-cut-in-concurrent-sync",
+       "The mark that sync() reports is durable, also while write() runs.", kMust, kStates,
+       state_cut_in_concurrent_sync},
+      {"log-power-cut-while-files-change",
+       "Large writes, compactions and resets in turn survive power cuts.", kMust, kLogs,
+       cut_while_files_change<LogHistory, Rules::kLinux>},
+      {"state-power-cut-while-files-change", "Writes and restores in turn survive power cuts.",
+       kMust, kStates, cut_while_files_change<StateHistory, Rules::kLinux>},
+      {"log-syncs-directories",
+       "The log is safe where only a sync of its directory makes a name durable.", kShould, kLogs,
+       cut_while_files_change<LogHistory, Rules::kPosix>},
+      {"state-syncs-directories",
+       "The state is safe where only a sync of its directory makes a name durable.", kShould,
+       kStates, cut_while_files_change<StateHistory, Rules::kPosix>},
+      {"log-sync-covers-what-open-found",
+       "After kill -9 and open(), KVS_LOG_SYNC covers what the killed process wrote.", kMust, kLogs,
+       cut_after_crash<LogHistory, FirstCrash::kKill>},
+      {"state-sync-covers-what-open-found",
+       "After kill -9 and open(), sync() covers what the killed process wrote.", kMust, kStates,
+       cut_after_crash<StateHistory, FirstCrash::kKill>},
+      {"log-open-rewrites-what-a-failed-sync-left",
+       "After a failed sync and open(), KVS_LOG_SYNC covers pages that the kernel marked clean.",
+       kShould, kLogs, cut_after_crash<LogHistory, FirstCrash::kFailedSync>},
+      {"state-open-rewrites-what-a-failed-sync-left",
+       "After a failed sync and open(), sync() covers pages that the kernel marked clean.", kShould,
+       kStates, cut_after_crash<StateHistory, FirstCrash::kFailedSync>},
+      {"log-power-cut-in-recovery",
+       "A second power cut during or after the recovery loses nothing that was synced.", kMust,
+       kLogs, cut_after_crash<LogHistory, FirstCrash::kPowerCut>},
+      {"state-power-cut-in-recovery",
+       "A second power cut during or after the recovery loses nothing that was synced.", kMust,
+       kStates, cut_after_crash<StateHistory, FirstCrash::kPowerCut>},
   });
 }
 

@@ -3,294 +3,254 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
-#include <cstdarg>
+#include <cinttypes>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
-#include <map>
 #include <mutex>
-#include <random>
-#include <set>
-#include <sstream>
 #include <thread>
+#include <vector>
 
+#include <dlfcn.h>
 #include <fcntl.h>
-#include <sys/stat.h>
+#include <sys/mman.h>
 #include <sys/statvfs.h>
-#include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
+
+// The definition of a function that this file hides: that of libc or of a sanitizer.
+#define KVS_REAL(name)                                                                       \
+  [] {                                                                                       \
+    static const auto real = reinterpret_cast<decltype(&::name)>(::dlsym(RTLD_NEXT, #name)); \
+    return real;                                                                             \
+  }()
 
 namespace kvstore::check::interpose {
 namespace {
 
-namespace fs = std::filesystem;
-
-std::atomic<uint64_t> syncs{0};
-std::atomic<bool> disk_is_full{false};
-std::atomic<bool> watching{false};  // a Fault or a Recorder exists
-
-// Guards everything below and serialises the intercepted calls.
-std::recursive_mutex& mutex() {
-  static std::recursive_mutex m;
-  return m;
-}
-thread_local bool inside = false;  // this thread is running the suite's own I/O
-thread_local uint64_t read_by_thread = 0;
-
 struct FaultPlan {
-  std::string dir;
-  Kind kind = Kind::kSync;
-  uint64_t countdown = 0;
-  int sys_errno = 0;
-  bool sticky = false;
+  std::string path;
+  bool is_file;
+  Kind kind;
+  uint64_t countdown;
+  int sys_errno;
+  bool sticky;
   uint64_t hits = 0;
   std::thread::id owner = std::this_thread::get_id();
-  bool is_file = fs::is_regular_file(dir);
 };
-FaultPlan* fault = nullptr;
 
-constexpr size_t kPageBytes = 4096;
+std::atomic<uint64_t> sync_calls{0};
+std::atomic<bool> disk_is_full{false};
+std::atomic<int> fast_syncs{0};
+std::atomic<bool> watching{false};  // a Fault or an Observer exists
+thread_local int exclusive_depth = 0;
+thread_local uint64_t read_by_thread = 0;
 
-struct Recording {
-  std::string dir;
-  Recorder::Found found = Recorder::Found::kUnsynced;
-  std::map<ino_t, std::string> durable;
-  std::map<ino_t, std::set<size_t>> written;  // page numbers
-  std::function<void()> hook;
+std::mutex call_mutex;  // serializes the intercepted calls, and guards the next two
+FaultPlan* fault_plan = nullptr;
+Observer* current_observer = nullptr;
+
+bool is_watched() {
+  return watching.load(std::memory_order_acquire) && exclusive_depth == 0;
+}
+
+// Sockets and pipes may block, so their calls must not take the mutex.
+bool is_watched(int fd, struct stat* file) {
+  return is_watched() && ::fstat(fd, file) == 0 &&
+         (S_ISREG(file->st_mode) || S_ISDIR(file->st_mode));
+}
+
+std::string link_of(int fd) {
+  return "/proc/self/fd/" + std::to_string(fd);
+}
+
+// Returns true and sets errno if the call must fail.  `path` may be a symbolic link.
+bool injects(Kind kind, const std::string& path) {
+  if (fault_plan == nullptr) return false;
+  FaultPlan& plan = *fault_plan;
+  const bool in_background = kind == Kind::kWrite && std::this_thread::get_id() != plan.owner;
+  if (plan.kind == Kind::kBackgroundWrite ? !in_background : plan.kind != kind) return false;
+  std::error_code no_link;
+  std::string file = std::filesystem::read_symlink(path, no_link);
+  if (no_link) file = path;
+  if (file != plan.path && (plan.is_file || !file.starts_with(plan.path + "/"))) return false;
+  if (plan.countdown > 1) {
+    --plan.countdown;
+    return false;
+  }
+  if (plan.countdown == 0 && !plan.sticky) return false;
+  plan.countdown = 0;
+  ++plan.hits;
+  errno = plan.sys_errno;
+  return true;
+}
+
+template <typename Call>
+int do_sync(const char* name, int fd, SyncScope scope, Call&& call) {
+  ++sync_calls;
+  const auto flush = [&] { return fast_syncs > 0 && ::fcntl(fd, F_GETFD) >= 0 ? 0 : call(); };
+  struct stat file {};
+  if (!is_watched(fd, &file)) return flush();
+  const Exclusive exclusive;
+  if (injects(Kind::kSync, link_of(fd)) || flush() != 0) return -1;
+  if (current_observer != nullptr) current_observer->on_sync(name, link_of(fd), {}, scope);
+  return 0;
+}
+
+struct MappedRange {
+  std::string path;
+  Range range;
 };
-Recording* recording = nullptr;
 
-bool below(const std::string& path, const std::string& dir) {
-  return path.size() > dir.size() && path.compare(0, dir.size(), dir) == 0 &&
-         path[dir.size()] == '/';
-}
-
-std::string path_of(int fd) {
-  char path[4096];
-  const std::string link = "/proc/self/fd/" + std::to_string(fd);
-  const ssize_t n = ::readlink(link.c_str(), path, sizeof path);
-  return n > 0 ? std::string(path, static_cast<size_t>(n)) : std::string();
-}
-
-std::string content_of(const std::string& path) {
-  std::ifstream in(path, std::ios::binary);
-  std::ostringstream out;
-  out << in.rdbuf();
-  return out.str();
-}
-
-void write_content(const fs::path& path, const std::string& content) {
-  std::ofstream(path, std::ios::binary)
-      .write(content.data(), static_cast<std::streamsize>(content.size()));
-}
-
-void run_hook(const std::string& path) {
-  if (recording == nullptr || !recording->hook || !below(path, recording->dir)) return;
-  inside = true;
-  recording->hook();
-  inside = false;
-}
-
-// The error to return instead of doing the call, or 0.
-int injected(Kind kind, const std::string& path) {
-  if (fault == nullptr) return 0;
-  const bool in_background = kind == Kind::kWrite && std::this_thread::get_id() != fault->owner;
-  if (fault->kind == Kind::kBackgroundWrite ? !in_background : fault->kind != kind) return 0;
-  if (fault->is_file ? path != fault->dir : !below(path, fault->dir)) return 0;
-  if (fault->countdown > 1) {
-    --fault->countdown;
-    return 0;
+// Returns the parts of files that have a shared mapping at the addresses begin..end.
+std::vector<MappedRange> mapped_ranges(uint64_t begin, uint64_t end) {
+  std::vector<MappedRange> ranges;
+  std::ifstream maps("/proc/self/maps");
+  for (std::string line; std::getline(maps, line);) {
+    uint64_t from = 0, to = 0, offset = 0;
+    char mode[5] = {};
+    const int fields = std::sscanf(line.c_str(), "%" SCNx64 "-%" SCNx64 " %4s %" SCNx64, &from, &to,
+                                   mode, &offset);
+    const size_t path = line.find('/');
+    if (fields != 4 || mode[3] != 's' || path == line.npos || to <= begin || from >= end) continue;
+    ranges.push_back({line.substr(path),
+                      {offset + std::max(from, begin) - from, offset + std::min(to, end) - from}});
   }
-  if (fault->countdown == 0 && !fault->sticky) return 0;
-  fault->countdown = 0;
-  ++fault->hits;
-  return fault->sys_errno;
+  return ranges;
 }
 
-void record_sync(int fd, const std::string& path) {
-  if (recording == nullptr || !below(path, recording->dir)) return;
-  struct stat s {};
-  if (::fstat(fd, &s) != 0 || !S_ISREG(s.st_mode)) return;
-  inside = true;
-  std::string content = content_of(path);
-  std::string& durable = recording->durable[s.st_ino];
-  if (recording->found == Recorder::Found::kUnsynced) {
-    durable = std::move(content);
-  } else {
-    durable.resize(content.size());
-    for (const size_t page : recording->written[s.st_ino]) {
-      const size_t begin = page * kPageBytes;
-      if (begin < content.size()) durable.replace(begin, kPageBytes, content, begin, kPageBytes);
-    }
+int do_msync(void* address, size_t bytes, int flags) {
+  if ((flags & MS_SYNC) == 0) return KVS_REAL(msync)(address, bytes, flags);
+  ++sync_calls;
+  // MS_ASYNC validates the arguments and does nothing else.
+  if (fast_syncs > 0 && (flags & MS_ASYNC) == 0) flags ^= MS_SYNC | MS_ASYNC;
+  if (KVS_REAL(msync)(address, bytes, flags) != 0) return -1;
+  if (!is_watched()) return 0;
+  const Exclusive exclusive;
+  const auto begin = reinterpret_cast<uintptr_t>(address);
+  for (const auto& [path, range] : mapped_ranges(begin, begin + bytes)) {
+    if (injects(Kind::kSync, path)) return -1;
+    if (current_observer != nullptr)
+      current_observer->on_sync("msync", path, range, SyncScope::kData);
   }
-  inside = false;
+  return 0;
 }
 
-void record_write(int fd, const std::string& path, size_t begin, size_t size) {
-  if (recording == nullptr || size == 0 || !below(path, recording->dir)) return;
-  struct stat s {};
-  if (::fstat(fd, &s) != 0) return;
-  std::set<size_t>& written = recording->written[s.st_ino];
-  for (size_t page = begin / kPageBytes; page <= (begin + size - 1) / kPageBytes; ++page)
-    written.insert(page);
+void do_sync_all() {
+  ++sync_calls;
+  if (fast_syncs == 0) KVS_REAL(sync)();
+  if (!is_watched()) return;
+  const Exclusive exclusive;
+  if (current_observer != nullptr)
+    current_observer->on_sync("sync", "", {}, SyncScope::kFileSystem);
 }
 
-// A write through a descriptor with O_DSYNC.
-void record_durable(int fd, const std::string& path, size_t begin, const void* data, size_t size) {
-  struct stat s {};
-  if (recording == nullptr || !below(path, recording->dir) || ::fstat(fd, &s) != 0) return;
-  std::string& durable = recording->durable[s.st_ino];
-  durable.resize(std::max(durable.size(), begin + size));
-  durable.replace(begin, size, static_cast<const char*>(data), size);
-}
-
-void forget(int dirfd, const char* path) {
-  struct stat s {};
-  if (recording != nullptr && ::fstatat(dirfd, path, &s, AT_SYMLINK_NOFOLLOW) == 0) {
-    recording->durable.erase(s.st_ino);
-    recording->written.erase(s.st_ino);
+// `at` is the file offset, or -1 for the descriptor's position.  `rwf` has the flags of pwritev2.
+template <typename Call>
+ssize_t do_write(const char* name, int fd, off64_t at, int rwf, Call&& call) {
+  const int flags = std::max(::fcntl(fd, F_GETFL), 0);
+  // O_SYNC includes the bit of O_DSYNC.
+  const bool is_synchronous = (flags & O_DSYNC) != 0 || (rwf & (RWF_DSYNC | RWF_SYNC)) != 0;
+  if (is_synchronous) ++sync_calls;
+  struct stat file {};
+  if (!is_watched(fd, &file)) return call();
+  const Exclusive exclusive;
+  if (injects(Kind::kWrite, link_of(fd))) return -1;
+  if (current_observer != nullptr) current_observer->before_write();
+  const ssize_t written = call();
+  if (written <= 0) return written;
+  off64_t end = at < 0 ? ::lseek64(fd, 0, SEEK_CUR) : at + written;
+  const bool appends = (flags & O_APPEND) != 0 || (rwf & RWF_APPEND) != 0;
+  if (appends && ::fstat(fd, &file) == 0) end = file.st_size;
+  const Range range{static_cast<uint64_t>(end - written), static_cast<uint64_t>(end)};
+  if (current_observer != nullptr) current_observer->on_write(name, file, range);
+  if (!is_synchronous) return written;
+  if (injects(Kind::kSync, link_of(fd))) return -1;
+  if (current_observer != nullptr) {
+    current_observer->on_sync("synchronous write", link_of(fd), range, SyncScope::kData);
   }
+  return written;
 }
 
-bool active() {
-  return watching.load(std::memory_order_acquire) && !inside;
-}
-
-long do_sync(long number, int fd) {
-  syncs.fetch_add(1, std::memory_order_relaxed);
-  if (!active()) return syscall(number, fd);
-  std::lock_guard lock(mutex());
-  const std::string path = path_of(fd);
-  run_hook(path);
-  if (int e = injected(Kind::kSync, path); e != 0) {
-    errno = e;
-    return -1;
-  }
-  const long result = syscall(number, fd);
-  if (result == 0) record_sync(fd, path);
+// For calls that change names or sizes.  They return 0 on success.
+template <typename Call>
+int do_metadata(const char* name, Call&& call) {
+  if (!is_watched()) return call();
+  const Exclusive exclusive;
+  if (current_observer != nullptr) current_observer->before_metadata();
+  const int result = call();
+  if (result == 0 && current_observer != nullptr) current_observer->on_metadata(name);
   return result;
 }
 
-// `at` is the file offset, or negative for the descriptor's current position.
+bool injects_resize(const std::string& path) {
+  if (!is_watched()) return false;
+  const Exclusive exclusive;
+  return injects(Kind::kWrite, path);
+}
+
 template <typename Call>
-auto do_write(int fd, off64_t at, Call&& call) -> decltype(call()) {
-  if (!active()) return call();
-  std::lock_guard lock(mutex());
-  const std::string path = path_of(fd);
-  run_hook(path);
-  if (int e = injected(Kind::kWrite, path); e != 0) {
-    errno = e;
-    return -1;
+ssize_t do_read(int fd, Call&& call) {
+  if (struct stat file{}; is_watched(fd, &file)) {
+    const Exclusive exclusive;
+    if (injects(Kind::kRead, link_of(fd))) return -1;
   }
-  const auto result = call();
-  if (result > 0) {
-    const off64_t begin = at < 0 ? ::lseek64(fd, 0, SEEK_CUR) - result : at;
-    record_write(fd, path, static_cast<size_t>(begin), static_cast<size_t>(result));
-  }
+  const ssize_t n = call();
+  if (n > 0 && exclusive_depth == 0) read_by_thread += static_cast<uint64_t>(n);
+  return n;
+}
+
+template <typename Space>
+int report_space(int result, Space* out) {
+  if (result == 0 && disk_is_full) out->f_bavail = 0;
   return result;
-}
-
-ssize_t do_pwrite(int fd, const void* data, size_t n, off64_t at) {
-  const bool is_synchronous = (::fcntl(fd, F_GETFL) & O_DSYNC) != 0;
-  if (is_synchronous) syncs.fetch_add(1, std::memory_order_relaxed);
-  return do_write(fd, at, [&]() -> ssize_t {
-    const ssize_t written = syscall(SYS_pwrite64, fd, data, n, at);
-    if (written <= 0 || !is_synchronous || !active()) return written;
-    const std::string path = path_of(fd);
-    if (int e = injected(Kind::kSync, path); e != 0) {
-      errno = e;
-      return -1;
-    }
-    record_durable(fd, path, static_cast<size_t>(at), data, static_cast<size_t>(written));
-    return written;
-  });
-}
-
-template <typename Call>
-ssize_t do_read(int fd, Call&& system_call) {
-  const auto call = [&] {
-    const ssize_t n = system_call();
-    if (n > 0) read_by_thread += static_cast<uint64_t>(n);
-    return n;
-  };
-  if (!active()) return call();
-  std::lock_guard lock(mutex());
-  if (int e = injected(Kind::kRead, path_of(fd)); e != 0) {
-    errno = e;
-    return -1;
-  }
-  return call();
-}
-
-template <typename Call>
-auto do_name(int dirfd, const char* changed, const char* gone, Call&& call) -> decltype(call()) {
-  if (!active()) return call();
-  std::lock_guard lock(mutex());
-  run_hook(dirfd == AT_FDCWD || changed[0] == '/' ? changed : path_of(dirfd) + "/" + changed);
-  forget(dirfd, gone);
-  return call();
-}
-
-std::string durable_content(const fs::path& path) {
-  struct stat s {};
-  if (::stat(path.c_str(), &s) != 0) return std::string();
-  auto it = recording->durable.find(s.st_ino);
-  return it == recording->durable.end() ? std::string() : it->second;
-}
-
-// Returns `content` with random pages reverted to `durable`.
-std::string tear(const std::string& durable, std::string content, std::mt19937_64* random) {
-  std::string before = durable;
-  before.resize(std::max(before.size(), content.size()));
-  const uint64_t percent = (*random)() % 101;  // share of pages lost
-  for (size_t begin = 0; begin < content.size(); begin += kPageBytes) {
-    if ((*random)() % 100 >= percent) continue;
-    const size_t size = std::min(kPageBytes, content.size() - begin);
-    content.replace(begin, size, before, begin, size);
-  }
-  return content;
-}
-
-template <typename Fn>
-void copy_tree(const std::string& from, const std::string& to, Fn&& content) {
-  inside = true;
-  fs::create_directories(to);
-  for (const auto& entry : fs::recursive_directory_iterator(from)) {
-    const fs::path target = fs::path(to) / fs::relative(entry.path(), from);
-    if (entry.is_directory()) {
-      fs::create_directories(target);
-    } else if (entry.is_regular_file()) {
-      write_content(target, content(entry.path()));
-    }
-  }
-  inside = false;
 }
 
 }  // namespace
 
 uint64_t sync_count() {
-  return syncs.load();
+  return sync_calls.load();
 }
 
 uint64_t bytes_read() {
   return read_by_thread;
 }
 
+Exclusive::Exclusive() {
+  if (exclusive_depth++ == 0) call_mutex.lock();
+}
+
+Exclusive::~Exclusive() {
+  if (--exclusive_depth == 0) call_mutex.unlock();
+}
+
+void set_observer(Observer* observer) {
+  const Exclusive exclusive;
+  current_observer = observer;
+  watching = observer != nullptr || fault_plan != nullptr;
+}
+
 Fault::Fault(const std::string& dir, Kind kind, uint64_t n, int sys_errno, bool sticky) {
-  std::lock_guard lock(mutex());
-  fault = new FaultPlan{dir, kind, n, sys_errno, sticky, 0};
-  watching.store(true);
+  const Exclusive exclusive;
+  fault_plan = new FaultPlan{std::filesystem::weakly_canonical(dir),
+                             std::filesystem::is_regular_file(dir),
+                             kind,
+                             n,
+                             sys_errno,
+                             sticky};
+  watching = true;
 }
 
 Fault::~Fault() {
-  std::lock_guard lock(mutex());
-  delete fault;
-  fault = nullptr;
-  watching.store(recording != nullptr);
+  const Exclusive exclusive;
+  delete fault_plan;
+  fault_plan = nullptr;
+  watching = current_observer != nullptr;
 }
 
 uint64_t Fault::hits() const {
-  std::lock_guard lock(mutex());
-  return fault->hits;
+  const Exclusive exclusive;
+  return fault_plan->hits;
 }
 
 FullDisk::FullDisk() {
@@ -301,54 +261,12 @@ FullDisk::~FullDisk() {
   disk_is_full = false;
 }
 
-Recorder::Recorder(const std::string& dir, const std::string& durable, Found found) {
-  std::lock_guard lock(mutex());
-  recording = new Recording{dir, found, {}, {}, nullptr};
-  if (!durable.empty()) {
-    for (const auto& entry : fs::recursive_directory_iterator(durable)) {
-      struct stat s {};
-      const fs::path file = fs::path(dir) / fs::relative(entry.path(), durable);
-      if (!entry.is_regular_file() || ::stat(file.c_str(), &s) != 0) continue;
-      recording->durable[s.st_ino] = content_of(entry.path());
-    }
-  }
-  watching.store(true);
+FastSyncs::FastSyncs() {
+  ++fast_syncs;
 }
 
-Recorder::~Recorder() {
-  std::lock_guard lock(mutex());
-  delete recording;
-  recording = nullptr;
-  watching.store(fault != nullptr);
-}
-
-void Recorder::set_hook(std::function<void()> hook) {
-  std::lock_guard lock(mutex());
-  recording->hook = std::move(hook);
-}
-
-void Recorder::kill_image(const std::string& target) const {
-  std::lock_guard lock(mutex());
-  const bool nested = inside;
-  copy_tree(recording->dir, target, [](const fs::path& path) { return content_of(path); });
-  inside = nested;
-}
-
-void Recorder::power_image(const std::string& target) const {
-  std::lock_guard lock(mutex());
-  const bool nested = inside;
-  copy_tree(recording->dir, target, durable_content);
-  inside = nested;
-}
-
-void Recorder::torn_image(const std::string& target, uint64_t seed) const {
-  std::lock_guard lock(mutex());
-  const bool nested = inside;
-  std::mt19937_64 random(seed);
-  copy_tree(recording->dir, target, [&random](const fs::path& path) {
-    return tear(durable_content(path), content_of(path), &random);
-  });
-  inside = nested;
+FastSyncs::~FastSyncs() {
+  --fast_syncs;
 }
 
 }  // namespace kvstore::check::interpose
@@ -357,64 +275,152 @@ void Recorder::torn_image(const std::string& target, uint64_t seed) const {
 
 namespace hooks = kvstore::check::interpose;
 
+#pragma GCC visibility push(default)
 extern "C" {
 
-__attribute__((visibility("default"))) int statvfs(const char* path, struct statvfs* out) noexcept {
-  const int fd = ::open(path, O_PATH | O_CLOEXEC);
-  if (fd < 0) return -1;
-  const int result = ::fstatvfs(fd, out);
-  ::close(fd);
-  if (hooks::disk_is_full) out->f_bavail = 0;
-  return result;
+int fsync(int fd) {
+  return hooks::do_sync("fsync", fd, hooks::SyncScope::kFile, [&] { return KVS_REAL(fsync)(fd); });
 }
-__attribute__((visibility("default"))) int fsync(int fd) {
-  return static_cast<int>(hooks::do_sync(SYS_fsync, fd));
+int fdatasync(int fd) {
+  return hooks::do_sync("fdatasync", fd, hooks::SyncScope::kData,
+                        [&] { return KVS_REAL(fdatasync)(fd); });
 }
-__attribute__((visibility("default"))) int fdatasync(int fd) {
-  return static_cast<int>(hooks::do_sync(SYS_fdatasync, fd));
+int syncfs(int fd) noexcept {
+  return hooks::do_sync("syncfs", fd, hooks::SyncScope::kFileSystem,
+                        [&] { return KVS_REAL(syncfs)(fd); });
 }
-__attribute__((visibility("default"))) ssize_t write(int fd, const void* data, size_t n) {
-  return hooks::do_write(fd, -1,
-                         [&] { return static_cast<ssize_t>(syscall(SYS_write, fd, data, n)); });
+void sync() noexcept {
+  hooks::do_sync_all();
 }
-__attribute__((visibility("default"))) ssize_t pwrite(int fd, const void* data, size_t n,
-                                                      off_t at) {
-  return hooks::do_pwrite(fd, data, n, at);
+int msync(void* address, size_t bytes, int flags) {
+  return hooks::do_msync(address, bytes, flags);
 }
-__attribute__((visibility("default"))) ssize_t pwrite64(int fd, const void* data, size_t n,
-                                                        off64_t at) {
-  return hooks::do_pwrite(fd, data, n, at);
+
+ssize_t write(int fd, const void* data, size_t n) {
+  return hooks::do_write("write", fd, -1, 0, [&] { return KVS_REAL(write)(fd, data, n); });
 }
-__attribute__((visibility("default"))) ssize_t read(int fd, void* data, size_t n) {
-  return hooks::do_read(fd, [&] { return static_cast<ssize_t>(syscall(SYS_read, fd, data, n)); });
+ssize_t pwrite(int fd, const void* data, size_t n, off_t at) {
+  return hooks::do_write("pwrite", fd, at, 0, [&] { return KVS_REAL(pwrite)(fd, data, n, at); });
 }
-__attribute__((visibility("default"))) ssize_t pread(int fd, void* data, size_t n, off_t at) {
-  return hooks::do_read(
-      fd, [&] { return static_cast<ssize_t>(syscall(SYS_pread64, fd, data, n, at)); });
+ssize_t pwrite64(int fd, const void* data, size_t n, off64_t at) {
+  return hooks::do_write("pwrite64", fd, at, 0,
+                         [&] { return KVS_REAL(pwrite64)(fd, data, n, at); });
 }
-__attribute__((visibility("default"))) ssize_t pread64(int fd, void* data, size_t n, off64_t at) {
-  return hooks::do_read(
-      fd, [&] { return static_cast<ssize_t>(syscall(SYS_pread64, fd, data, n, at)); });
+ssize_t writev(int fd, const iovec* parts, int n) {
+  return hooks::do_write("writev", fd, -1, 0, [&] { return KVS_REAL(writev)(fd, parts, n); });
 }
-__attribute__((visibility("default"))) int ftruncate(int fd, off_t size) noexcept {
-  return hooks::do_write(fd, 0, [&] { return static_cast<int>(syscall(SYS_ftruncate, fd, size)); });
+ssize_t pwritev(int fd, const iovec* parts, int n, off_t at) {
+  return hooks::do_write("pwritev", fd, at, 0, [&] { return KVS_REAL(pwritev)(fd, parts, n, at); });
 }
-__attribute__((visibility("default"))) int ftruncate64(int fd, off64_t size) noexcept {
-  return hooks::do_write(fd, 0, [&] { return static_cast<int>(syscall(SYS_ftruncate, fd, size)); });
+ssize_t pwritev64(int fd, const iovec* parts, int n, off64_t at) {
+  return hooks::do_write("pwritev64", fd, at, 0,
+                         [&] { return KVS_REAL(pwritev64)(fd, parts, n, at); });
 }
-__attribute__((visibility("default"))) int rename(const char* from, const char* to) noexcept {
-  return hooks::do_name(AT_FDCWD, to, to, [&] {
-    return static_cast<int>(syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0));
-  });
+ssize_t pwritev2(int fd, const iovec* parts, int n, off_t at, int rwf) {
+  return hooks::do_write("pwritev2", fd, at, rwf,
+                         [&] { return KVS_REAL(pwritev2)(fd, parts, n, at, rwf); });
 }
-__attribute__((visibility("default"))) int unlink(const char* path) noexcept {
-  return hooks::do_name(AT_FDCWD, path, path,
-                        [&] { return static_cast<int>(syscall(SYS_unlinkat, AT_FDCWD, path, 0)); });
+ssize_t pwritev64v2(int fd, const iovec* parts, int n, off64_t at, int rwf) {
+  return hooks::do_write("pwritev64v2", fd, at, rwf,
+                         [&] { return KVS_REAL(pwritev64v2)(fd, parts, n, at, rwf); });
 }
-__attribute__((visibility("default"))) int unlinkat(int dirfd, const char* path,
-                                                    int flags) noexcept {
-  return hooks::do_name(dirfd, path, path, [&] {
-    return static_cast<int>(syscall(SYS_unlinkat, dirfd, path, flags));
-  });
+
+ssize_t read(int fd, void* data, size_t n) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(read)(fd, data, n); });
+}
+ssize_t pread(int fd, void* data, size_t n, off_t at) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(pread)(fd, data, n, at); });
+}
+ssize_t pread64(int fd, void* data, size_t n, off64_t at) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(pread64)(fd, data, n, at); });
+}
+ssize_t readv(int fd, const iovec* parts, int n) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(readv)(fd, parts, n); });
+}
+ssize_t preadv(int fd, const iovec* parts, int n, off_t at) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(preadv)(fd, parts, n, at); });
+}
+ssize_t preadv64(int fd, const iovec* parts, int n, off64_t at) {
+  return hooks::do_read(fd, [&] { return KVS_REAL(preadv64)(fd, parts, n, at); });
+}
+
+int ftruncate(int fd, off_t size) noexcept {
+  if (hooks::injects_resize(hooks::link_of(fd))) return -1;
+  return hooks::do_metadata("ftruncate", [&] { return KVS_REAL(ftruncate)(fd, size); });
+}
+int ftruncate64(int fd, off64_t size) noexcept {
+  if (hooks::injects_resize(hooks::link_of(fd))) return -1;
+  return hooks::do_metadata("ftruncate64", [&] { return KVS_REAL(ftruncate64)(fd, size); });
+}
+int truncate(const char* path, off_t size) noexcept {
+  if (hooks::injects_resize(path)) return -1;
+  return hooks::do_metadata("truncate", [&] { return KVS_REAL(truncate)(path, size); });
+}
+int truncate64(const char* path, off64_t size) noexcept {
+  if (hooks::injects_resize(path)) return -1;
+  return hooks::do_metadata("truncate64", [&] { return KVS_REAL(truncate64)(path, size); });
+}
+int fallocate(int fd, int mode, off_t at, off_t n) {
+  if (hooks::injects_resize(hooks::link_of(fd))) return -1;
+  return hooks::do_metadata("fallocate", [&] { return KVS_REAL(fallocate)(fd, mode, at, n); });
+}
+int fallocate64(int fd, int mode, off64_t at, off64_t n) {
+  if (hooks::injects_resize(hooks::link_of(fd))) return -1;
+  return hooks::do_metadata("fallocate64", [&] { return KVS_REAL(fallocate64)(fd, mode, at, n); });
+}
+int posix_fallocate(int fd, off_t at, off_t n) {
+  if (hooks::injects_resize(hooks::link_of(fd))) return errno;
+  return hooks::do_metadata("posix_fallocate",
+                            [&] { return KVS_REAL(posix_fallocate)(fd, at, n); });
+}
+int posix_fallocate64(int fd, off64_t at, off64_t n) {
+  if (hooks::injects_resize(hooks::link_of(fd))) return errno;
+  return hooks::do_metadata("posix_fallocate64",
+                            [&] { return KVS_REAL(posix_fallocate64)(fd, at, n); });
+}
+
+int rename(const char* from, const char* to) noexcept {
+  return hooks::do_metadata("rename", [&] { return KVS_REAL(rename)(from, to); });
+}
+int renameat(int from_dir, const char* from, int to_dir, const char* to) noexcept {
+  return hooks::do_metadata("renameat",
+                            [&] { return KVS_REAL(renameat)(from_dir, from, to_dir, to); });
+}
+int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) noexcept {
+  return hooks::do_metadata("renameat2",
+                            [&] { return KVS_REAL(renameat2)(from_dir, from, to_dir, to, flags); });
+}
+int link(const char* from, const char* to) noexcept {
+  return hooks::do_metadata("link", [&] { return KVS_REAL(link)(from, to); });
+}
+int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) noexcept {
+  return hooks::do_metadata("linkat",
+                            [&] { return KVS_REAL(linkat)(from_dir, from, to_dir, to, flags); });
+}
+int unlink(const char* path) noexcept {
+  return hooks::do_metadata("unlink", [&] { return KVS_REAL(unlink)(path); });
+}
+int unlinkat(int dir, const char* path, int flags) noexcept {
+  return hooks::do_metadata("unlinkat", [&] { return KVS_REAL(unlinkat)(dir, path, flags); });
+}
+int remove(const char* path) noexcept {
+  return hooks::do_metadata("remove", [&] { return KVS_REAL(remove)(path); });
+}
+int rmdir(const char* path) noexcept {
+  return hooks::do_metadata("rmdir", [&] { return KVS_REAL(rmdir)(path); });
+}
+int mkdir(const char* path, mode_t mode) noexcept {
+  return hooks::do_metadata("mkdir", [&] { return KVS_REAL(mkdir)(path, mode); });
+}
+int mkdirat(int dir, const char* path, mode_t mode) noexcept {
+  return hooks::do_metadata("mkdirat", [&] { return KVS_REAL(mkdirat)(dir, path, mode); });
+}
+
+int statvfs(const char* path, struct statvfs* out) noexcept {
+  return hooks::report_space(KVS_REAL(statvfs)(path, out), out);
+}
+int statvfs64(const char* path, struct statvfs64* out) noexcept {
+  return hooks::report_space(KVS_REAL(statvfs64)(path, out), out);
 }
 }
+#pragma GCC visibility pop

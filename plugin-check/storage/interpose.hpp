@@ -1,24 +1,30 @@
 // Intercepts the file system calls of plugins.
 //
-// This program defines read, write, fsync, rename, ... itself and exports them; a plugin and the
-// libraries behind it, loaded later, bind to these.  That gives what an LD_PRELOAD library would:
-// counting of syncs, injected failures, and crash images of the directory as a crash at any call
-// would leave it.  It does not see writes through memory maps or from inside libc (stdio).
+// This program defines read, write, fsync, rename, ... itself and exports them.  A plugin and its
+// libraries are loaded later and bind to these.  The definitions count syncs, inject failures and
+// notify an Observer.  They do not see writes through mapped files or stdio, or raw system calls.
 #pragma once
 
 #include <cstdint>
-#include <functional>
+#include <limits>
 #include <string>
+
+#include <sys/stat.h>
 
 namespace kvstore::check::interpose {
 
-// fsync and fdatasync calls, and writes that are durable on return (O_DSYNC), so far.
+// The number of calls so far that were to make something durable: fsync, fdatasync, syncfs, sync,
+// msync with MS_SYNC, and writes with O_SYNC, O_DSYNC, RWF_SYNC or RWF_DSYNC.
 uint64_t sync_count();
 // Bytes that the calling thread has read so far.
 uint64_t bytes_read();
 
-// kBackgroundWrite: a write by any thread other than the one that created the Fault.
-enum class Kind { kSync, kWrite, kRead, kBackgroundWrite };
+enum class Kind {
+  kSync,   // every call that sync_count() counts.  A synchronous write fails after it has written.
+  kWrite,  // all forms of write, truncate and fallocate
+  kRead,
+  kBackgroundWrite  // a kWrite by any thread other than the one that created the Fault
+};
 
 // While this object exists, the n-th call of `kind` on files under `dir` fails with sys_errno (1 is
 // the next call). If sticky, all later calls fail too.  `dir` may also name a single file.
@@ -39,33 +45,55 @@ struct FullDisk {
   ~FullDisk();
 };
 
-// Serialises all calls on files under `dir` and records what each fsync made durable. Only one may
-// exist at a time. Create it before the plugin opens files in `dir`.
-class Recorder {
+// While this object exists, sync calls do not wait for the real disk.
+struct FastSyncs {
+  FastSyncs();
+  FastSyncs(const FastSyncs&) = delete;
+  FastSyncs& operator=(const FastSyncs&) = delete;
+  ~FastSyncs();
+};
+
+// The bytes begin..end of a file.
+struct Range {
+  static constexpr uint64_t kEnd = std::numeric_limits<uint64_t>::max();
+  uint64_t begin = 0;
+  uint64_t end = kEnd;
+};
+
+enum class SyncScope {
+  kData,       // a range of a file, and the metadata that is needed to read it
+  kFile,       // a file or directory with all its metadata
+  kFileSystem  // everything
+};
+
+// Receives the successful calls on all files of the process, one at a time.  Its own calls are not
+// intercepted.  `call` is the name of the function.
+class Observer {
  public:
-  // The initial files of `dir` are in the page cache. After a failed sync the kernel marks the
-  // pages clean, so a later sync skips them.
-  enum class Found { kUnsynced, kSyncFailed };
-  // `durable` is a copy of `dir` with the durable content of its files. If omitted, nothing is
-  // durable.
-  explicit Recorder(const std::string& dir, const std::string& durable = "",
-                    Found found = Found::kUnsynced);
-  Recorder(const Recorder&) = delete;
-  Recorder& operator=(const Recorder&) = delete;
-  ~Recorder();
+  // Precedes a write.
+  virtual void before_write() = 0;
+  virtual void on_write(const char* call, const struct stat& file, Range range) = 0;
+  // Precede and follow a call that changes names or the size of a file.
+  virtual void before_metadata() = 0;
+  virtual void on_metadata(const char* call) = 0;
+  // `path` leads to the file, even if it has no name.
+  virtual void on_sync(const char* call, const std::string& path, Range range, SyncScope scope) = 0;
 
-  // Called before each call that changes a file below `dir`, with all other such calls held back.
-  // The hook may copy images; what it does itself is not recorded.
-  void set_hook(std::function<void()> hook);
+ protected:
+  ~Observer() = default;
+};
 
-  // The directory as kill -9 would leave it now.
-  void kill_image(const std::string& target) const;
-  // The directory as a power cut would leave it: every file has the content of its last fsync, and
-  // directory entries are durable immediately (the most forgiving file system).
-  void power_image(const std::string& target) const;
-  // Like power_image(), but an arbitrary subset of the unsynced pages is on disk.  The others hold
-  // what was there before, or zeros in a file that grew.
-  void torn_image(const std::string& target, uint64_t seed) const;
+// Sets the only observer, or removes it.
+void set_observer(Observer* observer);
+
+// While this object exists, the calls of other threads wait if there is a Fault or an Observer.
+// The calls of this thread are not intercepted.
+class Exclusive {
+ public:
+  Exclusive();
+  Exclusive(const Exclusive&) = delete;
+  Exclusive& operator=(const Exclusive&) = delete;
+  ~Exclusive();
 };
 
 }  // namespace kvstore::check::interpose

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "history.hpp"
+
 namespace kvstore::check {
 
 LogStep LogScript::write_step() {
@@ -92,40 +94,18 @@ StateModel StateScript::next_restore() {
 
 std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
                                  const LogModel& found) {
-  LogScript script(seed, with_resets);
-  uint64_t oldest_base = 0;  // compactions since the last reset may be lost
-  std::string last_difference = "no step was done";
-  for (uint64_t n = 0; n <= done + 1; ++n) {
-    const LogModel before = script.model();
-    if (n >= synced) {
-      last_difference = difference(before, found, oldest_base);
-      if (last_difference.empty()) return {};
-    }
-    const LogStep step = script.next();
-    if (n >= synced && step.kind == LogStep::kWrite) {
-      for (size_t parts = 1; parts < LogModel::part_count(step); ++parts) {
-        LogModel partial = before;
-        partial.apply_parts(step, parts);
-        if (difference(partial, found, oldest_base).empty()) return {};
-      }
-    }
-    if (step.kind == LogStep::kReset) oldest_base = step.id.index;
-  }
-  return "the log is that after no number of steps from " + std::to_string(synced) + " to " +
-         std::to_string(done + 1) + "; against the last: " + last_difference;
+  LogHistory history;
+  for (LogScript script(seed, with_resets); history.calls.size() <= done;)
+    history.calls.push_back(script.next());
+  return history.mismatch({synced, done + 1}, found);
 }
 
 std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
                                    const StateModel& found) {
-  const uint64_t index = found.applied.index;  // one per write
-  if (index < synced || index > done + 1) {
-    return "the mark is " + std::to_string(index) + ", allowed is " + std::to_string(synced) +
-           " to " + std::to_string(done + 1);
-  }
-  StateScript script(seed);
-  while (script.model().applied.index < index) script.next();
-  const std::string wrong = difference(script.model(), found);
-  return wrong.empty() ? wrong : "at mark " + std::to_string(index) + ": " + wrong;
+  StateHistory history;
+  for (StateScript script(seed); history.calls.size() <= done;)
+    history.calls.push_back({StateCall::kWrite, script.next()});
+  return history.mismatch({synced, done + 1}, found);
 }
 
 }  // namespace kvstore::check

@@ -26,7 +26,8 @@ class Random {
 // Generates the steps of a log writer. The caller must apply every step.
 class LogScript {
  public:
-  LogScript(uint64_t seed, bool with_resets) : random_(seed), with_resets_(with_resets) {}
+  explicit LogScript(uint64_t seed, bool with_resets = true)
+      : random_(seed), with_resets_(with_resets) {}
   LogStep next();
   const LogModel& model() const { return model_; }
 

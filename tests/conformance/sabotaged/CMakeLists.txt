@@ -72,3 +72,38 @@ kvs_sabotage(no-calls-end ${api} CASE call-more-is-ended PROBLEM "calls_end")
 kvs_sabotage(leaks-reader ${api} CASE readers-are-closed PROBLEM "did not close")
 kvs_sabotage(calls-engine-after-stop ${api} CASE no-engine-call-after-stop PROBLEM "after stop")
 kvs_sabotage(no-watch-credit ${api} CASE watch-returns-credit PROBLEM "watch_credit")
+
+# ---- power cuts
+kvs_wrapper(journal journal.cpp)
+kvs_sabotage(ignores-log-sync KIND log CASE log-power-cut-keeps-synced PLUGIN journal)
+kvs_sabotage(raw-system-call-sync KIND log CASE log-sync-flag-calls-fsync PLUGIN journal
+  PROBLEM "raw system calls")
+kvs_sabotage(reset-not-durable KIND log CASE log-crash-in-reset PLUGIN journal)
+kvs_sabotage(create-not-durable KIND log CASE log-power-cut-after-create PLUGIN journal)
+kvs_sabotage(no-barrier-before-commit-record KIND log CASE log-crash-in-write PLUGIN journal)
+kvs_sabotage(msync-async KIND log CASE log-power-cut-keeps-synced PLUGIN journal
+  ARGS --config [[{"method": "mmap"}]])
+kvs_sabotage(open-does-not-sync KIND log CASE log-sync-covers-what-open-found PLUGIN journal)
+kvs_sabotage(open-does-not-rewrite KIND log CASE log-open-rewrites-what-a-failed-sync-left PLUGIN journal)
+kvs_sabotage(state-sync-does-nothing KIND state CASE state-power-cut-keeps-synced PLUGIN journal)
+kvs_sabotage(ignores-kv-sync KIND state CASE state-crash-in-write PLUGIN journal)
+kvs_sabotage(mark-in-second-transaction KIND state CASE state-crash-in-write PLUGIN journal)
+kvs_sabotage(rename-without-file-sync KIND state CASE restore-crash-at-each-step PLUGIN journal)
+kvs_sabotage(rename-without-directory-sync KIND state CASE restore-crash-at-each-step PLUGIN journal)
+kvs_sabotage(file-sync-instead-of-directory-sync KIND state CASE state-syncs-directories PLUGIN journal)
+
+find_library(LMDB_LIBRARY lmdb REQUIRED)
+kvs_wrapper(lmdb-flags lmdb.cpp)
+target_include_directories(lmdb-flags PRIVATE ${CMAKE_SOURCE_DIR}/examples)
+target_link_libraries(lmdb-flags PRIVATE ${LMDB_LIBRARY} nlohmann_json::nlohmann_json)
+kvs_sabotage(lmdb-nosync KIND state CASE state-power-cut-tears-writes PLUGIN lmdb-flags)
+kvs_sabotage(lmdb-log-nosync KIND log CASE log-power-cut-tears-writes PLUGIN lmdb-flags)
+kvs_sabotage(lmdb-mapasync KIND state CASE state-power-cut-tears-writes PLUGIN lmdb-flags)
+set_property(TEST sabotaged.lmdb-mapasync APPEND PROPERTY ENVIRONMENT KVS_LMDB_WRITEMAP=1)
+
+# Without a fault, the journal passes with each kind of system call.
+foreach(method dsync writev stdio mmap)
+  add_test(NAME sabotaged.correct-with-${method} COMMAND kvstore-plugin-check log $<TARGET_FILE:journal>
+    --strict --seed 1 --config "{\"method\": \"${method}\"}" --include "calls-fsync|tears|crash-in-reset|covers|directories")
+  set_tests_properties(sabotaged.correct-with-${method} PROPERTIES LABELS conformance)
+endforeach()
