@@ -216,6 +216,22 @@ bool Connection::checkpoint(int mode) {
   return code == SQLITE_OK;
 }
 
+void Connection::rewrite_wal() const {
+  const std::string path = path_ + "-wal";
+  if (::access(path.c_str(), F_OK) != 0) return;
+  const sdk::Fd fd = sdk::Fd::open(path, O_RDWR);
+  std::string block(256u << 10, '\0');
+  for (off_t at = 0;;) {
+    ssize_t n = ::pread(fd.get(), block.data(), block.size(), at);
+    if (n < 0) throw sdk::system_error("read", path, errno);
+    if (n == 0) break;
+    n = ::pwrite(fd.get(), block.data(), static_cast<size_t>(n), at);
+    if (n < 0) throw sdk::system_error("write", path, errno);
+    at += n;
+  }
+  if (::fdatasync(fd.get()) != 0) throw sdk::system_error("sync", path, errno);
+}
+
 void Connection::checkpoint_passive() {
   checkpoint(SQLITE_CHECKPOINT_PASSIVE);
 }
@@ -245,14 +261,15 @@ bool Connection::shrink(uint64_t pages_max) {
 
 void prepare_writer(Connection& connection, const std::string& dir, const Options& options,
                     const char* schema, bool create) {
+  // A power failure during the checkpoint below must find every page that it was copying.
+  connection.rewrite_wal();
   // The switch to write-ahead mode is a separate transaction.  It must be synced, or a power
   // failure could leave a database that ignores its write-ahead file.
   connection.set_full_sync(true);
   connection.exec("PRAGMA page_size=" + std::to_string(options.page_bytes));
   connection.exec("PRAGMA auto_vacuum=INCREMENTAL");  // see Connection::shrink
   connection.exec("PRAGMA journal_mode=WAL");
-  // Copy the write-ahead file of the previous process into the database.  Syncing it is not enough:
-  // after a failed sync, the kernel considers unwritten pages clean.
+  // Copy the write-ahead file of the previous process into the database.
   connection.checkpoint_truncate();
   // Debian's SQLite overwrites deleted content with zeros by default.
   connection.exec("PRAGMA secure_delete=OFF");

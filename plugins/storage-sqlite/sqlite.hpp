@@ -87,6 +87,9 @@ class Connection {
   // truncating checkpoint empties the write-ahead file, or returns false if the file is in use.
   void checkpoint_passive();
   bool checkpoint_truncate();
+  // Makes the write-ahead file of the previous process durable.  A sync is not enough: after a
+  // failed sync, the kernel considers unwritten pages clean.  Call it before the first statement.
+  void rewrite_wal() const;
   // Releases up to `pages_max` free pages if at least a quarter of the database is free.  Returns
   // false if it did nothing.  The file shrinks at the next checkpoint.
   bool shrink(uint64_t pages_max);
