@@ -91,6 +91,10 @@ kvs_sabotage(mark-in-second-transaction KIND state CASE state-crash-in-write PLU
 kvs_sabotage(rename-without-file-sync KIND state CASE restore-crash-at-each-step PLUGIN journal)
 kvs_sabotage(rename-without-directory-sync KIND state CASE restore-crash-at-each-step PLUGIN journal)
 kvs_sabotage(file-sync-instead-of-directory-sync KIND state CASE state-syncs-directories PLUGIN journal)
+kvs_sabotage(crashes-on-a-torn-tail KIND log CASE log-crash-in-write PLUGIN journal
+  PROBLEM "after a simulated")
+kvs_sabotage(recovery-rewrites-in-place KIND log CASE log-power-cut-in-recovery PLUGIN journal)
+kvs_sabotage(sync-reports-a-later-mark KIND state CASE state-power-cut-in-concurrent-sync PLUGIN journal)
 
 find_library(LMDB_LIBRARY lmdb REQUIRED)
 kvs_wrapper(lmdb-flags lmdb.cpp)

@@ -1,9 +1,9 @@
 // A log and a state in memory, each with a journal file.  The option "method" selects the system
 // calls, and KVS_SABOTAGE a fault that only a crash reveals.
 #include <array>
+#include <condition_variable>
 #include <deque>
 #include <map>
-#include <memory>
 #include <mutex>
 
 #include <kvstore/sdk/log_table.hpp>
@@ -185,11 +185,17 @@ class State {
     if (is("mark-in-second-transaction")) journal_.commit();
     add(mark_record(batch.at, batch.meta));
     if (batch.sync && !is("ignores-kv-sync")) journal_.commit();
+    written_.notify_all();
   }
 
   kvs_log_id sync() {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (!is("state-sync-does-nothing")) journal_.commit();
+    if (is("sync-reports-a-later-mark")) {
+      const uint64_t durable = data_.applied.at.index;
+      written_.wait_for(lock, std::chrono::seconds(1),
+                        [&] { return data_.applied.at.index != durable; });
+    }
     return data_.applied.at;
   }
 
@@ -212,6 +218,7 @@ class State {
   }
 
   std::mutex mutex_;
+  std::condition_variable written_;
   Journal journal_;
   Data data_;
 };

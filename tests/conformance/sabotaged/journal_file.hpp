@@ -125,8 +125,11 @@ class Journal {
     Decoder in{content};
     const uint64_t length = Decoder{in.take(kHeaderBytes)}.number();
     const std::string_view records = in.take(length);
+    if (is("crashes-on-a-torn-tail") && !in.rest.empty()) std::abort();
     committed_ = length_ = length;
-    out_.emplace(path, method_, 0);
+    const bool rewrites = is("recovery-rewrites-in-place");
+    out_.emplace(path, method_, rewrites ? O_TRUNC : 0);
+    if (rewrites) out_->write(0, content);
     if (!is("open-does-not-sync")) {
       // A killed process may have left the commit record or the name only in the page cache.
       if (!is("open-does-not-rewrite")) Output(path, "pwrite", 0).write(0, encode(length));
