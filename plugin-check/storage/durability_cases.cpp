@@ -1,6 +1,7 @@
 // Cases about what must reach the disk.
 // Method: count the syncs; record a random workload, and open the images that power cuts could
 // leave of it (README.md).
+#include <algorithm>
 #include <atomic>
 #include <future>
 #include <thread>
@@ -193,7 +194,7 @@ enum class FirstCrash { kKill, kFailedSync, kPowerCut };
 // Returns the first crashes to test.  A kill leaves most unsynced data just before a sync.
 std::vector<disk::Outcome> first_crashes(const Recording& recording, FirstCrash kind,
                                          uint64_t seed) {
-  constexpr size_t kCount = kImages / 12;
+  constexpr size_t kCount = std::max<size_t>(kImages / 12, 5);
   if (kind == FirstCrash::kPowerCut) return choose_outcomes(recording, {kCount}, seed);
   const std::vector<disk::Event>& events = recording.trace.events;
   std::vector<size_t> cuts;
@@ -203,10 +204,11 @@ std::vector<disk::Outcome> first_crashes(const Recording& recording, FirstCrash 
   std::vector<disk::Outcome> outcomes;
   if (kind == FirstCrash::kKill) outcomes.push_back({events.size()});  // like a clean close
   Random random(seed);
-  while (outcomes.size() < kCount && !cuts.empty()) {
-    std::swap(cuts[random.below(cuts.size())], cuts.back());
-    outcomes.push_back({cuts.back()});
-    cuts.pop_back();
+  // Take consecutive pairs, because a commit often has two syncs.
+  for (size_t at = 0, n = 0; outcomes.size() < kCount && !cuts.empty(); ++n) {
+    at = n % 2 == 0 ? random.below(cuts.size()) : at % cuts.size();
+    outcomes.push_back({cuts[at]});
+    cuts.erase(cuts.begin() + static_cast<long>(at));
   }
   return outcomes;
 }

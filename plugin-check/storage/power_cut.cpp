@@ -110,7 +110,7 @@ std::vector<Candidate> list_candidates(const Recording& recording, const Search&
     }
   }
   for (auto* list : {&promises, &kills}) shuffle(list, random);
-  promises.resize(std::min(promises.size(), 1 + search.images_max / (search.reorders ? 8 : 2)));
+  promises.resize(std::min(promises.size(), 3 + search.images_max / (search.reorders ? 8 : 2)));
   kills.resize(std::min(kills.size(), others.size() / 4));
   others.insert(others.end(), kills.begin(), kills.end());
   shuffle(&others, random);
