@@ -6,6 +6,8 @@
 #include <filesystem>
 #include <fstream>
 #include <list>
+#include <sstream>
+#include <utility>
 
 #include <execinfo.h>
 #include <fcntl.h>
@@ -32,14 +34,17 @@ constexpr std::chrono::seconds kStackTime{2};
 sigset_t awaited_signals() {
   sigset_t set;
   sigemptyset(&set);
-  for (int signal : {SIGCHLD, SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE}) sigaddset(&set, signal);
+  for (int signal : {SIGCHLD, SIGINT, SIGTERM, SIGQUIT, SIGPIPE}) sigaddset(&set, signal);
+  struct sigaction hangup = {};
+  ::sigaction(SIGHUP, nullptr, &hangup);
+  if (hangup.sa_handler != SIG_IGN) sigaddset(&set, SIGHUP);  // nohup ignores it
   return set;
 }
 
 // ---- in the worker
 
 void print_stack(int signal) {
-  void* frames[24];
+  void* frames[20];
   constexpr std::string_view kTitle = "stack (addr2line -Cfe FILE OFFSET names a function):\n";
   if (::write(STDERR_FILENO, kTitle.data(), kTitle.size()) > 0) {
     const int count = ::backtrace(frames, std::size(frames));
@@ -102,6 +107,16 @@ std::string end_of_file(const std::string& path) {
   return size > kOutputBytesMax ? "..." + text : text;
 }
 
+// Removes the frames of this program from the stack that print_stack() wrote.
+std::string without_own_frames(const std::string& output, const std::string& program) {
+  std::istringstream lines(output);
+  std::string kept;
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with(program + "(")) kept += line + "\n";
+  }
+  return kept;
+}
+
 Json merged_events(const std::string& path) {
   Json all = Json::object();
   std::ifstream in(path);
@@ -161,7 +176,7 @@ class Worker {
     o.message = events.value("message", "");
     o.figures = events.value("figures", Json::array());
     o.plugin = events.value("plugin", Json());
-    o.output = end_of_file(dir_ + ".stderr");
+    o.output = without_own_frames(end_of_file(dir_ + ".stderr"), a_.program);
     if (o.result == "fail") return o;
     std::string problem = abnormal_end(!o.result.empty());
     if (!problem.empty()) problem += " " + events.value("phase", "before the plugin was loaded");

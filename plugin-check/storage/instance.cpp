@@ -40,7 +40,7 @@ uint32_t flags_for(const std::string& dir, uint32_t flags) {
 }
 
 OpenOptions::OpenOptions(const std::string& dir, const std::string& config, uint32_t flags)
-    : text_(dir + "/" + config + "/not-terminated") {
+    : text_(dir + "-" + config + "-not-terminated") {
   if ((flags & KVS_STORAGE_CREATE) != 0) prepare_directory(dir);
   const std::string_view text = text_;
   options_.struct_size = sizeof options_;
