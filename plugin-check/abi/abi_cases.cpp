@@ -164,23 +164,41 @@ void unknown_option_rejected(Context& c) {
               "the message of open does not name the option: " + message_of(err));
 }
 
-// The name is too long for a message.  A plugin that leaves the check to its schema may accept it.
-void error_buffer(Context& c) {
-  std::string name;
+// Opens with and without a kvs_error.  If open fails, checks what it wrote.
+void expect_valid_errors(Context& c, Trial trial) {
+  const Guarded<kvs_error> err(sdk::make_error());
+  const kvs_status without_error = use_once_by_kind.at(c.kind)(c, trial);
+  trial.err = err.get();
+  const kvs_status status = use_once_by_kind.at(c.kind)(c, trial);
+  expect_status("the call with a NULL kvs_error", without_error, status);
+  if (status != KVS_OK) expect_valid_error(*err.get(), status);
+  KIT_REQUIRE(sdk::is_utf8(message_of(*err.get())),
+              "the message is not UTF-8: " + show(message_of(*err.get())));
+}
+
+// The name is too long for a message.  As in the server, open gets only what the schema accepts.
+void error_with_long_option(Context& c, std::string name) {
+  const Step step("open with an unknown option whose name has 1000 bytes");
   for (int i = 0; i < 500; ++i) name += "\u00e9";
-  for (const char* shift : {"", "x"}) {
-    const Step step("open with an unknown option whose name has 1000 bytes");
-    const Guarded<kvs_error> err(sdk::make_error());
-    Trial trial = ordinary(c);
-    trial.config = with_option(c, shift + name);
-    const kvs_status without_error = use_once_by_kind.at(c.kind)(c, trial);
-    trial.err = err.get();
-    const kvs_status status = use_once_by_kind.at(c.kind)(c, trial);
-    expect_status("the call with a NULL kvs_error", without_error, status);
-    if (status != KVS_OK) expect_valid_error(*err.get(), status);
-    KIT_REQUIRE(sdk::is_utf8(message_of(*err.get())),
-                "the message is not UTF-8: " + show(message_of(*err.get())));
-  }
+  Trial trial = ordinary(c);
+  trial.config = with_option(c, name);
+  if (c.schema_refusal(trial.config).empty()) expect_valid_errors(c, trial);
+}
+
+void error_buffer(Context& c) {
+  allow_host_bug();
+  error_with_long_option(c, "");
+  error_with_long_option(c, "x");  // moves the cut by one byte
+  const Step step("open with an unknown flag");
+  std::vector<uint32_t> words;
+  Trial trial = ordinary(c);
+  trial.relocate = [&](const void* options, size_t bytes) -> const void* {
+    words.resize(bytes / sizeof(uint32_t));
+    std::memcpy(words.data(), options, bytes);
+    words[1] |= 1u << 31;  // in the options of every kind, `flags` follows struct_size
+    return words.data();
+  };
+  expect_valid_errors(c, trial);
 }
 
 void error_untouched_on_success(Context& c) {

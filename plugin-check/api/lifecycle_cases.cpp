@@ -51,6 +51,7 @@ void invalid_address(Context& c) {
 }
 
 void unknown_flags(Context& c) {
+  allow_host_bug();
   for (uint32_t bit = 0; bit < 32; ++bit) {
     Server server(c, {.flags = 1u << bit, .open = false});
     expect_status("open() with bit " + show(bit) + " set in kvs_api_options.flags",

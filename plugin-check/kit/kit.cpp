@@ -22,6 +22,7 @@ struct Findings {
   std::string complaint;
   uint64_t fatals = 0;
   bool fatal_allowed = false;
+  bool host_bug_allowed = false;
   std::atomic<bool> unwinding = true;
   std::mutex exit_mutex;  // lets only the first failure report
   std::function<void(const std::string&)> report_and_exit;
@@ -232,6 +233,11 @@ void allow_fatal() {
   findings().fatal_allowed = true;
 }
 
+void allow_host_bug() {
+  std::lock_guard lock(findings().mutex);
+  findings().host_bug_allowed = true;
+}
+
 uint64_t fatal_count() {
   std::lock_guard lock(findings().mutex);
   return findings().fatals;
@@ -248,7 +254,7 @@ void note_fatal(const std::string& message) {
 void note_host_bug(const std::string& message) {
   Findings& all = findings();
   std::lock_guard lock(all.mutex);
-  if (!all.complaint.empty()) return;
+  if (all.host_bug_allowed || !all.complaint.empty()) return;
   all.complaint = "the plugin logged a correct call at KVS_LEVEL_HOST_BUG: " + message;
 }
 

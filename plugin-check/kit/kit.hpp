@@ -229,6 +229,9 @@ const kvs_host* test_host();
 
 // From now on, kvs_host.fatal does not fail this case.  For cases that inject faults.
 void allow_fatal();
+// From now on, a line at KVS_LEVEL_HOST_BUG does not fail this case.  For cases that make invalid
+// calls.
+void allow_host_bug();
 // The number of calls of kvs_host.fatal so far.
 uint64_t fatal_count();
 

@@ -37,6 +37,7 @@ const Plan kPlans[] = {{"a sync fails with EIO", Kind::kSync, EIO, KVS_E_IO},
 // `exact`, only one system call fails, and the plugin should report it with the matching status.
 bool fails_under(const Plan& plan, bool exact, const std::string& dir, const char* call,
                  const std::function<kvs_status()>& run) {
+  allow_host_bug();  // the case goes on to use a poisoned instance
   TimedFault fault(dir, plan.kind, 1, plan.sys_errno, !exact || plan.may_repeat());
   const kvs_status status = run();
   if (status == KVS_OK && (fault.hits() == 0 || fault.expired())) return false;

@@ -160,6 +160,7 @@ void several_iterators(Context& c) {
 }
 
 void unknown_iter_flag(Context& c) {
+  allow_host_bug();
   StateDriver state(c);
   ViewDriver view(state);
   for (const uint32_t flag : kUnknownFlags) {

@@ -236,6 +236,16 @@ void members_without_flags(Context& c) {
   log.check();
 }
 
+void null_entry_data(Context& c) {
+  MirroredLog log(c);
+  const kvs_entry entry{{1, 1}, 0, 0, {nullptr, 0}};
+  const kvs_log_write w{sizeof w, KVS_LOG_SYNC, {}, 0, &entry, 1};
+  const Step step("with an entry whose data is {NULL, 0}");
+  expect_call("write", KVS_OK, log.driver.api().write, log.driver.handle(), &w);
+  log.model.entries.push_back({entry.id, 0, 0, ""});
+  log.check_after_reopen();
+}
+
 // Calls state() with a struct of `size` bytes.  It may fail only if that is less than the whole.
 void state_with_size(LogDriver& log, uint32_t size) {
   const Step step("state with struct_size " + show(size));
@@ -269,6 +279,7 @@ void struct_sizes(Context& c) {
 }
 
 void shorter_state_struct(Context& c) {
+  allow_host_bug();
   MirroredLog log(c);
   log.vote(7, 1);
   state_with_size(log.driver, offsetof(kvs_log_state, last));
@@ -285,6 +296,8 @@ void add_log_cases(Suite& suite) {
       {"log-append-thousand", "Writes of many entries are read back, whether synced or not.", kMust,
        kLog, append_thousand},
       {"log-entry-sizes", "Entries of 0 bytes to 8 MiB are read back.", kMust, kLog, entry_sizes},
+      {"log-empty-data-may-be-null", "The data pointer of an empty entry may be NULL.", kMust, kLog,
+       null_entry_data},
       {"log-largest-entry", "An entry of KVS_LOG_ENTRY_BYTES_MAX bytes is read back.", kMust, kLog,
        largest_entry},
       {"log-fields-are-verbatim",

@@ -167,6 +167,7 @@ void MirroredLog::reset(uint64_t term, uint64_t index) {
 }
 
 void MirroredLog::refuse(const LogStep& step, kvs_status expected) {
+  allow_host_bug();
   std::string message;
   const kvs_status status = driver.step(step, &message);
   const Step where("in a log from base " + show(model.base) + " to " + show(model.last()));

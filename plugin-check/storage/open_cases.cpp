@@ -48,6 +48,7 @@ void reopen_of_unused(Context& c) {
 }
 
 void unknown_open_flag(Context& c) {
+  allow_host_bug();
   const std::string dir = c.sub("refused");
   for (const uint32_t flag : {2u, 4u, 1u << 15, 1u << 16, 1u << 31}) {
     const std::string call = "open with CREATE and the unknown flag " + show_flags(flag);
@@ -87,6 +88,7 @@ void empty_config(Context& c) {
 
 // Makes a write that must be INVALID.
 kvs_status refused_write(Context& c, kvs_error* err) {
+  allow_host_bug();
   if (c.kind == kLog) {
     LogDriver log(c, err == nullptr ? "without" : "with");
     kvs_log_write w{};

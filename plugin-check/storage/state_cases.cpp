@@ -224,6 +224,32 @@ void close_keeps_every_batch(Context& c) {
   state.check_after_reopen();
 }
 
+void null_slices(Context& c) {
+  MirroredState state(c);
+  const kvs_state_api& api = state.driver.api();
+  const Step step("with the empty key and value as {NULL, 0}");
+  const kvs_slice null{nullptr, 0};
+  const kvs_applied applied{sizeof applied, 0, {1, 1}, null};
+  const kvs_kv_op ops[] = {{KVS_KV_DELETE_RANGE, 0, null, null},
+                           {KVS_KV_DELETE, 0, null, null},
+                           {KVS_KV_PUT, 0, null, null}};
+  const kvs_kv_batch batch{sizeof batch, 0, ops, std::size(ops), &applied};
+  state.apply({{put("deleted", "by the range")}, applied.at, "", false});
+  expect_call("write", KVS_OK, api.write, state.driver.handle(), &batch);
+  state.model.tables[0] = {{"", ""}};
+  state.check_after_reopen();
+  kvs_restore* restore = nullptr;
+  const kvs_pair pair{null, null};
+  expect_call("restore_begin", KVS_OK, api.restore_begin, state.driver.handle(), &restore);
+  expect_call("restore_put", KVS_OK, api.restore_put, restore, 0u, &pair, 1u);
+  expect_call("restore_commit", KVS_OK, api.restore_commit, restore, &applied);
+  state.check();
+  ViewDriver view(state.driver);
+  std::string value;
+  expect_call("view_get", KVS_OK, api.view_get, view.handle(), 0u, &null, sdk::append_to_string,
+              &value);
+}
+
 void larger_structs(Context& c) {
   MirroredState state(c);
   const kvs_state_api& api = state.driver.api();
@@ -364,6 +390,8 @@ void add_state_cases(Suite& suite) {
        kMust, kState, byte_order},
       {"state-value-sizes", "Values of 0 to KVS_STATE_VALUE_BYTES_MAX bytes are read back.", kMust,
        kState, value_sizes},
+      {"state-empty-slices-may-be-null",
+       "The data pointer of an empty key, value or blob may be NULL.", kMust, kState, null_slices},
       {"state-overwrite-and-delete",
        "PUT replaces a value, and DELETE removes a key that need not exist.", kMust, kState,
        overwrite_and_delete},

@@ -357,6 +357,7 @@ void MirroredState::restore(const StateModel& content) {
 }
 
 void MirroredState::refuse(const Batch& batch, kvs_status expected) {
+  allow_host_bug();
   std::string message;
   const kvs_status status = driver.write(batch, &message);
   expect_status(describe(batch), status, expected, message);

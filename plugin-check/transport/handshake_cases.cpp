@@ -137,6 +137,7 @@ void opaque_handshake(Context& c) {
 }
 
 void oversized_handshake(Context& c) {
+  allow_host_bug();
   Node node(c, {});
   const std::string handshake(4097, 'z');
   const kvs_slice slice = sdk::slice(handshake);

@@ -70,6 +70,7 @@ void calls_out_of_order(Context& c) {
 }
 
 void invalid_peers(Context& c) {
+  allow_host_bug();
   Node node(c, {});
   expect_status("peer_set() with id 0", node.try_set_peer(0, kUnreachableAddress), KVS_E_INVALID);
   for (const char* address : {"", "no-port"}) {
@@ -84,6 +85,7 @@ void remove_unknown_peer(Context& c) {
 }
 
 void unknown_option_flags(Context& c) {
+  allow_host_bug();
   for (uint32_t bit = 0; bit < 32; ++bit) {
     Node node(*c.plugin.transport, {.flags = 1u << bit});
     expect_status("open() with bit " + show(bit) + " set in kvs_transport_options.flags",
@@ -92,6 +94,7 @@ void unknown_option_flags(Context& c) {
 }
 
 void unknown_peer_flags(Context& c) {
+  allow_host_bug();
   Node a(c, {.id = 1}), b(c, {.id = 2});
   for (uint32_t bit = 0; bit < 32; ++bit) {
     expect_status("peer_set() with bit " + show(bit) + " set in kvs_peer.flags",

@@ -89,12 +89,14 @@ void expect_second_refused(Pair& pair, const kvs_tx_message& bad, kvs_status exp
 }
 
 void above_limit(Context& c) {
+  allow_host_bug();
   Pair pair(c, {.message_bytes_max = 300'000});
   const Step step("with a valid message followed by one of message_bytes_max + 1 bytes");
   expect_second_refused(pair, pair.a.outbox().make({pattern(300'000), "x"}), KVS_E_INVALID);
 }
 
 void unknown_message_flags(Context& c) {
+  allow_host_bug();
   Pair pair(c);
   for (uint32_t bit = 0; bit < 32; ++bit) {
     const Step step("with a valid message followed by one with bit " + show(bit) + " in its flags");
@@ -113,6 +115,7 @@ void unreachable_peers(Context& c) {
 }
 
 void unusual_arguments(Context& c) {
+  allow_host_bug();
   Pair pair(c);
   expect_status("send() on lane 3", pair.a.send(2, KVS_LANE_COUNT, "x"), KVS_E_INVALID);
   expect_ok("send() of no messages", pair.a.send_array(2, KVS_LANE_LOG, nullptr, 0).status);

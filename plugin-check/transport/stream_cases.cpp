@@ -267,6 +267,7 @@ void stream_unreachable(Context& c) {
 }
 
 void oversized_header(Context& c) {
+  allow_host_bug();
   Pair pair(c);
   expect_status("stream_open() with a header of 4,097 bytes",
                 try_stream(pair.a, 2, std::string(4097, 'h')), KVS_E_INVALID);
