@@ -175,9 +175,6 @@ class Step {
 // `message` is evaluated only on failure.
 #define KIT_REQUIRE(condition, message) ((condition) ? (void)0 : ::kvstore::check::fail(message))
 
-#define KIT_CHECK(condition) KIT_REQUIRE(condition, #condition)
-#define KIT_STATUS(expected, call) ::kvstore::check::expect_status(#call, (call), (expected))
-
 // "OK", "BUSY" ...
 std::string status_name(kvs_status status);
 
