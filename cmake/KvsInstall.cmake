@@ -30,7 +30,6 @@ install(TARGETS kvstore_abi kvstore_sdk EXPORT kvstoreTargets)
 set_target_properties(kvstore-plugin-check PROPERTIES EXPORT_NAME plugin-check)
 install(TARGETS kvstore-plugin-check EXPORT kvstoreTargets RUNTIME DESTINATION bin)
 install(FILES plugin-check/cmake/KvsCheckPlugin.cmake DESTINATION ${KVS_PACKAGE_DIR})
-install(FILES plugin-check/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME plugin-check.md)
 install(EXPORT kvstoreTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
 set_target_properties(kvstore_client PROPERTIES EXPORT_NAME client)
 install(TARGETS kvstore_client EXPORT kvstoreClientTargets

@@ -1,0 +1,34 @@
+// Goal: sdk::Options refuses bad options by name, and a long refusal fits into a kvs_error.
+// Method: reads options as a plugin does, inside guard().
+#include <kvstore/sdk/options.hpp>
+
+#include <doctest/doctest.h>
+
+namespace kvstore::sdk::options_test {
+namespace {
+
+// Returns the message with which a plugin that has no options refuses these.
+std::string refusal(const std::string& json) {
+  kvs_error err = make_error();
+  CHECK(guard(&err, [&] { Options(slice(json)).reject_unknown(); }) == KVS_E_INVALID);
+  CHECK(err.code == KVS_E_INVALID);
+  return err.message;
+}
+
+TEST_CASE("an unknown option is refused by name") {
+  CHECK(refusal(R"({"colour": 1})") == "/colour: is not an option of this plugin");
+}
+
+TEST_CASE("options that are not an object are refused") {
+  for (const char* json : {"[1, 2]", "{\"a\":"}) {
+    CHECK(refusal(json) == "/: the options are not a JSON object");
+  }
+}
+
+TEST_CASE("a long refusal is cut at a character boundary") {
+  const std::string start(237, 'x');  // after the slash, the next character needs bytes 238 and 239
+  CHECK(refusal("{\"" + start + "\u00e9\u00e9\": 1}") == "/" + start);
+}
+
+}  // namespace
+}  // namespace kvstore::sdk::options_test
