@@ -127,6 +127,12 @@ void Log::recover() {
   }
   for (size_t i = 0; i < first; ++i) fs::remove(path_ + "/" + Segment::name(numbers[i]));
   sdk::sync_dir(path_);
+  if (segments_.size() > 1) {
+    // The write that closed the previous segment may have failed, and be only in a cache.  Without
+    // it, the next recovery would discard the active segment.
+    Segment& previous = *segments_[segments_.size() - 2];
+    previous.close(previous.header().end, true);
+  }
   tail_ = active().reopen(end);
   tail_begin_ = round_down(end, kBlockBytes);
   remove_dead_segments();
