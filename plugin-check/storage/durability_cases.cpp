@@ -199,7 +199,13 @@ std::vector<disk::Outcome> first_crashes(const Recording& recording, FirstCrash 
   const std::vector<disk::Event>& events = recording.trace.events;
   std::vector<size_t> cuts;
   for (size_t cut = recording.first_cut; cut < events.size(); ++cut) {
-    if (events[cut].kind == disk::Event::kSync) cuts.push_back(cut);
+    if (events[cut].kind != disk::Event::kSync) continue;
+    // The kernel completes a write with O_DSYNC, even if the process is killed.
+    if (kind == FirstCrash::kKill && events[cut].scope == interpose::SyncScope::kOwnWrite) {
+      cuts.push_back(cut + 1);
+    } else {
+      cuts.push_back(cut);
+    }
   }
   std::vector<disk::Outcome> outcomes;
   if (kind == FirstCrash::kKill) outcomes.push_back({events.size()});  // like a clean close

@@ -167,7 +167,7 @@ ssize_t do_write(const char* name, int fd, off64_t at, int rwf, Call&& call) {
   if (!is_synchronous) return written;
   if (injects(Kind::kSync, link_of(fd))) return -1;
   if (current_observer != nullptr) {
-    current_observer->on_sync("synchronous write", link_of(fd), range, SyncScope::kData);
+    current_observer->on_sync("synchronous write", link_of(fd), range, SyncScope::kOwnWrite);
   }
   return written;
 }

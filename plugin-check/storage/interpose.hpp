@@ -62,6 +62,7 @@ struct Range {
 
 enum class SyncScope {
   kData,       // a range of a file, and the metadata that is needed to read it
+  kOwnWrite,   // the same, as part of a synchronous write
   kFile,       // a file or directory with all its metadata
   kFileSystem  // everything
 };

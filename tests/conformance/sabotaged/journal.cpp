@@ -181,9 +181,11 @@ class State {
     const std::lock_guard lock(mutex_);
     std::string records;
     for (const kvs_kv_op& op : batch.ops) records += change_record(op);
-    add(records);
-    if (is("mark-in-second-transaction")) journal_.commit();
-    add(mark_record(batch.at, batch.meta));
+    if (is("mark-in-second-transaction")) {
+      add(std::exchange(records, ""));
+      journal_.commit();
+    }
+    add(records + mark_record(batch.at, batch.meta));
     if (batch.sync && !is("ignores-kv-sync")) journal_.commit();
     written_.notify_all();
   }
