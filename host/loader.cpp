@@ -144,7 +144,8 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
   const bool by_path = name.find('/') != name.npos;
   fs::path path = by_path ? fs::path(name) : fs::path(plugin_dir_) / (name + ".so");
   std::error_code error;
-  path = fs::absolute(path, error).lexically_normal();
+  path = fs::absolute(path, error);
+  if (fs::path real = fs::weakly_canonical(path, error); !error) path = real;
   std::string remedy = "correct the path";
   if (!by_path) {
     std::string all;
@@ -153,7 +154,6 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
              "; correct the name, or set plugin_dir";
   }
   if (Status status = check_file(path, remedy); !status.ok()) return status;
-  if (fs::path real = fs::canonical(path, error); !error) path = real;
   for (const auto& plugin : plugins_) {
     if (plugin->info.path == path) return plugin.get();
   }

@@ -37,10 +37,11 @@ Status make_durable_directory(const std::string& path) {
   namespace fs = std::filesystem;
   std::error_code error;
   fs::create_directories(path, error);
+  const fs::path real = error ? fs::path() : fs::canonical(path, error);
   if (error) {
     return {Code::kIo, fmt::format("cannot create the directory {}: {}", path, error.message())};
   }
-  for (fs::path dir = fs::absolute(path).lexically_normal();; dir = dir.parent_path()) {
+  for (fs::path dir = real;; dir = dir.parent_path()) {
     // If a directory cannot be read or synced, only an administrator can have changed it.
     File d(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (d.fd >= 0 && ::fsync(d.fd) != 0 && errno == EIO) {

@@ -64,11 +64,12 @@ Result<StorageDirectory> StorageDirectory::claim(const std::string& path, Storag
   std::error_code error;
   StorageDirectory dir;
   dir.path_ = std::filesystem::absolute(path, error);
+  if (!error) dir.path_ = std::filesystem::weakly_canonical(dir.path_, error);
   if (error) return Status(Code::kIo, fmt::format("cannot resolve {}: {}", path, error.message()));
   dir.owner_ = std::move(owner);
   const Status missing(Code::kNotFound,
                        fmt::format("no {} instance in {}", dir.owner_.interface_id, dir.path_));
-  if (!may_create && ::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return missing;
+  if (!may_create && ::access(dir.path_.c_str(), F_OK) != 0 && errno == ENOENT) return missing;
   // This also syncs names that a killed process left in the page cache.
   if (Status s = make_durable_directory(dir.path_); !s.ok()) return s;
   if (Status s = dir.lock(); !s.ok()) return s;

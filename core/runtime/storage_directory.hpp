@@ -34,7 +34,7 @@ class StorageDirectory {
                                         bool may_create);
   StorageDirectory() = default;
 
-  // The absolute path.
+  // The absolute path, without symbolic links, "." or "..".
   const std::string& path() const { return path_; }
   bool is_new() const { return is_new_; }
   // Records that the instance exists.  Does nothing unless is_new().

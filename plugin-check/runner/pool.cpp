@@ -213,8 +213,7 @@ class Worker {
 }  // namespace
 
 Scratch::Scratch(const std::string& parent, bool keep)
-    : path_((fs::absolute(parent) / "kvstore-plugin-check-XXXXXX").lexically_normal()),
-      keep_(keep) {
+    : path_(fs::absolute(parent) / "kvstore-plugin-check-XXXXXX"), keep_(keep) {
   if (::mkdtemp(path_.data()) == nullptr) {
     throw std::runtime_error("cannot create a directory in " + parent + ": " +
                              std::strerror(errno) + "; name a writable one with --dir");

@@ -90,6 +90,14 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
   CHECK(load_log("good").ok());
 }
 
+TEST_CASE_FIXTURE(Fixture, "a plugin's path may leave a symbolic link with two dots") {
+  const test::TempDir temp;
+  std::filesystem::create_directory_symlink(kDir, temp.path() + "/link");
+  const std::string folder = std::filesystem::path(kDir).filename();
+  REQUIRE(load_log(temp.path() + "/link/../" + folder + "/good.so").ok());
+  CHECK(loader.loaded()[0].path == kDir + "/good.so");
+}
+
 TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {
   check_message(load_log("absent"), Code::kNotFound, "absent.so", "no such file", "good, ");
   check_message(load_log(kDir + "/absent.so"), Code::kNotFound, "absent.so", "no such file",

@@ -59,6 +59,18 @@ TEST_CASE_FIXTURE(Fixture, "a plugin gets the absolute path of its storage direc
   CHECK(fs::equivalent(claimed->path(), dir));
 }
 
+// "current/.." is the parent of the link's target. Code that shortens the text finds another one.
+TEST_CASE_FIXTURE(Fixture, "a plugin gets a path without symbolic links or dots") {
+  const fs::path root = fs::canonical(temp.path());
+  fs::create_directories(root / "releases/5");
+  fs::create_directory_symlink("releases/5", root / "current");
+  const Result<StorageDirectory> claimed =
+      StorageDirectory::claim(root / "current/../data/log", kOurs, true);
+  REQUIRE(claimed.ok());
+  CHECK(claimed->path() == (root / "releases/data/log").string());
+  CHECK_FALSE(fs::exists(root / "data"));
+}
+
 TEST_CASE_FIXTURE(Fixture, "a storage directory is refused to another plugin or interface") {
   REQUIRE(open(kOurs, true).ok());
   const Status other = open({"example.theirs", KVS_LOG_ID, {2, 1}}, true);
