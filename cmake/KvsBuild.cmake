@@ -48,7 +48,7 @@ endif()
 
 set(KVS_WARNINGS -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
 set(KVS_CXX_WARNINGS ${KVS_WARNINGS} -Wnon-virtual-dtor)
-if(CMAKE_UNITY_BUILD) # gcc treats the included source files as headers
+if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU) # gcc treats the included source files as headers
   list(APPEND KVS_CXX_WARNINGS -Wno-subobject-linkage)
 endif()
 
@@ -57,9 +57,6 @@ if(KVS_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
   add_link_options(-fsanitize=fuzzer-no-link)
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -gline-tables-only")
-  # The project's warning flags are specific to gcc.
-  set(KVS_WARNINGS "")
-  set(KVS_CXX_WARNINGS "")
 endif()
 
 # kvs_unchecked_enums(TARGET): for third-party headers that store out-of-range values in enums.

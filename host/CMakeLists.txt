@@ -24,5 +24,5 @@ target_link_libraries(kvstore_host PRIVATE nlohmann_json::nlohmann_json valijson
   prometheus-cpp::core Boost::headers ${CMAKE_DL_LIBS})
 add_subdirectory(daemon)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.
-target_compile_options(kvstore_host PRIVATE -Wno-maybe-uninitialized)
+target_compile_options(kvstore_host PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 kvs_optimise_lightly(kvstore_host)

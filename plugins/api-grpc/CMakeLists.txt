@@ -20,7 +20,7 @@ target_link_libraries(api_grpc PUBLIC kvstore_net kvstore_etcd_proto kvstore_pro
   isal nlohmann_json::nlohmann_json)
 set_target_properties(api_grpc PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-target_compile_options(api_grpc PRIVATE -fno-gnu-unique -fno-semantic-interposition)
+target_compile_options(api_grpc PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)
 kvs_warnings(api_grpc)
 
 # nghttp2 1.57 added a limit on resets.  Debian has backported it, so the version does not tell.

@@ -40,7 +40,7 @@ target_link_libraries(api_http PUBLIC kvstore_net kvstore::sdk nlohmann_json::nl
   Poco::Foundation)
 set_target_properties(api_http PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-target_compile_options(api_http PRIVATE -fno-gnu-unique -fno-semantic-interposition)
+target_compile_options(api_http PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)
 kvs_warnings(api_http)
 kvs_precompile(api_http json)
 

@@ -185,7 +185,7 @@ void Log::write(const kvs_log_write& w) {
   for (uint64_t i = 0; i < w.entry_count; ++i) {
     bytes += sizeof(RecordHeader) + w.entries[i].data.len;
   }
-  const bool is_empty = (w.flags & ~KVS_LOG_SYNC) == 0 && w.entry_count == 0;
+  const bool is_empty = (w.flags & ~uint32_t{KVS_LOG_SYNC}) == 0 && w.entry_count == 0;
   if (!is_empty) {
     make_room(bytes);
     // Readers see all of this write or none of it.

@@ -8,6 +8,6 @@ target_include_directories(kvstore_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(kvstore_net PUBLIC kvstore::sdk Poco::Net Poco::Foundation Threads::Threads)
 set_target_properties(kvstore_net PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-target_compile_options(kvstore_net PRIVATE -fno-gnu-unique -fno-semantic-interposition)
+target_compile_options(kvstore_net PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)
 kvs_warnings(kvstore_net)
 kvs_precompile(kvstore_net std)

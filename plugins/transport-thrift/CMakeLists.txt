@@ -13,7 +13,7 @@ add_custom_command(OUTPUT ${wire_files}
 
 # Generated code: hidden like everything else, but without our warnings.
 add_library(transport-thrift-wire OBJECT ${wire_files})
-target_compile_options(transport-thrift-wire PRIVATE -w -fno-gnu-unique)
+target_compile_options(transport-thrift-wire PRIVATE -w $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique>)
 target_include_directories(transport-thrift-wire SYSTEM PUBLIC ${wire_dir})
 set_target_properties(transport-thrift-wire PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)

@@ -45,6 +45,8 @@ endfunction()
 set(examples ${CMAKE_SOURCE_DIR}/examples)
 kvs_plugin_project(log-minimal ${examples}/log-minimal KINDS log QUICK "symbol|reopen")
 kvs_plugin_project(storage-lmdb ${examples}/storage-lmdb KINDS log state QUICK "symbol|reopen")
+kvs_plugin_project(storage-memory ${examples}/storage-memory KINDS log state QUICK "symbol|manifest")
+kvs_plugin_project(transport-loopback ${examples}/transport-loopback KINDS transport QUICK "symbol|manifest")
 
 # api_redis_test.py uses the plugin that install.api-redis has built.
 kvs_plugin_project(api-redis ${examples}/api-redis KINDS api QUICK "symbol|stop-closes")
@@ -64,7 +66,24 @@ foreach(group ${groups})
   set_tests_properties(install.api-redis.${group} PROPERTIES ${properties})
 endforeach()
 
-if(NOT KVS_SANITIZE) # these projects are built without the sanitizer
-  kvs_install_test(third-party-build check_install.cmake -DCXX_FLAGS=-Werror
-    -DSOURCE=${examples}/storage-memory/storage_memory.cpp)
+if(KVS_SANITIZE) # the remaining projects are built without the sanitizer
+  return()
+endif()
+kvs_install_test(programs check_install.cmake -DCXX_FLAGS=-Werror)
+
+set(cluster LABELS conformance RESOURCE_LOCK cluster TIMEOUT 600)
+add_test(NAME install.guide COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/follow_guide.py ${prefix})
+set_tests_properties(install.guide PROPERTIES ${cluster} FIXTURES_REQUIRED installed)
+
+if(KVS_CLANG AND KVS_CLANGXX AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=${KVS_CLANG} -DCXX=${KVS_CLANGXX})
+  set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang PROCESSORS 2 TIMEOUT 1200)
+  foreach(plugins_and_folder "clang;." "gcc;mixed")
+    list(POP_FRONT plugins_and_folder plugins folder)
+    set(name install.clang-host-with-${plugins}-plugins)
+    add_test(NAME ${name} COMMAND cluster_test --test-case=readme-flow,snapshot-leveldb-to-sqlite)
+    set_tests_properties(${name} PROPERTIES ${cluster} FIXTURES_REQUIRED clang
+      PASS_REGULAR_EXPRESSION "test cases: +2 \\| +2 passed"
+      ENVIRONMENT KVS_SERVER=${CMAKE_CURRENT_BINARY_DIR}/clang-host/${folder}/bin/kvstore-server)
+  endforeach()
 endif()

@@ -1,4 +1,4 @@
-# cmake -DPREFIX=<installed tree> -DSOURCE=<a plugin's source> -DWORK=<scratch> -DGENERATOR=... -P check_install.cmake
+# cmake -DPREFIX=<installed tree> -DWORK=<scratch> -DGENERATOR=... -P check_install.cmake
 include(${CMAKE_CURRENT_LIST_DIR}/run.cmake)
 
 file(REMOVE_RECURSE ${WORK})
@@ -12,12 +12,6 @@ endforeach()
 run(${PREFIX}/bin/kvstore-server --config ${PREFIX}/share/kvstore/config/single.json --check-config)
 run(${PREFIX}/bin/kvstore-server --config ${PREFIX}/share/kvstore/config/etcd.json --check-config)
 run(protoc -I${PREFIX}/share/kvstore/proto -o ${WORK}/descriptors kvstore.proto etcd/kv.proto)
-
-run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/plugin -B ${WORK}/build
-  -DCMAKE_PREFIX_PATH=${PREFIX} -DSOURCE=${SOURCE} -DCMAKE_CXX_FLAGS=${CXX_FLAGS})
-run(${CMAKE_COMMAND} --build ${WORK}/build)
-run(${PREFIX}/bin/kvstore-server --plugin-dir ${WORK}/build --list-plugins)
-expect("kvstore.storage-memory|storage-third-party")
 
 run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/client -B ${WORK}/client
   -DCMAKE_PREFIX_PATH=${PREFIX} -DCMAKE_CXX_FLAGS=${CXX_FLAGS})

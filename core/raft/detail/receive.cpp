@@ -112,7 +112,7 @@ bool RaftNode::Impl::follow(NodeId from) {
     if (!configuration().is_voter(from)) return false;
     // A bug or a forged identity has violated Election Safety.  Continuing could destroy
     // acknowledged data.
-    KVS_ASSERT(!"two leaders in one term");
+    KVS_ASSERT(false && "two leaders in one term");
   }
   if (role_ != Role::kFollower || leader_ != from) become_follower(term_, from);
   election_elapsed_ = 0;
