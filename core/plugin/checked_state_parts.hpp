@@ -22,7 +22,7 @@ inline bool valid_value(const kvs_slice* s) {
   return valid_slice(s) && s->len <= KVS_STATE_VALUE_BYTES_MAX;
 }
 inline bool valid_meta(const kvs_slice* s) {
-  return valid_slice(s) && s->len <= kMetaBytesMax;
+  return valid_slice(s) && s->len <= KVS_STATE_META_BYTES_MAX;
 }
 
 struct CheckedState {

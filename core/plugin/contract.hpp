@@ -13,9 +13,6 @@
 
 namespace kvstore::plugin {
 
-// The limit of kvs_applied.meta.
-inline constexpr size_t kMetaBytesMax = 1 << 20;
-
 // Reports the contract violations of one plugin instance. [any-thread]
 class Contract {
  public:

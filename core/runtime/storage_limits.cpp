@@ -4,7 +4,6 @@
 
 #include "kv/types.hpp"
 #include "node/membership.hpp"
-#include "plugin/contract.hpp"
 #include "wire/message_limits.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -32,7 +31,7 @@ static_assert(wire::kSnapshotPairBytesMax <= KVS_STATE_VALUE_BYTES_MAX &&
 static_assert(Membership::kMembersMax *
                       (Membership::kNameBytesMax + Membership::kAddressBytesMax + 64) +
                   Membership::kRemovedMax * sizeof(uint64_t) + 64 <=
-              plugin::kMetaBytesMax);
+              KVS_STATE_META_BYTES_MAX);
 
 // Every entry fits a message between nodes.
 static_assert(wire::kMessageBytesMax <= KVS_LOG_ENTRY_BYTES_MAX);

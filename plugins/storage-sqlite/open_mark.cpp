@@ -64,8 +64,7 @@ OpenMark::OpenMark(std::string dir, const std::string& name)
     : dir_(std::move(dir)), path_(dir_ + "/" + kName), closed_path_(dir_ + "/" + kClosedName) {
   const std::optional<std::string> text = sdk::read_file(path_);
   if (!text.has_value()) {
-    if (const auto closed = sdk::read_file(closed_path_))
-      found_ = parse(closed_path_, *closed);
+    if (const auto closed = sdk::read_file(closed_path_)) found_ = parse(closed_path_, *closed);
     return;
   }
   const std::string wal = name + "-wal";

@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 prefix = Path(sys.argv[1])
-guide = (prefix / "share/doc/kvstore/docs/write-a-plugin.md").read_text()
+guide = (prefix / "share/doc/kvstore" / "docs/write-a-plugin.md").read_text()
 tutorial = guide.split("\n## ")[1]
 
 

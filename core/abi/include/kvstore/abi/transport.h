@@ -8,7 +8,7 @@
  * - One lane must not block another.  The simplest design is one connection per lane.
  *
  * Bulk streams carry snapshots.  They block on both sides, on dedicated threads.  This provides
- * end-to-end back-pressure and limits memory use to one chunk.
+ * end-to-end back-pressure and limits memory use to a few chunks.
  *
  * The host decides which peers may connect.  Each side begins a connection with an opaque handshake
  * message, which the other host checks in on_handshake.  A transport therefore needs no notion of
@@ -138,10 +138,12 @@ typedef struct kvs_transport_events {
 typedef struct kvs_transport_options {
   uint32_t struct_size;
   uint32_t flags;
-  kvs_slice handshake;           /* this node's handshake; opaque, at most 4 KiB */
-  kvs_slice listen_address;      /* "host:port"; port 0: any free port */
-  kvs_slice config_json;         /* the plugin's "options", as in storage.h */
-  uint64_t lane_queue_bytes_max; /* limit of unsent bytes per peer and lane; BUSY beyond it */
+  kvs_slice handshake;      /* this node's handshake; opaque, at most 4 KiB */
+  kvs_slice listen_address; /* "host:port"; port 0: any free port */
+  kvs_slice config_json;    /* the plugin's "options", as in storage.h */
+  /* Limit of unsent bytes per peer and lane; BUSY beyond it.  An empty queue accepts a larger
+   * message, which could otherwise never be sent. */
+  uint64_t lane_queue_bytes_max;
   /* Sending a larger message is INVALID; receiving one closes the connection. */
   uint64_t message_bytes_max;
   const kvs_transport_events* events; /* valid until close() returns */
