@@ -161,7 +161,7 @@ void add_pressure_cases(Suite& suite) {
        "A lane that is blocked in on_messages() does not delay the other lanes.", kShould,
        kTransport, separate_delivery},
       {"message-larger-than-queue",
-       "An empty queue accepts a message that is larger than its limit.", kShould, kTransport,
+       "An empty queue accepts a message that is larger than its limit.", kMust, kTransport,
        larger_than_queue},
       {"empty-messages-are-bounded", "Empty messages count against the limit of the queue.",
        kShould, kTransport, empty_messages},
