@@ -1,11 +1,12 @@
 # The project's plugins, and the arguments with which kvstore-plugin-check checks each of them.
 
 # kvs_check_own(TARGET KIND [ARGS ...] ...): like kvs_check_plugin(), but every SHOULD is required too.
+# The seed is fixed, so that a commit passes or fails every time.  Run the program by hand for others.
 function(kvs_check_own target kind)
   set(limit TIMEOUT 600)
   kvs_scale_timeout(limit)
   list(GET limit 1 seconds)
-  kvs_check_plugin(${target} KIND ${kind} ${ARGN} ARGS --strict --timeout ${seconds}
+  kvs_check_plugin(${target} KIND ${kind} ${ARGN} ARGS --strict --seed 1 --timeout ${seconds}
     PROPERTIES LABELS conformance
       ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
 endfunction()

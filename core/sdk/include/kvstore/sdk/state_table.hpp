@@ -214,14 +214,15 @@ struct StateAdapter {
     View view;
   };
   struct IterHandle {
-    IterHandle(ViewHandle& v, Range range) : parent(v), whole(std::move(range)) { start(whole); }
-    void start(const Range& range) {
-      iter.reset();
-      if (!range.upper || range.lower < *range.upper) iter.emplace(parent.view, range);
+    IterHandle(ViewHandle& v, const Range& range) : parent(v), whole(range), rest(range) {}
+    // Constructs the Iter at its first use.  Returns null if the range is empty.
+    Iter* get() {
+      if (!iter && (!rest.upper || rest.lower < *rest.upper)) iter.emplace(parent.view, rest);
+      return iter ? &*iter : nullptr;
     }
     void seek(std::string_view key) {
       if constexpr (requires { iter->seek(key); }) {
-        if (iter) iter->seek(key);
+        if (Iter* it = get()) it->seek(key);
       } else {
         iter.reset();
         rest = whole;
@@ -229,13 +230,12 @@ struct StateAdapter {
         // The upper bound is exclusive, so it becomes the key's immediate successor.
         if (rest.reverse && (!rest.upper || key < *rest.upper))
           rest.upper = std::string(key) + '\0';
-        start(rest);
       }
     }
     ViewHandle& parent;
     const Range whole;
-    Range rest;
-    std::optional<Iter> iter;  // absent if the range is empty
+    Range rest;  // the part of `whole` from the last seek on
+    std::optional<Iter> iter;
     PairSink pairs;
   };
   struct RestoreHandle {
@@ -342,7 +342,7 @@ struct StateAdapter {
       require(cap > 0, "cap is 0");
       *n = 0;
       self.pairs.reset(cap, bytes_max, self.whole.keys_only);
-      if (self.iter) self.iter->fill(self.pairs);
+      if (Iter* iter = self.get()) iter->fill(self.pairs);
       *n = self.pairs.export_to(out);
       return *n == 0 ? KVS_E_END : KVS_OK;
     });
