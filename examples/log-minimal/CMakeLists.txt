@@ -7,4 +7,4 @@ find_package(Threads REQUIRED)
 kvs_add_plugin(NAME log-minimal SOURCES log_minimal.c LINK Threads::Threads)
 
 enable_testing()
-kvs_check_plugin(log-minimal KIND log)
+kvs_check_plugin(log-minimal KIND log ARGS --seed 1)

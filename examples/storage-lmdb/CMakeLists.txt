@@ -12,5 +12,5 @@ enable_testing()
 # ThreadSanitizer limits the address space.
 foreach(kind log state)
   kvs_check_plugin(storage-lmdb KIND ${kind}
-    ARGS --exclude "damage|unreadable|space-comes-back" --config [[{"map_bytes": 1073741824}]])
+    ARGS --seed 1 --exclude "damage|unreadable|space-comes-back" --config [[{"map_bytes": 1073741824}]])
 endforeach()
