@@ -18,6 +18,10 @@ foreach(reference ${references})
   cmake_path(GET reference PARENT_PATH folder)
   install(FILES ${reference} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})
 endforeach()
+install(CODE "
+  cmake_path(APPEND CMAKE_INSTALL_PREFIX [[${CMAKE_INSTALL_DOCDIR}]] OUTPUT_VARIABLE KVS_DOCUMENTS)
+  string(PREPEND KVS_DOCUMENTS \"\$ENV{DESTDIR}\")
+  include([[${CMAKE_CURRENT_LIST_DIR}/KvsUnlinkDocuments.cmake]])")
 
 # For plugin authors: find_package(kvstore), target kvstore::sdk, kvs_add_plugin().
 install(DIRECTORY core/abi/include/kvstore core/sdk/include/kvstore DESTINATION include)

@@ -104,6 +104,7 @@ std::string explain_object(const Json& schema, const Json& value) {
       if (std::find(known.begin(), known.end(), key) != known.end()) continue;
       std::string hint = nearest(key, known);
       if (!hint.empty()) return "unknown key \"" + key + "\"; did you mean \"" + hint + "\"?";
+      if (known.empty()) return "unknown key \"" + key + "\"; remove it: no keys are allowed here";
       std::string all;
       for (const std::string& k : known) all += (all.empty() ? "" : ", ") + k;
       return "unknown key \"" + key + "\"; remove it, or use one of: " + all;

@@ -2,10 +2,13 @@
 
 #define BOOST_DLL_USE_STD_FS
 #include <algorithm>
+#include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <system_error>
 
 #include <boost/dll/shared_library.hpp>
+#include <elf.h>
 #include <unistd.h>
 
 #include "base/assert.hpp"
@@ -32,12 +35,32 @@ void keep_mapped(shared_library library) {
   kept->push_back(std::move(library));
 }
 
-// Returns the dlerror() text without the path, which the caller's message already contains.
-std::string reason(const std::string& what, const std::string& path) {
-  std::string text = what;
+// Returns the dlerror() text in Boost's message, without the path, which the caller's message
+// already contains.
+std::string reason(std::string text, const std::string& path) {
+  constexpr std::string_view kBefore = "dlerror system message: ";
+  if (const size_t at = text.find(kBefore); at != text.npos) {
+    text = text.substr(0, text.rfind(')')).substr(at + kBefore.size());
+  }
   for (size_t at; (at = text.find(path + ": ")) != text.npos;) text.erase(at, path.size() + 2);
   std::replace(text.begin(), text.end(), '\n', ' ');
   return text;
+}
+
+// dlopen() maps a truncated file, and the process then dies of SIGBUS.
+Status check_complete(const fs::path& path) {
+  std::ifstream file(path, std::ios::binary);
+  Elf64_Ehdr header{};
+  file.read(reinterpret_cast<char*>(&header), sizeof header);
+  if (std::memcmp(header.e_ident, ELFMAG, SELFMAG) != 0) {
+    return plugin_error(Code::kInvalid, path, "is not a shared object; specify the .so file");
+  }
+  if (header.e_ident[EI_CLASS] != ELFCLASS64) return Status();  // dlopen() explains the mismatch
+  // The section headers are the last part of the file.
+  const uint64_t expected = header.e_shoff + uint64_t{header.e_shnum} * header.e_shentsize;
+  std::error_code error;
+  if (file && fs::file_size(path, error) >= expected) return Status();
+  return plugin_error(Code::kInvalid, path, "is truncated; copy or build it again");
 }
 
 Status check_file(const fs::path& path, const std::string& remedy) {
@@ -54,7 +77,7 @@ Status check_file(const fs::path& path, const std::string& remedy) {
     return plugin_error(Code::kInvalid, path,
                         "is not readable by this user; change its permissions");
   }
-  return Status();
+  return check_complete(path);
 }
 
 // Opens the shared object and returns its validated manifest.
@@ -147,7 +170,9 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
   path = fs::absolute(path, error);
   if (fs::path real = fs::weakly_canonical(path, error); !error) path = real;
   std::string remedy = "correct the path";
-  if (!by_path) {
+  if (!by_path && name.ends_with(".so")) {
+    remedy = "omit .so from the name, or write a path such as ./" + name;
+  } else if (!by_path) {
     std::string all;
     for (const std::string& one : available()) all += (all.empty() ? "" : ", ") + one;
     remedy = (all.empty() ? "that directory has no plugins" : "that directory has " + all) +

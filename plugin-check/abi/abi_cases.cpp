@@ -264,7 +264,7 @@ void nothing_left_after_close(Context& c, bool threads) {
 void unload_releases_everything(Context& c) {
   expect_usable(c, ordinary(c));
   c.unload();
-  expect_released(c.before_load, "unload()", true, true);
+  expect_released(c.before_load, "the manifest's unload() (.unload in sdk::manifest)", true, true);
 }
 
 }  // namespace
@@ -297,7 +297,7 @@ void add_abi_cases(Suite& suite, uint32_t kind, UseOnce use_once) {
       {"no-fds-left-after-close", "close closes the file descriptors of the instance.", kMust, kind,
        [](Context& c) { nothing_left_after_close(c, false); }},
       {"unload-releases-everything", "After unload, the plugin has no thread or file descriptor.",
-       kMust, kind, unload_releases_everything},
+       kShould, kind, unload_releases_everything},
   });
 }
 

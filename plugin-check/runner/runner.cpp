@@ -95,8 +95,22 @@ void write_json(const std::string& path, const std::string& text) {
   }
 }
 
+// Fails early if the report cannot be written, and removes an older one.
+void prepare_json(const std::string& path) {
+  if (path.starts_with('-'))
+    throw std::runtime_error("--json needs a file name, not '" + path + "'");
+  const auto is_file = [&] {
+    return std::filesystem::is_regular_file(std::filesystem::symlink_status(path));
+  };
+  if (is_file() && std::filesystem::file_size(path) > 0 && std::ifstream(path).peek() != '{') {
+    throw std::runtime_error("--json: " + path + " exists and is not a report; name another file");
+  }
+  write_json(path, "");
+  if (is_file()) std::filesystem::remove(path);
+}
+
 int check_plugin(const Arguments& a, const std::vector<Case>& cases) {
-  if (!a.json.empty()) write_json(a.json, "");  // fail early, and leave no older report
+  if (!a.json.empty()) prepare_json(a.json);
   Report report(a, cases);
   {
     const Scratch root(scratch_parent(a, false), false);

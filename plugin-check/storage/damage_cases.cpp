@@ -72,7 +72,9 @@ void damage_everywhere(Context& c, const std::string& dir, Detector&& detects_da
       if (detects_damage(copy)) ++detected;
     }
   }
-  KIT_REQUIRE(detected > 0, "no call returned CORRUPT, wherever the files were damaged");
+  KIT_REQUIRE(detected > 0, "the files were damaged at " +
+                                show(files.size() * (flips.size() + 24)) +
+                                " places in turn, but open and the reads never returned CORRUPT");
 }
 
 // Requires OK or CORRUPT, and returns true for CORRUPT.
@@ -199,7 +201,8 @@ void state_unreadable(Context& c) {
     TimedFault fault(state.driver.dir(), Kind::kRead, 1, EIO, true);
     const kvs_status status = read_all(state.driver, kKeys);
     if (fault.hits() == 0) skip(kNoFaultHit);
-    expect_status("view_get, when reads fail with EIO,", status, KVS_E_CORRUPT);
+    expect_status("view_get, when a block is unreadable (EIO) and its data is therefore lost,",
+                  status, KVS_E_CORRUPT);
   }
   state.driver.reopen();
   expect_ok("view_get", read_all(state.driver, 1));

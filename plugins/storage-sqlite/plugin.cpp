@@ -24,16 +24,13 @@ kvs_status load(const kvs_host*, kvs_error* err) noexcept {
   return sdk::fail(err, KVS_E_UNSUPPORTED, "the SQLite library is built without thread support");
 }
 
-constexpr kvs_plugin_manifest kManifest = [] {
-  kvs_plugin_manifest m = sdk::manifest<kLogTable, kStateTable>(
-      {.id = "kvstore.storage-sqlite",
-       .version = "0.1.0",
-       .summary = "Replicated log and applied state on SQLite",
-       .config_schema = kConfigSchema,
-       .build = KVS_COMPILER ", sqlite " SQLITE_VERSION});
-  m.load = load;
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kLogTable, kStateTable>({.id = "kvstore.storage-sqlite",
+                                           .version = "0.1.0",
+                                           .summary = "Replicated log and applied state on SQLite",
+                                           .config_schema = kConfigSchema,
+                                           .build = KVS_COMPILER ", sqlite " SQLITE_VERSION,
+                                           .load = load});
 
 }  // namespace
 }  // namespace kvstore::storage_sqlite

@@ -163,17 +163,14 @@ void unload() noexcept {
   g_thrift_log.store(nullptr);
 }
 
-constexpr kvs_plugin_manifest kManifest = [] {
-  kvs_plugin_manifest m =
-      sdk::manifest<kApi>({.id = "kvstore.transport-thrift",
-                           .version = "0.1.0",
-                           .summary = "Peer messages over Apache Thrift and TCP",
-                           .config_schema = kConfigSchema,
-                           .build = KVS_COMPILER ", Thrift " PACKAGE_VERSION});
-  m.load = load;
-  m.unload = unload;
-  return m;
-}();
+constexpr kvs_plugin_manifest kManifest =
+    sdk::manifest<kApi>({.id = "kvstore.transport-thrift",
+                         .version = "0.1.0",
+                         .summary = "Peer messages over Apache Thrift and TCP",
+                         .config_schema = kConfigSchema,
+                         .build = KVS_COMPILER ", Thrift " PACKAGE_VERSION,
+                         .load = load,
+                         .unload = unload});
 
 }  // namespace
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Goal: the tutorial in docs/write-a-plugin.md works word for word.
+"""Goal: the tutorial in docs/write-a-plugin.md works word for word, and installed links resolve.
 Method: takes its files and commands from the installed copy, and runs them in an empty folder.
 Only the ports are replaced.
 
@@ -49,6 +49,10 @@ def run(commands, folder):
     return status, text
 
 
+for document in (prefix / "share/doc/kvstore").rglob("*.md"):
+    for target in re.findall(r"\]\(([^):#]+)[)#]", document.read_text()):
+        assert (document.parent / target).exists(), f"{document} links to {target}"
+
 with tempfile.TemporaryDirectory() as name:
     folder = Path(name)
     (cmake,), (source,), (build, check, cluster) = blocks("cmake"), blocks("cpp"), blocks("bash")
@@ -56,12 +60,17 @@ with tempfile.TemporaryDirectory() as name:
     (folder / "log_small.cpp").write_text(source)
 
     status, text = run(build, folder)
-    assert status == 0 and "example.log-small" in text, "the plugin does not load"
+    assert status == 0 and "kvstore.log/1" in text, "the plugin does not load"
     assert run(check, folder)[0] == 0, "the plugin fails the check"
     status, text = run(cluster, folder)
     log = (folder / "n1.log").read_text()
     assert status == 0 and '"agree":true' in text and '"complete":true' in text, log
     assert "example.log-small" in log and "PLUGIN_BUG" not in log.upper(), log
+
+    # A status that the table would lose is a compile-time error.
+    (folder / "log_small.cpp").write_text(source.replace("void reset(", "kvs_status reset("))
+    status, text = run(build, folder)
+    assert status != 0 and "must return void" in text
 
     # The guide suggests this experiment.
     (folder / "log_small.cpp").write_text(re.sub(r".*sync_file.*\n", "", source))

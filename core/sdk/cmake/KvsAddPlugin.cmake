@@ -23,7 +23,7 @@ function(kvs_add_plugin)
   endif()
   target_compile_options(${ARG_NAME} PRIVATE $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fno-gnu-unique> -fno-semantic-interposition)
   target_link_options(${ARG_NAME} PRIVATE -Wl,-z,relro,-z,now -Wl,--exclude-libs,ALL
-    -Wl,--version-script=${KVS_PLUGIN_VERSION_SCRIPT})
+    -Wl,--require-defined=kvs_plugin_entry -Wl,--version-script=${KVS_PLUGIN_VERSION_SCRIPT})
   if(NOT KVS_SANITIZE) # sanitizer runtimes are resolved from the program
     target_link_options(${ARG_NAME} PRIVATE -Wl,--no-undefined)
   endif()

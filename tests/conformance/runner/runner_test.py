@@ -63,6 +63,11 @@ class Base(unittest.TestCase):
         for text in texts:
             self.assertIn(text, result.stdout)
 
+    def other_file(self):
+        path = self.dir / "other"
+        path.write_text("precious")
+        return path
+
     def report(self, *arguments, fault=""):
         path = self.dir / "report.json"
         result = check("log", WRAPPER, "--config", CONFIG, "--json", path, *arguments, fault=fault)
@@ -106,7 +111,7 @@ class Arguments(Base):
             (["log"], "PLUGIN is missing"),
             (["log", GOOD, "--fast"], "--fast"),
             (["log", "absent.so"], "absent.so: no such file"),
-            (["log", __file__], "cannot be loaded"),
+            (["log", __file__], "is not a shared object"),
             (["state", GOOD], "does not offer kvstore.state/1"),
             (["log", GOOD, "--config", "[1]"], "'[1]' is not a JSON object"),
             (["log", GOOD, "--config", '{"colour": 1}'], "colour"),
@@ -118,6 +123,8 @@ class Arguments(Base):
             (["log", GOOD, "--seed", "1x"], "invalid value '1x'"),
             (["log", GOOD, "--dir", self.dir / "absent"], "cannot create a directory"),
             (["log", GOOD, "--json", self.dir / "absent/r.json"], "--json: cannot write"),
+            (["log", GOOD, "--json", "--strict"], "--json needs a file name"),
+            (["log", GOOD, "--json", self.other_file()], "exists and is not a report"),
             (["log", GOOD, "--in-process"], "exactly one --case"),
             (["log", GOOD, "--get-command", "true"], "need KIND api"),
             (["api", GOOD, "--memory"], "needs KIND log or state"),

@@ -16,6 +16,7 @@ foreach(defect GOOD ${bad_plugins})
   target_compile_definitions(host_test_plugin_${file} PRIVATE KVS_BAD=KVS_BAD_${defect} ${definitions})
   list(APPEND bad_plugin_targets host_test_plugin_${file})
 endforeach()
+set_property(TARGET host_test_plugin_entry PROPERTY LINK_OPTIONS) # they require the entry point
 add_library(host_test_plugin_unresolved MODULE bad_plugins/unresolved.cpp)
 set_target_properties(host_test_plugin_unresolved PROPERTIES PREFIX "" OUTPUT_NAME unresolved
   LIBRARY_OUTPUT_DIRECTORY ${bad_plugin_dir})

@@ -115,8 +115,13 @@ TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {
   CHECK(fault("folder") ==
         "plugin " + temp.path() + "/folder.so: is not a regular file; specify the .so file");
   std::ofstream(temp.path() + "/text.so") << "not an object";
-  CHECK(contains(fault("text"), "/text.so: cannot be loaded: "));
-  CHECK(contains(fault("text"), "; rebuild it on this machine, or install its dependencies"));
+  CHECK(contains(fault("text"), "/text.so: is not a shared object; specify the .so file"));
+  CHECK(contains(fault("text.so"), "write a path such as ./text.so"));
+  std::filesystem::copy(kDir + "/good.so", temp.path() + "/cut.so");
+  for (const uintmax_t bytes : {5000u, 20u}) {
+    std::filesystem::resize_file(temp.path() + "/cut.so", bytes);
+    CHECK(contains(fault("cut"), "/cut.so: is truncated; copy or build it again"));
+  }
 
   std::filesystem::copy(kDir + "/good.so", temp.path() + "/secret.so");
   std::filesystem::permissions(temp.path() + "/secret.so", std::filesystem::perms::none);
@@ -128,8 +133,10 @@ TEST_CASE_FIXTURE(Fixture, "errors in the plugin file") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "errors in the shared object") {
-  check_message(load_log("unresolved"), Code::kInvalid, "unresolved.so",
-                "kvs_test_function_that_exists_nowhere", "install its dependencies");
+  check_message(load_log("unresolved"), Code::kInvalid,
+                "unresolved.so: cannot be loaded: undefined symbol: ",
+                "kvs_test_function_that_exists_nowhere",
+                "; rebuild it on this machine, or install its dependencies");
   check_message(load_log("entry"), Code::kInvalid, "entry.so", "does not export kvs_plugin_entry",
                 "KVS_PLUGIN_ENTRY");
 }

@@ -34,7 +34,7 @@ constexpr kvs_api_api api_table() {
     });
   };
   t.start = [](kvs_api* api, kvs_error* err) noexcept {
-    return guard(err, [&] { reinterpret_cast<Server*>(api)->start(); });
+    return guard(err, [&] { call_void([&] { return reinterpret_cast<Server*>(api)->start(); }); });
   };
   t.stop = [](kvs_api* api) noexcept {
     guard(nullptr, [&] { reinterpret_cast<Server*>(api)->stop(); });

@@ -7,6 +7,11 @@
 // crash leaves the old or the new state, never a mixture.  All other generations are garbage.
 // Databases are never renamed: SQLite would replay a leftover write-ahead log, and LevelDB keeps
 // absolute paths.
+//
+// - To create an instance or stage a restore: create(), and fill the database.
+// - To make it current: sync the database, keep() its directory, set_current(), and discard() the
+//   directory of the previous generation.
+// - To open an instance: current(), open(), then remove_others().
 #pragma once
 
 #include <atomic>

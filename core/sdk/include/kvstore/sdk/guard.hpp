@@ -83,6 +83,15 @@ kvs_status guard(kvs_error* err, Fn&& fn) noexcept {
   }
 }
 
+// Calls a method of a plugin's class that must return nothing.  A returned status would be lost,
+// and the host would take a failed write for a success.
+template <typename Fn>
+void call_void(Fn&& fn) {
+  static_assert(std::is_void_v<std::invoke_result_t<Fn>>,
+                "this method must return void: report a failure by throwing sdk::Error");
+  std::forward<Fn>(fn)();
+}
+
 // An empty kvs_error ready to be passed to a call.
 inline kvs_error make_error() noexcept {
   kvs_error e{};

@@ -117,7 +117,7 @@ struct LogHandle {
       check_slice(e.data);
       last = e.id;
     }
-    log.write(w);
+    call_void([&] { return log.write(w); });
   }
 
   void compact(const kvs_log_id& upto) {
@@ -131,7 +131,11 @@ struct LogHandle {
       throw Error(KVS_E_INVALID, "cannot compact: entry " + std::to_string(upto.index) +
                                      " does not have term " + std::to_string(upto.term));
     }
-    log.compact(upto);
+    call_void([&] { return log.compact(upto); });
+  }
+
+  void reset(const kvs_log_id& base) {
+    call_void([&] { return log.reset(base); });
   }
 
   void state(kvs_log_state* out) {
@@ -173,7 +177,7 @@ constexpr kvs_log_api log_table(kvs_storage_format format = {}) {
     return Handle::of(l).latch.write(err, [&] { Handle::of(l).compact(*upto); });
   };
   t.reset = [](kvs_log* l, const kvs_log_id* base, kvs_error* err) noexcept {
-    return Handle::of(l).latch.write(err, [&] { Handle::of(l).log.reset(*base); });
+    return Handle::of(l).latch.write(err, [&] { Handle::of(l).reset(*base); });
   };
   t.state = [](kvs_log* l, kvs_log_state* out, kvs_error* err) noexcept {
     return Handle::of(l).latch.read(err, [&] { Handle::of(l).state(out); });

@@ -21,7 +21,7 @@
 
 namespace kvstore::sdk {
 
-// The texts of a manifest; see kvs_plugin_manifest.
+// The parts of a manifest that differ between plugins; see kvs_plugin_manifest.
 struct About {
   const char* id;
   const char* version;
@@ -29,6 +29,10 @@ struct About {
   // The JSON Schema of the plugin's options.  The default allows none.
   const char* config_schema = R"({"type": "object", "additionalProperties": false})";
   const char* build = KVS_COMPILER;
+  // For a library with process-wide state, such as a pool of threads.
+  kvs_status (*load)(const kvs_host*, kvs_error*) noexcept =
+      [](const kvs_host*, kvs_error*) noexcept -> kvs_status { return KVS_OK; };
+  void (*unload)() noexcept = []() noexcept {};
 };
 
 namespace detail {
@@ -68,8 +72,8 @@ constexpr kvs_plugin_manifest manifest(const About& about) {
   m.config_schema = about.config_schema;
   m.interfaces = detail::kInterfaces<kTables...>;
   m.interface_count = sizeof...(kTables);
-  m.load = [](const kvs_host*, kvs_error*) noexcept -> kvs_status { return KVS_OK; };
-  m.unload = []() noexcept {};
+  m.load = about.load;
+  m.unload = about.unload;
   m.get_interface = [](const char* id) noexcept {
     const void* found = nullptr;
     ((found = std::string_view(id) == detail::interface_id(&kTables) ? &kTables : found), ...);

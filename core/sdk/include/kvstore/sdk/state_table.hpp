@@ -222,7 +222,7 @@ struct StateAdapter {
     }
     void seek(std::string_view key) {
       if constexpr (requires { iter->seek(key); }) {
-        if (Iter* it = get()) it->seek(key);
+        if (Iter* it = get()) call_void([&] { return it->seek(key); });
       } else {
         iter.reset();
         rest = whole;
@@ -262,7 +262,7 @@ struct StateAdapter {
   static kvs_status write(kvs_state* s, const kvs_kv_batch* b, kvs_error* err) noexcept {
     return of(s).latch.write(err, [&] {
       const Batch batch = checked_batch(copy_options(b), of(s).mark);
-      of(s).state.write(batch);
+      call_void([&] { return of(s).state.write(batch); });
       of(s).mark = batch.at;
     });
   }
@@ -342,7 +342,7 @@ struct StateAdapter {
       require(cap > 0, "cap is 0");
       *n = 0;
       self.pairs.reset(cap, bytes_max, self.whole.keys_only);
-      if (Iter* iter = self.get()) iter->fill(self.pairs);
+      if (Iter* iter = self.get()) call_void([&] { return iter->fill(self.pairs); });
       *n = self.pairs.export_to(out);
       return *n == 0 ? KVS_E_END : KVS_OK;
     });
@@ -363,7 +363,7 @@ struct StateAdapter {
                                 kvs_error* err) noexcept {
     return guard(err, [&] {
       check_table(table);
-      of(r).restore.put(table, {pairs, n});
+      call_void([&] { return of(r).restore.put(table, {pairs, n}); });
     });
   }
 
@@ -372,7 +372,8 @@ struct StateAdapter {
     const std::unique_ptr<RestoreHandle> self(&of(r));
     return self->parent.latch.write(err, [&] {
       const kvs_applied applied = checked_applied(raw);
-      self->restore.commit({applied.at, std::string(view(applied.meta))});
+      const Applied owned{applied.at, std::string(view(applied.meta))};
+      call_void([&] { return self->restore.commit(owned); });
       self->parent.mark = applied.at;
     });
   }

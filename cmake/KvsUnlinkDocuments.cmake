@@ -1,0 +1,15 @@
+# Runs at the end of an installation.  In the documents below KVS_DOCUMENTS, it replaces each link to
+# a file that is not installed, such as a source file, with the link's text.
+file(GLOB_RECURSE documents ${KVS_DOCUMENTS}/*.md)
+foreach(document ${documents})
+  cmake_path(GET document PARENT_PATH folder)
+  file(READ ${document} text)
+  string(REGEX MATCHALL "\\[[^][;]*\\]\\([^):#]+(#[^)]*)?\\)" links "${text}")
+  foreach(link ${links})
+    string(REGEX MATCH "\\[(.*)\\]\\(([^)#]+)" link_start "${link}")
+    if(NOT EXISTS ${folder}/${CMAKE_MATCH_2})
+      string(REPLACE "${link}" "${CMAKE_MATCH_1}" text "${text}")
+    endif()
+  endforeach()
+  file(WRITE ${document} "${text}")
+endforeach()
