@@ -22,8 +22,10 @@ endfunction()
 add_library(check_options INTERFACE)
 target_include_directories(check_options INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(check_options INTERFACE kvstore::sdk Threads::Threads ${CMAKE_DL_LIBS})
-target_compile_definitions(check_options INTERFACE KVS_CHECK_VERSION="${PROJECT_VERSION}"
-  $<$<BOOL:${KVS_SANITIZE}>:KVS_CHECK_SANITIZED>)
+target_compile_definitions(check_options INTERFACE KVS_CHECK_VERSION="${PROJECT_VERSION}")
+if(KVS_SANITIZE)
+  target_compile_definitions(check_options INTERFACE KVS_CHECK_SANITIZED)
+endif()
 # The time is spent in the plugin, and -O2 takes twice as long to compile.
 target_compile_options(check_options INTERFACE $<$<NOT:$<CONFIG:Debug>>:-Og>)
 if(KVS_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL GNU) # false warnings for instrumented code
