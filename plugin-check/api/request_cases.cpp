@@ -48,6 +48,18 @@ void get_is_linearizable(Context& c) {
               "a get began with KVS_READ_STALE, which can miss an acknowledged write");
 }
 
+// Other front ends can store such a value.  A protocol without large values may refuse it.
+void large_value(Context& c) {
+  require_commands(c, kGet);
+  Server server(c);
+  const std::string key = server.word(), value = server.word((1 << 20) + 1000);
+  server.engine.put(key, value);
+  const Client get = server.client(kGet, key);
+  KIT_REQUIRE(!get.succeeded() || get.printed(value),
+              "a get of a value above 1 MiB succeeded without that value. kvs_item.value is empty "
+              "then: use value_read(), or report an error");
+}
+
 void borrowed_data(Context& c) {
   require_commands(c, kGet);
   Server server(c);
@@ -164,6 +176,8 @@ void add_request_cases(Suite& suite) {
        kApi, ready_reader},
       {"get-is-linearizable", "A get without options is a linearizable read.", kShould, kApi,
        get_is_linearizable},
+      {"get-of-a-large-value", "A get of a value above 1 MiB returns all of it, or fails.", kMust,
+       kApi, large_value},
       {"borrowed-data-is-copied",
        "Concurrent gets return their values, although the engine overwrites what it has lent.",
        kMust, kApi, borrowed_data},

@@ -106,10 +106,13 @@ void Report::print_summary() const {
   }
   if (a_.memory) std::printf("Durability was not checked, because of --memory.\n");
   std::string missing;
-  if (a_.kind == "api") {
+  if (a_.kind == "api" && count(kMust, "skip") + count(kShould, "skip") > 0) {
     if (a_.put_command.empty()) missing += "Writes were not checked: add --put-command.\n";
     if (a_.get_command.empty()) missing += "Reads were not checked: add --get-command.\n";
-    if (a_.watch_command.empty()) missing += "Watches were not checked: add --watch-command.\n";
+    if (a_.watch_command.empty())
+      missing +=
+          "Watches were not checked: add --watch-command, or --exclude ^watch- if the protocol has "
+          "none.\n";
   }
   const bool warned = count(kShould, "fail") + count(kPerf, "fail") > 0;
   const bool failed = exit_status() != kExitPassed;

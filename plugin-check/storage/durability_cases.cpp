@@ -3,7 +3,10 @@
 // leave of it (README.md).
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <future>
+#include <map>
+#include <set>
 #include <thread>
 
 #include "interpose.hpp"
@@ -162,6 +165,77 @@ void state_cut_without_sync(Context& c) {
   state.test({kImages / 2});
 }
 
+// The outcome in which the file with the most unsynced data loses all of it, and nothing else is
+// lost.
+disk::Outcome lose_largest_file(const disk::Trace& trace, const disk::Replay& replay, size_t cut) {
+  std::map<disk::NodeId, size_t> pages;
+  const std::vector<size_t> pending = replay.pending(cut);
+  for (const size_t i : pending) pages[trace.events[i].node] += trace.events[i].pages.size();
+  const auto largest = std::max_element(
+      pages.begin(), pages.end(), [](const auto& a, const auto& b) { return a.second < b.second; });
+  disk::Outcome outcome{cut};
+  for (const size_t i : pending) {
+    const disk::Event& event = trace.events[i];
+    if (event.kind == disk::Event::kWrite && event.node == largest->first)
+      outcome.lost[i] = disk::Fate::kDropped;
+  }
+  return outcome;
+}
+
+std::set<std::string> file_names(const std::string& dir) {
+  std::set<std::string> names;
+  std::error_code error;  // the plugin's threads may remove files meanwhile
+  for (std::filesystem::recursive_directory_iterator it(dir, error), end; !error && it != end;
+       it.increment(error)) {
+    names.insert(it->path());
+  }
+  return names;
+}
+
+// An engine that begins a new write-ahead file must sync the previous one first.  With default
+// options, this happens only after tens of megabytes, which the other workloads do not reach.
+void state_cut_after_long_burst(Context& c) {
+  constexpr uint64_t kBurstBytesMax = 88 << 20;
+  constexpr size_t kCutsMax = 4;
+  RecordedState state(c);
+  const std::set<std::string> first_files = file_names(state.driver().dir());
+  uint64_t index = 0;
+  const auto write = [&](uint64_t bytes) {
+    ++index;
+    state.call({StateCall::kWrite,
+                {{put("key " + show(index), "v"), put("large", make_entry(1, index, bytes).data)},
+                 {1, index},
+                 "",
+                 false}});
+  };
+  for (uint64_t total = 0;
+       total < kBurstBytesMax && file_names(state.driver().dir()) == first_files;) {
+    const uint64_t bytes = std::clamp<uint64_t>(total / 2, 16 << 10, KVS_STATE_VALUE_BYTES_MAX);
+    state.test_from_here();
+    write(bytes);
+    write(1);  // reaches the new file before a background flush makes the old one obsolete
+    total += bytes;
+  }
+  const size_t last_cut = state.recording().milestones.back().cut;
+  state.close();
+
+  const Recording& recording = state.recording();
+  std::vector<size_t> cuts = {last_cut};
+  for (size_t cut = recording.first_cut; cut < last_cut && cuts.size() < kCutsMax; ++cut) {
+    if (recording.trace.events[cut].kind == disk::Event::kSync) cuts.push_back(cut);
+  }
+  const interpose::FastSyncs fast;
+  const disk::Replay replay(recording.trace, disk::Rules::kLinux);
+  for (const size_t cut : cuts) {
+    after_crash(c, recording, replay, lose_largest_file(recording.trace, replay, cut),
+                [&](const disk::Image& image) {
+                  image.write(c.sub("recovered"));
+                  expect_recovery(c, c.sub("recovered"), state.history(),
+                                  recording.at(cut).progress);
+                });
+  }
+}
+
 // The mark that sync() reports must not include a write that overtook it.
 void state_cut_in_concurrent_sync(Context& c) {
   RecordedState state(c);
@@ -300,6 +374,9 @@ void add_durability_cases(Suite& s) {
       {"state-power-cut-leaves-no-gap",
        "Without any sync, a power cut still leaves a prefix of the writes.", kMust, kStates,
        state_cut_without_sync},
+      {"state-power-cut-after-long-burst",
+       "When up to 88 MiB of unsynced writes begin a new file, a power cut leaves no gap.", kMust,
+       kStates, state_cut_after_long_burst},
       {"state-power-cut-in-concurrent-sync",
        "The mark that sync() reports is durable, also while write() runs.", kMust, kStates,
        state_cut_in_concurrent_sync},

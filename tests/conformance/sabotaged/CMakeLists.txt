@@ -125,6 +125,7 @@ kvs_sabotage(stale-reads ${api} CASE get-is-linearizable PROBLEM "KVS_READ_STALE
 kvs_sabotage(keeps-borrowed-item ${api} CASE borrowed-data-is-copied) # or a sanitizer reports it
 kvs_sabotage(reads-in-completion ${api} CASE completions-do-not-block PROBLEM "inside a completion")
 kvs_sabotage(no-calls-end ${api} CASE call-more-is-ended PROBLEM "calls_end")
+kvs_sabotage(ignores-large-values ${api} CASE get-of-a-large-value PROBLEM "value_read")
 kvs_sabotage(leaks-reader ${api} CASE readers-are-closed PROBLEM "did not close")
 kvs_sabotage(calls-engine-after-stop ${api} CASE no-engine-call-after-stop PROBLEM "after stop")
 kvs_sabotage(no-watch-credit ${api} CASE watch-returns-credit PROBLEM "watch_credit")
@@ -150,6 +151,8 @@ kvs_sabotage(file-sync-instead-of-directory-sync KIND state CASE state-syncs-dir
 kvs_sabotage(crashes-on-a-torn-tail KIND log CASE log-crash-in-write PLUGIN journal
   PROBLEM "after a simulated")
 kvs_sabotage(recovery-rewrites-in-place KIND log CASE log-power-cut-in-recovery PLUGIN journal)
+kvs_sabotage(leaves-old-file-unsynced KIND state CASE state-power-cut-after-long-burst PLUGIN journal
+  PROBLEM "wrong content")
 kvs_sabotage(sync-reports-a-later-mark KIND state CASE state-power-cut-in-concurrent-sync PLUGIN journal)
 
 find_library(LMDB_LIBRARY lmdb REQUIRED)

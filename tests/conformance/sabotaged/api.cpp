@@ -101,6 +101,10 @@ kvs_status read_open(void* ctx, const kvs_call* c, const kvs_read_options* given
 
 kvs_status get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                kvs_error* err) noexcept {
+  if (is("ignores-large-values")) {
+    const kvs_item empty{*key, {}, 1, 1, 1, 0, 0, 0, {}};
+    return sink(sctx, &empty);
+  }
   if (!is("keeps-borrowed-item")) return host.get(r, key, sink, sctx, err);
   const auto keep = [](void* kept, const kvs_item* item) noexcept -> kvs_status {
     *static_cast<kvs_item*>(kept) = *item;

@@ -169,12 +169,15 @@ std::string mark_record(const kvs_log_id& at, std::string_view meta) {
 
 class State {
  public:
-  explicit State(const sdk::StorageOptions& options) : journal_(options.dir, method_of(options)) {
+  explicit State(const sdk::StorageOptions& options)
+      : next_dir_(options.dir + "/next"), journal_(options.dir, method_of(options)) {
     if (options.create) {
       journal_.replace("");
     } else {
       data_.apply(journal_.open());
     }
+    if (std::filesystem::exists(next_dir_ + "/journal"))
+      data_.apply(next_.emplace(next_dir_, "pwrite").open());
   }
 
   void write(const sdk::Batch& batch) {
@@ -215,13 +218,22 @@ class State {
 
  private:
   void add(const std::string& records) {
-    journal_.append(records);
+    appended_bytes_ += records.size();
+    if (is("leaves-old-file-unsynced") && appended_bytes_ > (16u << 20) && !next_) {
+      sdk::create_dirs(next_dir_);
+      next_.emplace(next_dir_, "pwrite").replace("");
+    }
+    (next_ ? *next_ : journal_).append(records);
+    if (next_) next_->commit();
     data_.apply(records);
   }
 
   std::mutex mutex_;
   std::condition_variable written_;
+  const std::string next_dir_;
   Journal journal_;
+  std::optional<Journal> next_;  // continues journal_, only with a fault
+  uint64_t appended_bytes_ = 0;
   Data data_;
 };
 
