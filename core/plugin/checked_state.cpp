@@ -35,7 +35,8 @@ void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
   KVS_ASSERT(b.op_count == 0 || b.ops != nullptr);
   for (uint64_t i = 0; i < b.op_count; ++i) {
     const kvs_kv_op& op = b.ops[i];
-    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE && op.table < kTables);
+    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE &&
+               op.table < KVS_STATE_TABLES);
     KVS_ASSERT(valid_key(&op.key));
     KVS_ASSERT(op.kind == KVS_KV_DELETE_RANGE ? valid_key(&op.value) : valid_value(&op.value));
   }
@@ -126,7 +127,7 @@ kvs_status check_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* v
 kvs_status get_many(kvs_state* handle, uint32_t table, const kvs_slice* keys, uint32_t n,
                     kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
   CheckedState& state = *self(handle);
-  KVS_ASSERT(table < kTables && (n == 0 || keys != nullptr) && sink != nullptr);
+  KVS_ASSERT(table < KVS_STATE_TABLES && (n == 0 || keys != nullptr) && sink != nullptr);
   for (uint32_t i = 0; i < n; ++i) KVS_ASSERT(valid_key(&keys[i]));
   FoundCheck check{sink, ctx, 0, n, KVS_OK, ""};
   kvs_status status = state.table->get_many(state.inner, table, keys, n, check_found, &check, err);
@@ -163,7 +164,7 @@ kvs_status restore_put(kvs_restore* handle, uint32_t table, const kvs_pair* pair
                        kvs_error* err) noexcept {
   CheckedRestore& restore = *self(handle);
   Exclusive::Scope exclusive(restore.user);
-  KVS_ASSERT(table < kTables && (n == 0 || pairs != nullptr));
+  KVS_ASSERT(table < KVS_STATE_TABLES && (n == 0 || pairs != nullptr));
   for (uint32_t i = 0; i < n; ++i) {
     KVS_ASSERT(valid_key(&pairs[i].key) && valid_value(&pairs[i].value));
   }

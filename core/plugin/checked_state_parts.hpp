@@ -12,8 +12,6 @@
 
 namespace kvstore::plugin::checked_state {
 
-constexpr uint32_t kTables = 16;
-
 // Keys, bounds, values and blobs as the host may pass them.
 inline bool valid_key(const kvs_slice* s) {
   return valid_slice(s) && s->len <= KVS_STATE_KEY_BYTES_MAX;

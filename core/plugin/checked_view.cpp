@@ -91,7 +91,7 @@ kvs_status view_get(kvs_view* handle, uint32_t table, const kvs_slice* key, kvs_
                     void* ctx, kvs_error* err) noexcept {
   CheckedView& view = *self(handle);
   Exclusive::Scope exclusive(view.user);
-  KVS_ASSERT(table < kTables && valid_key(key) && sink != nullptr);
+  KVS_ASSERT(table < KVS_STATE_TABLES && valid_key(key) && sink != nullptr);
   const Contract& contract = view.state->contract;
   ValueCheck check{sink, ctx};
   kvs_status status = view.state->table->view_get(view.inner, table, key, check_value, &check, err);
@@ -119,7 +119,7 @@ kvs_status iter_open(kvs_view* handle, const kvs_iter_options* opt, kvs_iter** o
   Exclusive::Scope exclusive(view.user);
   constexpr uint32_t kKnown = KVS_ITER_REVERSE | KVS_ITER_KEYS_ONLY;
   KVS_ASSERT(opt != nullptr && opt->struct_size >= sizeof *opt && (opt->flags & ~kKnown) == 0);
-  KVS_ASSERT(opt->table < kTables && valid_key(&opt->lower) && valid_key(&opt->upper));
+  KVS_ASSERT(opt->table < KVS_STATE_TABLES && valid_key(&opt->lower) && valid_key(&opt->upper));
   KVS_ASSERT(out != nullptr);
   const Contract& contract = view.state->contract;
   auto iter = std::make_unique<CheckedIter>();

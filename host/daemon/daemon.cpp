@@ -73,13 +73,14 @@ void flush_log_on_crash() {
 
 int list_plugins(const Config& config, Services* services) {
   Loader loader(config.plugin_dir, services);
-  if (loader.available().empty()) {
+  const std::vector<std::string> names = loader.available();
+  if (names.empty()) {
     return report_error(
         "no plugins in " + config.plugin_dir + ": set --plugin-dir to a directory with .so files",
         1);
   }
   int exit_code = 0;
-  for (const std::string& name : loader.available()) {
+  for (const std::string& name : names) {
     Result<PluginInfo> info = loader.inspect(name);
     if (!info) {
       exit_code = report_error(info.status().message(), 1);
