@@ -204,7 +204,7 @@ void Session::del() {
                      reply_with([](const Result& r) { return integer(r.count); }));
 }
 
-// Of several concurrent swaps of a key, only one can succeed.  So a node sends one at a time.
+// Only one of several concurrent swaps of a key can succeed, so a node sends one at a time.
 void Session::incr() {
   incr_queued_ns_ = shared_.host.now_ns();
   auto& queue = shared_.increments[args_[1]];

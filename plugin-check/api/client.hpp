@@ -29,7 +29,7 @@ class Client {
   // Waits for the command to end, and returns whether the client was told of success.
   bool succeeded() const;
   void expect_success() const;
-  // What the command has written to stdout so far.
+  // Returns the command's stdout so far.
   std::string output() const;
   bool printed(const std::string& text) const { return output().find(text) != std::string::npos; }
   // Stops the client's processes, so that they no longer read from the network.

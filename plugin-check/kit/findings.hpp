@@ -1,4 +1,4 @@
-// What the kit collects during a case.  For the runner; cases do not include it.
+// The results that a case collects.  For the runner; cases do not include it.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
 // A configurable host with one transport instance.  It records every callback, and fails the case
-// on a violation that it can see by itself, such as a double release or an event after stop().
+// on a violation that it can detect alone, such as a double release or an event after stop().
 #pragma once
 
 #include <atomic>

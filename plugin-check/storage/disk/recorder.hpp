@@ -21,7 +21,7 @@ class Recorder final : private interpose::Observer {
   // Begins a trace in which the present content of `dir` is durable.
   explicit Recorder(const std::string& dir);
   // Continues the trace of a killed process.  Creates `dir` with the files that the process left.
-  // What was not durable in `earlier` is still not durable.
+  // Changes that were not durable in `earlier` are still not durable.
   Recorder(const std::string& dir, Trace earlier);
   Recorder(const Recorder&) = delete;
   Recorder& operator=(const Recorder&) = delete;

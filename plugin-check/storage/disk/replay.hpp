@@ -15,7 +15,7 @@ enum class Rules {
   kPosix   // a change of names is durable only after a sync of its directory
 };
 
-// What becomes of an event that was not durable at the cut.  Only writes can be zeroed or torn; for
+// The result for an event that was not durable at the cut.  Only writes can be zeroed or torn; for
 // other events these mean kDropped.
 enum class Fate {
   kKept,

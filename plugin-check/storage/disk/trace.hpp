@@ -1,4 +1,4 @@
-// What a plugin did to the files in one directory tree, in order.
+// A plugin's operations on the files in one directory tree, in order.
 #pragma once
 
 #include <array>
