@@ -82,6 +82,34 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"txn_too_large"})";
     case Reason::kKeyspaceNotFound:
       return R"({"code":"keyspace_not_found"})";
+    case Reason::kLoginFailed:
+      return R"({"code":"login_failed"})";
+    case Reason::kInvalidToken:
+      return R"({"code":"invalid_token"})";
+    case Reason::kTlsRequired:
+      return R"({"code":"tls_required"})";
+    case Reason::kTooManyLogins:
+      return R"({"code":"too_many_logins"})";
+    case Reason::kUserNotFound:
+      return R"({"code":"user_not_found"})";
+    case Reason::kUserExists:
+      return R"({"code":"user_exists"})";
+    case Reason::kRoleNotFound:
+      return R"({"code":"role_not_found"})";
+    case Reason::kRoleExists:
+      return R"({"code":"role_exists"})";
+    case Reason::kNotGranted:
+      return R"({"code":"not_granted"})";
+    case Reason::kServiceKeyNotFound:
+      return R"({"code":"service_key_not_found"})";
+    case Reason::kRootRequired:
+      return R"({"code":"root_required"})";
+    case Reason::kRulesChanged:
+      return R"({"code":"rules_changed"})";
+    case Reason::kQuotaExceeded:
+      return R"({"code":"quota_exceeded"})";
+    case Reason::kNamespaceNotFound:
+      return R"({"code":"namespace_not_found"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

@@ -49,22 +49,36 @@ std::string_view code_name(Code code);
 // is only for people.  Nodes exchange these numbers, so never change or reuse one.
 enum class Reason : uint8_t {
   kNone = 0,
-  kInvalidArgument = 1,     // INVALID: an argument of a verb is missing or malformed
-  kFutureRevision = 2,      // INVALID: the revision does not exist yet
-  kLeaseNotFound = 3,       // NOT_FOUND
-  kLeaseExists = 4,         // CONFLICT
-  kTooManyLeases = 5,       // BUSY
-  kTooStale = 6,            // UNREACHABLE: the state may be older than the read allows
-  kRevisionNotReached = 7,  // TIMEOUT: the state is below the min_revision of the read
-  kNotAMember = 8,          // NOT_FOUND
-  kAddressTaken = 9,        // CONFLICT
-  kNoContact = 10,          // CONFLICT: the node does not respond, or rejects this one
-  kQuorumLoss = 11,         // CONFLICT: too few voters would remain
-  kChangeInProgress = 12,   // BUSY: a membership or leadership change
-  kMarkedDamaged = 13,      // CORRUPT: an earlier run marked the data directory
-  kKeyNotFound = 14,        // NOT_FOUND: a put keeps the value or lease of a missing key
-  kTxnTooLarge = 15,        // INVALID: a transaction would read, return or change too much
-  kKeyspaceNotFound = 16,   // NOT_FOUND
+  kInvalidArgument = 1,      // INVALID: an argument of a verb is missing or malformed
+  kFutureRevision = 2,       // INVALID: the revision does not exist yet
+  kLeaseNotFound = 3,        // NOT_FOUND
+  kLeaseExists = 4,          // CONFLICT
+  kTooManyLeases = 5,        // BUSY
+  kTooStale = 6,             // UNREACHABLE: the state may be older than the read allows
+  kRevisionNotReached = 7,   // TIMEOUT: the state is below the min_revision of the read
+  kNotAMember = 8,           // NOT_FOUND
+  kAddressTaken = 9,         // CONFLICT
+  kNoContact = 10,           // CONFLICT: the node does not respond, or rejects this one
+  kQuorumLoss = 11,          // CONFLICT: too few voters would remain
+  kChangeInProgress = 12,    // BUSY: a membership or leadership change
+  kMarkedDamaged = 13,       // CORRUPT: an earlier run marked the data directory
+  kKeyNotFound = 14,         // NOT_FOUND: a put keeps the value or lease of a missing key
+  kTxnTooLarge = 15,         // INVALID: a transaction would read, return or change too much
+  kKeyspaceNotFound = 16,    // NOT_FOUND
+  kLoginFailed = 17,         // UNAUTHENTICATED: wrong user name or password
+  kInvalidToken = 18,        // UNAUTHENTICATED: malformed, expired or revoked
+  kTlsRequired = 19,         // UNAUTHENTICATED: a password on an unencrypted connection
+  kTooManyLogins = 20,       // BUSY: too many failed or waiting logins
+  kUserNotFound = 21,        // NOT_FOUND
+  kUserExists = 22,          // CONFLICT
+  kRoleNotFound = 23,        // NOT_FOUND
+  kRoleExists = 24,          // CONFLICT
+  kNotGranted = 25,          // NOT_FOUND: the role or permission to revoke
+  kServiceKeyNotFound = 26,  // NOT_FOUND
+  kRootRequired = 27,        // CONFLICT: no user root with the role root would remain
+  kRulesChanged = 28,        // CONFLICT: the access rules are at another revision
+  kQuotaExceeded = 29,       // NO_SPACE: the quota of a namespace
+  kNamespaceNotFound = 30,   // NOT_FOUND
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -10,3 +10,10 @@ set_target_properties(grpc_test PROPERTIES IMPORTED_LOCATION ${CMAKE_CURRENT_SOU
 kvs_discover_tests(grpc PROGRAM grpc_test
   ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
   PROPERTIES LABELS grpc TIMEOUT 300 RESOURCE_LOCK grpc SKIP_RETURN_CODE 77)
+
+# The security tests use the same harness.
+add_executable(security_test IMPORTED)
+set_target_properties(security_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/cluster/security/run)
+kvs_discover_tests(security PROGRAM security_test
+  ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
+  PROPERTIES LABELS security TIMEOUT 300 RESOURCE_LOCK grpc SKIP_RETURN_CODE 77)

@@ -1,0 +1,292 @@
+#include "node/auth/documents.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "kv/commands/validate.hpp"
+#include "node/json_bytes.hpp"
+#include "node/json_fields.hpp"
+
+namespace kvstore::node::auth {
+namespace {
+
+using JsonType = nlohmann::json::value_t;
+using Names = std::array<const char*, 3>;
+
+// In the order of their bits or values.
+constexpr Names kAccessNames = {"read", "write", "grant"};
+constexpr Names kCapabilityNames = {"maintain", "members", "backup"};
+constexpr Names kModeNames = {"off", "observe", "on"};
+
+constexpr size_t kPasswordBytesMax = 511;  // the limit of crypt(3)
+constexpr size_t kHashBytesMax = 255;
+constexpr size_t kFieldBytesShown = 64;
+
+std::string quote_field(Bytes field) {
+  return "'" + std::string(field) + "'";
+}
+
+std::optional<size_t> index_of_name(Bytes name, const Names& names, const char* field,
+                                    Arguments* arguments) {
+  const auto* found = std::ranges::find(names, name);
+  if (found != names.end()) return found - names.begin();
+  arguments->fail(quote_field(field) + " accepts only " + names[0] + ", " + names[1] + " and " +
+                  names[2]);
+  return std::nullopt;
+}
+
+std::optional<uint8_t> take_bits(const char* field, const Names& names, Arguments* arguments) {
+  const auto given = arguments->texts(field);
+  if (!given) return std::nullopt;
+  int bits = 0;
+  for (const std::string& name : *given) {
+    if (const auto index = index_of_name(name, names, field, arguments)) bits |= 1 << *index;
+  }
+  return static_cast<uint8_t>(bits);
+}
+
+Document names_of_bits(uint8_t bits, const Names& names) {
+  Document out = Document::array();
+  for (size_t i = 0; i < names.size(); ++i) {
+    if ((bits >> i & 1) != 0) out.push_back(names[i]);
+  }
+  return out;
+}
+
+// Every login with the user's name costs one hash, so its cost must be bounded.  yescrypt has the
+// default parameters of libcrypt's costs 1 to 8; bcrypt has at most cost 14.
+bool is_supported_hash(Bytes hash) {
+  const auto is_hash_character = [](char c) {
+    return c == '$' || (c >= '.' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
+  };
+  if (hash.size() < 50 || hash.size() > kHashBytesMax) return false;
+  if (!std::ranges::all_of(hash, is_hash_character) || hash[6] != '$') return false;
+  for (const Bytes start : {"j75", "j85", "j7T", "j8T", "j9T", "jAT", "jBT", "jCT"}) {
+    if (hash.starts_with("$y$") && hash.substr(3, 3) == start) return true;
+  }
+  const Bytes kind = hash.substr(0, 4), cost = hash.substr(4, 2);
+  return (kind == "$2a$" || kind == "$2b$" || kind == "$2y$") && cost >= "04" && cost <= "14";
+}
+
+void set_bytes(const std::string& field, const std::string& bytes, Document* out) {
+  if (sdk::is_utf8(bytes))
+    (*out)[field] = bytes;
+  else
+    (*out)[field + "_base64"] = sdk::base64_encode(bytes);
+}
+
+Document permission_document(const kv::auth::Permission& permission) {
+  using Kind = kv::Range::Kind;
+  const kv::Range& range = permission.range;
+  Document out = {{"access", names_of_bits(permission.access, kAccessNames)}};
+  if (range.kind == Kind::kAll) {
+    out["all"] = true;
+    return out;
+  }
+  const char* field = range.kind == Kind::kKey      ? "key"
+                      : range.kind == Kind::kPrefix ? "prefix"
+                                                    : "start";
+  set_bytes(field, range.key, &out);
+  if (range.kind == Kind::kUntil) set_bytes("end", range.end, &out);
+  return out;
+}
+
+}  // namespace
+
+Arguments::Arguments(const std::string& json) {
+  // The parser needs no stack, but copying a deeply nested value does.
+  const auto is_shallow = [this](int depth, auto, const auto&) {
+    if (depth > 4) fail("the arguments are nested too deeply");
+    return depth <= 4;
+  };
+  json_ = nlohmann::json::parse(json.empty() ? "{}" : json, is_shallow, false);
+  if (!json_.is_object()) fail("the arguments are not a JSON object");
+}
+
+void Arguments::fail(std::string message) {
+  if (error_.empty()) error_ = std::move(message);
+}
+
+Status Arguments::finish() {
+  if (!json_.is_object()) return invalid_argument(error_);
+  for (const auto& [field, value] : json_.items()) {
+    if (read_.contains(field)) continue;
+    return invalid_argument(field.size() > kFieldBytesShown
+                                ? "a field is unknown"
+                                : quote_field(field) + " is not a known field");
+  }
+  return error_.empty() ? Status() : invalid_argument(error_);
+}
+
+const nlohmann::json* Arguments::take(const char* field, JsonType type, const char* expected) {
+  const auto found = json_.find(field);
+  if (found == json_.end()) return nullptr;
+  read_.insert(field);
+  if (found->type() == type) return &*found;
+  fail(quote_field(field) + " must be " + expected);
+  return nullptr;
+}
+
+bool Arguments::is_null(const char* field) {
+  return has(field) && json_[field].is_null() && take(field, JsonType::null, "null") != nullptr;
+}
+
+std::optional<std::string> Arguments::text(const char* field) {
+  const auto* value = take(field, JsonType::string, "a string");
+  return value != nullptr ? std::optional(value->get<std::string>()) : std::nullopt;
+}
+
+std::optional<bool> Arguments::boolean(const char* field) {
+  const auto* value = take(field, JsonType::boolean, "true or false");
+  return value != nullptr ? std::optional(value->get<bool>()) : std::nullopt;
+}
+
+std::optional<uint64_t> Arguments::number(const char* field) {
+  const auto* value = take(field, JsonType::number_unsigned, "a non-negative integer");
+  return value != nullptr ? std::optional(value->get<uint64_t>()) : std::nullopt;
+}
+
+std::optional<std::vector<std::string>> Arguments::texts(const char* field) {
+  const auto* list = take(field, JsonType::array, "a list of strings");
+  if (list == nullptr) return std::nullopt;
+  if (std::ranges::all_of(*list, &nlohmann::json::is_string))
+    return list->get<std::vector<std::string>>();
+  fail(quote_field(field) + " must be a list of strings");
+  return std::nullopt;
+}
+
+std::string Arguments::name(const char* field) {
+  std::string name = text(field).value_or("");
+  // Basic authentication ends the name at the first colon.
+  const auto is_forbidden = [](unsigned char c) { return c < ' ' || c == 0x7f || c == ':'; };
+  if (name.empty() || name.size() > kv::auth::kNameBytesMax ||
+      std::ranges::any_of(name, is_forbidden)) {
+    fail(quote_field(field) + " must have 1 to " + std::to_string(kv::auth::kNameBytesMax) +
+         " bytes, without control characters and ':'");
+  }
+  return name;
+}
+
+std::optional<std::string> Arguments::password() {
+  std::optional<std::string> password = text("password");
+  if (!password) return std::nullopt;
+  if (!password->empty() && password->size() <= kPasswordBytesMax &&
+      password->find('\0') == std::string::npos) {
+    return password;
+  }
+  fail("'password' must have 1 to " + std::to_string(kPasswordBytesMax) + " bytes, none of them 0");
+  return std::nullopt;
+}
+
+std::optional<std::string> Arguments::password_hash() {
+  std::optional<std::string> hash = text("password_hash");
+  if (!hash || is_supported_hash(*hash)) return hash;
+  fail("'password_hash' must be a yescrypt hash of cost 1 to 8, or a bcrypt hash of cost 4 to 14");
+  return std::nullopt;
+}
+
+kv::auth::Mode Arguments::mode() {
+  const auto index = index_of_name(text("state").value_or(""), kModeNames, "state", this);
+  return static_cast<kv::auth::Mode>(index.value_or(0));
+}
+
+std::optional<uint8_t> Arguments::capabilities() {
+  return take_bits("capabilities", kCapabilityNames, this);
+}
+
+std::optional<std::string> Arguments::bytes(const std::string& field) {
+  const std::string encoded_field = field + "_base64";
+  std::optional<std::string> plain = text(field.c_str());
+  const std::optional<std::string> encoded = text(encoded_field.c_str());
+  if (!encoded) return plain;
+  if (plain) fail(quote_field(field) + " cannot be combined with " + quote_field(encoded_field));
+  std::optional<std::string> decoded = sdk::base64_decode(*encoded);
+  if (!decoded) fail(quote_field(encoded_field) + " is not valid base64");
+  return decoded;
+}
+
+kv::Range Arguments::range() {
+  using Kind = kv::Range::Kind;
+  const auto key = bytes("key"), prefix = bytes("prefix"), start = bytes("start"),
+             end = bytes("end");
+  const bool all = boolean("all").value_or(false);
+  if (key.has_value() + prefix.has_value() + start.has_value() + all != 1 || (end && !start)) {
+    fail(
+        "a range needs exactly one of 'key', 'prefix', 'start' (with an optional 'end') and 'all'");
+    return {};
+  }
+  const kv::Range range = key      ? kv::Range{Kind::kKey, *key, {}}
+                          : prefix ? kv::Range{Kind::kPrefix, *prefix, {}}
+                          : end    ? kv::Range{Kind::kUntil, *start, *end}
+                          : start  ? kv::Range{Kind::kFrom, *start, {}}
+                                   : kv::Range{Kind::kAll, {}, {}};
+  // An empty variable in a script must not grant access to everything.
+  if (!all && !end && range.key.empty()) fail("the range is empty; for all keys, use 'all'");
+  if (end && *end <= *start) fail("'end' must be greater than 'start'");
+  if (Status s = kv::validate_range(range); !s.ok()) fail(s.message());
+  return range;
+}
+
+kv::auth::Permission Arguments::permission() {
+  const uint8_t access = take_bits("access", kAccessNames, this).value_or(0);
+  if (access == 0) fail("'access' must list at least one of read, write and grant");
+  return {access, range()};
+}
+
+std::optional<std::vector<kv::auth::Permission>> Arguments::permissions() {
+  const auto* list = take("permissions", JsonType::array, "a list of objects");
+  if (list == nullptr) return std::nullopt;
+  std::vector<kv::auth::Permission> out;
+  for (const nlohmann::json& element : *list) {
+    Arguments fields;
+    fields.json_ = element;
+    if (!element.is_object()) fields.fail("it must be an object");
+    out.push_back(fields.permission());
+    if (const Status s = fields.finish(); !s.ok()) {
+      fail("permissions[" + std::to_string(out.size() - 1) + "]: " + s.message());
+      return std::nullopt;
+    }
+  }
+  return out;
+}
+
+const char* mode_name(kv::auth::Mode mode) {
+  return kModeNames[static_cast<size_t>(mode)];
+}
+
+Document role_names(const kv::auth::Rules& rules, const kv::auth::User& user) {
+  std::set<std::string> names;
+  for (const uint64_t number : user.roles) {
+    if (const auto* role = rules.role(number)) names.insert(role->name);
+  }
+  return names;
+}
+
+Document user_document(const kv::auth::Rules& rules, const kv::auth::User& user) {
+  return {{"name", user.name},
+          {"roles", role_names(rules, user)},
+          {"has_password", !user.password_hash.empty()}};
+}
+
+Document capability_names(uint8_t capabilities) {
+  return names_of_bits(capabilities, kCapabilityNames);
+}
+
+Document role_document(const kv::auth::Role& role) {
+  Document permissions = Document::array();
+  for (const auto& permission : role.permissions)
+    permissions.push_back(permission_document(permission));
+  return {{"name", role.name},
+          {"permissions", std::move(permissions)},
+          {"capabilities", capability_names(role.capabilities)}};
+}
+
+Document key_document(const kv::auth::Rules& rules, const kv::auth::ServiceKey& key) {
+  const kv::auth::User* user = rules.user(key.user);
+  Document out = {
+      {"id", key.id}, {"user", user != nullptr ? user->name : ""}, {"label", key.label}};
+  if (key.expires_ms != 0) out["expires_ms"] = key.expires_ms;
+  return out;
+}
+
+}  // namespace kvstore::node::auth

@@ -1,0 +1,56 @@
+// The verbs that read and change users, roles and service keys (core/abi/VERBS.md).
+//
+// The functions are pure.  The runtime supplies the rules, the time, random bytes and hashes, and
+// proposes the resulting change.  It implements auth.login itself.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "kv/auth/rules.hpp"
+
+namespace kvstore::node::auth {
+
+// The inputs of a verb that are not deterministic or take long to compute.
+struct VerbInputs {
+  uint64_t now_ms = 0;        // Unix time
+  std::string secret;         // kSecretBytes random bytes; used by the first change of a cluster
+  std::string password_hash;  // the hash of new_password(), if there is one
+  // For auth.key.create.
+  uint64_t key_id = 0;  // random, in 1..2^53-1
+  std::string key_text;
+  std::string key_sha256;
+};
+
+struct VerbResult {
+  std::string json;                        // the response, once the change has been applied
+  std::optional<kv::auth::Change> change;  // none: the verb only reads
+};
+
+// Returns true for the verbs that run_verb() implements.
+bool is_rules_verb(Bytes verb);
+
+// Returns DENIED unless `user` may run a verb with these arguments.  Accepts every verb of
+// VERBS.md.  It does not check the owners of leases.
+Status check_verb(const kv::auth::Rules& rules, const kv::auth::User& user, Bytes verb,
+                  const std::string& json);
+
+// Returns the password that the verb sets, if it sets a valid one.
+std::optional<std::string> new_password(Bytes verb, const std::string& json);
+
+// Returns the mode that the verb sets, and its argument `force`.
+struct NewMode {
+  kv::auth::Mode mode;
+  bool force;
+};
+std::optional<NewMode> new_mode(Bytes verb, const std::string& json);
+
+// Runs a verb without checking permissions.  `user` is null for an anonymous caller.
+Result<VerbResult> run_verb(const kv::auth::Rules& rules, const kv::auth::User* user, Bytes verb,
+                            const std::string& json, const VerbInputs& inputs);
+
+// Returns the change that creates the user and the role root if they are missing, and turns auth
+// on.  If inputs.password_hash is not empty, it becomes the password of a root who has none.
+kv::auth::Change first_administrator(const kv::auth::Rules& rules, const VerbInputs& inputs);
+
+}  // namespace kvstore::node::auth
