@@ -4,6 +4,10 @@ find_package(fmt REQUIRED)
 find_package(prometheus-cpp REQUIRED)
 find_package(Boost REQUIRED)
 
+# Separate, because kvstore-client reads secret files too.
+kvs_library(kvstore_secret_file SOURCES secret_file.cpp LINK kvstore_base)
+target_include_directories(kvstore_secret_file PUBLIC ${CMAKE_SOURCE_DIR})
+
 # The schema is compiled in, so that the program and the published file cannot differ.
 set(schema ${CMAKE_SOURCE_DIR}/config/schema.json)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${schema})
@@ -22,6 +26,7 @@ kvs_library(kvstore_host
 target_include_directories(kvstore_host PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(kvstore_host PRIVATE nlohmann_json::nlohmann_json valijson CLI11::CLI11 fmt::fmt
   prometheus-cpp::core Boost::headers ${CMAKE_DL_LIBS})
+target_link_libraries(kvstore_host PUBLIC kvstore_secret_file)
 add_subdirectory(daemon)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.
 target_compile_options(kvstore_host PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)

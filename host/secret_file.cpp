@@ -1,0 +1,83 @@
+#include "host/secret_file.hpp"
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+
+#include <fcntl.h>
+#include <fmt/core.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace kvstore::host {
+namespace {
+
+Status unreadable(const std::string& path) {
+  return {errno == ENOENT ? Code::kNotFound : Code::kIo,
+          fmt::format("{} cannot be read: {}", path, std::strerror(errno))};
+}
+
+Result<Secret> read_if_private(int fd, const std::string& path) {
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return unreadable(path);
+  if (!S_ISDIR(status.st_mode) && (status.st_mode & (S_IROTH | S_IWOTH)) != 0) {
+    return invalid(fmt::format("{0} is accessible to other users (mode {1:04o}): run chmod 600 {0}",
+                               path, status.st_mode & 0777));
+  }
+  return Secret::read(fd, path);
+}
+
+}  // namespace
+
+Result<Secret> Secret::read(int fd, const std::string& name) {
+  Secret buffer("");
+  buffer.bytes_.resize(kSecretBytesMax + 1);
+  for (size_t size = 0; size <= kSecretBytesMax;) {
+    const ssize_t n = ::read(fd, buffer.bytes_.data() + size, buffer.bytes_.size() - size);
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return unreadable(name);
+    if (n == 0) return Secret(buffer.view().substr(0, size));
+    size += static_cast<size_t>(n);
+  }
+  return invalid(fmt::format("{} has more than {} bytes, which is too large for a secret", name,
+                             kSecretBytesMax));
+}
+
+Secret::~Secret() {
+  if (!bytes_.empty()) ::explicit_bzero(bytes_.data(), bytes_.size());
+}
+
+std::string_view Secret::line() const {
+  std::string_view text = view();
+  if (text.ends_with('\n')) text.remove_suffix(text.ends_with("\r\n") ? 2 : 1);
+  return text;
+}
+
+Result<std::string> resolve_file_name(const std::string& name) {
+  constexpr std::string_view kPrefix = "credential:";
+  if (!name.starts_with(kPrefix)) return name;
+  const std::string credential = name.substr(kPrefix.size());
+  if (credential.empty() || credential.find('/') != std::string::npos) {
+    return invalid(fmt::format("invalid credential '{}': use a name without a slash", name));
+  }
+  const char* directory = std::getenv("CREDENTIALS_DIRECTORY");
+  if (directory == nullptr || *directory == '\0') {
+    return invalid(
+        fmt::format("{} needs $CREDENTIALS_DIRECTORY, which is not set: add "
+                    "LoadCredential={}:PATH to the systemd unit",
+                    name, credential));
+  }
+  return std::string(directory) + '/' + credential;
+}
+
+Result<Secret> read_secret_file(const std::string& name) {
+  const Result<std::string> path = resolve_file_name(name);
+  if (!path) return path.status();
+  const int fd = ::open(path->c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY);
+  if (fd < 0) return unreadable(*path);
+  Result<Secret> secret = read_if_private(fd, *path);
+  ::close(fd);
+  return secret;
+}
+
+}  // namespace kvstore::host
