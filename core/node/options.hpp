@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,8 @@ struct Options {
   bool bootstrap = false;          // see Bootstrap
   std::vector<ListedNode> initial_members;
   MembershipPolicy membership;
+  // Describes a certificate that expires very soon, or returns "". Not set without TLS.
+  std::function<std::string()> certificate_problem;
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;
   // The largest message that every member accepts, in general and at the lowest feature level. Must

@@ -111,6 +111,7 @@ struct NodeView {
   std::vector<std::pair<std::string, std::string>> leader_api_addresses;
   Identity identity;
   Membership membership;
+  std::vector<std::string> voters;  // their names, in the newest configuration
 };
 
 // Lets other threads serve reads without involving the node. See LeadershipClock and Freshness.

@@ -72,7 +72,8 @@ struct Server::Impl : ObserverPort {
         ballast(options.data_dir, options.node.disk_reserve_bytes),
         peer_metrics(options.metrics),
         raft_thread(options.tick_ms),
-        host(&raft_thread, &peer_metrics, options.node.membership) {}
+        host(&raft_thread, &peer_metrics, options.node.membership,
+             {options.peers_tls_required, options.metrics}) {}
 
   Status start();
   Status start_parts();
@@ -102,6 +103,7 @@ struct Server::Impl : ObserverPort {
       name_node(member.id.value, member.name);
     engine->publish(std::make_shared<const NodeView>(view));
     host.set_identity(view.identity, view.membership);
+    if (options.on_voters) options.on_voters(view.voters);
   }
   void on_local_reads(const LocalReads& reads) override { engine->publish(reads); }
   Status save_identity(const Identity& joined) override {

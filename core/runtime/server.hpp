@@ -44,8 +44,9 @@ struct ServerOptions {
   std::string name;     // node_id
   std::string data_dir;
   std::string bind_address;
-  std::string advertise_address;  // empty: bind_address with the bound port
-  bool checked = false;           // plugins behind the checking proxy
+  std::string advertise_address;    // empty: bind_address with the bound port
+  bool checked = false;             // plugins behind the checking proxy
+  bool peers_tls_required = false;  // tls.peers is "required"
   uint64_t tick_ms = 25;
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint32_t snapshot_chunk_timeout_ms = 30'000;
@@ -59,6 +60,9 @@ struct ServerOptions {
   std::vector<ApiUse> apis;
   const kvs_metrics* metrics = nullptr;  // may be null
   std::function<std::string()> metrics_text;
+  // Called on the raft thread with the names of the voters, at least after each change. May be
+  // empty.
+  std::function<void(const std::vector<std::string>&)> on_voters;
   // Called on a fatal error. The program should call stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
 };

@@ -134,8 +134,6 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
 }
 
 Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) {
-  Result<wire::Handshake> remote = wire::decode_handshake(plugin::to_bytes(handshake.remote));
-  if (!remote) return remote.status();
   Identity identity;
   Membership membership;
   Node* node = nullptr;
@@ -145,6 +143,10 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
     membership = membership_;
     node = node_;
   }
+  // This comes first, because even a rejected handshake can affect the node: see claims_us().
+  Result<wire::Handshake> remote =
+      authenticator_.authenticate(handshake, identity.name, membership);
+  if (!remote) return remote.status();
   if (node == nullptr && handshake.incoming != 0)
     return Status(Code::kBusy, "this node is starting");
   raft::NodeId dialed{handshake.dialed};

@@ -10,6 +10,7 @@
 #include "node/identity.hpp"
 #include "node/ports.hpp"
 #include "plugin/transport.hpp"
+#include "runtime/peer_authenticator.hpp"
 #include "runtime/peer_metrics.hpp"
 #include "runtime/peer_sessions.hpp"
 #include "runtime/raft_thread.hpp"
@@ -23,8 +24,12 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
       std::function<Result<std::unique_ptr<plugin::RxStream>>(const kvs_stream_info& info)>;
 
   // `policy` determines which non-members may connect.
-  TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy)
-      : policy_(std::move(policy)), raft_thread_(raft_thread), metrics_(metrics) {}
+  TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy,
+                PeerAuthenticator authenticator)
+      : policy_(std::move(policy)),
+        authenticator_(authenticator),
+        raft_thread_(raft_thread),
+        metrics_(metrics) {}
 
   // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
   void set_identity(const Identity& identity, const Membership& membership);
@@ -52,6 +57,7 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   void post_to_node(std::function<void(Node&)> event);
 
   const MembershipPolicy policy_;
+  const PeerAuthenticator authenticator_;
   RaftThread* raft_thread_;
   PeerMetrics* metrics_;
   plugin::Transport* transport_ = nullptr;

@@ -64,6 +64,13 @@ std::string PeerDirectory::standing_refusal() const {
   return "";
 }
 
+std::string PeerDirectory::authentication_failure() const {
+  for (const auto& [id, there] : dialed_) {
+    if (there.refused.code() == Code::kUnauthenticated) return there.refused.message();
+  }
+  return "";
+}
+
 const std::string& PeerDirectory::address_of(const MemberInfo& member) const {
   const auto it = found_.find(member.id);
   const bool found = it != found_.end() && it->second.instead_of == member.address;

@@ -83,6 +83,8 @@ class PeerDirectory {
   // unless a member still rejects this node: a rejection is reported only once.
   void set_refusal(std::string message) { refusal_ = std::move(message); }
   const std::string& refusal() const { return refusal_; }
+  // Returns why TLS prevents a connection to one of the dialled peers, or "".
+  std::string authentication_failure() const;
 
  private:
   static constexpr size_t kPeersMax = 256;

@@ -14,6 +14,9 @@ void ViewPublisher::publish() {
   view.leader = ctx_.raft().leader();
   view.identity = ctx_.identity();
   view.membership = ctx_.membership();
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    if (ctx_.raft().configuration().is_voter(member.id)) view.voters.push_back(member.name);
+  }
   // Do not validate handshakes against an uncommitted configuration. It may never commit, and a
   // member that it removes may be the leader that decides its outcome.
   unsettled_ = ctx_.raft().configuration_change_pending();

@@ -53,6 +53,10 @@ void Health::check(ControlPtr control) const {
                       : "");
   // A node that is low on space still serves reads and deletes, so it stays ready.
   checks["space"]["required"] = false;
+  if (ctx_.options().certificate_problem) {
+    report("certificate", ctx_.options().certificate_problem());
+    checks["certificate"]["required"] = false;
+  }
   const bool has_leader = ctx_.raft().leader() && (!ctx_.leads() || ctx_.raft().leader_ready());
   const MemberInfo* leader = ctx_.membership().find(ctx_.raft().leader());
   report("leader", has_leader ? "" : "no leader is known",
@@ -60,14 +64,17 @@ void Health::check(ControlPtr control) const {
   report("serving", ctx_.draining() ? "shutting down" : "");
 
   bool ok = true;
+  bool degraded = false;
   std::string reasons;
   for (const auto& [name, check] : checks.items()) {
-    if (check["ok"].get<bool>() || !is_required(check)) continue;
+    if (check["ok"].get<bool>()) continue;
+    degraded = true;
+    if (!is_required(check)) continue;
     ok = false;
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + check["message"].get<std::string>();
   }
   ordered_json out;
-  out["status"] = !ok ? "unavailable" : reserve_.space_low() ? "degraded" : "ok";
+  out["status"] = !ok ? "unavailable" : degraded ? "degraded" : "ok";
   out["node_id"] = ctx_.identity().name;
   out["role"] = role_name(ctx_.raft().role());
   out["checks"] = std::move(checks);
@@ -85,12 +92,21 @@ std::string Health::slow_disk() const {
 
 Health::MissingLeader Health::missing_leader() const {
   if (ctx_.raft().leader()) return {};
+  MissingLeader missing = missing_members();
+  if (missing.why.empty()) return {"leader", "no leader is known"};
+  // A peer whose certificate this node refuses would otherwise appear only as unresponsive.
+  const std::string tls = peers_.authentication_failure();
+  if (missing.why.find(tls) == std::string::npos) missing.why = tls + "; " + missing.why;
+  return missing;
+}
+
+// Explains why this node is not in contact with a quorum. `why` is empty if it is.
+Health::MissingLeader Health::missing_members() const {
   if (!formation_.no_cluster().empty())
     return {formation_.bootstraps() ? "bootstrap" : "membership", formation_.no_cluster()};
   if (!peers_.refusal().empty())
     return {"membership", "a peer rejected this node: " + peers_.refusal()};
-  if (std::string quorum = missing_quorum(); !quorum.empty()) return {"replication", quorum};
-  return {"leader", "no leader is known"};
+  return {"replication", missing_quorum()};
 }
 
 // Describes the voters that prevent an election, with the remedy. Returns "" if there is a quorum.

@@ -31,6 +31,7 @@ class Health {
   void tick(uint64_t now_ms, const std::string& no_leader);
 
  private:
+  MissingLeader missing_members() const;
   std::string slow_disk() const;
   std::string missing_quorum() const;
   void log_missing_leader(const std::string& why, uint64_t now_ms);

@@ -5,3 +5,5 @@ kvs_test(runtime_test LABEL unit
   ENV KVS_STORAGE_PLUGIN=$<TARGET_FILE:storage-memory>
       KVS_TRANSPORT_PLUGIN=$<TARGET_FILE:transport-loopback>)
 add_dependencies(runtime_test storage-memory transport-loopback)
+
+kvs_test(peer_authenticator_test LABEL unit SOURCES peer_authenticator_test.cpp LINK kvstore_runtime)
