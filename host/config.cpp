@@ -84,6 +84,7 @@ Config read_config(const Json& document) {
     }
   }
   read_section(document, "raft", [&](auto visit) { raft_fields(visit, c.raft); });
+  read_section(document, "audit", [&](auto visit) { audit_fields(visit, c.audit); });
   read_section(document, "state_sync", [&](auto visit) { state_sync_fields(visit, c.state_sync); });
   read_section(document, "limits", [&](auto visit) { limits_fields(visit, c.limits); });
   read_section(document, "snapshot", [&](auto visit) { snapshot_fields(visit, c.snapshot); });
@@ -533,6 +534,7 @@ std::string to_json(const Config& config) {
     out["apis"].push_back(std::move(one));
   }
   raft_fields(writer(out["raft"]), config.raft);
+  audit_fields(writer(out["audit"]), config.audit);
   state_sync_fields(writer(out["state_sync"]), config.state_sync);
   limits_fields(writer(out["limits"]), config.limits);
   snapshot_fields(writer(out["snapshot"]), config.snapshot);

@@ -44,6 +44,15 @@ struct RaftConfig {
   uint64_t lane_queue_bytes_max = 64 << 20;
 };
 
+struct AuditConfig {
+  std::string file;  // empty: off
+  std::vector<std::string> events{"auth", "admin", "denied"};
+  std::string keys = "plain";
+  uint64_t file_bytes_max = 100 << 20;
+  uint64_t files_max = 10;
+  std::string when_full = "drop";
+};
+
 struct StateSyncConfig {
   uint64_t interval_ms = 5'000;
   uint64_t bytes = 64 << 20;
@@ -108,6 +117,7 @@ struct Config {
   PluginChoice transport{"transport-thrift"};
   std::vector<ApiChoice> apis{{"api-http", "api-http", "127.0.0.1:8081", "", "{}"}};
   RaftConfig raft;
+  AuditConfig audit;
   StateSyncConfig state_sync;
   LimitsConfig limits;
   SnapshotConfig snapshot;

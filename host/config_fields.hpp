@@ -24,6 +24,16 @@ void raft_fields(Visit&& visit, Raft& c) {
   visit("lane_queue_bytes_max", c.lane_queue_bytes_max);
 }
 
+template <typename Visit, typename Audit>
+void audit_fields(Visit&& visit, Audit& c) {
+  visit("file", c.file);
+  visit("events", c.events);
+  visit("keys", c.keys);
+  visit("file_bytes_max", c.file_bytes_max);
+  visit("files_max", c.files_max);
+  visit("when_full", c.when_full);
+}
+
 template <typename Visit, typename Sync>
 void state_sync_fields(Visit&& visit, Sync& c) {
   visit("interval_ms", c.interval_ms);

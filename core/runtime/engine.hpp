@@ -25,6 +25,7 @@
 #include "kv/apply/state_machine.hpp"
 #include "node/ports.hpp"
 #include "plugin/state_store.hpp"
+#include "runtime/audit/record.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/raft_thread.hpp"
@@ -42,6 +43,7 @@ class Engine {
     Clock* clock = nullptr;
     std::function<std::string()> metrics_text;  // Prometheus exposition
     FatalFn fatal;                              // a read found that the state cannot be trusted
+    AuditLog* audit = nullptr;                  // null: off
   };
 
   // The engine table for one front end. Must outlive the front end.

@@ -324,10 +324,10 @@ void Server::Impl::build_workers() {
   watch_limits.lag_bytes_max = options.limits.watch_lag_bytes_max;
   watches = std::make_unique<WatchService>(&state_store, machine.get(), options.limits.watches_max,
                                            watch_limits, on_fatal);
-  engine =
-      std::make_unique<Engine>(Engine::Parts{&raft_thread, &state_store, machine.get(),
-                                             watches.get(), &clock, options.metrics_text, on_fatal},
-                               options.limits);
+  engine = std::make_unique<Engine>(
+      Engine::Parts{&raft_thread, &state_store, machine.get(), watches.get(), &clock,
+                    options.metrics_text, on_fatal, options.audit},
+      options.limits);
   log_thread = std::make_unique<LogThread>(
       &log_store, LogThread::Callbacks{
                       [this](uint64_t sequence) {

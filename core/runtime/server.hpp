@@ -22,6 +22,8 @@
 
 namespace kvstore::node::runtime {
 
+class AuditLog;
+
 // One plugin in one role.
 struct PluginUse {
   const void* table = nullptr;  // function table of the role's interface
@@ -63,6 +65,7 @@ struct ServerOptions {
   // Called on the raft thread with the names of the voters, at least after each change. May be
   // empty.
   std::function<void(const std::vector<std::string>&)> on_voters;
+  AuditLog* audit = nullptr;  // null: off; must outlive the server
   // Called on a fatal error. The program should call stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
 };

@@ -30,6 +30,7 @@
 #include "host/metrics.hpp"
 #include "host/plugin_options.hpp"
 #include "host/services.hpp"
+#include "runtime/audit/log.hpp"
 #include "runtime/identity_file.hpp"
 
 namespace kvstore::host {
@@ -282,7 +283,15 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     return 0;
   }
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
-  return serve(std::move(*options), [&] { reload(arguments, line.config, log); });
+  node::runtime::AuditLog audit(make_audit_options(config), metrics->table());
+  if (!config.audit.file.empty()) {
+    if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
+    options->audit = &audit;
+  }
+  return serve(std::move(*options), [&] {
+    audit.reopen();
+    reload(arguments, line.config, log);
+  });
 }
 
 int run(const CommandLine& line, const std::vector<std::string>& arguments) {

@@ -1,6 +1,7 @@
 #include "host/daemon/server_options.hpp"
 
 #include <algorithm>
+#include <map>
 
 namespace kvstore::host {
 namespace {
@@ -87,6 +88,26 @@ Result<PluginUse> describe(const std::string& plugin, const std::string& instanc
 }
 
 }  // namespace
+
+node::runtime::AuditOptions make_audit_options(const Config& config) {
+  using namespace node::runtime;
+  static const std::map<std::string, uint8_t> kEvents = {{"auth", kAuditAuth},
+                                                         {"admin", kAuditAdmin},
+                                                         {"denied", kAuditDenied},
+                                                         {"write", kAuditWrite},
+                                                         {"read", kAuditRead}};
+  const AuditConfig& c = config.audit;
+  AuditOptions out;
+  out.file = c.file;
+  out.node = config.node_id;
+  out.events = 0;
+  for (const std::string& name : c.events) out.events |= kEvents.at(name);
+  out.hash_keys = c.keys == "sha256";
+  out.refuse_when_full = c.when_full == "refuse";
+  out.file_bytes_max = c.file_bytes_max;
+  out.files_max = c.files_max;
+  return out;
+}
 
 Result<ServerOptions> make_server_options(const Config& config, Loader* loader, Services* services,
                                           Metrics* metrics, const std::string& version) {

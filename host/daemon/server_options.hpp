@@ -6,9 +6,12 @@
 #include "host/loader.hpp"
 #include "host/metrics.hpp"
 #include "host/services.hpp"
+#include "runtime/audit/options.hpp"
 #include "runtime/server.hpp"
 
 namespace kvstore::host {
+
+node::runtime::AuditOptions make_audit_options(const Config& config);
 
 // Loads every configured plugin.  On failure, the one-line message names the plugin and the cause.
 Result<node::runtime::ServerOptions> make_server_options(const Config& config, Loader* loader,

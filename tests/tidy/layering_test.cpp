@@ -45,7 +45,7 @@ const Rule kRules[] = {
     {"core/runtime/",
      "",
      {"base", "raft", "kv", "wire", "node", "plugin", "runtime"},
-     {"kvstore/abi/"},
+     {"kvstore/abi/", kText},
      {}},
     {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},

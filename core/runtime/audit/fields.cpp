@@ -1,0 +1,240 @@
+#include "runtime/audit/fields.hpp"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <nlohmann/json.hpp>
+#include <openssl/evp.h>
+
+#include "base/assert.hpp"
+#include "kv/auth/records.hpp"
+
+namespace kvstore::node::runtime::audit {
+namespace {
+
+using Json = nlohmann::json;
+
+// The arguments that are copied.  All others are left out, so that a new secret stays out too.
+constexpr const char* kTextArguments[] = {"name",  "user",    "role",   "label",
+                                          "state", "node_id", "address"};
+constexpr const char* kListArguments[] = {"roles", "access", "capabilities"};
+constexpr const char* kNumberArguments[] = {"id",        "ttl_ms",  "revision", "keys_max", "force",
+                                            "bytes_max", "learner", "existing", "exists"};
+constexpr const char* kKeyArguments[] = {"key", "prefix", "start", "end"};
+constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision"};
+
+// Larger responses are lists, which have none of kResultNumbers.
+constexpr size_t kResponseBytesMax = 1 << 20;
+
+void add_name(Bytes name, std::string* out) {
+  out->append(",\"").append(name).append("\":");
+}
+
+// Returns the code point if a terminal or a text tool may treat the character as a control.
+std::optional<unsigned> control_code(Bytes character) {
+  const auto first = static_cast<uint8_t>(character.front());
+  const auto last = static_cast<uint8_t>(character.back());
+  if (first < 0x20 || first == 0x7F || (first == 0xC2 && last < 0xA0)) return last;
+  // U+2028 to U+202E: separators of lines, and changes of the text direction.
+  if (character.starts_with("\xE2\x80") && last >= 0xA8 && last <= 0xAE) return 0x1F80u + last;
+  return std::nullopt;
+}
+
+void add_quoted(Bytes text, std::string* out) {
+  out->push_back('"');
+  while (true) {
+    const auto special = std::find_if(text.begin(), text.end(), [](unsigned char c) {
+      return c < 0x20 || c >= 0x7F || c == '"' || c == '\\';
+    });
+    const auto plain = static_cast<size_t>(special - text.begin());
+    out->append(text.data(), plain);
+    text.remove_prefix(plain);
+    if (text.empty()) break;
+    const Bytes character = text.substr(0, sdk::utf8_length(text));
+    if (character.empty()) {
+      out->append("\\ufffd");
+    } else if (const std::optional<unsigned> code = control_code(character)) {
+      out->append(fmt::format("\\u{:04x}", *code));
+    } else {
+      if (character.size() == 1) out->push_back('\\');
+      out->append(character);
+    }
+    text.remove_prefix(std::max<size_t>(character.size(), 1));
+  }
+  out->push_back('"');
+}
+
+void add_key(Bytes name, Bytes key, bool hash, std::string* out) {
+  out->append(",\"").append(name);
+  if (hash) {
+    std::array<unsigned char, 32> sum{};
+    const int done = EVP_Digest(key.data(), key.size(), sum.data(), nullptr, EVP_sha256(), nullptr);
+    KVS_ASSERT(done == 1);
+    out->append(fmt::format("_sha256\":\"{:02x}\"", fmt::join(sum, "")));
+    return;
+  }
+  const Bytes shown = key.substr(0, kKeyBytesMax);
+  if (sdk::is_utf8(shown)) {
+    out->append("\":");
+    add_quoted(shown, out);
+  } else {
+    out->append("_base64\":\"").append(sdk::base64_encode(shown)).push_back('"');
+  }
+  if (shown.size() < key.size()) add_number(std::string(name) + "_bytes", key.size(), out);
+}
+
+// Appends members as an object or elements as an array.  Each of them has a leading comma.
+void add_enclosed(char open, Bytes items, char close, std::string* out) {
+  out->append(1, open).append(items.substr(items.empty() ? 0 : 1)).push_back(close);
+}
+
+// Returns null if `object` is not an object or has no such member.
+const Json& member(const Json& object, const std::string& name) {
+  static const Json kNull;
+  const auto found = object.find(name);
+  return found == object.end() ? kNull : *found;
+}
+
+Bytes text_of(const Json& string) {
+  return string.get_ref<const std::string&>();
+}
+
+// Copies a number or a boolean.  Large ids may be strings of digits.
+void copy_number(const Json& object, const char* name, std::string* out) {
+  const Json& value = member(object, name);
+  if (value.is_number() || value.is_boolean()) {
+    add_name(name, out);
+    out->append(value.dump());
+  } else if (value.is_string() && text_of(value).size() <= 20 &&
+             text_of(value).find_first_not_of("0123456789") == Bytes::npos) {
+    add_text(name, text_of(value), out);
+  }
+}
+
+void copy_lists(const Json& object, std::string* out) {
+  for (const char* name : kListArguments) {
+    const Json& list = member(object, name);
+    if (!list.is_array()) continue;
+    // A valid list is longer than the limit only if it repeats names.
+    std::vector<Bytes> seen;
+    std::string items;
+    for (const Json& item : list) {
+      if (!item.is_string() || seen.size() == kv::auth::kUserRolesMax) continue;
+      if (std::find(seen.begin(), seen.end(), text_of(item)) != seen.end()) continue;
+      seen.push_back(text_of(item));
+      items.push_back(',');
+      add_quoted(seen.back().substr(0, kTextBytesMax), &items);
+    }
+    add_name(name, out);
+    add_enclosed('[', items, ']', out);
+  }
+}
+
+void copy_range(const Json& object, bool hash, std::string* out) {
+  for (const std::string name : kKeyArguments) {
+    const Json& plain = member(object, name);
+    const Json& encoded = member(object, name + "_base64");
+    if (plain.is_string()) {
+      add_key(name, text_of(plain), hash, out);
+    } else if (encoded.is_string()) {
+      if (const auto key = sdk::base64_decode(text_of(encoded))) add_key(name, *key, hash, out);
+    }
+  }
+  copy_number(object, "all", out);
+}
+
+void copy_permissions(const Json& list, bool hash, std::string* out) {
+  if (!list.is_array()) return;
+  std::string items;
+  const size_t shown = std::min(list.size(), kv::auth::kRolePermissionsMax);
+  for (size_t i = 0; i < shown; ++i) {
+    std::string members;
+    copy_range(list[i], hash, &members);
+    copy_lists(list[i], &members);
+    items.push_back(',');
+    add_enclosed('{', members, '}', &items);
+  }
+  add_name("permissions", out);
+  add_enclosed('[', items, ']', out);
+  if (shown < list.size()) add_number("omitted", list.size() - shown, out);
+}
+
+void add_object(Bytes name, Bytes members, std::string* out) {
+  if (members.empty()) return;
+  add_name(name, out);
+  add_enclosed('{', members, '}', out);
+}
+
+}  // namespace
+
+void add_text(Bytes name, Bytes text, std::string* out) {
+  add_name(name, out);
+  add_quoted(text.substr(0, kTextBytesMax), out);
+}
+
+void add_number(Bytes name, uint64_t number, std::string* out) {
+  add_name(name, out);
+  const fmt::format_int digits(number);
+  out->append(digits.data(), digits.size());
+}
+
+void add_range(const kv::Range& range, bool hash, std::string* out) {
+  using Kind = kv::Range::Kind;
+  switch (range.kind) {
+    case Kind::kKey:
+      return add_key("key", range.key, hash, out);
+    case Kind::kPrefix:
+      return add_key("prefix", range.key, hash, out);
+    case Kind::kFrom:
+      return add_key("start", range.key, hash, out);
+    case Kind::kUntil:
+      add_key("start", range.key, hash, out);
+      return add_key("end", range.end, hash, out);
+    case Kind::kAll:
+      out->append(R"(,"all":true)");
+  }
+}
+
+void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
+  const Json request = Json::parse(json, nullptr, /*allow_exceptions=*/false);
+  if (!request.is_object()) return;
+  std::string members;
+  for (const char* name : kTextArguments) {
+    const Json& value = member(request, name);
+    if (value.is_string()) add_text(name, text_of(value), &members);
+  }
+  for (const char* name : kNumberArguments) copy_number(request, name, &members);
+  // For other verbs, a field `key` could be a service key.
+  if (verb.starts_with("auth.role.") || verb.starts_with("namespace.")) {
+    copy_range(request, hash, &members);
+    copy_permissions(member(request, "permissions"), hash, &members);
+  }
+  copy_lists(request, &members);
+  if (verb == "auth.user.put") {
+    const bool sets = !member(request, "password").is_null() || request.contains("password_hash");
+    if (sets || request.contains("password"))
+      add_text("password_change", sets ? "set" : "removed", &members);
+  }
+  add_object("args", members, out);
+}
+
+void add_response(Bytes json, bool is_ok, std::string* out) {
+  if (json.empty() || json.size() > kResponseBytesMax) return;
+  const Json response = Json::parse(json, nullptr, /*allow_exceptions=*/false);
+  if (!is_ok) {
+    const Json& code = member(response, "code");
+    if (code.is_string()) add_text("code", text_of(code), out);
+    return;
+  }
+  std::string members;
+  for (const char* name : kResultNumbers) copy_number(response, name, &members);
+  add_object("result", members, out);
+}
+
+}  // namespace kvstore::node::runtime::audit

@@ -1,0 +1,244 @@
+#include "runtime/audit/record.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "kv/range.hpp"
+#include "plugin/slice.hpp"
+#include "runtime/audit/fields.hpp"
+#include "runtime/audit/log.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr size_t kAuditOpsMax = 16;
+// The line of a refused request omits its keys and arguments if they are longer than this.
+constexpr size_t kRefusalDetailBytesMax = 2 << 10;
+// Enough for a typical line.
+constexpr size_t kAuditLineBytes = 320;
+
+struct ActionTraits {
+  const char* name;
+  uint8_t event;  // 0: recorded only if it is refused
+};
+// In the order of AuditAction.  An upload is recorded as the transaction that uses it.
+constexpr ActionTraits kActionTraits[] = {{"txn", kAuditWrite},      {"read", kAuditRead},
+                                          {"watch", kAuditRead},     {"upload", 0},
+                                          {"snapshot", kAuditAdmin}, {"metrics", 0}};
+
+uint8_t event_of_verb(Bytes verb) {
+  if (verb == "health") return 0;
+  if (verb.ends_with(".get") || verb.ends_with(".list") || verb.ends_with(".status") ||
+      verb == "cluster.members") {
+    return kAuditRead;
+  }
+  if (verb.starts_with("lease.")) return kAuditWrite;
+  return verb.starts_with("auth.") ? kAuditAuth : kAuditAdmin;
+}
+
+bool is_refusal(Code code) {
+  return code == Code::kUnauthenticated || code == Code::kDenied;
+}
+
+bool changed_keys(const kvs_result& result) {
+  return std::any_of(result.ops, result.ops + result.op_count, [](const kvs_op_result& op) {
+    return (op.kind == KVS_OP_PUT || op.kind == KVS_OP_DELETE) && op.count != 0;
+  });
+}
+
+}  // namespace
+
+struct AuditRecord::State {
+  AuditLog* log = nullptr;
+  std::chrono::steady_clock::time_point begin = std::chrono::steady_clock::now();
+  uint8_t event = 0;
+  bool is_verb = false;
+  bool has_compares = false;
+  bool is_admitted = false;
+  bool is_finished = false;
+  Code code = Code::kOk;  // with `reason`, the noted error
+  Reason reason = Reason::kNone;
+  Code would_refuse = Code::kOk;
+  const char* via = nullptr;  // null: anonymous
+  std::string user;
+  std::string fields;        // the line so far; it ends with the arguments or the open list `ops`
+  size_t details_begin = 0;  // their offset in `fields`
+  size_t op_count = 0;       // including those that are omitted
+  std::optional<kv::KeyInterval> last_read;
+
+  void start(AuditLog* to, Bytes api, const kvs_call& call, Bytes action) {
+    log = to;
+    fields.reserve(kAuditLineBytes);
+    audit::add_text("from", plugin::to_bytes(call.remote_address), &fields);
+    audit::add_text("api", api, &fields);
+    if (std::ranges::any_of(call.trace_id, [](uint8_t byte) { return byte != 0; }))
+      fields += fmt::format(R"(,"trace":"{:02x}")", fmt::join(call.trace_id, ""));
+    audit::add_text("do", action, &fields);
+    details_begin = fields.size();
+  }
+
+  bool is_selected() const { return (log->options().events & event) != 0; }
+
+  void add_op(const char* name, const kv::Range& range, uint64_t lease, bool is_else) {
+    if (++op_count > kAuditOpsMax) return;
+    fields.append(op_count == 1 ? R"(,"ops":[{"op":")" : R"(,{"op":")").append(name) += '"';
+    audit::add_range(range, log->options().hash_keys, &fields);
+    if (lease != 0) audit::add_number("lease", lease, &fields);
+    fields.append(is_else ? R"(,"else":true})" : "}");
+  }
+
+  // Adds the operations that write, or the others.  `branch` is that of the outermost transaction.
+  void add_ops(const kv::Txn& txn, bool writes, std::optional<bool> is_else) {
+    for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
+      const bool in_else = is_else.value_or(ops == &txn.else_ops);
+      for (const kv::Op& op : *ops) {
+        for (const kv::Txn& nested : op.nested) add_ops(nested, writes, in_else);
+        if (op.kind == kv::Op::Kind::kTxn || (op.kind == kv::Op::Kind::kGet) == writes) continue;
+        const char* name = !writes ? "get" : op.kind == kv::Op::Kind::kPut ? "put" : "delete";
+        add_op(name, op.range, op.lease, in_else);
+      }
+    }
+    if (writes) return;
+    for (const kv::Compare& compare : txn.compares)
+      add_op("compare", compare.range, 0, is_else.value_or(false));
+  }
+
+  // Returns nothing if the line is not wanted.
+  std::optional<AuditLog::Priority> priority(Code outcome) const {
+    using Priority = AuditLog::Priority;
+    const Priority limited = via == nullptr ? Priority::kAnonymousRefusal : Priority::kUserRefusal;
+    if (!is_selected()) {
+      const bool is_denied = is_refusal(outcome) || would_refuse != Code::kOk;
+      if (is_denied && (log->options().events & kAuditDenied) != 0) return limited;
+      return std::nullopt;
+    }
+    // Anyone can send malformed requests and failed logins, so these are limited too.
+    const bool has_run = outcome == Code::kOk || outcome == Code::kNotFound ||
+                         outcome == Code::kIndeterminate || outcome == Code::kTimeout;
+    if (is_refusal(outcome) || (via == nullptr && !has_run)) return limited;
+    return is_admitted ? Priority::kAdmitted : Priority::kNormal;
+  }
+
+  // Ends the request and appends the common fields.  Returns nothing if no line is to be written.
+  std::optional<AuditLog::Priority> conclude(Code outcome) {
+    if (std::exchange(is_finished, true)) return std::nullopt;
+    const std::optional<AuditLog::Priority> wanted = priority(outcome);
+    if (!wanted) return wanted;
+    if (op_count != 0) fields += ']';
+    if (op_count > kAuditOpsMax) audit::add_number("omitted", op_count - kAuditOpsMax, &fields);
+    if (*wanted < AuditLog::Priority::kNormal &&
+        fields.size() - details_begin > kRefusalDetailBytesMax) {
+      fields.resize(details_begin);
+      fields += R"(,"cut":true)";
+    }
+    if (via != nullptr) {
+      audit::add_text("user", user, &fields);
+      audit::add_text("via", via, &fields);
+    }
+    audit::add_text("status", code_name(outcome), &fields);
+    if (would_refuse != Code::kOk)
+      audit::add_text("would_refuse", code_name(would_refuse), &fields);
+    return wanted;
+  }
+
+  void write(AuditLog::Priority wanted) {
+    const auto tenths = static_cast<uint64_t>((std::chrono::steady_clock::now() - begin) /
+                                              std::chrono::microseconds(100));
+    audit::add_number("ms", tenths / 10, &fields);
+    fields.append(1, '.').push_back(static_cast<char>('0' + tenths % 10));
+    log->add(fields, wanted);
+  }
+};
+
+void AuditRecord::begin(AuditLog* log, Bytes api, const kvs_call& call, AuditAction action) {
+  if (call.struct_size == 0) return;  // the plugin's own call
+  const ActionTraits& traits = kActionTraits[static_cast<size_t>(action)];
+  state_ = std::make_shared<State>();
+  state_->start(log, api, call, traits.name);
+  state_->event = traits.event;
+}
+
+void AuditRecord::begin(AuditLog* log, Bytes api, const kvs_call& call, Bytes verb, Bytes json) {
+  if (call.struct_size == 0) return;
+  state_ = std::make_shared<State>();
+  state_->start(log, api, call, verb);
+  state_->event = event_of_verb(verb);
+  state_->is_verb = true;
+  audit::add_arguments(verb, json, log->options().hash_keys, &state_->fields);
+}
+
+void AuditRecord::do_set_user(Bytes name, const char* via) const {
+  state_->user = name;
+  state_->via = via;
+}
+
+// Writes come first, so that reads cannot push them out of the line.
+void AuditRecord::do_add(const kv::Txn& txn) const {
+  state_->add_ops(txn, true, std::nullopt);
+  if (state_->op_count == 0) state_->event = kAuditRead;
+  state_->add_ops(txn, false, std::nullopt);
+  state_->has_compares = !txn.compares.empty();
+}
+
+void AuditRecord::do_add(const kv::Range& range) const {
+  kv::KeyInterval keys(range);
+  const std::optional<kv::KeyInterval>& last = state_->last_read;
+  if (last && keys.lower >= last->lower &&
+      (last->upper.empty() || (!keys.upper.empty() && keys.upper <= last->upper))) {
+    return;
+  }
+  state_->last_read = std::move(keys);
+  state_->add_op("get", range, 0, false);
+}
+
+void AuditRecord::do_would_refuse(const Status& why) const {
+  if (state_->would_refuse == Code::kOk) state_->would_refuse = why.code();
+}
+
+Status AuditRecord::do_admit() const {
+  if (!state_->log->options().refuse_when_full || !state_->is_selected()) return Status();
+  Status status = state_->log->check_room();
+  state_->is_admitted = status.ok();
+  // A request that is refused for lack of room gets no line.
+  if (!status.ok()) state_->is_finished = true;
+  return status;
+}
+
+void AuditRecord::do_note(const Status& status) const {
+  if (state_->code != Code::kOk && (is_refusal(state_->code) || !is_refusal(status.code()))) return;
+  state_->code = status.code();
+  state_->reason = status.reason();
+}
+
+void AuditRecord::do_finish(const kvs_result& result) const {
+  State& s = *state_;
+  const auto code = static_cast<Code>(result.status);
+  const std::optional<AuditLog::Priority> priority = s.conclude(code);
+  if (!priority) return;
+  audit::add_response(plugin::to_bytes(result.json), code == Code::kOk, &s.fields);
+  // The revision in the result of a verb is only the newest one that this node knows.
+  if (code == Code::kOk && !s.is_verb) {
+    if (s.has_compares)
+      s.fields += result.succeeded ? R"(,"branch":"then")" : R"(,"branch":"else")";
+    if (result.replayed != 0) s.fields += R"(,"replayed":true)";
+    audit::add_number(changed_keys(result) ? "revision" : "read_revision", result.revision,
+                      &s.fields);
+  }
+  s.write(*priority);
+}
+
+void AuditRecord::do_finish(uint64_t revision) const {
+  State& s = *state_;
+  const std::optional<AuditLog::Priority> priority = s.conclude(s.code);
+  if (!priority) return;
+  audit::add_response(reason_json(s.reason), false, &s.fields);
+  if (revision != 0) audit::add_number("read_revision", revision, &s.fields);
+  s.write(*priority);
+}
+
+}  // namespace kvstore::node::runtime
