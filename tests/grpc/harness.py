@@ -1,5 +1,7 @@
 """Real kvstore and etcd servers for the Python tests.  README.md shows how to use them."""
+import base64
 import contextlib
+import copy
 import http.client
 import json
 import os
@@ -9,6 +11,7 @@ import re
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import threading
@@ -74,6 +77,19 @@ def fails(code, text=None):
 def prefix(key):
     """Returns the fields that select all keys with a prefix."""
     return {"key": key, "range_end": key[:-1] + bytes([key[-1] + 1])}
+
+
+def basic(user, password):
+    """Returns the Authorization value for a password."""
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+def tls_context(folder):
+    """Returns a client's context for a directory with ca.crt, and optionally its certificate."""
+    context = ssl.create_default_context(cafile=folder / "ca.crt")
+    if (folder / "client.crt").exists():
+        context.load_cert_chain(folder / "client.crt", folder / "client.key")
+    return context
 
 
 def spawn(command, **arguments):
@@ -148,8 +164,18 @@ class Program(Receiver):
 class Endpoints:
     """Runs etcdctl against `self.address`."""
 
+    tls = None  # the client's directory: ca.crt, and optionally client.crt and client.key
+    authorization = None  # the Authorization value of all requests
+
     def _etcdctl(self, arguments):
-        return [os.environ.get("ETCDCTL", "etcdctl"), f"--endpoints={self.address}",
+        files = {"cacert": "ca.crt", "cert": "client.crt", "key": "client.key"} if self.tls else {}
+        flags = [f"--{flag}={self.tls / name}" for flag, name in files.items()
+                 if (self.tls / name).exists()]
+        if self.authorization:
+            scheme, _, value = self.authorization.partition(" ")
+            assert scheme == "Basic", "etcdctl accepts only passwords"
+            flags.append("--user=" + base64.b64decode(value).decode())
+        return [os.environ.get("ETCDCTL", "etcdctl"), f"--endpoints={self.address}", *flags,
                 f"--dial-timeout={TIMEOUT}s", f"--command-timeout={TIMEOUT}s", *map(str, arguments)]
 
     def etcdctl(self, *arguments, input="", ok=True):
@@ -188,8 +214,21 @@ class Server(Endpoints):
 
     def stub(self, service):
         if service not in self._stubs:
-            self._stubs[service] = make_stub(self.channel, service, TIMEOUT)
+            metadata = [("authorization", self.authorization)] if self.authorization else []
+            self._stubs[service] = make_stub(self.channel, service, TIMEOUT, metadata)
         return self._stubs[service]
+
+    def use(self, **client):
+        """Sets `tls` or `authorization` for all later requests, including those of the harness."""
+        assert client.keys() <= {"tls", "authorization"}, client.keys()
+        vars(self).update(client)
+        self.channel, self._stubs = make_channel(self.address, tls=self.tls), {}
+
+    def using(self, **client):
+        """Like use(), but returns a copy.  Use the copy only for requests."""
+        other = copy.copy(self)
+        other.use(**client)
+        return other
 
     def start(self):
         """Returns when the port is open.  Replaces `channel` and the stubs."""
@@ -197,7 +236,8 @@ class Server(Endpoints):
         with open(self.log_file, "a") as log:
             self.process = spawn(self.command(), stdout=log, stderr=log)
         wait_for(f"{self.name} to listen", self._is_listening)
-        self.channel, self.paused, self._stubs = make_channel(self.address), False, {}
+        self.paused = False
+        self.use()
 
     def _is_listening(self):
         self.check_running()
@@ -233,12 +273,20 @@ class Server(Endpoints):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
         return int(status.split(field + ":")[1].split()[0]) * 1024
 
+    def connect(self, port=None):
+        """Returns an HTTP/1.1 connection, by default to the gRPC port."""
+        address = ("127.0.0.1", port or self.grpc_port)
+        if not self.tls:
+            return http.client.HTTPConnection(*address, timeout=TIMEOUT)
+        return http.client.HTTPSConnection(*address, timeout=TIMEOUT, context=tls_context(self.tls))
+
     def request(self, method, path, body=None, headers=None, port=None):
         """Sends HTTP/1.1 to the gRPC port.  Returns (status, bytes).  A dict is sent as JSON."""
         if isinstance(body, dict):
             body, headers = json.dumps(body), {"Content-Type": "application/json"} | (headers or {})
-        connection = http.client.HTTPConnection("127.0.0.1", port or self.grpc_port, TIMEOUT)
-        with contextlib.closing(connection):
+        if self.authorization:
+            headers = {"Authorization": self.authorization} | (headers or {})
+        with contextlib.closing(self.connect(port)) as connection:
             connection.request(method, path, body, headers or {})
             response = connection.getresponse()
             return response.status, response.read()
@@ -271,6 +319,12 @@ class Node(Server):
         status = self.wait_exit()
         assert status == 0, f"{self.name} exited with {status}"
 
+    def reload(self):
+        """Sends SIGHUP and waits until the node has handled it."""
+        before = self.log().count("SIGHUP: ")
+        self.process.send_signal(signal.SIGHUP)
+        wait_for(f"{self.name} to reload", lambda: self.log().count("SIGHUP: ") > before)
+
     def restart(self):
         if self.process:
             self.stop()
@@ -283,6 +337,13 @@ class Node(Server):
 
     def status(self):
         return json.loads(self.http("GET", "/api/v1/cluster/status")[1])
+
+    def metric(self, series):
+        """Returns the sum of the series that start with this text, or None if there is none."""
+        values = [float(line.rpartition(" ")[2])
+                  for line in self.http("GET", "/metrics")[1].decode().splitlines()
+                  if line.startswith(series)]
+        return sum(values) if values else None
 
     def is_ready(self):
         self.check_running()
@@ -322,9 +383,15 @@ class _Fixture:
 
 
 class Cluster(_Fixture, Endpoints):
-    """kvstore servers.  `options` configure the plugin, and `settings` are keys for --set."""
+    """kvstore servers.  `options` configure the plugin, and `settings` are keys for --set.
 
-    def __init__(self, size=1, *, engine=None, options=None, settings=None, compatibility="etcd"):
+    With `pki` (see tests/cluster/security/pki.py), each node has certificates in `node.tls_dir`, and
+    requests use TLS.  `tls` and `authorization` identify the client, see Server.use().
+    """
+
+    def __init__(self, size=1, *, engine=None, options=None, settings=None, compatibility="etcd",
+                 pki=None, tls=None, authorization=None):
+        self.pki, self.tls, self.authorization = pki, tls or (pki and pki.client()), authorization
         self.dir = Path(tempfile.mkdtemp(prefix="kvs-grpc."))
         self.nodes, self._options = [], options
         self._flags = ["--compatibility", compatibility] if compatibility else []
@@ -366,9 +433,20 @@ class Cluster(_Fixture, Endpoints):
         """Returns a node that is neither started nor a member."""
         # Every second node calls its plugins directly, as in production.
         settings = {"checked": len(self.nodes) % 2 == 0} | self._settings
-        self.nodes.append(Node(f"node{len(self.nodes) + 1}", self.dir, [*self._flags, *flags],
-                               settings, self._options))
-        return self.nodes[-1]
+        node = Node(f"node{len(self.nodes) + 1}", self.dir, [*self._flags, *flags], settings,
+                    self._options)
+        node.tls, node.authorization = self.tls, self.authorization
+        if self.pki:
+            node.tls_dir = self.pki.node(node.name)
+            node.settings = {"tls.dir": str(node.tls_dir)} | node.settings
+        self.nodes.append(node)
+        return node
+
+    def use(self, **client):
+        """Calls use() on all nodes, and applies it to later ones."""
+        vars(self).update(client)
+        for node in self.nodes:
+            node.use(**client)
 
     def add_node(self, admit=True):
         """Starts a node that waits to be added.  With `admit`, also makes it a voter."""

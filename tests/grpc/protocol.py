@@ -39,12 +39,13 @@ def messages(*packages):
 class Method:
     """One RPC.  Call it with a message, with the fields of one, or with an iterator of messages."""
 
-    def __init__(self, channel, descriptor, timeout):
+    def __init__(self, channel, descriptor, timeout, metadata):
         shape = descriptor_pb2.MethodDescriptorProto()
         descriptor.CopyToProto(shape)
         kind = "_".join("stream" if streams else "unary"
                         for streams in (shape.client_streaming, shape.server_streaming))
         self.request = _factory.GetPrototype(descriptor.input_type)
+        self._metadata = metadata
         self._timeout = None if shape.client_streaming else timeout
         self._call = getattr(channel, kind)(
             f"/{descriptor.containing_service.full_name}/{descriptor.name}",
@@ -60,16 +61,26 @@ class Method:
 
     def _invoke(self, function, request=None, *, timeout=None, metadata=None, **fields):
         return function(self.request(**fields) if request is None else request,
-                        timeout=timeout or self._timeout, metadata=metadata)
+                        timeout=timeout or self._timeout,
+                        metadata=[*self._metadata, *(metadata or ())])
 
 
-def make_stub(channel, service, timeout):
+def make_stub(channel, service, timeout, metadata=()):
     methods = _pool.FindServiceByName(service).methods
-    return types.SimpleNamespace(**{one.name: Method(channel, one, timeout) for one in methods})
+    return types.SimpleNamespace(**{one.name: Method(channel, one, timeout, metadata)
+                                    for one in methods})
 
 
-def make_channel(address, options=()):
-    """Returns a channel that has its own connection and accepts responses of any size."""
-    return grpc.insecure_channel(address, [
+def make_channel(address, options=(), tls=None):
+    """Returns a channel that has its own connection and accepts responses of any size.
+
+    `tls` is a directory with ca.crt, and optionally client.key and client.crt.
+    """
+    options = [
         *options, ("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1),
-        ("grpc.enable_http_proxy", 0), ("grpc.enable_retries", 0)])
+        ("grpc.enable_http_proxy", 0), ("grpc.enable_retries", 0)]
+    if not tls:
+        return grpc.insecure_channel(address, options)
+    files = [tls / name for name in ("ca.crt", "client.key", "client.crt")]
+    return grpc.secure_channel(address, grpc.ssl_channel_credentials(
+        *(file.read_bytes() for file in files if file.exists())), options)
