@@ -10,6 +10,7 @@
 
 #include "base/bytes.hpp"
 #include "base/status.hpp"
+#include "kv/auth/commands.hpp"
 
 namespace kvstore::kv {
 
@@ -33,9 +34,11 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 5;
+inline constexpr uint32_t kFeatureLevelMax = 6;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
+// The feature level that added access control.
+inline constexpr uint32_t kAuthLevel = 6;
 
 // The largest value stored in one piece and the size of a large value's parts (the last may be
 // smaller).
@@ -281,6 +284,7 @@ struct LeaseChange {
   uint64_t generation = 0;
   uint64_t ttl_ms = 0;  // 0: removed
   bool ending = false;  // keys remain, so LeaseEnd must be repeated
+  uint64_t owner = 0;   // the user who granted it; 0: none
   bool operator==(const LeaseChange&) const = default;
 };
 
@@ -305,7 +309,7 @@ inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
 
 using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
-                             LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision>;
+                             LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision, auth::Change>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

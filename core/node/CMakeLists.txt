@@ -13,7 +13,8 @@ kvs_library(kvstore_node
           members/peer_directory.cpp members/view_publisher.cpp members/voter_check.cpp
           reads/freshness.cpp reads/leadership_clock.cpp reads/read_table.cpp reads/reads.cpp
           requests/disk_reserve.cpp requests/forward_table.cpp requests/forwarder.cpp
-          requests/held_calls.cpp requests/level_check.cpp requests/log_clock.cpp
+          requests/held_calls.cpp requests/leader_check.cpp
+          requests/level_check.cpp requests/log_clock.cpp
           requests/proposal_table.cpp requests/proposer.cpp requests/router.cpp
           status/health.cpp status/status_report.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)

@@ -7,7 +7,11 @@
 namespace kvstore::node {
 
 AppliedReport AppliedReport::of(kv::StateMachine* machine) {
-  return {machine->progress(), {machine->applied_index()}, 0, machine->take_lease_changes()};
+  return {machine->progress(),
+          {machine->applied_index()},
+          0,
+          machine->take_lease_changes(),
+          machine->rules()};
 }
 
 Context::Context(Options options, Identity identity, raft::Restored restored,

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/auth/rules.hpp"
 #include "node/options.hpp"
 #include "node/ports.hpp"
 #include "raft/raft_node.hpp"
@@ -27,6 +28,7 @@ struct AppliedReport : kv::Progress {
   raft::Index index;
   uint64_t bytes = 0;  // written since the last report
   kv::LeaseChanges leases;
+  kv::auth::RulesPtr rules = nullptr;  // null: there are none
 };
 
 // Rejected lease requests, by reason.

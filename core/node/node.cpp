@@ -108,6 +108,7 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
     case wire::FrameKind::kForwardRequest:
       return router_.on_forward_request(from, payload);
     case wire::FrameKind::kControlRequest:
+    case wire::FrameKind::kIdentifiedControlRequest:
       return router_.on_control_request(from, payload);
     case wire::FrameKind::kForwardResponse:
       return forwarder_.on_response(from, wire::decode_forward_response(payload));

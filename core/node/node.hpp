@@ -38,6 +38,7 @@
 #include "node/requests/disk_reserve.hpp"
 #include "node/requests/forwarder.hpp"
 #include "node/requests/held_calls.hpp"
+#include "node/requests/leader_check.hpp"
 #include "node/requests/level_check.hpp"
 #include "node/requests/proposer.hpp"
 #include "node/requests/router.hpp"
@@ -152,7 +153,8 @@ class Node {
   Proposer proposer_{ctx_, level_check_, reserve_, forwarder_, held_};
   Reads reads_{ctx_};
   RaftMessages messages_{ctx_, reads_};
-  Leases leases_{ctx_, proposer_, reads_, forwarder_, held_};
+  LeaderCheck leader_check_{ctx_, reads_, forwarder_, held_};
+  Leases leases_{ctx_, proposer_, leader_check_, forwarder_, held_};
 
   ViewPublisher view_{ctx_, peers_};
   Dialer dialer_{ctx_, peers_};
@@ -173,7 +175,7 @@ class Node {
 
   Health health_{ctx_, peers_, formation_, claim_, reserve_};
   StatusReport status_{ctx_, peers_, changes_, reserve_, health_, forwarder_};
-  Router router_{ctx_, claim_, level_check_, proposer_, reads_, forwarder_, verbs()};
+  Router router_{ctx_, claim_, level_check_, proposer_, reads_, forwarder_, leader_check_, verbs()};
 
   raft::NodeId known_leader_;
 };

@@ -146,6 +146,8 @@ struct Control {
   std::string json;
   uint64_t deadline_ms = 0;
   bool may_forward = true;
+  kv::auth::Caller caller;
+  bool from_node = false;  // a node asks for itself, so the access rules do not apply
   Completion<ControlOutcome> done;
 
   void finish(Code code, std::string message, std::string json_out = {}) {

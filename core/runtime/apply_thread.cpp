@@ -31,11 +31,7 @@ kv::LogEntry to_kv(const raft::Entry& e) {
 
 // Returns the revision of a compaction that a client requested, or 0 for any other entry.
 uint64_t requested_compaction(const kv::LogEntry& e) {
-  static const size_t encoded_bytes = kv::encode_command(kv::Compact{}).size();
-  if (e.kind != kv::LogEntry::Kind::kCommand || e.data.size() != encoded_bytes) return 0;
-  const Result<kv::DecodedCommand> decoded = kv::decode_command(e.data);
-  const auto* compact = decoded ? std::get_if<kv::Compact>(&decoded->command) : nullptr;
-  return compact != nullptr && compact->watchable ? compact->revision : 0;
+  return e.kind == kv::LogEntry::Kind::kCommand ? kv::watchable_compaction(e.data) : 0;
 }
 
 void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result) {
@@ -189,6 +185,7 @@ Status ApplyThread::run_install(Install* install) {
   const raft::SnapshotMeta& meta = install->meta;
   const kv::AppliedMark mark{meta.last.term.value, meta.last.index.value,
                              meta.configuration.encode()};
+  machine_->begin_replace();
   if (Status s = install->restore->commit(mark); !s.ok()) return s;
   if (Status s = machine_->reload(); !s.ok()) return s;
   install->done(report());

@@ -12,7 +12,7 @@ Result<FrameKind> frame_kind(Bytes payload) {
   if (payload.empty()) return Status(Code::kCorrupt, "message: empty");
   auto kind = static_cast<uint8_t>(payload[0]);
   if (kind < static_cast<uint8_t>(FrameKind::kRaft) ||
-      kind > static_cast<uint8_t>(FrameKind::kControlResponse))
+      kind > static_cast<uint8_t>(FrameKind::kIdentifiedControlRequest))
     return Status(Code::kUnsupported, fmt::format("message: kind {} is unknown", kind));
   return static_cast<FrameKind>(kind);
 }

@@ -21,6 +21,7 @@ enum class FrameKind : uint8_t {
   kForwardResponse = 3,
   kControlRequest = 4,
   kControlResponse = 5,
+  kIdentifiedControlRequest = 6,  // from kv::kAuthLevel
 };
 
 // CORRUPT for empty bytes, UNSUPPORTED for an unknown kind.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/commands/command_codec.hpp"
 #include "wire/checked_frame.hpp"
 #include "wire/frame.hpp"
 
@@ -10,6 +11,12 @@ namespace kvstore::wire {
 namespace {
 
 constexpr size_t kFrameOverhead = 64;
+// The sender of an identified control request.
+constexpr uint8_t kFromNode = 1, kFromUser = 2;
+
+FrameKind control_kind(bool identified) {
+  return identified ? FrameKind::kIdentifiedControlRequest : FrameKind::kControlRequest;
+}
 
 std::string begin(FrameKind kind, uint64_t request, size_t content_bytes) {
   std::string out;
@@ -103,11 +110,14 @@ std::string encode(const ForwardResponse& m) {
 }
 
 std::string encode(const ControlRequest& m) {
-  std::string out = begin(FrameKind::kControlRequest, m.request, m.verb.size() + m.json.size());
+  const bool identified = m.from_node || m.caller.user != 0;
+  std::string out = begin(control_kind(identified), m.request, m.verb.size() + m.json.size());
   Encoder e(&out);
   e.varint(m.timeout_ms);
   e.bytes(m.verb);
   e.bytes(m.json);
+  if (identified) e.u8(m.from_node ? kFromNode : kFromUser);
+  if (identified && !m.from_node) kv::put_caller(&e, m.caller);
   return finish(std::move(out));
 }
 
@@ -142,12 +152,20 @@ Result<ForwardResponse> decode_forward_response(const SharedBytes& payload) {
 }
 
 Result<ControlRequest> decode_control_request(const SharedBytes& payload) {
-  FrameReader reader(payload, FrameKind::kControlRequest, "control request");
+  const Result<FrameKind> kind = frame_kind(payload.view());
+  const bool identified = kind && *kind == FrameKind::kIdentifiedControlRequest;
+  FrameReader reader(payload, control_kind(identified), "control request");
   ControlRequest m;
   m.request = reader.in().varint();
   m.timeout_ms = reader.in().varint();
   m.verb = reader.in().bytes();
   m.json = reader.in().bytes();
+  if (identified) {
+    const uint8_t sender = reader.in().u8();
+    m.from_node = sender == kFromNode;
+    if (sender == kFromUser) m.caller = kv::take_caller(&reader.in());
+    if (!m.from_node && m.caller.user == 0) reader.in().fail();
+  }
   return result_of(reader, m);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/bytes.hpp"
 #include "base/status.hpp"
+#include "kv/auth/commands.hpp"
 
 namespace kvstore::wire {
 
@@ -35,6 +36,9 @@ struct ControlRequest {
   uint64_t timeout_ms = 0;
   std::string verb;
   std::string json;
+  // At most one of these is set, and only from kv::kAuthLevel.
+  kv::auth::Caller caller = {};  // sent unless it is anonymous
+  bool from_node = false;        // the node asks for itself, not for a client
   bool operator==(const ControlRequest&) const = default;
 };
 

@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "../support/memory_store.hpp"
+#include "../support/sample_rules.hpp"
 #include "base/codec.hpp"
 #include "kv/apply/state_machine.hpp"
 #include "kv/commands/command_codec.hpp"
@@ -22,7 +23,7 @@ namespace {
 void run_command(Bytes input) {
   const auto decoded = kv::decode_command(input);
   if (!decoded) return assert_says_why(decoded.status());
-  std::string again = kv::encode_command(decoded->command);
+  std::string again = kv::encode_command(decoded->command, decoded->caller);
   kv::stamp_time(&again, decoded->leader_time_ms);
   KVS_ASSERT(again == input);
   if (const auto* txn = std::get_if<kv::Txn>(&decoded->command)) {
@@ -133,6 +134,14 @@ void seed_command(Seeds* out) {
     out->push_back(kv::encode_command(command));
     kv::stamp_time(&out->back(), time++);
   }
+  out->push_back(kv::encode_command(test::sample_rules(kv::auth::Mode::kOn)));
+  for (const uint64_t user : {test::kRootUser, test::kAlice}) {
+    for (const kv::Command& command : sample_commands())
+      out->push_back(kv::encode_command(command, {user, 1, 0, user - 1}));
+  }
+  kv::auth::Change off = test::rules_change(1, kv::auth::Mode::kOff);
+  off.deletes = {"auth/user/bob"};
+  out->push_back(kv::encode_command(off, {test::kAlice, 0, test::kAliceKey, 1}));
 }
 
 void run_result(Bytes input) {
@@ -196,6 +205,11 @@ void run_apply(Bytes input) {
   const auto reopened = kv::StateMachine::open(&together.store, wire::kVersionMax);
   KVS_ASSERT(reopened.ok());
   KVS_ASSERT((*reopened)->revision() == single.machine->revision());
+  const kv::auth::RulesPtr loaded = (*reopened)->rules(), applied = single.machine->rules();
+  KVS_ASSERT(loaded->settings() == applied->settings());
+  KVS_ASSERT(loaded->users().size() == applied->users().size());
+  KVS_ASSERT(loaded->roles().size() == applied->roles().size());
+  KVS_ASSERT(loaded->service_keys().size() == applied->service_keys().size());
   KVS_ASSERT((*reopened)->progress().open_uploads == single.machine->progress().open_uploads);
   KVS_ASSERT((*reopened)->progress().newest_time_ms == single.machine->progress().newest_time_ms);
   KVS_ASSERT((*reopened)->progress().request_records == single.machine->progress().request_records);
@@ -322,6 +336,7 @@ void run_system_record(Bytes input) {
 void seed_system_record(Seeds* out) {
   out->push_back(std::string(1, '\0') + kv::encode_machine({5, 6, 4, 3, 2}));
   out->push_back("\1" + kv::encode_upload({(1 << 20) + 1, 2, 12345}));
+  out->push_back("\1" + kv::encode_upload({1, 1, 12345, 300}));
   out->push_back("\2" + kv::upload_key(0x1122334455667788));
   out->push_back("\3" + kv::deletion_key(std::string("a\0b", 3), 77));
   out->push_back("\4" + kv::change_key({77, 3}));
@@ -331,6 +346,7 @@ void seed_system_record(Seeds* out) {
   change.has_after = change.deleted = true;
   out->push_back("\5" + kv::encode_change(change));
   out->push_back("\6" + kv::encode_lease({5000, 300, true}));
+  out->push_back("\6" + kv::encode_lease({5000, 300, false, 300}));
   out->push_back("\7" + kv::lease_key(0x1122334455667));
   out->push_back("\10" + kv::encode_request({123456, {1, 2}, "me", "id", kv::encode_result({})}));
   out->push_back("\11" + kv::request_key(7));

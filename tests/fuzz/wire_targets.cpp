@@ -98,6 +98,7 @@ void run_peer_message(Bytes input) {
     case wire::FrameKind::kForwardResponse:
       return assert_same(wire::decode_forward_response(payload), input);
     case wire::FrameKind::kControlRequest:
+    case wire::FrameKind::kIdentifiedControlRequest:
       return assert_same(wire::decode_control_request(payload), input);
     case wire::FrameKind::kControlResponse:
       return assert_same(wire::decode_control_response(payload), input);
@@ -109,6 +110,8 @@ void seed_peer_message(Seeds* out) {
   out->push_back(wire::encode(wire::ForwardResponse{7, Code::kIndeterminate, "who knows", 3, 900,
                                                     SharedBytes(std::string("result"))}));
   out->push_back(wire::encode(wire::ControlRequest{1, 250, "cluster.add", R"({"node_id":"n"})"}));
+  out->push_back(wire::encode(wire::ControlRequest{1, 250, "lease.list", "{}", {3, 1, 77, 9}}));
+  out->push_back(wire::encode(wire::ControlRequest{1, 250, "cluster.members", "", {}, true}));
   out->push_back(wire::encode(wire::ControlResponse{1, Code::kOk, "", R"({"state":"voter"})"}));
 }
 

@@ -14,3 +14,6 @@ kvs_test(node_cluster_test LABEL unit
     snapshot_verb_test.cpp space_test.cpp stop_test.cpp
   LINK kvs_sim_support)
 target_link_libraries(node_cluster_test PRIVATE nlohmann_json::nlohmann_json)
+
+kvs_test(node_access_test LABEL unit SOURCES access_cluster_test.cpp LINK kvs_sim_support)
+target_link_libraries(node_access_test PRIVATE nlohmann_json::nlohmann_json)

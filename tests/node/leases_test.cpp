@@ -10,7 +10,8 @@ namespace {
 // A leader with lease 7, whose TTL is 400 ms.
 struct LeaseFixture : PartFixture {
   Reads reads{ctx};
-  Leases leases{ctx, proposer, reads, forwarder, held};
+  LeaderCheck leader{ctx, reads, forwarder, held};
+  Leases leases{ctx, proposer, leader, forwarder, held};
 
   LeaseFixture() {
     lead();

@@ -119,7 +119,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
     REQUIRE(refused->outcome.has_value());
     CHECK(toString(refused->outcome->code) == toString(Code::kUnsupported));
     CHECK(refused->outcome->message ==
-          "this request needs feature level 5, and the cluster has level 3: upgrade n3");
+          "this request needs feature level 6, and the cluster has level 3: upgrade n3");
   }
   upgrade(cluster, 2);
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));

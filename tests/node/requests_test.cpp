@@ -9,7 +9,8 @@ namespace {
 struct RouterFixture : PartFixture {
   ForeignClaim claim{ctx};
   Reads reads{ctx};
-  Router router{ctx, claim, level, proposer, reads, forwarder, verbs()};
+  LeaderCheck leader{ctx, reads, forwarder, held};
+  Router router{ctx, claim, level, proposer, reads, forwarder, leader, verbs()};
 
   static std::vector<Verb> verbs() {
     const auto serve = [](ControlPtr control) { control->finish(Code::kOk, {}); };

@@ -15,7 +15,7 @@ constexpr size_t kChangesSlack = 4096;
 constexpr uint64_t kKeysReadBytesMax = 1 << 20;
 
 LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
-  return {id, lease.generation, lease.ttl_ms, lease.ending};
+  return {id, lease.generation, lease.ttl_ms, lease.ending, lease.owner};
 }
 
 Status too_many(uint64_t leases_max) {
@@ -61,7 +61,8 @@ const LeaseRecord* Leases::find(uint64_t id) const {
   return it == leases_.end() ? nullptr : &it->second;
 }
 
-Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<WriteOp>* ops) {
+Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
+                     std::vector<WriteOp>* ops) {
   if (grant.id == 0 || grant.id > kLeaseIdMax)
     return Status(Code::kInvalid,
                   fmt::format("lease id {} is not in 1..{}", grant.id, kLeaseIdMax));
@@ -70,7 +71,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, std::vector<W
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
   if (leases_.size() >= leases_max_) return too_many(leases_max_);
-  const LeaseRecord lease{grant.ttl_ms, generation, false};
+  const LeaseRecord lease{grant.ttl_ms, generation, false, owner};
   leases_[grant.id] = lease;
   ops->push_back(put(lease_key(grant.id), encode_lease(lease)));
   note(to_change(grant.id, lease));

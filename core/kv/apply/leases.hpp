@@ -20,7 +20,7 @@ struct LeaseChanges {
 };
 
 // Mirrors the "lease/" records of the store.  Every function that changes leases appends its store
-// writes to `ops`.  Memory: about 64 bytes for each of at most `leases_max` leases, and as much
+// writes to `ops`.  Memory: about 72 bytes for each of at most `leases_max` leases, and as much
 // again for unconsumed changes.
 class Leases {
  public:
@@ -33,7 +33,8 @@ class Leases {
   size_t count() const { return leases_.size(); }
 
   // Creates a lease.  Fails without effect with INVALID, CONFLICT or BUSY.
-  Status grant(const LeaseGrant& grant, uint64_t generation, std::vector<WriteOp>* ops);
+  Status grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
+               std::vector<WriteOp>* ops);
   // Removes a lease that has no keys left.
   void remove(uint64_t id, std::vector<WriteOp>* ops);
   // Marks a lease that still has keys as ending, so that it accepts no new ones.

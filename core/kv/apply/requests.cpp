@@ -30,6 +30,13 @@ std::string name_of(Bytes principal, Bytes id) {
   return name;
 }
 
+// Returns the principal of a user's results.  No identity from a connection contains a zero byte.
+std::string principal_of(uint64_t user) {
+  std::string principal(1, '\0');
+  Encoder(&principal).varint(user);
+  return principal;
+}
+
 // A single-key operation contains its key, so the stored result can omit it.
 bool names_key(const Op& op) {
   return op.range.kind == Range::Kind::kKey;
@@ -135,8 +142,9 @@ void Requests::begin_batch() {
   found_.clear();
 }
 
-void Requests::name(const RequestId& request) {
+void Requests::name(const RequestId& request, uint64_t user) {
   named_.try_emplace(name_of(request.principal, request.id));
+  if (user != 0) named_.try_emplace(name_of(principal_of(user), request.id));
 }
 
 Status Requests::fetch() {
@@ -180,22 +188,34 @@ bool Requests::may_be_dropped(const RequestId& request) const {
   return request.revision != 0 && request.revision <= dropped_revision_;
 }
 
-Result<bool> Requests::deduplicate(const Txn& txn, CommandResult* result) const {
-  const auto it = named_.find(name_of(txn.request->principal, txn.request->id));
+const Requests::Named& Requests::named(Bytes principal, Bytes id) const {
+  const auto it = named_.find(name_of(principal, id));
   KVS_ASSERT(it != named_.end());
-  if (it->second.number == 0) {
-    if (!may_be_dropped(*txn.request)) return false;
+  return it->second;
+}
+
+Result<bool> Requests::deduplicate(const Txn& txn, const Sender& sender,
+                                   CommandResult* result) const {
+  const RequestId& request = *txn.request;
+  const Named* own = sender.user != 0 ? &named(principal_of(sender.user), request.id) : nullptr;
+  const bool is_own = own != nullptr && own->number != 0;
+  const Named& found = is_own ? *own : named(request.principal, request.id);
+  Result<RequestRecord> record = RequestRecord();
+  if (found.number != 0) record = decode_request(found.stored);
+  if (!record) return record.status();
+  const bool is_same = record->fingerprint == request.fingerprint;
+  // While auth is on, a different request without a user does not occupy the id.
+  if (found.number == 0 || (sender.auth_on && !is_own && !is_same)) {
+    if (!may_be_dropped(request)) return false;
     result->set_status(
         {Code::kCompacted,
          fmt::format(
              "request ids up to revision {} have expired; this one may be among them, because its "
              "sender knew only revision {}",
-             dropped_revision_, txn.request->revision)});
+             dropped_revision_, request.revision)});
     return true;
   }
-  auto record = decode_request(it->second.stored);
-  if (!record) return record.status();
-  if (record->fingerprint != txn.request->fingerprint) {
+  if (!is_same) {
     result->set_status({Code::kConflict, "the request id was used for another request"});
     return true;
   }
@@ -236,18 +256,19 @@ void Requests::remove_oldest(std::vector<WriteOp>* ops) {
   first_++;
 }
 
-void Requests::keep(const Txn& txn, const CommandResult& result, uint64_t now_ms,
-                    std::vector<WriteOp>* ops) {
+void Requests::keep(const Txn& txn, const Sender& sender, const CommandResult& result,
+                    uint64_t now_ms, std::vector<WriteOp>* ops) {
   const RequestId& request = *txn.request;
   const uint64_t number = first_ + kept_.size();
   const std::string encoded = encode_stored(txn, result);
-  const RequestRecord record{now_ms, request.fingerprint, request.principal, request.id, encoded};
+  const std::string principal = sender.auth_on ? principal_of(sender.user) : request.principal;
+  const RequestRecord record{now_ms, request.fingerprint, principal, request.id, encoded};
   const Status added = add(number, record);
   KVS_ASSERT(added.ok());
-  Named& named = named_[name_of(request.principal, request.id)];
-  named = {number, encode_request(record)};
-  found_.emplace(number, &named);
-  ops->push_back({WriteOp::Kind::kPut, kTableSystem, request_key(number), named.stored});
+  Named& entry = named_[name_of(principal, request.id)];
+  entry = {number, encode_request(record)};
+  found_.emplace(number, &entry);
+  ops->push_back({WriteOp::Kind::kPut, kTableSystem, request_key(number), entry.stored});
 }
 
 }  // namespace kvstore::kv

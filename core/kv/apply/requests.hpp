@@ -27,26 +27,35 @@ inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 // retry's revision is not above that of its result.  The highest revision of any dropped result is
 // therefore recorded, and requests at or below it are rejected.
 //
+// While auth is on, results are stored under the user.  Otherwise they are stored under the
+// request's principal, whoever sent it, because a retry may then lose or gain its user.  A user's
+// request is looked up in both places, so that a retry is recognised after the mode has changed.
+//
 // Results are stored in arrival order, so they are added at one end of a key range and removed at
 // the other.  The newest is always kept, so the store determines the next number.  Memory holds
 // each result's id hash, time and revision (approximately 72 bytes), plus the results that the
 // current batch refers to.
 class Requests {
  public:
+  struct Sender {
+    uint64_t user = 0;     // 0: anonymous
+    bool auth_on = false;  // requires a user
+  };
+
   Requests(Store* store, const RequestLimits& limits);
 
   // Reloads the index from the view.
   Status load(View& view);
 
   void begin_batch();
-  void name(const RequestId& request);
+  void name(const RequestId& request, uint64_t user);
   // Reads the stored results for the named ids, in at most one store call.
   Status fetch();
 
   // Returns true and sets *result if the transaction must not be executed.  The result is the
   // stored one, CONFLICT if the id was used for a different request, or COMPACTED if the record may
   // have been dropped.  Requires an earlier name() for the id.
-  Result<bool> deduplicate(const Txn& txn, CommandResult* result) const;
+  Result<bool> deduplicate(const Txn& txn, const Sender& sender, CommandResult* result) const;
 
   // Removes up to kRequestsRemovedMax results that have expired or must make way for `room` new
   // ones.
@@ -55,7 +64,7 @@ class Requests {
 
   // Stores the result of an executed transaction.  If it exceeds kRequestResultBytesMax, values and
   // then items are omitted, and replays are marked as shortened.
-  void keep(const Txn& txn, const CommandResult& result, uint64_t now_ms,
+  void keep(const Txn& txn, const Sender& sender, const CommandResult& result, uint64_t now_ms,
             std::vector<WriteOp>* ops);
 
   uint64_t count() const { return kept_.size(); }
@@ -74,6 +83,7 @@ class Requests {
   };
 
   Status load_dropped(View& view);
+  const Named& named(Bytes principal, Bytes id) const;
   bool may_be_dropped(const RequestId& request) const;
   Status add(uint64_t number, const RequestRecord& record);
   void remove_oldest(std::vector<WriteOp>* ops);

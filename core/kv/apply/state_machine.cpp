@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/apply/access_check.hpp"
 #include "kv/apply/batch.hpp"
 #include "kv/apply/compactor.hpp"
 #include "kv/apply/lease_revoker.hpp"
@@ -54,8 +55,9 @@ void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* res
 }  // namespace
 
 struct StateMachine::Impl {
-  Impl(Store* opened, uint32_t level_max, const Limits& limits)
-      : feature_level_max(level_max),
+  Impl(StateMachine* machine, Store* opened, uint32_t level_max, const Limits& limits)
+      : owner(*machine),
+        feature_level_max(level_max),
         store(opened),
         batch(opened, limits.batch),
         uploads(limits.open_uploads_max),
@@ -63,7 +65,8 @@ struct StateMachine::Impl {
         txns(&batch, &uploads, &leases, limits),
         compactor(&batch, &uploads),
         lease_revoker(&batch, &leases, &txns, limits),
-        requests(opened, limits.requests) {}
+        requests(opened, limits.requests),
+        access(&batch, &uploads, &leases, limits) {}
 
   Status load();
   Status apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
@@ -72,8 +75,13 @@ struct StateMachine::Impl {
   Status decode(std::span<const LogEntry> entries);
   Status plan();
   Status look_up_parts();
-  Status run_txn(const Txn& txn, size_t first_slot, CommandResult* result);
+  Status run_txn(const Txn& txn, const Requests::Sender& sender, size_t first_slot,
+                 CommandResult* result);
+  Status change_rules(const auth::Change& change);
+  void set_rules(auth::RulesPtr next);
   Status check_supported(const char* what, uint32_t level) const;
+  Status execute(size_t i, uint64_t index, uint64_t now_ms, const Requests::Sender& sender,
+                 CommandResult* result);
   Status apply_command(size_t i, uint64_t index, CommandResult* result);
   Status apply_all(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
@@ -84,6 +92,7 @@ struct StateMachine::Impl {
     bool is_command = false;
   };
 
+  StateMachine& owner;
   const uint32_t feature_level_max;
   Store* store;
   Batch batch;
@@ -93,6 +102,8 @@ struct StateMachine::Impl {
   Compactor compactor;
   LeaseRevoker lease_revoker;
   Requests requests;
+  AccessCheck access;
+  auth::RulesPtr rules;  // at the current entry
   std::vector<Planned> planned;
   std::vector<uint32_t> slots;
   std::vector<uint64_t> lookups;
@@ -112,6 +123,9 @@ Status StateMachine::Impl::load() {
   if (Status s = uploads.load(**view); !s.ok()) return s;
   if (Status s = leases.load(**view); !s.ok()) return s;
   if (Status s = requests.load(**view); !s.ok()) return s;
+  Result<auth::RulesPtr> loaded = auth::Rules::load(view->get());
+  if (!loaded) return loaded.status();
+  set_rules(std::move(*loaded));
   batch.load(*applied, *machine, *level);
   apply_status = Status();
   return Status();
@@ -159,7 +173,7 @@ Status StateMachine::Impl::plan() {
     if (auto* txn = std::get_if<Txn>(&p.decoded.command)) {
       p.first_slot = slots.size();
       TxnExecutor::plan(*txn, &batch, &slots);
-      if (txn->request) requests.name(*txn->request);
+      if (txn->request) requests.name(*txn->request, p.decoded.caller.user);
     } else if (auto* part = std::get_if<UploadPart>(&p.decoded.command)) {
       if (uploads.needs_lookup(*part)) lookups.push_back(part->upload_id);
     }
@@ -179,9 +193,10 @@ Status StateMachine::Impl::look_up_parts() {
   });
 }
 
-Status StateMachine::Impl::run_txn(const Txn& txn, size_t first_slot, CommandResult* result) {
+Status StateMachine::Impl::run_txn(const Txn& txn, const Requests::Sender& sender,
+                                   size_t first_slot, CommandResult* result) {
   if (txn.request) {
-    auto is_duplicate = requests.deduplicate(txn, result);
+    auto is_duplicate = requests.deduplicate(txn, sender, result);
     if (!is_duplicate) return is_duplicate.status();
     if (*is_duplicate) {
       // Ensure that new requests can obtain a revision above that of every dropped result.
@@ -195,6 +210,25 @@ Status StateMachine::Impl::run_txn(const Txn& txn, size_t first_slot, CommandRes
   return txns.run(txn, slots.data() + first_slot, result);
 }
 
+// Returns the outcome of the command.
+Status StateMachine::Impl::change_rules(const auth::Change& change) {
+  Result<auth::RulesPtr> next = rules->with(change);
+  if (!next) return next.status();
+  for (const auto& [key, value] : change.puts)
+    batch.ops().push_back({WriteOp::Kind::kPut, kTableSystem, key, value});
+  for (const std::string& key : change.deletes)
+    batch.ops().push_back({WriteOp::Kind::kDelete, kTableSystem, key, {}});
+  set_rules(std::move(*next));
+  return Status();
+}
+
+// Publishes at once, because other threads can see each write before the batch ends.
+void StateMachine::Impl::set_rules(auth::RulesPtr next) {
+  rules = std::move(next);
+  owner.rules_.store(rules);
+  owner.rules_revision_.store(rules->revision());
+}
+
 Status StateMachine::Impl::check_supported(const char* what, uint32_t level) const {
   if (level <= feature_level_max) return Status();
   return Status(Code::kIncompatible,
@@ -203,16 +237,15 @@ Status StateMachine::Impl::check_supported(const char* what, uint32_t level) con
                             what, level, feature_level_max));
 }
 
-Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult* result) {
+Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
+                                   const Requests::Sender& sender, CommandResult* result) {
   Planned& p = planned[i];
   MachineRecord& machine = batch.machine();
-  uint64_t now_ms = std::max(machine.newest_time_ms, p.decoded.leader_time_ms);
   Command& command = p.decoded.command;
-  auto* txn = std::get_if<Txn>(&command);
-  if (txn != nullptr) {
-    if (Status s = run_txn(*txn, p.first_slot, result); !s.ok()) return s;
+  if (auto* txn = std::get_if<Txn>(&command)) {
+    if (Status s = run_txn(*txn, sender, p.first_slot, result); !s.ok()) return s;
   } else if (auto* part = std::get_if<UploadPart>(&command)) {
-    result->set_status(uploads.add_part(part, now_ms, &batch.ops()));
+    result->set_status(uploads.add_part(part, sender.user, now_ms, &batch.ops()));
   } else if (auto* abort = std::get_if<UploadAbort>(&command)) {
     uploads.remove(abort->upload_id, &batch.ops());
   } else if (auto* sweep = std::get_if<SweepUploads>(&command)) {
@@ -220,7 +253,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   } else if (auto* compact = std::get_if<Compact>(&command)) {
     if (Status s = compactor.run(*compact, result); !s.ok()) return s;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
-    result->set_status(leases.grant(*grant, index, &batch.ops()));
+    result->set_status(leases.grant(*grant, index, sender.user, &batch.ops()));
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
     if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
@@ -228,15 +261,35 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
     if (raise->level >= kEtcdLevel && machine.revision == 0) machine.revision = 1;
   } else if (auto* bump = std::get_if<BumpRevision>(&command)) {
     bump_revision(bump->revision, &machine, result);
+  } else if (auto* change = std::get_if<auth::Change>(&command)) {
+    result->set_status(change_rules(*change));
   } else {
-    static_assert(std::variant_size_v<Command> == 10);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 11);  // Checkpoint: nothing to do
   }
-  machine.newest_time_ms = now_ms;
+  return Status();
+}
+
+Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult* result) {
+  const DecodedCommand& decoded = planned[i].decoded;
+  const uint64_t now_ms = std::max(batch.machine().newest_time_ms, decoded.leader_time_ms);
+  const Requests::Sender sender{decoded.caller.user, rules->mode() == auth::Mode::kOn};
+  // Check first: neither a stored result nor another error may disclose anything.
+  Status refusal;
+  if (sender.auth_on) {
+    if (Status s = access.run(*rules, decoded, &refusal); !s.ok()) return s;
+  }
+  if (!refusal.ok()) {
+    result->set_status(refusal);
+  } else if (Status s = execute(i, index, now_ms, sender, result); !s.ok()) {
+    return s;
+  }
+  batch.machine().newest_time_ms = now_ms;
+  const auto* txn = std::get_if<Txn>(&decoded.command);
   // Do this last, because the command may have flushed the batch.
   const bool keep =
       txn != nullptr && txn->request && result->code == Code::kOk && !result->replayed;
   requests.remove_old(now_ms, keep ? 1 : 0, batch.feature_level(), &batch.ops());
-  if (keep) requests.keep(*txn, *result, now_ms, &batch.ops());
+  if (keep) requests.keep(*txn, sender, *result, now_ms, &batch.ops());
   return Status();
 }
 
@@ -273,7 +326,7 @@ Status StateMachine::Impl::apply(std::span<const LogEntry> entries,
 }
 
 StateMachine::StateMachine(Store* store, uint32_t feature_level_max, const Limits& limits)
-    : impl_(std::make_unique<Impl>(store, feature_level_max, limits)) {}
+    : impl_(std::make_unique<Impl>(this, store, feature_level_max, limits)) {}
 
 StateMachine::~StateMachine() = default;
 
@@ -287,6 +340,7 @@ Result<std::unique_ptr<StateMachine>> StateMachine::open(Store* store, uint32_t 
 Status StateMachine::reload() {
   if (Status s = impl_->load(); !s.ok()) return impl_->apply_status = s;
   publish();
+  replacing_.store(false);
   return Status();
 }
 
@@ -298,6 +352,15 @@ Status StateMachine::apply(std::span<const LogEntry> entries, std::vector<Comman
 
 LeaseChanges StateMachine::take_lease_changes() {
   return impl_->leases.take_changes();
+}
+
+Status StateMachine::refresh_rules(View* view, auth::RulesPtr* known) const {
+  const bool replacing = replacing_.load();
+  if (*known == nullptr || (*known)->revision() < rules_revision()) *known = rules();
+  if (!replacing) return Status();
+  Result<auth::RulesPtr> stored = auth::Rules::load(view);
+  if (stored && (*stored)->revision() > (*known)->revision()) *known = *stored;
+  return stored.status();
 }
 
 void StateMachine::publish() {

@@ -13,8 +13,10 @@
 #include <string>
 #include <vector>
 
+#include "base/shared_value.hpp"
 #include "kv/apply/leases.hpp"
 #include "kv/apply/progress.hpp"
+#include "kv/auth/rules.hpp"
 #include "kv/limits.hpp"
 #include "kv/store.hpp"
 #include "kv/types.hpp"
@@ -43,6 +45,8 @@ class StateMachine {
   // unsupported feature level.  The node must then stop, and only the store's own guarantees hold.
   Status apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
+  // Call before a snapshot install replaces the store's content, and reload() afterwards.
+  void begin_replace() { replacing_.store(true); }
   // Reloads the in-memory state after a snapshot install has replaced the store's content.
   Status reload();
 
@@ -65,6 +69,16 @@ class StateMachine {
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }
 
+  // The access rules; never null.  A change is published before anything that follows it in the log
+  // is written, and so before the applied index and the revision.
+  auth::RulesPtr rules() const { return rules_.load(); }
+  // The revision of rules(), which is cheaper to read.  It never decreases, and is published after
+  // the rules.
+  uint64_t rules_revision() const { return rules_revision_.load(); }
+  // Makes *rules, which may be null, at least as new as the data in `view`.  This also holds during
+  // a snapshot install, when the store is ahead of rules().
+  Status refresh_rules(View* view, auth::RulesPtr* rules) const;
+
   ~StateMachine();
 
  private:
@@ -79,6 +93,9 @@ class StateMachine {
   std::atomic<uint64_t> compacted_revision_{0};
   std::atomic<uint64_t> oldest_watchable_{1};
   std::atomic<uint32_t> feature_level_{kFeatureLevelMin};
+  SharedValue<auth::Rules> rules_;
+  std::atomic<uint64_t> rules_revision_{0};
+  std::atomic<bool> replacing_{false};
 };
 
 }  // namespace kvstore::kv

@@ -71,9 +71,10 @@ bool Uploads::in_use(uint64_t id) const {
   return it != in_use_.end() && it->second;
 }
 
-Status Uploads::add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>* ops) {
+Status Uploads::add_part(UploadPart* part, uint64_t user, uint64_t now_ms,
+                         std::vector<WriteOp>* ops) {
   const UploadRecord* known = find(part->upload_id);
-  UploadRecord upload = known != nullptr ? *known : UploadRecord();
+  UploadRecord upload = known != nullptr ? *known : UploadRecord{.owner = user};
   if (Status s = check_part(*part, upload); !s.ok()) return s;
   if (part->part < upload.parts) return Status();
   if (known == nullptr) {

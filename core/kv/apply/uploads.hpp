@@ -37,7 +37,7 @@ class Uploads {
 
   // Adds a part, moving its bytes.  Fails without effect with INVALID (wrong size), CANCELLED
   // (gap), CONFLICT (the id belongs to a value) or BUSY (too many open uploads).
-  Status add_part(UploadPart* part, uint64_t now_ms, std::vector<WriteOp>* ops);
+  Status add_part(UploadPart* part, uint64_t user, uint64_t now_ms, std::vector<WriteOp>* ops);
   // CANCELLED unless the upload holds exactly this many bytes.
   Status check_complete(uint64_t id, uint64_t bytes) const;
   // Removes an upload and its parts; nothing happens when there is none.

@@ -84,18 +84,6 @@ struct ServiceKey {
   bool operator==(const ServiceKey&) const = default;
 };
 
-// A key and a value in kTableSystem.
-using Record = std::pair<std::string, std::string>;
-
-// Replaces records if the rules are at `base_revision`.  `puts` always has the settings, with the
-// next revision.
-struct Change {
-  uint64_t base_revision = 0;
-  std::vector<Record> puts;
-  std::vector<std::string> deletes;
-  bool operator==(const Change&) const = default;
-};
-
 Record encode(const Settings& settings);
 Record encode(const User& user);
 Record encode(const Role& role);

@@ -309,6 +309,12 @@ Status Rules::check_txn(const User& user, const Txn& txn) const {
   return Status();
 }
 
+Status Rules::check_lease(const User& user, uint64_t id, uint64_t owner) const {
+  if (owner == 0 || owner == user.number || is_root(user)) return Status();
+  return {Code::kDenied, "user '" + user.name + "' cannot use lease " + std::to_string(id) +
+                             ": it belongs to another user"};
+}
+
 Status Rules::check(const User& user, Need need, Bytes action) const {
   if (need == Need::kNothing || need == Need::kUser || is_root(user)) return Status();
   const auto [bit, name] = need == Need::kMaintain

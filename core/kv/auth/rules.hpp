@@ -16,16 +16,6 @@
 
 namespace kvstore::kv::auth {
 
-// The result of authentication: who sent a request, and with which credential.  It travels with the
-// request, so that other nodes can tell whether the credential has been revoked since.
-struct Caller {
-  uint64_t user = 0;            // User::number; 0: anonymous
-  uint32_t generation = 0;      // for a session or a password: User::generation; otherwise 0
-  uint64_t service_key = 0;     // ServiceKey::id, if one was used; otherwise 0
-  uint64_t rules_revision = 0;  // the rules under which the request was allowed; 0: none
-  bool operator==(const Caller&) const = default;
-};
-
 // The requirement for a verb of core/abi/VERBS.md.
 enum class Need : uint8_t {
   kNothing,
@@ -83,6 +73,8 @@ class Rules {
   Status check_range(const User& user, uint8_t access, const Range& range) const;
   // Checks all comparisons and both branches, at every level.  Leases are not checked.
   Status check_txn(const User& user, const Txn& txn) const;
+  // Checks that the user may use a lease that `owner` granted.  Owner 0 stands for everyone.
+  Status check_lease(const User& user, uint64_t id, uint64_t owner) const;
   // `action` names the request in the message.
   Status check(const User& user, Need need, Bytes action) const;
 

@@ -26,7 +26,9 @@ enum : uint8_t {
   kBumpRevision = 10,
   kRevisionRequestTxn = 11,  // with a request id and its revision
   kWatchableCompact = 12,
-  kRequestTxn = 13  // with a request id
+  kRequestTxn = 13,  // with a request id
+  kRulesChange = 14,
+  kWithCaller = 15  // followed by the caller and another kind
 };
 
 constexpr uint32_t kKnownFlags =
@@ -39,6 +41,7 @@ constexpr uint64_t kWithLease = 1u << 16;
 constexpr size_t kCompareBytesMin = 6;
 constexpr size_t kOpBytesMin = 4;
 constexpr size_t kLeaseRefBytesMin = 2;
+constexpr size_t kRulesRecordBytesMin = 2;
 // Maximum number of elements to reserve memory for before decoding them.
 constexpr uint64_t kReservedCommandsMax = 256;
 
@@ -140,6 +143,17 @@ struct Writer {
     e.u8(kBumpRevision);
     e.u64(bump.revision);
   }
+  void operator()(const auth::Change& change) {
+    e.u8(kRulesChange);
+    e.varint(change.base_revision);
+    e.varint(change.puts.size());
+    for (const auto& [key, value] : change.puts) {
+      e.bytes(key);
+      e.bytes(value);
+    }
+    e.varint(change.deletes.size());
+    for (const std::string& key : change.deletes) e.bytes(key);
+  }
 };
 
 // Reads a command's payload, distinguishing additions by newer versions from corruption.
@@ -176,6 +190,17 @@ class CommandReader {
       lease.generation = in_.varint();
     }
     return end;
+  }
+  auth::Change rules_change() {
+    auth::Change change;
+    change.base_revision = in_.varint();
+    for (uint64_t n = in_.count(kRulesRecordBytesMin); n != 0 && in_.ok(); n--) {
+      const Bytes key = in_.bytes();
+      change.puts.emplace_back(key, in_.bytes());
+    }
+    for (uint64_t n = in_.count(); n != 0 && in_.ok(); n--)
+      change.deletes.emplace_back(in_.bytes());
+    return change;
   }
   const std::string& unknown() const { return unknown_; }
 
@@ -238,13 +263,54 @@ class CommandReader {
   uint32_t depth_ = 0;
 };
 
+// Reads the kind of a command, and the caller that may precede it.
+uint8_t take_kind(Decoder* d, auth::Caller* caller) {
+  uint8_t kind = d->u8();
+  if (kind != kWithCaller) return kind;
+  *caller = take_caller(d);
+  kind = d->u8();
+  if (caller->user == 0 || kind == kWithCaller) d->fail();
+  return kind;
+}
+
+// Returns the kind of an encoded command, or 0 if it is malformed.  Moves *d to the payload.
+uint8_t peek_kind(Decoder* d) {
+  if (d->u8() != kCommandFormat) return 0;
+  d->u64();  // time
+  auth::Caller ignored;
+  const uint8_t kind = take_kind(d, &ignored);
+  return d->ok() ? kind : 0;
+}
+
 }  // namespace
 
-std::string encode_command(const Command& command) {
+void put_caller(Encoder* e, const auth::Caller& caller) {
+  e->varint(caller.user);
+  e->varint(caller.generation);
+  e->varint(caller.service_key);
+  e->varint(caller.rules_revision);
+}
+
+auth::Caller take_caller(Decoder* d) {
+  auth::Caller caller;
+  caller.user = d->varint();
+  const uint64_t generation = d->varint();
+  if (generation > UINT32_MAX) d->fail();
+  caller.generation = static_cast<uint32_t>(generation);
+  caller.service_key = d->varint();
+  caller.rules_revision = d->varint();
+  return caller;
+}
+
+std::string encode_command(const Command& command, const auth::Caller& caller) {
   std::string out;
   Encoder e(&out);
   e.u8(kCommandFormat);
   e.u64(0);
+  if (caller.user != 0) {
+    e.u8(kWithCaller);
+    put_caller(&e, caller);
+  }
   std::visit(Writer{e}, command);
   return out;
 }
@@ -261,6 +327,21 @@ void stamp_time(std::string* encoded, uint64_t leader_time_ms) {
   std::memcpy(encoded->data() + kTimeOffset, &leader_time_ms, sizeof leader_time_ms);
 }
 
+bool has_caller(Bytes encoded) {
+  return encoded.size() > kKindOffset && encoded[kKindOffset] == kWithCaller;
+}
+
+bool is_txn(Bytes encoded) {
+  Decoder d(encoded);
+  const uint8_t kind = peek_kind(&d);
+  return kind == kTxn || kind == kRequestTxn || kind == kRevisionRequestTxn;
+}
+
+uint64_t watchable_compaction(Bytes encoded) {
+  Decoder d(encoded);
+  return peek_kind(&d) == kWatchableCompact ? d.u64() : 0;
+}
+
 bool is_checkpoint(Bytes encoded) {
   return encoded.size() == kKindOffset + 1 && encoded[0] == kCommandFormat &&
          encoded[kKindOffset] == kCheckpoint;
@@ -274,8 +355,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
     return Status(Code::kUnsupported, fmt::format("command: format {} is unknown", format));
   DecodedCommand out;
   out.leader_time_ms = d.u64();
-  uint8_t kind = d.u8();
-  if (!d.ok()) return Status(Code::kCorrupt, "command: truncated");
+  if (d.remaining() == 0 || !d.ok()) return Status(Code::kCorrupt, "command: truncated");
+  const uint8_t kind = take_kind(&d, &out.caller);
+  if (!d.ok()) return Status(Code::kCorrupt, "command: malformed caller");
   CommandReader reader(&d);
   switch (kind) {
     case kTxn:
@@ -306,19 +388,12 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       out.command = Checkpoint{};
       break;
     case kCompact:
-    case kWatchableCompact: {
-      Compact& compact = out.command.emplace<Compact>();
-      compact.revision = d.u64();
-      compact.changes_max = d.u64();
-      compact.watchable = kind == kWatchableCompact;
+    case kWatchableCompact:
+      out.command = Compact{d.u64(), d.u64(), kind == kWatchableCompact};
       break;
-    }
-    case kLeaseGrant: {
-      LeaseGrant& grant = out.command.emplace<LeaseGrant>();
-      grant.id = d.u64();
-      grant.ttl_ms = d.u64();
+    case kLeaseGrant:
+      out.command = LeaseGrant{d.u64(), d.u64()};
       break;
-    }
     case kLeaseEnd:
       out.command = reader.lease_end();
       break;
@@ -327,6 +402,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kBumpRevision:
       out.command = BumpRevision{d.u64()};
+      break;
+    case kRulesChange:
+      out.command = reader.rules_change();
       break;
     default:
       return Status(Code::kUnsupported, fmt::format("command: kind {} is unknown", kind));

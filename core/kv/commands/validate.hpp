@@ -22,7 +22,8 @@ namespace kvstore::kv {
 // The state machine makes the same check, so calling this first only saves a trip through the log.
 Status validate_txn(const Txn& txn);
 
-// Returns the minimum cluster feature level at which the command may be proposed.
+// Returns the minimum cluster feature level at which the command may be proposed.  A command with a
+// caller also needs kAuthLevel; see has_caller().
 uint32_t required_level(const Command& command);
 
 // INVALID, naming the limit, unless ttl_ms is in kTtlMsMin..ttl_ms_max.

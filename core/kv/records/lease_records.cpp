@@ -7,7 +7,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kLeaseFormat = 1;
-constexpr uint8_t kEnding = 1;
+constexpr uint8_t kEnding = 1, kOwned = 2;
 constexpr Bytes kIndexPrefix = "leasekey/";
 constexpr int kNumberBits = 16;  // enough for kTxnChangesMax
 
@@ -38,9 +38,10 @@ std::string encode_lease(const LeaseRecord& record) {
   std::string out;
   Encoder e(&out);
   e.u8(kLeaseFormat);
-  e.u8(record.ending ? kEnding : 0);
+  e.u8(static_cast<uint8_t>((record.ending ? kEnding : 0) | (record.owner != 0 ? kOwned : 0)));
   e.varint(record.ttl_ms);
   e.varint(record.generation);
+  if (record.owner != 0) e.varint(record.owner);
   return out;
 }
 
@@ -52,7 +53,8 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
   record.ending = (flags & kEnding) != 0;
   record.ttl_ms = d.varint();
   record.generation = d.varint();
-  if (!d.done() || (flags & ~kEnding) != 0) return corrupt("lease: malformed");
+  if ((flags & kOwned) != 0 && (record.owner = d.varint()) == 0) d.fail();
+  if (!d.done() || (flags & ~(kEnding | kOwned)) != 0) return corrupt("lease: malformed");
   if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kLeaseTtlMsMax || record.generation == 0)
     return corrupt("lease: invalid values");
   return record;

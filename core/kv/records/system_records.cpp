@@ -11,6 +11,7 @@ namespace {
 constexpr uint8_t kMachineFormat = 3;
 constexpr uint8_t kWatchableMachineFormat = 4;  // the same fields, with compacted_watchable
 constexpr uint8_t kUploadFormat = 1;
+constexpr uint8_t kOwnedUploadFormat = 2;  // the same fields, and the owner
 constexpr uint8_t kRequestFormat = 1;
 constexpr uint8_t kDroppedRequestsFormat = 1;
 constexpr uint8_t kFeatureFormat = 1;
@@ -110,20 +111,24 @@ Result<MachineRecord> decode_machine(Bytes bytes) {
 std::string encode_upload(const UploadRecord& record) {
   std::string out;
   Encoder e(&out);
-  e.u8(kUploadFormat);
+  e.u8(record.owner != 0 ? kOwnedUploadFormat : kUploadFormat);
   e.varint(record.bytes);
   e.u32(record.parts);
   e.varint(record.last_time_ms);
+  if (record.owner != 0) e.varint(record.owner);
   return out;
 }
 
 Result<UploadRecord> decode_upload(Bytes bytes) {
   Decoder d(bytes);
-  if (d.u8() != kUploadFormat) return corrupt("upload record: unknown format");
+  const uint8_t format = d.u8();
+  if (format != kUploadFormat && format != kOwnedUploadFormat)
+    return corrupt("upload record: unknown format");
   UploadRecord record;
   record.bytes = d.varint();
   record.parts = d.u32();
   record.last_time_ms = d.varint();
+  if (format == kOwnedUploadFormat && (record.owner = d.varint()) == 0) d.fail();
   if (!d.done()) return corrupt("upload record: wrong size");
   if (record.bytes == 0 || part_count(record.bytes) != record.parts)
     return corrupt("upload record: bytes and parts do not agree");

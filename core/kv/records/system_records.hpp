@@ -31,6 +31,7 @@ struct UploadRecord {
   uint64_t bytes = 0;
   uint32_t parts = 0;
   uint64_t last_time_ms = 0;  // of the newest part
+  uint64_t owner = 0;         // the number of the user who sent the first part; 0: none
   bool operator==(const UploadRecord&) const = default;
 };
 inline constexpr Bytes kUploadPrefix = "upload/";

@@ -24,6 +24,7 @@ void LeaseClock::apply(const kv::LeaseChanges& changes) {
   if (changes.reset) {
     before = std::exchange(leases_, {});
     own_count_ = 0;
+    by_owner_.clear();
     looks_.clear();
   }
   for (const kv::LeaseChange& change : changes.changes) {
@@ -42,14 +43,19 @@ void LeaseClock::apply(const kv::LeaseChange& change) {
     if (gone == leases_.end()) return;
     own_count_ -= own;
     ended_ += gone->second.overdue ? 1 : 0;
+    by_owner_.erase({gone->second.owner, change.id});
     leases_.erase(gone);
     return;
   }
   const auto [it, is_new] = leases_.try_emplace(change.id);
   if (is_new) own_count_ += own;
   Entry& entry = it->second;
-  if (entry.generation != change.generation)
+  if (entry.generation != change.generation) {
+    by_owner_.erase({entry.owner, change.id});
     entry = {change.ttl_ms, change.generation, full_time(change.ttl_ms)};
+    entry.owner = change.owner;
+  }
+  if (own == 0) by_owner_.emplace(entry.owner, change.id);
   if (change.ending) {
     // The next batch of keys is due.
     entry.ending = true;
@@ -119,7 +125,7 @@ bool LeaseClock::renew(uint64_t id) {
 }
 
 LeaseClock::Lease LeaseClock::describe(uint64_t id, const Entry& entry) const {
-  Lease lease{id, entry.ttl_ms, 0, entry.ending || entry.proposed};
+  Lease lease{id, entry.ttl_ms, 0, entry.ending || entry.proposed, entry.owner};
   if (!lease.ends)
     lease.remaining_ms =
         std::min(entry.deadline_ms - std::min(entry.deadline_ms, clock_ms_), entry.ttl_ms);
@@ -138,6 +144,20 @@ std::vector<LeaseClock::Lease> LeaseClock::list(uint64_t after, size_t limit) co
     if (kv::is_private_lease(it->first)) break;  // these ids sort after all granted leases
     out.push_back(describe(it->first, it->second));
   }
+  return out;
+}
+
+std::vector<LeaseClock::Lease> LeaseClock::list_for(uint64_t user, uint64_t after,
+                                                    size_t limit) const {
+  KVS_ASSERT(user != 0);
+  std::vector<Lease> out;
+  for (const uint64_t owner : {uint64_t{0}, user}) {
+    auto it = by_owner_.upper_bound({owner, after});
+    for (size_t n = 0; n < limit && it != by_owner_.end() && it->first == owner; ++n, ++it)
+      out.push_back(describe(it->second, leases_.at(it->second)));
+  }
+  std::ranges::sort(out, {}, &Lease::id);
+  out.resize(std::min(out.size(), limit));
   return out;
 }
 

@@ -9,13 +9,15 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "kv/apply/leases.hpp"
 
 namespace kvstore::node {
 
-// Memory: about 150 bytes for each of at most kv::kLeasesMax leases.
+// Memory: about 200 bytes for each of at most kv::kLeasesMax leases.
 class LeaseClock {
  public:
   explicit LeaseClock(uint64_t step_ms_max) : step_ms_max_(step_ms_max) {}
@@ -25,6 +27,7 @@ class LeaseClock {
     uint64_t ttl_ms = 0;
     uint64_t remaining_ms = 0;  // 0: expiring
     bool ends = false;          // can no longer be renewed
+    uint64_t owner = 0;         // the user who granted it; 0: none
   };
 
   // Advances the clock. Call before any of the methods below.
@@ -50,6 +53,8 @@ class LeaseClock {
   std::optional<Lease> find(uint64_t id) const;
   // Granted leases with ids above `after`, in order of their ids.
   std::vector<Lease> list(uint64_t after, size_t limit) const;
+  // The same for the leases of one user and those without an owner.
+  std::vector<Lease> list_for(uint64_t user, uint64_t after, size_t limit) const;
   size_t size() const { return leases_.size(); }
   // Number of leases that are per-key TTLs.
   size_t own_count() const { return own_count_; }
@@ -66,6 +71,7 @@ class LeaseClock {
     bool proposed = false;     // a LeaseEnd is in flight
     bool overdue = false;      // it ends because it expired
     uint32_t holds = 0;
+    uint64_t owner = 0;
   };
   // A scheduled expiry check. The lease may have been renewed or deleted since.
   struct Look {
@@ -82,6 +88,7 @@ class LeaseClock {
   void look_at_all();
 
   std::map<uint64_t, Entry> leases_;
+  std::set<std::pair<uint64_t, uint64_t>> by_owner_;  // owner and id of each granted lease
   size_t own_count_ = 0;
   uint64_t ended_ = 0;
   std::vector<Look> looks_;  // a heap, the earliest first

@@ -52,11 +52,11 @@ ordered_json to_json(const LeaseClock::Lease& lease) {
 
 }  // namespace
 
-Leases::Leases(Context& ctx, Proposer& proposer, Reads& reads, Forwarder& forwarder,
+Leases::Leases(Context& ctx, Proposer& proposer, LeaderCheck& leader, Forwarder& forwarder,
                HeldCalls& held)
     : ctx_(ctx),
       proposer_(proposer),
-      reads_(reads),
+      leader_(leader),
       forwarder_(forwarder),
       held_(held),
       clock_(ctx.options().step_ms_max),
@@ -141,7 +141,17 @@ uint64_t Leases::choose_id() {
 
 void Leases::revoke(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
-  if (!id) return reject(std::move(control), id.status());
+  // The lease may have a new owner that this leader has not applied yet.
+  if (id && !check_owner(*control, *id).ok())
+    return confirm_leading(std::move(control), &Leases::serve_revoke);
+  serve_revoke(std::move(control));
+}
+
+// The state machine checks the owner too. This check keeps other users from delaying the expiry.
+void Leases::serve_revoke(ControlPtr control) {
+  const Result<uint64_t> id = required_id(*control);
+  const Status status = id ? check_owner(*control, *id) : id.status();
+  if (!status.ok()) return reject(std::move(control), status);
   clock_.hold(*id);
   revoke_batch(std::move(control), *id, 0);
 }
@@ -188,33 +198,38 @@ void Leases::get(ControlPtr control) {
   confirm_leading(std::move(control), &Leases::serve_get);
 }
 
-// Calls `serve` once this node has confirmed that it was the leader after the request arrived, and
-// has applied everything committed before that.
 void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr)) {
-  auto read = std::make_unique<Read>();
-  read->deadline_ms = control->deadline_ms;
-  const uint64_t number = held_.hold(std::move(control));
-  read->done = Completion<ReadOutcome>([this, number, serve](ReadOutcome&& outcome) {
-    ctx_.ports().executor->post([this, number, serve, outcome] {
-      ControlPtr call = held_.take(number);
-      if (!call) return;
-      if (outcome.code != Code::kOk) {
-        call->finish(outcome.code, outcome.message);
-      } else if (!ctx_.leads()) {
-        forwarder_.redirect(std::move(call));
-      } else {
-        maybe_begin_leading();
-        clock_.advance(ctx_.now_ms());
-        (this->*serve)(std::move(call));
-      }
-    });
+  leader_.confirm(std::move(control), [this, serve](ControlPtr call) {
+    maybe_begin_leading();
+    clock_.advance(ctx_.now_ms());
+    (this->*serve)(std::move(call));
   });
-  reads_.add(std::move(read));
+}
+
+// Returns DENIED if the lease exists and belongs to another user.
+Status Leases::check_owner(const Control& control, uint64_t id) const {
+  const kv::auth::User* user = leader_.restricted_user(control);
+  if (user == nullptr) return Status();
+  const std::optional<LeaseClock::Lease> lease = clock_.find(id);
+  return lease ? ctx_.applied().rules->check_lease(*user, id, lease->owner) : Status();
+}
+
+// Every user can get a lease without an owner, so it must show only keys that the user can read.
+Status Leases::check_readable(const Control& control, const LeaseClock::Lease& lease,
+                              const kv::LeaseKeys& keys) const {
+  const kv::auth::User* user = leader_.restricted_user(control);
+  if (user == nullptr || lease.owner != 0) return Status();
+  for (const std::string& key : keys.keys) {
+    if (ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok()) continue;
+    return {Code::kDenied, fmt::format("user '{}' has no read permission for a key of lease {}",
+                                       user->name, lease.id)};
+  }
+  return Status();
 }
 
 void Leases::serve_keepalive(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
-  Status status = id.status();
+  Status status = id ? check_owner(*control, *id) : id.status();
   if (status.ok() && !clock_.renew(*id)) status = kv::lease_not_found(*id);
   if (!status.ok()) return reject(std::move(control), status);
   ++ctx_.counters().lease_keepalives;
@@ -231,7 +246,10 @@ void Leases::serve_list(ControlPtr control) {
     return reject(std::move(control),
                   invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));
   }
-  std::vector<LeaseClock::Lease> leases = clock_.list(after, limit + 1);
+  const kv::auth::User* user = leader_.restricted_user(*control);
+  std::vector<LeaseClock::Lease> leases = user != nullptr
+                                              ? clock_.list_for(user->number, after, limit + 1)
+                                              : clock_.list(after, limit + 1);
   const bool more = leases.size() > limit;
   if (more) leases.pop_back();
   ordered_json out{{"leases", ordered_json::array()}, {"more", more}};
@@ -245,6 +263,7 @@ void Leases::serve_get(ControlPtr control) {
   Status status = wanted ? after.status() : wanted.status();
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
+  if (status.ok()) status = check_owner(*control, id);
   if (status.ok() && (!lease || lease->ends)) status = kv::lease_not_found(id);
   if (!status.ok()) return reject(std::move(control), status);
   const uint64_t number =
@@ -258,6 +277,11 @@ void Leases::serve_get(ControlPtr control) {
             call->finish(keys.status().code(), keys.status().message());
             return;
           }
+          // The rules or the lease may have changed while the keys were read.
+          Status allowed = leader_.check(*call);
+          if (allowed.ok()) allowed = check_owner(*call, lease->id);
+          if (allowed.ok()) allowed = check_readable(*call, *lease, *keys);
+          if (!allowed.ok()) return call->fail(allowed);
           ordered_json out = to_json(*lease);
           out["keys"] = ordered_json::array();
           for (const std::string& key : keys->keys) out["keys"].push_back(key_json(key));

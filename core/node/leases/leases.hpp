@@ -11,18 +11,19 @@
 
 #include "node/context.hpp"
 #include "node/leases/lease_clock.hpp"
-#include "node/reads/reads.hpp"
 #include "node/requests/forwarder.hpp"
 #include "node/requests/held_calls.hpp"
+#include "node/requests/leader_check.hpp"
 #include "node/requests/proposer.hpp"
 
 namespace kvstore::node {
 
 class Leases {
  public:
-  Leases(Context& ctx, Proposer& proposer, Reads& reads, Forwarder& forwarder, HeldCalls& held);
+  Leases(Context& ctx, Proposer& proposer, LeaderCheck& leader, Forwarder& forwarder,
+         HeldCalls& held);
 
-  // The verbs lease.*.
+  // The verbs lease.*. Call them through LeaderCheck::admit().
   void grant(ControlPtr control);
   void revoke(ControlPtr control);
   void keepalive(ControlPtr control);
@@ -44,6 +45,10 @@ class Leases {
   uint64_t choose_id();
   void revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted);
   void confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr));
+  Status check_owner(const Control& control, uint64_t id) const;
+  Status check_readable(const Control& control, const LeaseClock::Lease& lease,
+                        const kv::LeaseKeys& keys) const;
+  void serve_revoke(ControlPtr control);
   void serve_keepalive(ControlPtr control);
   void serve_list(ControlPtr control);
   void serve_get(ControlPtr control);
@@ -51,7 +56,7 @@ class Leases {
 
   Context& ctx_;
   Proposer& proposer_;
-  Reads& reads_;
+  LeaderCheck& leader_;
   Forwarder& forwarder_;
   HeldCalls& held_;
 

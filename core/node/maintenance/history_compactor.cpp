@@ -83,7 +83,7 @@ void HistoryCompactor::bump_revision(ControlPtr control) {
     return control->finish(supported.code(), supported.message());
   auto done = [](ControlPtr call, const ProposalOutcome& outcome) {
     const uint64_t reached = outcome.result.revision;
-    if (outcome.code != Code::kOk) return call->finish(outcome.code, outcome.message);
+    if (outcome.code != Code::kOk) return call->fail(outcome.status());
     call->finish(
         Code::kOk, {},
         nlohmann::ordered_json{{"revision", reached}, {"compacted_revision", reached}}.dump());

@@ -157,6 +157,7 @@ std::vector<ControlPtr> Dialer::report_moves() const {
     if (announced == m.address || (!ctx_.leads() && m.id != ctx_.raft().leader())) continue;
     auto report = std::make_unique<Control>();
     report->verb = "cluster.moved";
+    report->from_node = true;
     report->json = text_of(nlohmann::json{{"node_id", m.name}, {"address", announced}});
     report->deadline_ms = ctx_.now_ms() + kSearchIntervalMs;
     report->done = Completion<ControlOutcome>([](ControlOutcome&&) {});

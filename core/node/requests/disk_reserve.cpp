@@ -145,7 +145,7 @@ void DiskReserve::throttle_copies(std::vector<ProposalPtr>* proposals,
   if (ctx_.raft().applied_index() >= last_copy_) copies_ = 0;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     // Decide by the level, so that waiting proposals are not decoded at every retry.
-    const bool may_copy = proposal->level >= kv::kEtcdLevel;
+    const bool may_copy = proposal->level >= kv::kEtcdLevel && kv::is_txn(proposal->command);
     if (may_copy && copies_ >= kUnappliedCopiesMax) {
       deferred->push_back(std::move(proposal));
       return true;

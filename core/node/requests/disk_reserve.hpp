@@ -1,5 +1,6 @@
 // The disk reserve. While any member's disk is nearly full:
 // * Commands that grow the state are rejected before they reach the log.
+// * The access rules can still be changed, so that a revocation is always possible.
 // * Old history and the log tail are compacted early.
 // * Deletes are throttled, because deleted data is first written to the history. The next batch
 //   waits until that history is compacted and the store has released the space.

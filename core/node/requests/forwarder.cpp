@@ -38,8 +38,10 @@ void Forwarder::forward(ForwardTable::Request request) {
     frame = wire::encode(message);
   } else {
     const ControlPtr& control = std::get<ControlPtr>(request);
-    frame = wire::encode(
-        wire::ControlRequest{number, deadline_ms - now_ms, control->verb, control->json});
+    // A user exists only once all members support the level.
+    const bool from_node = control->from_node && ctx_.applied().feature_level >= kv::kAuthLevel;
+    frame = wire::encode(wire::ControlRequest{number, deadline_ms - now_ms, control->verb,
+                                              control->json, control->caller, from_node});
   }
   table_.add_sent(number, leader, std::move(request));
   if (ctx_.send_frame(leader, std::move(frame)).ok()) {

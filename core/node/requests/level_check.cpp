@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "kv/commands/command_codec.hpp"
+
 namespace kvstore::node {
 
 Status LevelCheck::check_level(uint32_t level) const {
@@ -56,9 +58,11 @@ Status LevelCheck::check_supported(const Proposal& proposal) const {
             fmt::format("the request is {} bytes, but nodes accept at most {}", bytes,
                         ctx_.options().payload_bytes_max(ctx_.options().feature_level_max))};
   }
-  return check_level(bytes > ctx_.options().payload_bytes_max(wire::kVersionMin)
-                         ? std::max(proposal.level, wire::kVersionMin + 1)
-                         : proposal.level);
+  uint32_t level = proposal.level;
+  if (bytes > ctx_.options().payload_bytes_max(wire::kVersionMin))
+    level = std::max(level, wire::kVersionMin + 1);
+  if (kv::has_caller(proposal.command)) level = std::max(level, kv::kAuthLevel);
+  return check_level(level);
 }
 
 void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals) const {

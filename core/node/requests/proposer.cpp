@@ -69,8 +69,13 @@ void Proposer::propose(ProposalPtr proposal) {
 
 void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
                        std::function<void(ProposalOutcome&&)> done) {
+  propose_as({}, command, deadline_ms, std::move(done));
+}
+
+void Proposer::propose_as(const kv::auth::Caller& caller, const kv::Command& command,
+                          uint64_t deadline_ms, std::function<void(ProposalOutcome&&)> done) {
   auto proposal = std::make_unique<Proposal>();
-  proposal->command = kv::encode_command(command);
+  proposal->command = kv::encode_command(command, caller);
   if (!std::holds_alternative<kv::RaiseLevel>(command))
     proposal->level = kv::required_level(command);
   proposal->deadline_ms = deadline_ms;
@@ -87,10 +92,12 @@ void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
 void Proposer::propose_for(ControlPtr control, const kv::Command& command,
                            std::function<void(ControlPtr, const ProposalOutcome&)> done) {
   const uint64_t deadline_ms = control->deadline_ms;
+  const kv::auth::Caller caller = control->caller;
   const uint64_t number = held_.hold_proposed(std::move(control));
-  propose(command, deadline_ms, [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
-    if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
-  });
+  propose_as(caller, command, deadline_ms,
+             [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
+               if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
+             });
 }
 
 void Proposer::apply(std::vector<raft::Entry> committed) {

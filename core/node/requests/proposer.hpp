@@ -27,8 +27,8 @@ class Proposer {
   // Proposes a command of the node itself. It is never forwarded. `done` runs on the executor.
   void propose(const kv::Command& command, uint64_t deadline_ms,
                std::function<void(ProposalOutcome&&)> done = nullptr);
-  // Proposes a command on behalf of `control`, which `done` gets back on the executor. If the node
-  // stops first, the request fails with INDETERMINATE and `done` is not called.
+  // Proposes a command with the caller of `control`, which `done` gets back on the executor. If the
+  // node stops first, the request fails with INDETERMINATE and `done` is not called.
   void propose_for(ControlPtr control, const kv::Command& command,
                    std::function<void(ControlPtr, const ProposalOutcome&)> done);
   // See LogClock.
@@ -44,6 +44,9 @@ class Proposer {
   bool idle() const { return table_.size() == 0; }
 
  private:
+  void propose_as(const kv::auth::Caller& caller, const kv::Command& command, uint64_t deadline_ms,
+                  std::function<void(ProposalOutcome&&)> done);
+
   Context& ctx_;
   const LevelCheck& level_;
   DiskReserve& reserve_;

@@ -41,13 +41,14 @@ void reject_unknown(ControlPtr control) {
 }  // namespace
 
 Router::Router(Context& ctx, const ForeignClaim& claim, const LevelCheck& level, Proposer& proposer,
-               Reads& reads, Forwarder& forwarder, std::vector<Verb> verbs)
+               Reads& reads, Forwarder& forwarder, LeaderCheck& leader, std::vector<Verb> verbs)
     : ctx_(ctx),
       claim_(claim),
       level_(level),
       proposer_(proposer),
       reads_(reads),
       forwarder_(forwarder),
+      leader_(leader),
       verbs_(std::move(verbs)) {}
 
 // Returns why this node currently rejects requests, or OK if it accepts them.
@@ -96,6 +97,7 @@ void Router::control(ControlPtr control) {
   if (verb->scope == Verb::kLeader) {
     if (!status.ok()) return control->finish(status.code(), status.message());
     if (!ctx_.leads()) return forwarder_.forward(std::move(control));
+    return execute_as_leader(std::move(control));
   }
   verb->handler(std::move(control));
 }
@@ -110,7 +112,7 @@ const Verb* Router::find_verb(std::string_view name) const {
 void Router::execute_as_leader(ControlPtr control) {
   const Verb* verb = find_verb(control->verb);
   if (verb == nullptr || verb->scope != Verb::kLeader) return reject_unknown(std::move(control));
-  verb->handler(std::move(control));
+  leader_.admit(std::move(control), verb->handler);
 }
 
 void Router::resubmit_waiting() {
@@ -183,6 +185,8 @@ void Router::on_control_request(raft::NodeId from, const SharedBytes& payload) {
   control->json = std::move(request->json);
   control->deadline_ms = ctx_.now_ms() + request->timeout_ms;
   control->may_forward = false;
+  control->caller = request->caller;
+  control->from_node = request->from_node;
   const Status capacity = check_capacity(0);
   const uint64_t reserved = capacity.ok() ? 1 : 0;
   forwarded_requests_ += reserved;

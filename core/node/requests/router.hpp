@@ -12,6 +12,7 @@
 #include "node/members/foreign_claim.hpp"
 #include "node/reads/reads.hpp"
 #include "node/requests/forwarder.hpp"
+#include "node/requests/leader_check.hpp"
 #include "node/requests/level_check.hpp"
 #include "node/requests/proposer.hpp"
 
@@ -34,7 +35,7 @@ struct Verb {
 class Router {
  public:
   Router(Context& ctx, const ForeignClaim& claim, const LevelCheck& level, Proposer& proposer,
-         Reads& reads, Forwarder& forwarder, std::vector<Verb> verbs);
+         Reads& reads, Forwarder& forwarder, LeaderCheck& leader, std::vector<Verb> verbs);
 
   // Requests from this node's clients.
   void submit(std::vector<ProposalPtr> proposals);
@@ -63,6 +64,7 @@ class Router {
   Proposer& proposer_;
   Reads& reads_;
   Forwarder& forwarder_;
+  LeaderCheck& leader_;
 
   const std::vector<Verb> verbs_;
   // Requests in progress that other nodes forwarded here.

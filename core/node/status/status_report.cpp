@@ -86,6 +86,7 @@ void StatusReport::cluster_status(ControlPtr control) {
   uint64_t now_ms = ctx_.now_ms();
   auto ask = std::make_unique<Control>();
   ask->verb = "cluster.members";
+  ask->from_node = true;
   ask->deadline_ms = std::min(control->deadline_ms, now_ms + kProgressTimeoutMs);
   auto shared = std::make_shared<ControlPtr>(std::move(control));
   ask->done = Completion<ControlOutcome>([this, shared](ControlOutcome&& outcome) {

@@ -90,7 +90,7 @@ WritePtr SimCluster::propose(size_t node, const kv::Command& command, uint64_t t
   auto call = std::make_shared<WriteCall>();
   call->node = node;
   auto proposal = std::make_unique<node::Proposal>();
-  proposal->command = kv::encode_command(command);
+  proposal->command = kv::encode_command(command, caller);
   proposal->level = kv::required_level(command);
   proposal->deadline_ms = nodes_[node]->clock_ms() + timeout_ms;
   proposal->may_forward = may_forward;
@@ -121,6 +121,7 @@ ControlCallPtr SimCluster::control(size_t node, const std::string& verb, const s
   auto control = std::make_unique<node::Control>();
   control->verb = verb;
   control->json = json;
+  control->caller = caller;
   control->deadline_ms = nodes_[node]->clock_ms() + timeout_ms;
   control->done = node::Completion<node::ControlOutcome>(
       [call](node::ControlOutcome&& outcome) { call->outcome = std::move(outcome); });

@@ -45,7 +45,8 @@ class SimCluster {
 
   World world;
   Network network;
-  kv::Limits limits;  // for nodes added later
+  kv::Limits limits;        // for nodes added later
+  kv::auth::Caller caller;  // of the writes and verbs that are started below
 
   // Adds a stopped node with an empty disk.
   size_t add_node();

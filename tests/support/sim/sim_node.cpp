@@ -510,6 +510,7 @@ void SimNode::run_install(Install* install) {
   unsynced_.clear();
   durable_.applied = {install->meta.last.term.value, install->meta.last.index.value,
                       install->meta.configuration.encode()};
+  machine_->begin_replace();
   store_->replace(durable_);
   Status reloaded = machine_->reload();
   KVS_ASSERT(reloaded.ok());

@@ -144,6 +144,7 @@ class SimNode final : public Endpoint,
   node::Node& node() { return *node_; }
   const raft::RaftNode& raft() const { return node_->raft(); }
   test::MemoryStore& store() { return *store_; }
+  const kv::StateMachine& machine() const { return *machine_; }
   // The value as applied here; nullopt when absent.
   std::optional<std::string> local_value(const std::string& key);
   // Its modification revision; 0 when absent.

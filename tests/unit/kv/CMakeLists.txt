@@ -4,3 +4,5 @@ kvs_test(kv_test LABEL unit
           state_machine_test.cpp txn_test.cpp txn_flags_test.cpp txn_nested_test.cpp upload_test.cpp watch_test.cpp
           lease_test.cpp level_test.cpp
   LINK kvstore_kv)
+
+kvs_test(kv_access_test LABEL unit SOURCES access_test.cpp LINK kvstore_kv)

@@ -69,6 +69,7 @@ std::vector<std::string> sample_commands() {
         Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
         Command(identified_txn()), Command(revision_txn())})
     out.push_back(encode_command(command));
+  out.push_back(encode_command(auth::Change{3, {{"k", "v"}}, {"d"}}, {1, 2, 3, 4}));
   return out;
 }
 
@@ -91,7 +92,7 @@ void mutate(const std::string& good, const std::function<std::string(Bytes)>& re
 std::string reencode_command(Bytes bytes) {
   auto decoded = decode_command(bytes);
   if (!decoded) return "";
-  std::string again = encode_command(decoded->command);
+  std::string again = encode_command(decoded->command, decoded->caller);
   stamp_time(&again, decoded->leader_time_ms);
   return again;
 }
@@ -228,7 +229,7 @@ TEST_CASE("a newer version's command is UNSUPPORTED, not CORRUPT") {
     return s.message();
   };
   CHECK(refusal(0, 2) == "command: format 2 is unknown");
-  CHECK(refusal(9, 14) == "command: kind 14 is unknown");
+  CHECK(refusal(9, 99) == "command: kind 99 is unknown");
   CHECK(refusal(12, 5) == "command: operation kind 5 is unknown");
   CHECK(refusal(13, 0x40) == "command: operation flags 64 is unknown");
   CHECK(refusal(14, 5) == "command: range kind 5 is unknown");

@@ -67,6 +67,20 @@ TEST_CASE("requests and responses survive the wire") {
   CHECK(*decode_control_response(shared(encode(ControlResponse()))) == ControlResponse());
 }
 
+TEST_CASE("a control request has kind 6 only if it has a sender") {
+  ControlRequest user = control_request(), node = control_request();
+  user.caller = {300, 2, uint64_t{1} << 52, 9};
+  node.from_node = true;
+  CHECK(*frame_kind(encode(control_request())) == FrameKind::kControlRequest);
+  for (const ControlRequest& request : {user, node}) {
+    CHECK(*frame_kind(encode(request)) == FrameKind::kIdentifiedControlRequest);
+    CHECK(*decode_control_request(shared(encode(request))) == request);
+    check_damage(encode(request), decode_control_request);
+  }
+  const auto unknown = forged(encode(node), [](std::string& f) { f.back() = 3; });
+  CHECK(decode_control_request(unknown).status().code() == Code::kCorrupt);
+}
+
 TEST_CASE("commands and results are slices of the payload") {
   SharedBytes payload = shared(encode(forward_request()));
   auto request = decode_forward_request(payload);

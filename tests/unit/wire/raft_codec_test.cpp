@@ -144,9 +144,9 @@ TEST_CASE("decoded entries are slices that keep the payload alive") {
 TEST_CASE("a raft message begins with its frame kind") {
   CHECK(*frame_kind(join(encode_message(sample_reply()))) == FrameKind::kRaft);
   CHECK(frame_kind("").status().code() == Code::kCorrupt);
-  for (char unknown : {'\0', '\6', '\xff'})
+  for (char unknown : {'\0', '\7', '\xff'})
     CHECK(frame_kind(std::string(1, unknown)).status().code() == Code::kUnsupported);
-  for (char kind = 1; kind <= 5; kind++) CHECK(frame_kind(std::string(1, kind)).ok());
+  for (char kind = 1; kind <= 6; kind++) CHECK(frame_kind(std::string(1, kind)).ok());
 }
 
 TEST_CASE("no damaged message is accepted") {

@@ -1,0 +1,29 @@
+// An immutable value that one thread replaces and other threads read.
+//
+// std::atomic<std::shared_ptr> would do, but ThreadSanitizer reports false races in that of GCC 12.
+// Concurrency: [any-thread].  The lock is held only to copy a pointer.
+#pragma once
+
+#include <memory>
+#include <mutex>
+
+namespace kvstore {
+
+template <typename T>
+class SharedValue {
+ public:
+  std::shared_ptr<const T> load() const {
+    std::lock_guard lock(mutex_);
+    return value_;
+  }
+  void store(std::shared_ptr<const T> value) {
+    std::lock_guard lock(mutex_);
+    value_.swap(value);  // the old value is freed outside the lock
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::shared_ptr<const T> value_;
+};
+
+}  // namespace kvstore
