@@ -76,6 +76,7 @@ void add_consistency(CLI::App& app, Options& options);
 void add_request_id(CLI::App& app, Options& options);
 
 // One function for each commands_*.cpp file.
+void add_audit_command(CLI::App& app, Options& options);
 void add_key_commands(CLI::App& app, Options& options);
 void add_txn_command(CLI::App& app, Options& options);
 void add_import_command(CLI::App& app, Options& options);

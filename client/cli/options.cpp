@@ -124,6 +124,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_cluster_commands(app, options);
   add_snapshot_commands(app, options);
   add_bench_command(app, options);
+  add_audit_command(app, options);
   add_completion_command(app, shell);
   try {
     app.parse(argc, argv);

@@ -12,6 +12,7 @@
 
 #include <kvstore/client/client.hpp>
 
+#include "audit_filter.hpp"
 #include "bench/config.hpp"
 
 namespace kvstore::cli {
@@ -68,6 +69,7 @@ struct Options {
   bench::Config bench;
   bool preload = false;
   double max_error_percent = 1;
+  AuditFilter audit;
 
   client::ClientOptions client_options() const;
   // "put mykey", for messages.

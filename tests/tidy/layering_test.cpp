@@ -57,8 +57,8 @@ const Rule kRules[] = {
      {},
      {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      {"boost/"}},
-    // The CLI needs wire to verify snapshot files.
-    {"client/cli/", "", {"base", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
+    // The CLI needs wire to verify snapshot files, and kv for the key ranges in audit files.
+    {"client/cli/", "", {"base", "kv", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
 };
 
 struct Include {
