@@ -2,7 +2,7 @@ find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 # The OpenAPI document is compiled in, with one fragment for each group of handlers.
-set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin health)
+set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin auth health)
 set(fragments "")
 foreach(name ${KVS_OPENAPI_FRAGMENTS})
   set(file ${CMAKE_CURRENT_SOURCE_DIR}/openapi/${name}.json)
@@ -32,7 +32,7 @@ add_library(api_http STATIC
   handlers/metrics.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
   handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
-  handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
+  handlers/auth.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
   server/call.cpp server/call_exchange.cpp server/connection.cpp
   server/response_text.cpp server/server.cpp server/source_reader.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

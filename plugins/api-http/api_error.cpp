@@ -1,5 +1,7 @@
 #include "api_error.hpp"
 
+#include <algorithm>
+
 #include <kvstore/sdk/slice.hpp>
 
 #include <nlohmann/json.hpp>
@@ -50,13 +52,21 @@ const StatusRow& row_of(kvs_status status) {
   return kUnknownRow;
 }
 
-// Returns the "code" field of a control verb's result, which is more specific than its status.
-std::string code_of(const kvs_slice& json) {
-  if (json.len == 0) return {};
+// Applies the document of a failed result, whose code is more specific than the status.
+void add_details(const kvs_slice& json, ApiError* error) {
+  if (json.len == 0) return;
   const auto document = nlohmann::json::parse(sdk::view(json), nullptr, false);
-  if (!document.is_object()) return {};
+  if (!document.is_object()) return;
   const auto code = document.find("code");
-  return code != document.end() && code->is_string() ? code->get<std::string>() : std::string();
+  // In this API, a transaction above any of its limits is "invalid".
+  if (code != document.end() && code->is_string() && *code != "" && *code != "txn_too_large") {
+    error->code = to_utf8(code->get<std::string>());
+  }
+  const auto delay = document.find("retry_after_ms");
+  if (delay != document.end() && delay->is_number_unsigned()) {
+    const auto seconds = static_cast<uint32_t>((delay->get<uint64_t>() + 999) / 1000);
+    error->retry_after_s = std::max(error->retry_after_s, seconds);
+  }
 }
 
 void append_leader(const ApiError& error, std::string* out) {
@@ -117,9 +127,7 @@ ApiError error_from_status(kvs_status status, std::string_view message) {
 
 ApiError error_from_result(const kvs_result& result) {
   ApiError error = error_from_status(result.status, sdk::view(result.message));
-  std::string code = code_of(result.json);
-  // In this API, a transaction above any of its limits is "invalid".
-  if (!code.empty() && code != "txn_too_large") error.code = to_utf8(code);
+  add_details(result.json, &error);
   if (result.committed != KVS_COMMITTED_NO) error.committed_unknown = true;
   if (error.committed_unknown) {
     // The request may have taken effect, so a retry is not safe. 429 and 503 would invite one.
@@ -127,6 +135,8 @@ ApiError error_from_result(const kvs_result& result) {
     error.retry_after_s = 0;
     if (error.http_status == 503 || error.http_status == 429) error.http_status = 504;
   }
+  // A client without a user learns nothing about the cluster.
+  if (result.status == KVS_E_UNAUTHENTICATED) return error;
   error.revision = result.revision;
   error.term = result.at.term;
   error.leader_name = sdk::view(result.leader_name);

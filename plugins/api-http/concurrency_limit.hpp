@@ -53,6 +53,7 @@ class Permit {
   }
   ~Permit() { release(); }
 
+  bool is_held() const { return limit_ != nullptr; }
   void release() {
     if (limit_ != nullptr) std::exchange(limit_, nullptr)->release(slots_);
   }

@@ -38,6 +38,14 @@ uint64_t Reader::revision() const {
   return revision;
 }
 
+void Reader::check_readable(const kvs_range& range) const {
+  const auto ignore = [](void*, const kvs_item*) noexcept -> kvs_status { return KVS_OK; };
+  kvs_error err = sdk::make_error();
+  const kvs_status status = engine_->table()->scan(reader_, &range, KVS_OP_KEYS_ONLY, 1, 1, ignore,
+                                                   nullptr, nullptr, &err);
+  if (status != KVS_OK && status != KVS_E_END) throw error_from_status(status, err.message);
+}
+
 void Reader::value_read(std::string_view key, uint64_t offset, uint64_t bytes,
                         std::string* out) const {
   const kvs_slice slice = sdk::slice(key);

@@ -47,6 +47,8 @@ class Reader {
   // delivering any.
   template <typename Sink>
   bool scan(KeyRange* rest, bool keys_only, uint64_t limit, uint64_t bytes_max, Sink&& sink) const;
+  // Throws unless the user may read the whole range.
+  void check_readable(const kvs_range& range) const;
   // Appends bytes [offset, offset + bytes) of the value, or fewer if the value ends earlier.
   void value_read(std::string_view key, uint64_t offset, uint64_t bytes, std::string* out) const;
 

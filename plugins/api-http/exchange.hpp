@@ -24,7 +24,7 @@ using net::method_name;
 struct Request {
   Method method = Method::kOther;
   std::string_view path;   // as sent: not decoded, without the query
-  std::string_view tail;   // the part that matches the route's "*", as sent
+  std::string_view tail;   // the path from the route's first variable part on, as sent
   std::string_view query;  // as sent, without the '?'
   const HeaderFields* headers = nullptr;
   std::string_view remote_address;

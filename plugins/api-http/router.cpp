@@ -1,11 +1,24 @@
 #include "router.hpp"
 
+#include <algorithm>
+
 #include <kvstore/sdk/guard.hpp>
 
 namespace kvstore::http {
 namespace {
 
-// Returns true if `path` matches `pattern`, and stores the part that matches "*" in `tail`.
+bool matches_segments(std::string_view pattern, std::string_view path) {
+  for (size_t open = 0; (open = pattern.find('{')) != std::string_view::npos;) {
+    if (!path.starts_with(pattern.substr(0, open))) return false;
+    const size_t end = std::min(path.find('/', open), path.size());
+    if (end == open) return false;
+    path.remove_prefix(end);
+    pattern.remove_prefix(pattern.find('}') + 1);
+  }
+  return path == pattern;
+}
+
+// Returns true if `path` matches `pattern`, and stores Request::tail in `tail`.
 bool matches(std::string_view pattern, std::string_view path, std::string_view* tail) {
   if (pattern.ends_with("/*")) {
     const std::string_view head = pattern.substr(0, pattern.size() - 1);
@@ -13,8 +26,9 @@ bool matches(std::string_view pattern, std::string_view path, std::string_view* 
     *tail = path.substr(head.size());
     return true;
   }
-  *tail = {};
-  return path == pattern;
+  if (!matches_segments(pattern, path)) return false;
+  *tail = path.substr(std::min(pattern.find('{'), path.size()));
+  return true;
 }
 
 bool serves(const Route& route, Method method) {

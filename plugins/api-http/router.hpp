@@ -28,8 +28,11 @@ struct Route {
   using WaitCheck = bool (*)(const Request& request);
 
   Method method;
-  // An exact path, or a prefix followed by "/*". The part that matches "*" may contain slashes and
-  // becomes Request::tail.
+  // One of:
+  // * An exact path.
+  // * A prefix followed by "/*". The part that matches "*" may contain slashes.
+  // * A path with segments such as "{name}". Each matches one segment that is not empty.
+  // Request::tail is the path from its first variable part on.
   std::string_view pattern;
   RouteClass route_class;
   std::string_view name;  // label in metrics
@@ -38,6 +41,7 @@ struct Route {
   bool streams_body = false;    // the handler reads a longer body with Exchange::read_body
   HeadCheck check_head = nullptr;
   WaitCheck may_wait = nullptr;  // null: any request may wait
+  bool is_anonymous = false;     // the body is read even if the client has no user
 };
 
 class Router {

@@ -63,6 +63,10 @@ struct Limit {
   const char* option = "";
 };
 
+bool is_half_used(const ConcurrencyLimit& slots) {
+  return slots.used() > slots.limit() / 2;
+}
+
 net::Load requests_of(const sdk::Host& host, std::string_view instance_name, const char* name,
                       uint64_t limit) {
   return net::Load(host, "kvstore_http_requests_open", "Requests in progress.", instance_name,
@@ -161,6 +165,10 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
     }
   }
   if (route.check_head != nullptr) route.check_head(context_, request);
+  if (route.body_bytes_max == 0 || route.is_anonymous) return;
+  admission->awaits_user = route.route_class == RouteClass::kWaiting
+                               ? is_half_used(waiting_requests_)
+                               : admission->body.is_held() && is_half_used(body_bytes_);
 }
 
 // Many bodies can arrive at once, because they hold no thread. Limit their total size as well.
@@ -189,6 +197,17 @@ void Service::bound_response(const Request& request, Admission* admission, Respo
   } catch (const ApiError& e) {
     if (request.method == Method::kGet) *response = error_response(e);
   }
+}
+
+// Opening a reader requires a user but no permission, and a stale one needs no leader.
+void Service::check_user(const Request& request, const ExchangePtr& exchange) {
+  guarded(host(), *exchange, [&] {
+    kvs_read_options options{};
+    options.struct_size = sizeof options;
+    options.consistency = KVS_READ_STALE;
+    context_.engine->read_open(exchange, make_call(context_, request, Params("", {})), options,
+                               [exchange](Reader) { exchange->respond(Response()); });
+  });
 }
 
 void Service::handle(const Admission& admission, const Request& request,

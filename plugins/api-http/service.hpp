@@ -22,9 +22,10 @@ namespace kvstore::http {
 
 // For each request, the server:
 // 1. Calls admit() when the header has arrived.
-// 2. If the request was admitted, reads the body according to Route::body_bytes_max and
+// 2. Calls check_user() if the admission requires it.
+// 3. If the request was admitted, reads the body according to Route::body_bytes_max and
 //    Route::streams_body, and calls handle().
-// 3. Calls count() after it has sent the response.
+// 4. Calls count() after it has sent the response.
 //
 // Concurrency: [any-thread].
 class Service {
@@ -39,9 +40,14 @@ class Service {
     std::optional<Response> response;  // if set, send it instead of calling the handler
     std::string fields;                // headers for any response, each "Name: value\r\n"
     uint64_t started_ns = 0;
+    // Set if a limit is more than half used. Clients without a user cannot fill the other half by
+    // sending their bodies slowly.
+    bool awaits_user = false;
   };
   // Selects the route, and checks the header and the limits. Sets request->tail.
   Admission admit(Request* request);
+  // Responds with 200 if the engine accepts the client, and otherwise with the error. Never throws.
+  void check_user(const Request& request, const ExchangePtr& exchange);
   // Runs the handler, which responds now or later. Never throws.
   void handle(const Admission& admission, const Request& request, const ExchangePtr& exchange);
   // Charges `response` against max_body_bytes while the client receives it. Call it before sending.

@@ -77,6 +77,21 @@ Status deny_range(const User& user, uint8_t access, const Range& range) {
           "user '" + user.name + "' has no " + name + " permission for " + describe_range(range)};
 }
 
+// No revision reaches 2^63, so this comparison reveals nothing.  API plugins use it to add a digest
+// to the fingerprint of a request.
+bool always_holds(const Compare& compare) {
+  return compare.range.kind == Range::Kind::kKey &&
+         compare.target == Compare::Target::kModRevision && compare.op == Compare::Op::kNe &&
+         (compare.number >> 63) != 0;
+}
+
+// Returns true if `op` only fetches the revisions and the version of the key that `put` has just
+// replaced.  They are part of the response to a put.
+bool describes_put(const Op& put, const Op& op) {
+  return put.kind == Op::Kind::kPut && (put.flags & (kOpKeepValue | kOpKeepLease)) == 0 &&
+         op.kind == Op::Kind::kGet && op.flags == kOpKeysOnly && op.range == put.range;
+}
+
 bool ends_later(const KeyInterval& a, const KeyInterval& b) {
   return !b.upper.empty() && (a.upper.empty() || a.upper > b.upper);
 }
@@ -292,10 +307,13 @@ Status Rules::check_range(const User& user, uint8_t access, const Range& range) 
 
 Status Rules::check_txn(const User& user, const Txn& txn) const {
   for (const Compare& compare : txn.compares) {
+    if (always_holds(compare)) continue;
     if (Status s = check_range(user, kRead, compare.range); !s.ok()) return s;
   }
   for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
-    for (const Op& op : *ops) {
+    for (size_t i = 0; i < ops->size(); ++i) {
+      const Op& op = (*ops)[i];
+      if (i != 0 && describes_put((*ops)[i - 1], op)) continue;
       Status status;
       if (op.kind == Op::Kind::kTxn) {
         for (const Txn& nested : op.nested) status = status.ok() ? check_txn(user, nested) : status;

@@ -72,6 +72,8 @@ class Rules {
   Status check_key(const User& user, uint8_t access, Bytes key) const;
   Status check_range(const User& user, uint8_t access, const Range& range) const;
   // Checks all comparisons and both branches, at every level.  Leases are not checked.
+  // Two reads need no permission: a keys-only get directly after the put of its key, and a
+  // comparison of one key's mod_revision for inequality with a number that no revision reaches.
   Status check_txn(const User& user, const Txn& txn) const;
   // Checks that the user may use a lease that `owner` granted.  Owner 0 stands for everyone.
   Status check_lease(const User& user, uint64_t id, uint64_t owner) const;

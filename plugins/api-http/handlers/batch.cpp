@@ -12,6 +12,7 @@
 #include "handlers/json_body.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/stream_call.hpp"
 #include "handlers/txn_result.hpp"
 #include "text/json_text.hpp"
 
@@ -41,12 +42,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       : context_(context),
         exchange_(std::move(exchange)),
         call_(call),
-        credential_(sdk::view(call.credential)),
-        remote_address_(sdk::view(call.remote_address)),
+        caller_(call),
         ops_(std::move(ops)),
         outcomes_(ops_.size()) {
-    call_.credential = sdk::slice(credential_);
-    call_.remote_address = sdk::slice(remote_address_);
+    caller_.lend_to(&call_);
     if (call_.deadline_ns == 0) {
       call_.deadline_ns = context_.host().now_ns() + kBatchDeadlineMs * kNsPerMs;
     }
@@ -96,6 +95,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   struct OpOutcome {
     std::string text;
     bool failed = false;
+    std::unique_ptr<ApiError> refusal;  // set if the engine did not accept the client
   };
 
   void resume() {
@@ -232,7 +232,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
       if (idempotent_ && result.status == KVS_E_CONFLICT) {
         if (divisible) return Next::kResolveConflict;
         if (is_only(piece)) return Next::kMismatch;
-      } else if (divisible && !error.committed_unknown && !error.retryable) {
+      } else if (divisible && !error.committed_unknown && !error.retryable &&
+                 result.status != KVS_E_UNAUTHENTICATED) {
         // One rejected operation must not make the others fail.
         return idempotent_ ? Next::kCancel : Next::kDivide;
       }
@@ -339,6 +340,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                  bool replayed = false) {
     OpOutcome& outcome = outcomes_[i];
     outcome.failed = true;
+    if (error.http_status == 401) outcome.refusal = std::make_unique<ApiError>(error);
     std::string& out = outcome.text;
     out.append("{\"status\":");
     append_number(static_cast<uint64_t>(error.http_status), &out);
@@ -409,6 +411,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
 
   void finish() {
+    const auto is_refused = [](const OpOutcome& outcome) { return outcome.refusal != nullptr; };
+    if (!outcomes_.empty() && std::all_of(outcomes_.begin(), outcomes_.end(), is_refused)) {
+      return exchange_->respond(*outcomes_.front().refusal);
+    }
     Response response;
     response.revision = revision_;
     response.term = term_;
@@ -439,7 +445,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   Context& context_;
   ExchangePtr exchange_;
   kvs_call call_;
-  const std::string credential_, remote_address_;
+  const StreamCall caller_;
   const std::vector<BatchOp> ops_;
   std::optional<ApiError> too_old_;  // set with Next::kTooOld
   std::optional<IdempotentRequest> idempotent_;

@@ -12,6 +12,20 @@ namespace kvstore::http {
 
 using nlohmann::json;
 
+namespace {
+
+// Copying or printing a document is recursive, so its depth must be bounded.
+constexpr int kDocumentDepthMax = 8;
+
+bool has_depth_within(const json& value, int levels) {
+  if (!value.is_structured()) return true;
+  return levels > 0 && std::all_of(value.begin(), value.end(), [levels](const json& element) {
+           return has_depth_within(element, levels - 1);
+         });
+}
+
+}  // namespace
+
 json parse_document(const Request& request, std::initializer_list<std::string_view> known) {
   json document;
   try {
@@ -22,6 +36,10 @@ json parse_document(const Request& request, std::initializer_list<std::string_vi
     throw bad_request("the body has a number that is out of range");
   }
   if (!document.is_object()) throw bad_request("the body must be a JSON object");
+  if (!has_depth_within(document, kDocumentDepthMax)) {
+    throw bad_request("the body has more than " + std::to_string(kDocumentDepthMax) +
+                      " levels of nesting");
+  }
   for (const auto& [name, value] : document.items()) {
     if (std::find(known.begin(), known.end(), name) == known.end()) {
       throw bad_request("unknown field \"" + to_utf8(name) + "\"");

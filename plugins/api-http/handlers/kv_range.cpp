@@ -12,6 +12,7 @@
 #include "handlers/kv_common.hpp"
 #include "handlers/range_params.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/stream_call.hpp"
 #include "text/json_text.hpp"
 
 namespace kvstore::http {
@@ -48,12 +49,10 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
       : context_(context),
         exchange_(std::move(exchange)),
         call_(call),
-        credential_(sdk::view(call.credential)),
-        remote_address_(sdk::view(call.remote_address)),
+        caller_(call),
         plan_(std::move(plan)),
         piece_keys_(plan_.limit != 0 ? plan_.limit : kPieceKeysMax) {
-    call_.credential = sdk::slice(credential_);
-    call_.remote_address = sdk::slice(remote_address_);
+    caller_.lend_to(&call_);
     if (call_.deadline_ns == 0) {
       call_.deadline_ns = context_.host().now_ns() + kRangeDeadlineMs * kNsPerMs;
     }
@@ -225,7 +224,7 @@ class RangeDelete : public std::enable_shared_from_this<RangeDelete> {
   Context& context_;
   ExchangePtr exchange_;
   kvs_call call_;
-  const std::string credential_, remote_address_;
+  const StreamCall caller_;
   const RangePlan plan_;
   std::optional<IdempotentRequest> idempotent_;
   uint64_t piece_keys_;

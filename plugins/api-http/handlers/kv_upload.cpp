@@ -4,6 +4,7 @@
 #include <kvstore/sdk/guard.hpp>
 
 #include "handlers/kv_write.hpp"
+#include "handlers/stream_call.hpp"
 #include "text/put_body.hpp"
 
 namespace kvstore::http {
@@ -20,10 +21,8 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
         exchange_(std::move(exchange)),
         plan_(std::move(plan)),
         call_(call),
-        credential_(sdk::view(call.credential)),
-        remote_address_(sdk::view(call.remote_address)) {
-    call_.credential = sdk::slice(credential_);
-    call_.remote_address = sdk::slice(remote_address_);
+        caller_(call) {
+    caller_.lend_to(&call_);
     call_.request_id = sdk::slice(plan_.request_id);  // the plan was moved
     if (request.is_json()) parser_.emplace(context.config.max_key_bytes);
     if (!parser_) total_bytes_ = request.content_length.value_or(0);
@@ -107,7 +106,7 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
   ExchangePtr exchange_;
   const WritePlan plan_;
   kvs_call call_;
-  const std::string credential_, remote_address_;
+  const StreamCall caller_;
   std::optional<PutBodyParser> parser_;  // set for JSON; otherwise the body is the value
   Upload upload_;
   std::string part_;  // decoded and not yet written

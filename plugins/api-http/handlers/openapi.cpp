@@ -24,11 +24,22 @@ void rename_operations(ordered_json* path) {
   }
 }
 
+// The engine can refuse every operation, except those with an empty `security`.
+void add_refusals(ordered_json* path) {
+  for (auto& [name, operation] : path->items()) {
+    if (!operation.is_object()) continue;
+    if (operation.contains("security") && operation["security"].empty()) continue;
+    operation["responses"]["401"]["$ref"] = "#/components/responses/Unauthenticated";
+    operation["responses"]["403"]["$ref"] = "#/components/responses/Denied";
+  }
+}
+
 void add_paths(const ordered_json& fragment, ordered_json* paths) {
   for (const auto& [name, item] : fragment.at("paths").items()) {
     ordered_json path = item;
     const std::string also_at = path.value("x-kvstore-also-at", "");
     path.erase("x-kvstore-also-at");
+    add_refusals(&path);
     (*paths)[name] = path;
     if (also_at.empty()) continue;
     rename_operations(&path);

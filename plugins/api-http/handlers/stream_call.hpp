@@ -21,11 +21,17 @@ struct StreamCall {
     call.struct_size = sizeof call;
     call.flags = flags;
     call.deadline_ns = deadline_ns;
-    call.principal = sdk::slice(principal);
-    call.credential = sdk::slice(credential);
-    call.remote_address = sdk::slice(remote_address);
+    lend_to(&call);
     return call;
   }
+  // Makes `call` borrow the client's identity from this object.
+  void lend_to(kvs_call* call) const {
+    call->principal = sdk::slice(principal);
+    call->credential = sdk::slice(credential);
+    call->remote_address = sdk::slice(remote_address);
+  }
+
+  bool is_anonymous() const { return principal.empty() && credential.empty(); }
 
   uint32_t flags;
   std::string principal, credential, remote_address;

@@ -101,32 +101,62 @@ Response stream_response(WatchFormat format) {
   return response;
 }
 
+// Starts one watch. Runs on the exchange's thread once a reader is open.
+//
+// The engine may report a missing permission only after the response has begun. A scan finds it
+// earlier, so that the response can have the status 403.
+struct WatchStart {
+  Context& context;
+  ExchangePtr exchange;
+  StreamCall caller;
+  uint64_t deadline_ns;
+  Target target;
+  WatchPlan plan;
+  bool head_only;
+  // A watch is served from this node's state, so it starts at the local revision.
+  uint32_t consistency = KVS_READ_STALE;
+
+  void open_reader() const {
+    kvs_read_options options{};
+    options.struct_size = sizeof options;
+    options.consistency = consistency;
+    context.engine->read_open(exchange, caller.make(deadline_ns), options, *this);
+  }
+
+  void operator()(Reader reader) {
+    try {
+      if (!caller.is_anonymous()) reader.check_readable(target.to_abi());
+    } catch (const ApiError& error) {
+      if (error.http_status != 403 || consistency != KVS_READ_STALE) throw;
+      // This node may not have applied the permission yet.
+      consistency = KVS_READ_LINEARIZABLE;
+      return open_reader();
+    }
+    const uint64_t revision = reader.revision();
+    reader = Reader();
+    Response response = stream_response(plan.format);
+    response.revision = revision;
+    if (!head_only) {
+      if (plan.from_revision == 0) plan.from_revision = revision + 1;
+      plan.range = target.to_abi();
+      response.stream = WatchStream::open(context.engine, caller.make(0), plan);
+    }
+    exchange->respond(std::move(response));
+  }
+};
+
 void handle_watch(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"key", "prefix", "start", "end", "from_revision", "prev",
                                       "progress", "wait"});
   const kvs_call call = make_call(context, request, params);
-  Target target = parse_target(context, params);
-  WatchPlan plan = parse_plan(context, request, params);
-  const bool head_only = request.method == Method::kHead;
-  kvs_read_options now{};
-  now.struct_size = sizeof now;
-  now.consistency = KVS_READ_STALE;
-  // A watch is served from this node's state, so read the local revision.
-  context.engine->read_open(exchange, call, now,
-                            [&context, exchange, head_only, plan, target = std::move(target),
-                             caller = StreamCall(call)](Reader reader) mutable {
-                              const uint64_t revision = reader.revision();
-                              reader = Reader();
-                              Response response = stream_response(plan.format);
-                              response.revision = revision;
-                              if (!head_only) {
-                                if (plan.from_revision == 0) plan.from_revision = revision + 1;
-                                plan.range = target.to_abi();
-                                response.stream =
-                                    WatchStream::open(context.engine, caller.make(0), plan);
-                              }
-                              exchange->respond(std::move(response));
-                            });
+  const WatchStart start{context,
+                         exchange,
+                         StreamCall(call),
+                         call.deadline_ns,
+                         parse_target(context, params),
+                         parse_plan(context, request, params),
+                         request.method == Method::kHead};
+  start.open_reader();
 }
 
 }  // namespace

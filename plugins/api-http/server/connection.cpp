@@ -335,7 +335,12 @@ void Connection::start_call() {
   set_send_timeout(true);
   state_ = State::kBody;
   call.admission = owner_->service->admit(&call.request);
-  if (call.admission.response) respond(std::move(*call.admission.response));
+  if (call.admission.response) return respond(std::move(*call.admission.response));
+  if (!call.admission.awaits_user) return;
+  state_ = State::kCall;
+  exchange_ = std::make_shared<CallExchange>(shared_from_this(), owner_->pool);
+  owner_->service->check_user(call.request, exchange_->handle());
+  exchange_->resume();
 }
 
 bool Connection::read_body() {
@@ -382,7 +387,12 @@ bool Connection::follow_call() {
     case CallExchange::Next::kResponse:
       break;
   }
-  respond(std::exchange(exchange_, nullptr)->take_response());
+  Response response = std::exchange(exchange_, nullptr)->take_response();
+  if (std::exchange(call_->admission.awaits_user, false) && response.status == 200) {
+    state_ = State::kBody;
+  } else {
+    respond(std::move(response));
+  }
   return true;
 }
 
@@ -422,6 +432,7 @@ void Connection::describe(Response* response, ResponseContext* context) const {
   context->cluster = owner_->service->cluster_id();
   context->term = owner_->service->newest_term(response->term);
   response->revision = owner_->service->newest_revision(response->revision);
+  if (response->status == 401) context->term = response->revision = 0;
 }
 
 void Connection::set_send_timeout(bool limited) {

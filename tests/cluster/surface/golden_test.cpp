@@ -227,6 +227,8 @@ void play_all(std::vector<GoldenFile>* files, Asked asked, bool record) {
 // Statuses caused by a fault, load or a slow client. They are covered by
 // tests/plugins/api-http/error_table_test.cpp over HTTP and by tests/cluster/faults.
 const std::set<std::string> kOfTrouble = {"408", "429", "500", "503", "504", "507"};
+// Statuses that need auth to be on. tests/cluster/security/routes_test.py covers every operation.
+const std::set<std::string> kOfAccess = {"401", "403"};
 
 // Converts an OpenAPI path to a regex. Only {key} may contain slashes.
 std::regex path_regex(const std::string& path) {
@@ -291,7 +293,7 @@ TEST_CASE("golden-requests-cover-the-api") {
       for (char& c : method) c = static_cast<char>(c - 'a' + 'A');
       const std::string subject = method + " " + path;
       for (const auto& [status, response] : operation["responses"].items()) {
-        if (kOfTrouble.count(status) != 0) continue;
+        if (kOfTrouble.count(status) + kOfAccess.count(status) != 0) continue;
         CAPTURE(subject);
         CAPTURE(status);
         CHECK(recorded[subject].count(status) == 1);

@@ -86,7 +86,14 @@ Codes codes_of_source(const char* folder) {
 
 Codes codes_of_verbs() {
   const std::string text = text_of(source_dir() / "core/abi/VERBS.md");
-  return find_all(text.substr(text.find("Codes in `json.code`:") + 21), "`(\\w+)`");
+  Codes out;
+  for (const std::string label : {"\nCodes in `json.code`:", "\nCodes:"}) {
+    for (size_t at = 0; (at = text.find(label, at)) != std::string::npos;) {
+      at += label.size();
+      out.merge(find_all(text.substr(at, text.find("\n\n", at) - at), "`(\\w+)`"));
+    }
+  }
+  return out;
 }
 
 Answer raw(const ApiFixture& f, const std::string& bytes) {
@@ -157,7 +164,13 @@ class Producers {
         {"lease_not_found", KVS_E_NOT_FOUND},    {"lease_exists", KVS_E_CONFLICT},
         {"quorum_loss", KVS_E_CONFLICT},         {"no_contact", KVS_E_CONFLICT},
         {"change_in_progress", KVS_E_BUSY},      {"too_stale", KVS_E_UNREACHABLE},
-        {"revision_not_reached", KVS_E_TIMEOUT}, {"key_not_found", KVS_E_NOT_FOUND}};
+        {"revision_not_reached", KVS_E_TIMEOUT}, {"key_not_found", KVS_E_NOT_FOUND},
+        {"login_failed", KVS_E_UNAUTHENTICATED}, {"invalid_token", KVS_E_UNAUTHENTICATED},
+        {"tls_required", KVS_E_UNAUTHENTICATED}, {"too_many_logins", KVS_E_BUSY},
+        {"user_not_found", KVS_E_NOT_FOUND},     {"role_not_found", KVS_E_NOT_FOUND},
+        {"not_granted", KVS_E_NOT_FOUND},        {"service_key_not_found", KVS_E_NOT_FOUND},
+        {"user_exists", KVS_E_CONFLICT},         {"role_exists", KVS_E_CONFLICT},
+        {"root_required", KVS_E_CONFLICT},       {"rules_changed", KVS_E_CONFLICT}};
     for (const auto& [code, status] : rows) {
       Scripted answer = failure(status);
       answer.json = std::string(R"({"code":")") + code + "\"}";

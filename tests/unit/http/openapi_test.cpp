@@ -22,6 +22,12 @@ std::string lower(std::string_view text) {
   return out;
 }
 
+// Converts "/a/{b}" and "/a/{b}/c" to "/a/*", because most routes stop at the first parameter.
+std::string as_pattern(const std::string& path) {
+  const size_t open = path.find('{');
+  return open == std::string::npos ? path : path.substr(0, open) + "*";
+}
+
 // "GET /api/v1/kv/*" of each route.
 std::set<std::string> routed() {
   std::set<std::string> out;
@@ -31,18 +37,14 @@ std::set<std::string> routed() {
   return out;
 }
 
-// Converts "/a/{b}" and "/a/{b}/c" to "/a/*", because routing stops at the first parameter.
-std::string as_pattern(const std::string& path) {
-  const size_t open = path.find('{');
-  return open == std::string::npos ? path : path.substr(0, open) + "*";
-}
-
 std::set<std::string> documented(const json& document) {
+  const std::set<std::string> routes = routed();
   std::set<std::string> out;
   for (const auto& [path, item] : document["paths"].items()) {
     for (const auto& [method, operation] : item.items()) {
       if (method == "parameters") continue;
-      out.insert(method + " " + as_pattern(path));
+      const std::string exact = method + " " + path;
+      out.insert(routes.count(exact) != 0 ? exact : as_pattern(exact));
     }
   }
   return out;
