@@ -1,4 +1,5 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
+find_package(OpenSSL 3.0 REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(PkgConfig REQUIRED)
@@ -40,6 +41,7 @@ kvs_precompile(kvstore_client_bench std)
 # The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
   cli/commands_audit.cpp
+  cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp
@@ -50,7 +52,6 @@ target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VER
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed to verify snapshot files and to search audit files.  No other part of the core is linked.
-find_package(OpenSSL 3.0 REQUIRED)
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)

@@ -85,6 +85,7 @@ void add_lease_commands(CLI::App& app, Options& options);
 void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
+void add_cert_commands(CLI::App& app, Options& options);
 void add_bench_command(CLI::App& app, Options& options);
 
 // Returns the "bash" or "zsh" completion script for everything that `app` defines.

@@ -123,6 +123,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_lock_command(app, options);
   add_cluster_commands(app, options);
   add_snapshot_commands(app, options);
+  add_cert_commands(app, options);
   add_bench_command(app, options);
   add_audit_command(app, options);
   add_completion_command(app, shell);

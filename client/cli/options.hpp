@@ -26,6 +26,14 @@ using Handler = int (*)(const Options& options, client::Client& client, Io& io);
 enum class Protocol { kHttp, kGrpc };
 enum class Format { kTable, kJson };
 
+struct CertOptions {
+  std::string dir = "certs";
+  std::string cluster = "kvstore";
+  std::vector<std::string> names;  // "NAME", or for a node also "NAME=HOST,HOST"
+  std::chrono::milliseconds ttl = std::chrono::days(365);
+  bool new_key = false;
+};
+
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
@@ -65,6 +73,7 @@ struct Options {
   std::string address;
   bool learner = false;
   bool force = false;
+  CertOptions cert;
   // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;
   bool preload = false;
