@@ -20,13 +20,14 @@ const char kConfigSchemaText[] = R\"kvs(@KVS_CONFIG_SCHEMA@)kvs\";
 " @ONLY)
 
 kvs_library(kvstore_host
-  SOURCES config.cpp json_check.cpp log_levels.cpp log_output.cpp metrics.cpp plugin_options.cpp process_metrics.cpp services.cpp manifest_check.cpp loader.cpp command_line.cpp
+  SOURCES config.cpp tls_config.cpp json_check.cpp log_levels.cpp log_output.cpp metrics.cpp plugin_options.cpp process_metrics.cpp services.cpp manifest_check.cpp loader.cpp command_line.cpp
           ${CMAKE_CURRENT_BINARY_DIR}/config_schema.cpp
   LINK kvstore_base kvstore_sdk kvstore_plugin PCH json)
 target_include_directories(kvstore_host PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(kvstore_host PRIVATE nlohmann_json::nlohmann_json valijson CLI11::CLI11 fmt::fmt
   prometheus-cpp::core Boost::headers ${CMAKE_DL_LIBS})
 target_link_libraries(kvstore_host PUBLIC kvstore_secret_file)
+add_subdirectory(tls)
 add_subdirectory(daemon)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.
 target_compile_options(kvstore_host PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)

@@ -83,6 +83,7 @@ Config read_config(const Json& document) {
       c.apis.push_back(std::move(api));
     }
   }
+  read_section(document, "tls", [&](auto visit) { tls_fields(visit, c.tls); });
   read_section(document, "raft", [&](auto visit) { raft_fields(visit, c.raft); });
   read_section(document, "audit", [&](auto visit) { audit_fields(visit, c.audit); });
   read_section(document, "state_sync", [&](auto visit) { state_sync_fields(visit, c.state_sync); });
@@ -226,6 +227,7 @@ struct Constraint {
 constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"initial_members", check_bootstrap},
                                        {"apis", check_apis},
+                                       {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
 
 void fill_names(Config* c) {
@@ -235,6 +237,7 @@ void fill_names(Config* c) {
 }
 
 void add_warnings(Config* c) {
+  if (c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED) return;
   for (const ApiChoice& api : c->apis) {
     if (!is_loopback(parse_address(api.listen).value().host)) {
       c->warnings.push_back("API " + api.name + " listens on " + api.listen +
@@ -248,11 +251,7 @@ void add_warnings(Config* c) {
 
 // Rejects reserved keys and expands the "storage" shorthand into "log" and "state".
 Status expand(Json* document, const std::string& source) {
-  for (const char* reserved : {"tls", "auth"}) {
-    if (document->contains(reserved)) {
-      return bad(source, std::string("/") + reserved + ": is not available yet; remove it");
-    }
-  }
+  if (document->contains("auth")) return bad(source, "/auth: is not available yet; remove it");
   auto storage = document->find("storage");
   if (storage == document->end()) return Status();
   for (const char* role : {"log", "state"}) {
@@ -362,8 +361,7 @@ Status assign(Json* document, const std::string& path, const Json& value) {
 // Returns a copy of the document with one value set; "storage.x" sets log and state.
 Result<Json> with_value(Json document, const std::string& path, const Json& value) {
   const std::string top = path.substr(0, path.find('.'));
-  if (top == "tls" || top == "auth")
-    return Status(Code::kInvalid, "is not available yet; remove it");
+  if (top == "auth") return Status(Code::kInvalid, "is not available yet; remove it");
   if (top != "storage") {
     Status status = assign(&document, path, value);
     if (!status.ok()) return status;
@@ -533,6 +531,7 @@ std::string to_json(const Config& config) {
     one["options"] = nlohmann::ordered_json::parse(api.options_json);
     out["apis"].push_back(std::move(one));
   }
+  tls_fields(writer(out["tls"]), config.tls);
   raft_fields(writer(out["raft"]), config.raft);
   audit_fields(writer(out["audit"]), config.audit);
   state_sync_fields(writer(out["state_sync"]), config.state_sync);

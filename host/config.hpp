@@ -10,6 +10,7 @@
 #include <kvstore/sdk/text/host_port.hpp>
 
 #include "base/status.hpp"
+#include "host/tls_config.hpp"
 
 namespace kvstore::host {
 
@@ -116,6 +117,7 @@ struct Config {
   PluginChoice log, state;  // if unnamed, chosen from the contents of data_dir
   PluginChoice transport{"transport-thrift"};
   std::vector<ApiChoice> apis{{"api-http", "api-http", "127.0.0.1:8081", "", "{}"}};
+  TlsConfig tls;
   RaftConfig raft;
   AuditConfig audit;
   StateSyncConfig state_sync;

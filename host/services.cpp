@@ -1,5 +1,6 @@
 #include "host/services.hpp"
 
+#include <atomic>
 #include <cstring>
 #include <ctime>
 #include <random>
@@ -30,6 +31,7 @@ struct Services::Instance {
   kvs_host host{};
   Services* owner = nullptr;
   std::string name;
+  std::atomic<bool> asked_for_tls{false};
 };
 
 namespace {
@@ -60,6 +62,10 @@ Services::Services(std::string version, Metrics* metrics, FatalFn fatal)
     : version_(std::move(version)), metrics_(metrics), fatal_(std::move(fatal)) {}
 
 Services::~Services() = default;
+
+bool Services::has_asked_for_tls(const kvs_host* host) {
+  return static_cast<const Instance*>(host->ctx)->asked_for_tls;
+}
 
 const kvs_host* Services::make(const std::string& instance) {
   auto made = std::make_unique<Instance>();
@@ -98,7 +104,11 @@ const kvs_host* Services::make(const std::string& instance) {
     if (self.owner->fatal_) self.owner->fatal_(self.name, code, message);
   };
   h.get_extension = [](const kvs_host* host, const char* id) noexcept -> const void* {
-    const auto& self = *static_cast<const Instance*>(host->ctx);
+    auto& self = *static_cast<Instance*>(host->ctx);
+    if (id != nullptr && std::strcmp(id, KVS_TLS_ID) == 0) {
+      self.asked_for_tls = true;
+      return self.owner->tls_;
+    }
     bool wanted = id != nullptr && std::strcmp(id, "kvstore.host.metrics/1") == 0;
     return wanted && self.owner->metrics_ != nullptr ? self.owner->metrics_->table() : nullptr;
   };

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <kvstore/abi/host.h>
+#include <kvstore/abi/tls.h>
 
 #include "base/status.hpp"
 
@@ -35,11 +36,17 @@ class Services {
   // The table is valid for the lifetime of this object.
   const kvs_host* make(const std::string& instance);
 
+  // Offers the TLS extension, unless `table` is null.  Call it before make().
+  void set_tls(const kvs_tls* table) { tls_ = table; }
+  // Returns true if a plugin has asked this result of make() for the TLS extension.
+  static bool has_asked_for_tls(const kvs_host* host);
+
  private:
   struct Instance;
   const std::string version_;
   Metrics* const metrics_;
   const FatalFn fatal_;
+  const kvs_tls* tls_ = nullptr;
   std::mutex mutex_;  // guards instances_
   std::vector<std::unique_ptr<Instance>> instances_;
 };

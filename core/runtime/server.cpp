@@ -253,6 +253,7 @@ Status Server::Impl::open_transport() {
   if (!opened) return with_role("transport", options.transport, opened.status());
   transport = std::move(*opened);
   host.attach(&transport);
+  if (Status s = options.transport.check_opened(); !s.ok()) return s;
   if (Status s = transport.start(); !s.ok()) return with_role("transport", options.transport, s);
   Result<std::string> bound = transport.bound_address();
   if (!bound) return with_role("transport", options.transport, bound.status());
@@ -448,6 +449,7 @@ Status Server::Impl::start_apis() {
         {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
         frontends.back()->table(), {options.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
+    if (Status s = use.plugin.check_opened(); !s.ok()) return s;
     apis.push_back(std::move(*api));
     if (Status s = apis.back().start(); !s.ok()) return with_role("api", use.plugin, s);
     Result<std::string> bound = apis.back().bound_address();

@@ -32,6 +32,8 @@ struct PluginUse {
   std::string version;  // the plugin's version
   std::string path;
   std::string config_json = "{}";
+  // For an API or transport: called between open() and start(). An error prevents the start.
+  std::function<Status()> check_opened = [] { return Status(); };
 };
 
 struct ApiUse {

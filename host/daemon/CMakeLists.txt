@@ -1,7 +1,7 @@
 find_package(Boost REQUIRED)
 
 kvs_library(kvstore_daemon SOURCES daemon.cpp server_options.cpp
-  LINK kvstore_host kvstore_runtime PCH json)
+  LINK kvstore_host kvstore_runtime kvstore_tls PCH json)
 target_link_libraries(kvstore_daemon PRIVATE Boost::headers nlohmann_json::nlohmann_json)
 
 add_executable(kvstore-server main.cpp)

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <ctime>
 #include <functional>
 #include <future>
 #include <mutex>
@@ -14,6 +15,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <fmt/format.h>
 #include <poll.h>
 #include <signal.h>
@@ -30,6 +32,7 @@
 #include "host/metrics.hpp"
 #include "host/plugin_options.hpp"
 #include "host/services.hpp"
+#include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/identity_file.hpp"
 
@@ -199,8 +202,18 @@ void wait_for_signals(boost::asio::signal_set* signals, boost::asio::io_context*
   });
 }
 
+void refresh_periodically(tls::Service* tls, boost::asio::steady_timer* timer) {
+  timer->expires_after(tls->refresh_interval());
+  timer->async_wait([=](const boost::system::error_code& error) {
+    if (error) return;
+    tls->refresh(std::time(nullptr), /*requested=*/false);
+    refresh_periodically(tls, timer);
+  });
+}
+
 // Serves until a signal or a fatal error.
-int serve(node::runtime::ServerOptions options, const std::function<void()>& reload) {
+int serve(node::runtime::ServerOptions options, tls::Service* tls,
+          const std::function<void()>& reload) {
   boost::asio::io_context loop(1);
   std::atomic<bool> failed{false};
   options.on_fatal = [&](const Status&) {
@@ -210,6 +223,8 @@ int serve(node::runtime::ServerOptions options, const std::function<void()>& rel
   // Set up signal handling before the server starts any threads.
   boost::asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
   wait_for_signals(&signals, &loop, reload);
+  boost::asio::steady_timer tls_timer(loop);
+  if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
 
   node::runtime::Server server(std::move(options));
   if (Status s = server.start(); !s.ok()) {
@@ -269,13 +284,15 @@ Status fit_to_limits(Config* config, Loader* loader) {
 }
 
 int run_with_plugins(const CommandLine& line, const std::vector<std::string>& arguments,
-                     Loader* loader, Services* services, Metrics* metrics, LogOutput* log) {
+                     Loader* loader, Services* services, Metrics* metrics, tls::Service* tls,
+                     LogOutput* log) {
   Config config = line.config;
   choose_storage(&config, loader);
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
   const bool serves = line.action == Action::kRun;
   Status status = serves ? fit_to_limits(&config, loader) : Status();
   if (!status.ok()) return report_error(line.config_prefix + status.message(), kExitUsage);
+  if (Status s = tls->load(); !s.ok()) return report_error(s.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
   if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
   if (!serves) {
@@ -288,7 +305,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
     options->audit = &audit;
   }
-  return serve(std::move(*options), [&] {
+  return serve(std::move(*options), tls, [&] {
+    tls->refresh(std::time(nullptr), /*requested=*/true);
     audit.reopen();
     reload(arguments, line.config, log);
   });
@@ -311,17 +329,19 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   flush_log_on_crash();
   if (line.action == Action::kRun) make_private(config.data_dir);
   Metrics metrics;
+  tls::Service tls(config.tls, config.cluster_name, config.node_id, metrics.table());
   Services services(KVS_VERSION, &metrics,
                     [](const std::string& instance, Code, const std::string& message) {
                       // Only log here.  The instance fails all further calls, which stops the node.
                       KVS_LOG(kError, "server", "plugin {}: {}", instance, message);
                     });
+  services.set_tls(tls.table());
   int exit_code = 0;
   if (line.action == Action::kListPlugins) {
     exit_code = list_plugins(config, &services);
   } else {
     Loader loader(config.plugin_dir, &services);
-    exit_code = run_with_plugins(line, arguments, &loader, &services, &metrics, &log);
+    exit_code = run_with_plugins(line, arguments, &loader, &services, &metrics, &tls, &log);
     loader.unload_all();
   }
   set_log_sink(nullptr);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <map>
 
+#include "base/log.hpp"
+
 namespace kvstore::host {
 namespace {
 
@@ -87,6 +89,24 @@ Result<PluginUse> describe(const std::string& plugin, const std::string& instanc
   return use;
 }
 
+// A plugin that knows nothing of TLS would serve in clear text.
+void require_tls_support(const TlsConfig& tls, uint32_t role, PluginUse* use) {
+  const uint32_t mode = tls.mode(role);
+  if (mode == KVS_TLS_OFF) return;
+  const char* const key = role == KVS_TLS_PEERS ? "tls.peers" : "tls.clients";
+  use->check_opened = [mode, key, host = use->host, id = use->id] {
+    if (Services::has_asked_for_tls(host)) return Status();
+    if (mode == KVS_TLS_REQUIRED) {
+      return Status(Code::kUnsupported,
+                    fmt::format("the plugin {0} does not support TLS, but {1} is \"required\": use "
+                                "another plugin, or set {1} to \"optional\" to allow clear text",
+                                id, key));
+    }
+    KVS_LOG(kWarn, "tls", "the plugin {} does not support TLS and uses only clear text", id);
+    return Status();
+  };
+}
+
 }  // namespace
 
 node::runtime::AuditOptions make_audit_options(const Config& config) {
@@ -118,6 +138,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.bind_address = config.bind_address;
   out.advertise_address = config.advertise_address;
   out.checked = config.checked;
+  out.peers_tls_required = config.tls.mode(KVS_TLS_PEERS) == KVS_TLS_REQUIRED;
   out.node.cluster_name = config.cluster_name;
   out.node.peers = config.peers;
   out.node.bootstrap = config.bootstrap;
@@ -146,6 +167,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   if (Status s = use(config.state, &Loader::state, "/state/options", &out.state); !s.ok()) return s;
   Status s = use(config.transport, &Loader::transport, "/transport/options", &out.transport);
   if (!s.ok()) return s;
+  require_tls_support(config.tls, KVS_TLS_PEERS, &out.transport);
   for (size_t i = 0; i < config.apis.size(); ++i) {
     const ApiChoice& choice = config.apis[i];
     std::string pointer = "/apis/" + std::to_string(i) + "/options";
@@ -154,6 +176,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
     Result<PluginUse> described =
         describe(choice.plugin, choice.name, *table, choice.options_json, loader, services);
     if (!described) return described.status();
+    require_tls_support(config.tls, KVS_TLS_CLIENTS, &*described);
     out.apis.push_back({std::move(*described), choice.name, choice.listen, choice.advertise});
   }
   return out;

@@ -48,6 +48,8 @@ const Rule kRules[] = {
      {"kvstore/abi/", kText},
      {}},
     {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
+    // The TLS service implements a function table, as a plugin does.
+    {"host/tls/", "", {"base", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},

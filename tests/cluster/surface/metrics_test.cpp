@@ -32,7 +32,8 @@ std::string source_file(const char* path) {
 }
 
 std::set<std::string> documented() {
-  return matches(source_file("/host/METRICS.md"),
+  const std::string text = source_file("/host/METRICS.md");
+  return matches(text.substr(0, text.find("## Metrics with TLS")),
                  R"(\n\| `([a-z_]+)` \| (gauge|counter|histogram) \|)");
 }
 

@@ -158,7 +158,6 @@ TEST_CASE("invalid keys, types and values report the location and a remedy") {
 }
 
 TEST_CASE("reserved keys and the storage shorthand") {
-  CHECK(fault(R"({"node_id": "n", "tls": {}})") == "a.json: /tls: is not available yet; remove it");
   CHECK(fault(R"({"node_id": "n", "auth": {}})") ==
         "a.json: /auth: is not available yet; remove it");
   CHECK(fault(R"({"node_id": "n", "storage": {"plugin": "x"}, "state": {"plugin": "y"}})") ==

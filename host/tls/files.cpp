@@ -1,0 +1,131 @@
+#include "host/tls/files.hpp"
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+
+#include <fmt/core.h>
+#include <openssl/err.h>
+#include <openssl/sha.h>
+
+namespace kvstore::host::tls {
+namespace {
+
+Status read_text(const std::string& path, std::string* text) {
+  struct Close {
+    void operator()(std::FILE* file) const { std::fclose(file); }
+  };
+  const std::unique_ptr<std::FILE, Close> file(std::fopen(path.c_str(), "rbe"));
+  char buffer[16 << 10];
+  while (file != nullptr && text->size() <= kFileBytesMax) {
+    const size_t size = std::fread(buffer, 1, sizeof buffer, file.get());
+    if (std::ferror(file.get()) != 0) break;
+    if (size == 0) return Status();
+    text->append(buffer, size);
+  }
+  if (text->size() > kFileBytesMax) {
+    return invalid(fmt::format("{} has more than {} bytes", path, kFileBytesMax));
+  }
+  return {errno == ENOENT ? Code::kNotFound : Code::kIo,
+          fmt::format("{} cannot be read: {}", path, std::strerror(errno))};
+}
+
+struct Source {
+  const char* key;
+  const std::string& configured;
+  const char* name_in_dir;
+
+  Result<std::string> path(const std::string& dir) const {
+    return resolve_file_name(configured.empty() ? dir + '/' + name_in_dir : configured);
+  }
+  Status with_remedy(const Status& status) const {
+    if (status.code() != Code::kNotFound) return status;
+    return invalid(
+        fmt::format("{}; check tls.{}", status.message(), configured.empty() ? "dir" : key));
+  }
+};
+
+Status read_file(const Source& source, const std::string& dir, bool optional, File* out) {
+  const bool may_be_absent = optional && source.configured.empty();
+  if (may_be_absent && dir.empty()) return Status();
+  const Result<std::string> path = source.path(dir);
+  if (!path) return path.status();
+  const Status status = read_text(*path, &out->text);
+  if (may_be_absent && status.code() == Code::kNotFound) return Status();
+  out->path = *path;
+  return source.with_remedy(status);
+}
+
+template <typename T>
+Status parse_into(Result<T> (*parse)(std::string_view, const std::string&), std::string_view text,
+                  const std::string& path, T* out) {
+  if (path.empty()) return Status();
+  Result<T> parsed = parse(text, path);
+  if (parsed) *out = std::move(*parsed);
+  return parsed.status();
+}
+
+std::string sha256(std::string_view text) {
+  std::string hash(SHA256_DIGEST_LENGTH, '\0');
+  if (EVP_Digest(text.data(), text.size(), reinterpret_cast<unsigned char*>(hash.data()), nullptr,
+                 EVP_sha256(), nullptr) != 1) {
+    throw std::bad_alloc();
+  }
+  return hash;
+}
+
+}  // namespace
+
+std::string Files::digest() const {
+  std::string all = sha256(key->view());
+  for (const File* file : {&ca, &cert, &client_ca, &crl}) {
+    all += sha256(file->path) + sha256(file->text);
+  }
+  return sha256(all);
+}
+
+Result<Files> read_files(const TlsConfig& c) {
+  Files files;
+  Status status = read_file({"ca_file", c.ca_file, "ca.crt"}, c.dir, false, &files.ca);
+  if (!status.ok()) return status;
+  status = read_file({"cert_file", c.cert_file, "node.crt"}, c.dir, false, &files.cert);
+  if (!status.ok()) return status;
+  status = read_file({"client_ca_file", c.client_ca_file, "client-ca.crt"}, c.dir, true,
+                     &files.client_ca);
+  if (!status.ok()) return status;
+  status = read_file({"crl_file", c.crl_file, "crl.pem"}, c.dir, true, &files.crl);
+  if (!status.ok()) return status;
+
+  const Source source{"key_file", c.key_file, "node.key"};
+  const Result<std::string> path = source.path(c.dir);
+  if (!path) return path.status();
+  Result<Secret> key = read_secret_file(*path);
+  if (!key) return source.with_remedy(key.status());
+  files.key_path = *path;
+  files.key.emplace(std::move(*key));
+  return files;
+}
+
+Result<std::shared_ptr<const Material>> parse_files(const Files& f) {
+  auto m = std::make_shared<Material>();
+  m->digest = f.digest();
+  m->cert_path = f.cert.path;
+  m->key_path = f.key_path;
+  m->ca_path = f.ca.path;
+  for (const Status& status :
+       {parse_into(parse_certificates, f.ca.text, f.ca.path, &m->cas),
+        parse_into(parse_certificates, f.cert.text, f.cert.path, &m->chain),
+        parse_into(parse_certificates, f.client_ca.text, f.client_ca.path, &m->client_cas),
+        parse_into(parse_crls, f.crl.text, f.crl.path, &m->crls),
+        parse_into(parse_key, f.key->view(), f.key_path, &m->key)}) {
+    if (!status.ok()) return status;
+  }
+  if (X509_check_private_key(m->chain[0].get(), m->key.get()) != 1) {
+    ERR_clear_error();
+    return invalid(fmt::format("{} is not the key of {}; install the two files as a pair",
+                               f.key_path, f.cert.path));
+  }
+  return std::shared_ptr<const Material>(std::move(m));
+}
+
+}  // namespace kvstore::host::tls

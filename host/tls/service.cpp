@@ -1,0 +1,193 @@
+#include "host/tls/service.hpp"
+
+#include <algorithm>
+#include <ctime>
+
+#include <fmt/core.h>
+
+#include "base/log.hpp"
+#include "host/tls/table.hpp"
+
+namespace kvstore::host::tls {
+namespace {
+
+constexpr int64_t kDaySeconds = 24 * 3600;
+constexpr int64_t kWarningSeconds = 30 * kDaySeconds;
+// The secure heap cannot grow.  Each connection keeps its key share there, which is usually 32
+// bytes.
+constexpr size_t kSecureHeapBytes = 8 << 20;
+constexpr size_t kSecureBlockBytesMin = 16;
+
+HandshakeMetrics handshake_metrics(const kvs_metrics* table, const char* role) {
+  const auto series = [&](const char* result, const char* resumed) {
+    return plugin::Metric(
+        table, KVS_METRIC_COUNTER, "kvstore_tls_handshakes_total", "TLS handshakes.",
+        fmt::format(R"(role="{}",result="{}",resumed="{}")", role, result, resumed));
+  };
+  return {series("ok", "false"), series("ok", "true"), series("refused", "false"),
+          series("failed", "false")};
+}
+
+plugin::Metric reload_metric(const kvs_metrics* table, const char* result) {
+  return {table, KVS_METRIC_COUNTER, "kvstore_tls_reloads_total",
+          "Attempts to load changed TLS files.", fmt::format(R"(result="{}")", result)};
+}
+
+plugin::Metric expiry_metric(const kvs_metrics* table, const char* file) {
+  return {table, KVS_METRIC_GAUGE, "kvstore_tls_certificate_not_after_seconds",
+          "Expiry of a certificate since the Unix epoch.", fmt::format(R"(file="{}")", file)};
+}
+
+// Returns the time at which no client CA is valid any more, or 0 if there is no such file.
+int64_t client_ca_not_after(const Material& material) {
+  int64_t latest = 0;
+  for (const Owned<X509>& ca : material.client_cas) latest = std::max(latest, not_after(ca.get()));
+  return latest;
+}
+
+void warn_of_expiry(const Context& context, int64_t now) {
+  const auto warn = [now](const std::string& what, int64_t time) {
+    if (time == 0 || time - now >= kWarningSeconds) return;
+    KVS_LOG(kWarn, "tls", "{} {} at {}: renew it", what, time > now ? "expires" : "expired",
+            time_text(time));
+  };
+  const Material& material = *context.material();
+  warn("the certificate in " + material.cert_path, context.own_verdict().not_after);
+  warn("the CA in " + material.ca_path, context.own_verdict().ca_not_after);
+  warn("the CA for clients", client_ca_not_after(material));
+  for (const Owned<X509_CRL>& crl : material.crls) {
+    const int64_t due = to_seconds(X509_CRL_get0_nextUpdate(crl.get()));
+    if (due == 0 || due > now) continue;
+    KVS_LOG(kWarn, "tls", "a revocation list is overdue since {} and stays in use: renew it",
+            time_text(due));
+  }
+}
+
+}  // namespace
+
+struct Service::Impl {
+  Impl(Policy policy, const kvs_metrics* metrics)
+      : shared{std::move(policy),
+               {},
+               handshake_metrics(metrics, "clients"),
+               handshake_metrics(metrics, "peers")},
+        table(make_table(&shared)),
+        reloads_ok(reload_metric(metrics, "ok")),
+        reloads_failed(reload_metric(metrics, "failed")),
+        cert_expiry(expiry_metric(metrics, "node.crt")),
+        ca_expiry(expiry_metric(metrics, "ca.crt")),
+        client_ca_expiry(expiry_metric(metrics, "client-ca.crt")) {}
+
+  Result<bool> load_changes(int64_t now);
+  void install(std::shared_ptr<const Context> context, int64_t now);
+  void reload(int64_t now, bool requested);
+
+  Shared shared;
+  const kvs_tls table;
+  const plugin::Metric reloads_ok, reloads_failed, cert_expiry, ca_expiry, client_ca_expiry;
+  ReloadCheck reload_check;
+  uint64_t generation = 0;
+  int64_t next_day = 0;  // the time of the next daily work
+  std::string last_failure;
+};
+
+// Returns true if the files have changed and are now in use.
+Result<bool> Service::Impl::load_changes(int64_t now) {
+  const Result<Files> files = read_files(shared.policy.config);
+  if (!files) return files.status();
+  const std::shared_ptr<const Context> current = shared.registry.context();
+  if (current != nullptr && current->material()->digest == files->digest()) return false;
+  Result<std::shared_ptr<const Material>> material = parse_files(*files);
+  if (!material) return material.status();
+  Result<std::shared_ptr<const Context>> context =
+      Context::make(&shared.policy, std::move(*material), generation + 1);
+  if (!context) return context.status();
+  if (reload_check) {
+    const Status status = reload_check(shared.registry.judge_peers(**context));
+    if (!status.ok()) return status;
+  }
+  install(std::move(*context), now);
+  return true;
+}
+
+void Service::Impl::install(std::shared_ptr<const Context> context, int64_t now) {
+  generation = context->generation();
+  next_day = now + kDaySeconds;
+  cert_expiry.set(static_cast<uint64_t>(context->own_verdict().not_after));
+  ca_expiry.set(static_cast<uint64_t>(context->own_verdict().ca_not_after));
+  if (const int64_t time = client_ca_not_after(*context->material()); time != 0) {
+    client_ca_expiry.set(static_cast<uint64_t>(time));
+  } else {
+    client_ca_expiry.hide();
+  }
+  warn_of_expiry(*context, now);
+  shared.registry.set_context(std::move(context));
+}
+
+void Service::Impl::reload(int64_t now, bool requested) {
+  const Result<bool> changed = load_changes(now);
+  const std::string previous = std::exchange(last_failure, changed.status().message());
+  if (!changed) {
+    reloads_failed.add(1);
+    if (requested || last_failure != previous) {
+      KVS_LOG(kError, "tls", "keeping the current certificates: {}", last_failure);
+    }
+  } else if (*changed) {
+    reloads_ok.add(1);
+    const std::shared_ptr<const Context> context = shared.registry.context();
+    KVS_LOG(kInfo, "tls", "reloaded the certificates: not_after={} cas={} revocation_lists={}",
+            time_text(context->own_verdict().not_after), context->material()->cas.size(),
+            context->material()->crls.size());
+  }
+}
+
+Service::Service(const TlsConfig& config, const std::string& cluster_name,
+                 const std::string& node_name, const kvs_metrics* metrics)
+    : refresh_interval_(config.reload_ms) {
+  if (config.is_on())
+    impl_ = std::make_unique<Impl>(Policy{config, cluster_name, node_name}, metrics);
+}
+
+Service::~Service() = default;
+
+Status Service::load() {
+  if (impl_ == nullptr) return Status();
+  // The result 2 means that the heap works, but is not locked in memory.
+  if (CRYPTO_secure_malloc_initialized() == 0 &&
+      CRYPTO_secure_malloc_init(kSecureHeapBytes, kSecureBlockBytesMin) == 0) {
+    return {Code::kNoMemory, "cannot allocate OpenSSL's secure heap"};
+  }
+  return impl_->load_changes(std::time(nullptr)).status();
+}
+
+const kvs_tls* Service::table() const {
+  return impl_ != nullptr ? &impl_->table : nullptr;
+}
+
+void Service::set_reload_check(ReloadCheck check) {
+  if (impl_ != nullptr) impl_->reload_check = std::move(check);
+}
+
+void Service::refresh(int64_t now, bool requested) {
+  if (impl_ == nullptr) return;
+  impl_->reload(now, requested);
+  if (now >= impl_->next_day) {
+    // A new context has new ticket keys.  A stolen key thus reveals at most one day of sessions.
+    const std::shared_ptr<const Context> current = impl_->shared.registry.context();
+    Result<std::shared_ptr<const Context>> fresh =
+        Context::make(&impl_->shared.policy, current->material(), impl_->generation);
+    impl_->install(fresh ? std::move(*fresh) : current, now);
+  }
+  impl_->shared.registry.end_invalid(now);
+}
+
+std::optional<Expiry> Service::expiry() const {
+  const auto context = impl_ != nullptr ? impl_->shared.registry.context() : nullptr;
+  if (context == nullptr) return std::nullopt;
+  const Verdict& own = context->own_verdict();
+  if (own.ca_not_after < own.not_after)
+    return Expiry{context->material()->ca_path, own.ca_not_after};
+  return Expiry{context->material()->cert_path, own.not_after};
+}
+
+}  // namespace kvstore::host::tls

@@ -1,0 +1,59 @@
+// The section "tls" of the configuration.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include <kvstore/abi/tls.h>
+
+#include "base/status.hpp"
+
+namespace kvstore::host {
+
+struct TlsConfig {
+  std::string dir;
+  std::string ca_file, cert_file, key_file, client_ca_file, crl_file;  // empty: in dir
+  std::string peers = "auto";
+  std::string clients = "auto";
+  std::string client_certificate = "optional";
+  std::vector<std::string> peer_names, client_names;
+  std::string min_version = "1.2";
+  uint64_t reload_ms = 10'000;
+
+  bool has_files() const { return !dir.empty() || !cert_file.empty(); }
+
+  // Returns the mode in effect for KVS_TLS_CLIENTS or KVS_TLS_PEERS.
+  uint32_t mode(uint32_t role) const {
+    if (role != KVS_TLS_CLIENTS && role != KVS_TLS_PEERS) return KVS_TLS_OFF;
+    const std::string& name = role == KVS_TLS_PEERS ? peers : clients;
+    if (name == "off" || (name == "auto" && !has_files())) return KVS_TLS_OFF;
+    return name == "optional" ? KVS_TLS_OPTIONAL : KVS_TLS_REQUIRED;
+  }
+  bool is_on() const {
+    return mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF || mode(KVS_TLS_PEERS) != KVS_TLS_OFF;
+  }
+};
+
+// Calls visit(key, member) for every key.
+template <typename Visit, typename Tls>
+void tls_fields(Visit&& visit, Tls& c) {
+  visit("dir", c.dir);
+  visit("ca_file", c.ca_file);
+  visit("cert_file", c.cert_file);
+  visit("key_file", c.key_file);
+  visit("client_ca_file", c.client_ca_file);
+  visit("crl_file", c.crl_file);
+  visit("peers", c.peers);
+  visit("clients", c.clients);
+  visit("client_certificate", c.client_certificate);
+  visit("peer_names", c.peer_names);
+  visit("client_names", c.client_names);
+  visit("min_version", c.min_version);
+  visit("reload_ms", c.reload_ms);
+}
+
+// Rejects settings that promise a protection which they would not give.  Reads no file.
+Status check_tls(const TlsConfig& config);
+
+}  // namespace kvstore::host

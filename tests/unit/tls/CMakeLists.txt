@@ -1,0 +1,4 @@
+find_package(OpenSSL 3 REQUIRED)
+
+kvs_test(tls_test LABEL unit SOURCES identity_test.cpp service_test.cpp session_test.cpp
+  LINK kvstore_tls OpenSSL::SSL)
