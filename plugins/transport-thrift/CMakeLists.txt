@@ -20,7 +20,7 @@ set_target_properties(transport-thrift-wire PROPERTIES
 
 kvs_add_plugin(NAME transport-thrift
   SOURCES plugin.cpp transport.cpp server.cpp incoming.cpp peer.cpp lane.cpp tx_stream.cpp channel.cpp
-          batch.cpp frame_transport.cpp socket.cpp settings.cpp
+          batch.cpp frame_transport.cpp tls_socket.cpp socket.cpp settings.cpp
   LINK transport-thrift-wire ${KVS_THRIFT_LIBRARY})
 # A DNS lookup may finish after the plugin has been unloaded.
 target_link_options(transport-thrift PRIVATE -Wl,-z,nodelete)

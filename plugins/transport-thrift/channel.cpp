@@ -21,6 +21,55 @@ void send_refusal(Channel& channel, uint64_t deadline_ns, const Refused& why) {
   }
 }
 
+std::shared_ptr<Channel> connect_channel(Context& context, Interrupt& interrupt,
+                                         const sdk::SocketAddress& at, uint64_t deadline_ns) {
+  const std::string remote = address_text(at);
+  uint64_t now = context.host.now_ns();
+  uint64_t left_ms = deadline_ns > now ? (deadline_ns - now) / 1'000'000 : 0;
+  auto timeout_ms =
+      static_cast<uint32_t>(std::min<uint64_t>(context.settings.connect_timeout_ms, left_ms));
+  if (timeout_ms == 0) throw sdk::Error(KVS_E_TIMEOUT, remote + ": timed out");
+  std::shared_ptr<Channel> channel;
+  try {
+    channel = std::make_shared<Channel>(context, connect_to(at, timeout_ms, interrupt.wake().fd()));
+  } catch (const sdk::Error& e) {
+    throw sdk::Error(e.code(), remote + ": " + e.what(), e.sys_errno());
+  }
+  if (!interrupt.attach(channel)) throw sdk::Error(KVS_E_CANCELLED, remote + ": cancelled");
+  return channel;
+}
+
+Refused tls_refusal(Context& context, uint32_t event_kind, const std::string& remote,
+                    const std::string& reason) {
+  context.counters.handshakes_refused++;
+  Refused why(KVS_E_UNAUTHENTICATED, "TLS with " + remote + " failed: " + reason);
+  why.event_kind = event_kind;
+  return why;
+}
+
+// Performs the TLS handshake. Returns false if TLS is optional and the other side does not speak
+// it. A refused certificate or a timeout never leads to a plain connection.
+bool try_tls(Context& context, Channel& channel, const DialTarget& target, uint64_t deadline_ns) {
+  try {
+    channel.start_tls(context.tls.dial(channel.fd(), target.host), deadline_ns);
+    return true;
+  } catch (const sdk::Error& e) {
+    const std::string remote = address_text(target.at), reason = e.what();
+    if (channel.interrupted()) throw sdk::Error(KVS_E_CANCELLED, remote + ": cancelled");
+    if (e.code() == KVS_E_UNAUTHENTICATED) {
+      throw tls_refusal(context, KVS_PEER_REJECTED_HERE, remote, reason);
+    }
+    if (e.code() != KVS_E_UNREACHABLE) {
+      throw sdk::Error(e.code(), remote + ": no response to the TLS handshake: " + reason);
+    }
+    if (context.tls.mode() == KVS_TLS_OPTIONAL) return false;
+    throw tls_refusal(context, KVS_PEER_REJECTED_HERE, remote,
+                      reason +
+                          "; if that node runs without TLS, set its tls.dir, or set "
+                          "tls.peers=optional on this node");
+  }
+}
+
 }  // namespace
 
 Channel::Channel(Context& context, int fd)
@@ -32,6 +81,7 @@ Channel::Channel(Context& context, int fd)
 }
 
 void Channel::interrupt() noexcept {
+  interrupted_.store(true);
   ::shutdown(fd(), SHUT_RDWR);
 }
 
@@ -54,9 +104,9 @@ bool Interrupt::attach(const std::shared_ptr<Channel>& channel) {
   return !cancelled_;
 }
 
-void Interrupt::detach_all() {
+void Interrupt::keep_only(const Channels& channels) {
   std::lock_guard lock(mutex_);
-  attached_.clear();
+  attached_ = channels;
 }
 
 void Interrupt::interrupt_attached() {
@@ -76,27 +126,20 @@ bool Interrupt::cancelled() const {
   return cancelled_;
 }
 
-std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_id id,
-                              const sdk::SocketAddress& at, int32_t kind, uint64_t deadline_ns) {
-  const std::string remote = address_text(at);
-  uint64_t now = context.host.now_ns();
-  uint64_t left_ms = deadline_ns > now ? (deadline_ns - now) / 1'000'000 : 0;
-  auto timeout_ms =
-      static_cast<uint32_t>(std::min<uint64_t>(context.settings.connect_timeout_ms, left_ms));
-  if (timeout_ms == 0) throw sdk::Error(KVS_E_TIMEOUT, remote + ": timed out");
-  std::shared_ptr<Channel> channel;
-  try {
-    channel = std::make_shared<Channel>(context, connect_to(at, timeout_ms, interrupt.wake().fd()));
-  } catch (const sdk::Error& e) {
-    throw sdk::Error(e.code(), remote + ": " + e.what(), e.sys_errno());
-  }
-  if (!interrupt.attach(channel)) throw sdk::Error(KVS_E_CANCELLED, remote + ": cancelled");
-
+std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, const DialTarget& target,
+                              uint64_t deadline_ns) {
+  const std::string remote = address_text(target.at);
+  std::shared_ptr<Channel> channel = connect_channel(context, interrupt, target.at, deadline_ns);
   deadline_ns = std::min(deadline_ns, context.deadline_in(context.settings.handshake_timeout_ms));
   wire::Handshake ours;
   ours.protocol = kProtocolVersion;
-  ours.kind = kind;
+  ours.kind = target.kind;
   ours.handshake = context.handshake();
+  if (target.reloaded) ours.__set_reloaded(true);
+  if (context.tls.mode() != KVS_TLS_OFF && !try_tls(context, *channel, target, deadline_ns)) {
+    channel = connect_channel(context, interrupt, target.at, deadline_ns);
+    ours.__set_after_tls(true);
+  }
   wire::Answer answer;
   try {
     channel->call(deadline_ns, [&](wire::PeerLinkClient& c) { c.hello(answer, ours); });
@@ -106,6 +149,10 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
                                        " is an HTTP port, which is for clients: use the port "
                                        "of that node's bind_address instead");
     }
+    // In TLS 1.3, the client finishes its handshake before the server checks its certificate.
+    if (e.code() == KVS_E_UNAUTHENTICATED) {
+      throw tls_refusal(context, KVS_PEER_REJECTED, remote, e.what());
+    }
     throw sdk::Error(e.code(), remote + ": no response to the handshake: " + e.what());
   }
   if (answer.status != KVS_OK) {
@@ -113,7 +160,7 @@ std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_i
     throw Refused(checked_status(answer.status), answer.message.substr(0, kReasonBytesMax));
   }
   try {
-    context.validate_handshake(false, id, answer.handshake, remote);
+    context.validate_handshake(false, target.id, answer.handshake, remote, channel->principal());
   } catch (Refused& why) {
     context.counters.handshakes_refused++;
     send_refusal(*channel, deadline_ns, why);

@@ -1,6 +1,7 @@
 // An outgoing connection. After the handshake, one thread at a time uses it.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <exception>
@@ -24,8 +25,20 @@ class Channel {
   // Takes ownership of the connected descriptor.
   Channel(Context& context, int fd);
 
+  // See FrameTransport.
+  void start_tls(sdk::TlsSession session, uint64_t deadline_ns) {
+    transport_->set_deadline(deadline_ns);
+    transport_->start_tls(std::move(session));
+  }
+  std::string principal() { return transport_->principal(); }
+  // Ends the connection. Returns true once the other side has processed all frames and closed too.
+  bool finish(uint64_t deadline_ns) noexcept {
+    transport_->set_deadline(deadline_ns);
+    return transport_->finish();
+  }
+
   // Runs fn(client) with a deadline that applies only to this call. Converts Thrift exceptions to
-  // sdk::Error with TIMEOUT or UNREACHABLE.
+  // sdk::Error with TIMEOUT or UNREACHABLE. TLS may also throw UNAUTHENTICATED.
   template <typename Fn>
   void call(uint64_t deadline_ns, Fn&& fn) {
     transport_->set_deadline(deadline_ns);
@@ -47,6 +60,7 @@ class Channel {
 
   // Makes every pending and later call fail at once.
   void interrupt() noexcept;
+  bool interrupted() const noexcept { return interrupted_.load(); }
   int fd() const noexcept { return transport_->fd(); }
   bool is_http() const noexcept { return transport_->is_http(); }
 
@@ -56,7 +70,10 @@ class Channel {
   std::shared_ptr<FrameTransport> transport_;
   std::shared_ptr<Protocol> protocol_;
   wire::PeerLinkClient client_;
+  std::atomic<bool> interrupted_{false};
 };
+
+using Channels = std::vector<std::shared_ptr<Channel>>;
 
 // Lets one thread interrupt another that is blocked in a connect or a call.
 class Interrupt {
@@ -64,7 +81,8 @@ class Interrupt {
   WakeFd& wake() noexcept { return wake_; }
   // Registers a channel. After cancel(), interrupts the channel and returns false.
   bool attach(const std::shared_ptr<Channel>& channel);
-  void detach_all();
+  // Detaches all other channels.
+  void keep_only(const Channels& channels);
   // Interrupts the attached channels. Channels attached later are not affected.
   void interrupt_attached();
   // Interrupts all current and future channels.
@@ -75,7 +93,7 @@ class Interrupt {
   WakeFd wake_;
   mutable std::mutex mutex_;
   bool cancelled_ = false;
-  std::vector<std::shared_ptr<Channel>> attached_;
+  Channels attached_;
 };
 
 // A peer's address and the socket addresses that it resolves to.
@@ -119,10 +137,17 @@ class Remote {
   sdk::HostAddresses resolved_;
 };
 
-// Connects to `at`, performs the handshake for `kind` (a lane or kStreamKind), and has the host
-// validate the response. Throws Refused if either host rejects the handshake, or sdk::Error for
-// other failures.
-std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, kvs_node_id id,
-                              const sdk::SocketAddress& at, int32_t kind, uint64_t deadline_ns);
+struct DialTarget {
+  kvs_node_id id = 0;
+  std::string host;  // as configured
+  sdk::SocketAddress at;
+  int32_t kind = 0;       // a lane or kStreamKind
+  bool reloaded = false;  // see peer_link.thrift
+};
+
+// Connects, performs the handshakes of TLS and of the hosts, and has the host validate the
+// response. Throws Refused if either side rejects the other, or sdk::Error for other failures.
+std::shared_ptr<Channel> dial(Context& context, Interrupt& interrupt, const DialTarget& target,
+                              uint64_t deadline_ns);
 
 }  // namespace kvstore::transport_thrift

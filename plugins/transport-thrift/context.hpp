@@ -11,6 +11,7 @@
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/host.hpp>
 #include <kvstore/sdk/slice.hpp>
+#include <kvstore/sdk/tls.hpp>
 
 #include "settings.hpp"
 
@@ -19,7 +20,7 @@ namespace kvstore::transport_thrift {
 inline constexpr int32_t kProtocolVersion = 1;
 inline constexpr int32_t kStreamKind = 255;  // lanes use their own number
 
-// Thrown when the local or the remote host rejects a handshake.
+// Thrown when the local or the remote host rejects a handshake or a certificate.
 class Refused : public sdk::Error {
  public:
   using sdk::Error::Error;
@@ -65,8 +66,9 @@ struct Counters {
   std::atomic<uint64_t> messages_dropped{0};      // accepted, then dropped with their session
   std::atomic<uint64_t> sends_refused{0};         // BUSY
   std::atomic<uint64_t> sessions{0};              // sessions started
-  std::atomic<uint64_t> handshakes_refused{0};    // on either side
-  std::atomic<uint64_t> connections_closed{0};    // incoming: bad frame, handshake timeout, limit
+  std::atomic<uint64_t> renewals{0};            // sessions moved to new connections after a reload
+  std::atomic<uint64_t> handshakes_refused{0};  // on either side
+  std::atomic<uint64_t> connections_closed{0};  // incoming: bad frame, handshake timeout, limit
 };
 
 class Context {
@@ -75,6 +77,7 @@ class Context {
       : host(raw_host),
         settings(Settings::read(options)),
         events(sdk::copy_options(options.events)),
+        tls(raw_host, KVS_TLS_PEERS),
         handshake_(checked(options.handshake)) {}
 
   std::string handshake() const {
@@ -89,6 +92,21 @@ class Context {
 
   uint64_t deadline_in(uint64_t ms) const noexcept { return host.now_ns() + ms * 1'000'000; }
 
+  // Returns a number that changes whenever the host reloads its certificates; 0 without TLS.
+  uint64_t tls_generation() const noexcept {
+    if (tls.mode() == KVS_TLS_OFF) return 0;
+    const auto* table =
+        static_cast<const kvs_tls*>(host.raw()->get_extension(host.raw(), KVS_TLS_ID));
+    const auto read = [](void* out, const kvs_tls_material* material) noexcept -> kvs_status {
+      *static_cast<uint64_t*>(out) = material->generation;
+      return KVS_OK;
+    };
+    uint64_t generation = 0;
+    const kvs_status status =
+        table->material(table->ctx, KVS_TLS_PEERS, read, &generation, nullptr);
+    return status == KVS_OK ? generation : 0;
+  }
+
   // Logs a problem that unknown peers can trigger. Logs at most one warning per second, and the
   // same reason once every ten minutes. The rest is logged at DEBUG level.
   void complain(const std::string& what, const std::string& why) {
@@ -96,9 +114,9 @@ class Context {
   }
 
   // Has the host validate a handshake, and returns the peer's id. Throws Refused with the host's
-  // message.
+  // message. `principal` is empty for a plain connection.
   kvs_node_id validate_handshake(bool incoming, kvs_node_id dialed, const std::string& remote,
-                                 const std::string& remote_address) {
+                                 const std::string& remote_address, const std::string& principal) {
     if (remote.size() > kHandshakeBytesMax) {
       throw Refused(KVS_E_INVALID, "the handshake is larger than " +
                                        std::to_string(kHandshakeBytesMax) + " bytes");
@@ -109,6 +127,7 @@ class Context {
     h.dialed = dialed;
     h.remote = sdk::slice(remote);
     h.remote_address = sdk::slice(remote_address);
+    h.principal = sdk::slice(principal);
     kvs_node_id peer = dialed;
     kvs_error err = sdk::make_error();
     kvs_status s = events.on_handshake(events.ctx, &h, &peer, &err);
@@ -118,12 +137,17 @@ class Context {
                "on_handshake accepted a connection but returned a missing or wrong peer id");
       throw Refused(KVS_E_INTERNAL, "the host accepted the handshake without identifying the peer");
     }
+    if (tls.mode() == KVS_TLS_REQUIRED && principal.empty()) {
+      host.log(KVS_LEVEL_HOST_BUG, "on_handshake accepted a peer without the required certificate");
+      throw Refused(KVS_E_UNAUTHENTICATED, "a node certificate is required");
+    }
     return peer;
   }
 
   const sdk::Host host;
   const Settings settings;
   const kvs_transport_events events;
+  const sdk::Tls tls;
   Counters counters;
   std::atomic<uint64_t> next_session{1};
   std::atomic<uint32_t> incoming_streams{0};

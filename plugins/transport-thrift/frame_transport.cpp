@@ -9,6 +9,8 @@
 #include <arpa/inet.h>
 #include <sys/socket.h>
 
+#include "socket.hpp"
+
 namespace kvstore::transport_thrift {
 
 namespace {
@@ -21,6 +23,7 @@ using apache::thrift::transport::TTransportException;
 constexpr uint32_t kPrefix = sizeof(uint32_t);
 constexpr uint32_t kKeepBytes = 4 << 20;              // larger buffers are freed after use
 constexpr uint32_t kHttpResponsePrefix = 0x48545450;  // "HTTP" read as a frame size
+constexpr uint32_t kTlsHandshakePrefix = 0x1603;      // record type and major version
 constexpr int kNoLimit = 0x7fffffff;
 // Large enough for control messages to reuse a frame, but small, because the host may keep frames.
 constexpr uint32_t kFrameBytesMin = 256;
@@ -66,6 +69,16 @@ void FrameTransport::set_frame_bytes_max(uint32_t n) {
   resetConsumedMessageSize();
 }
 
+void FrameTransport::start_tls(sdk::TlsSession session) {
+  tls_ = std::make_unique<TlsSocket>(std::move(session), fd_, host_);
+  tls_->handshake(deadline_ns_);
+}
+
+bool FrameTransport::finish() noexcept {
+  if (is_tls()) tls_->shutdown();
+  return close_gracefully(fd_, host_, deadline_ns_);
+}
+
 int FrameTransport::remaining_ms() const {
   uint64_t now = host_.now_ns();
   if (now >= deadline_ns_) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
@@ -84,21 +97,28 @@ void FrameTransport::arm_send() {
   send_armed_ = deadline_ns_ != 0;
 }
 
+uint32_t FrameTransport::read_socket(uint8_t* to, uint32_t n) {
+  if (is_tls()) return tls_->read(to, n, deadline_ns_);
+  arm_receive();
+  return socket_->read(to, n);
+}
+
+// Writes at least one byte and returns the count.
+uint32_t FrameTransport::write_socket(const uint8_t* from, uint32_t n) {
+  if (is_tls()) return tls_->write(from, n, deadline_ns_);
+  arm_send();
+  const uint32_t sent = socket_->write_partial(from, n);
+  if (sent == 0) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
+  return sent;
+}
+
 // Reads up to `n` bytes and returns the count, or 0 at the end of the connection.
 uint32_t FrameTransport::receive(uint8_t* to, uint32_t n) {
   if (ahead_begin_ == ahead_end_ && n < kBufferBytes) {
-    arm_receive();
+    ahead_end_ = read_socket(ahead_.get(), kBufferBytes);
     ahead_begin_ = 0;
-    ahead_end_ = socket_->read(ahead_.get(), kBufferBytes);
-    bytes_read_ += ahead_end_;
   }
-  if (ahead_begin_ == ahead_end_) {
-    if (n < kBufferBytes) return 0;
-    arm_receive();
-    uint32_t got = socket_->read(to, n);
-    bytes_read_ += got;
-    return got;
-  }
+  if (ahead_begin_ == ahead_end_) return n < kBufferBytes ? 0 : read_socket(to, n);
   uint32_t got = std::min(n, ahead_end_ - ahead_begin_);
   std::memcpy(to, ahead_.get() + ahead_begin_, got);
   ahead_begin_ += got;
@@ -113,6 +133,8 @@ void FrameTransport::prepare_frame(uint32_t size) {
 }
 
 bool FrameTransport::readFrame() {
+  // Between frames the socket is usually empty, so waiting first saves a read.
+  if (is_tls() && ahead_begin_ == ahead_end_) tls_->wait_for_input(deadline_ns_);
   uint32_t size = 0;
   for (uint32_t have = 0; have < sizeof size;) {
     uint32_t got = receive(reinterpret_cast<uint8_t*>(&size) + have,
@@ -125,6 +147,11 @@ bool FrameTransport::readFrame() {
   size = ntohl(size);
   http_ = size == kHttpResponsePrefix;
   if (size > frame_bytes_max_) {
+    if (size >> 16 == kTlsHandshakePrefix) {
+      throw TTransportException(TTransportException::CORRUPTED_DATA,
+                                "the other node uses TLS, but tls.peers is off on this node: set "
+                                "tls.dir here");
+    }
     throw TTransportException(TTransportException::CORRUPTED_DATA,
                               "frame too large: " + std::to_string(size) + " bytes, the limit is " +
                                   std::to_string(frame_bytes_max_));
@@ -171,7 +198,8 @@ uint32_t FrameTransport::finish_frame() noexcept {
 
 bool FrameTransport::try_flush() noexcept {
   const uint32_t total = finish_frame();
-  const ssize_t result = ::send(fd_, wBuf_.get(), total, MSG_DONTWAIT | MSG_NOSIGNAL);
+  const ssize_t result = is_tls() ? tls_->try_write(wBuf_.get(), total)
+                                  : ::send(fd_, wBuf_.get(), total, MSG_DONTWAIT | MSG_NOSIGNAL);
   const uint32_t sent = result < 0 ? 0 : static_cast<uint32_t>(result);
   if (sent < total) {
     flushed_bytes_ = sent;
@@ -186,10 +214,7 @@ void FrameTransport::flush() {
   const uint32_t total = finish_frame();
   wBase_ = begin + kPrefix;
   for (uint32_t sent = std::exchange(flushed_bytes_, 0); sent < total;) {
-    arm_send();
-    uint32_t n = socket_->write_partial(begin + sent, total - sent);
-    if (n == 0) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
-    sent += n;
+    sent += write_socket(begin + sent, total - sent);
   }
   if (wBufSize_ > bufReclaimThresh_) {
     wBufSize_ = kBufferBytes;

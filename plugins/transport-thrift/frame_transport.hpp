@@ -8,6 +8,7 @@
 // - Reads and writes share one absolute deadline.
 // - One socket read can receive several small frames.
 // - A frame can be sent without blocking, and finished later if the socket is full.
+// - The connection can use the host's TLS.
 //
 // Concurrency: one thread at a time.
 #pragma once
@@ -16,11 +17,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include <kvstore/sdk/host.hpp>
 
 #include <thrift/transport/TBufferTransports.h>
 #include <thrift/transport/TSocket.h>
+
+#include "tls_socket.hpp"
 
 namespace kvstore::transport_thrift {
 
@@ -60,6 +64,15 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   void set_deadline(uint64_t deadline_ns) noexcept { deadline_ns_ = deadline_ns; }
   void set_frame_bytes_max(uint32_t n);
 
+  // Performs the handshake of a session on fd(), before the first frame. This function and all
+  // later reads and writes throw the errors of TlsSocket.
+  void start_tls(sdk::TlsSession session);
+  bool is_tls() const noexcept { return tls_ != nullptr; }
+  // Returns the identity in the other side's certificate, or "" without TLS.
+  std::string principal() { return is_tls() ? tls_->principal() : ""; }
+  // Ends the connection. Returns true if the other side closed it too, before the deadline.
+  bool finish() noexcept;
+
   // Waits for the next frame. Returns false if the peer closed the connection between frames.
   bool next_frame() { return readFrame(); }
   // Returns the number of unread bytes in the current frame.
@@ -69,7 +82,6 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   Frame& frame() noexcept { return *frame_; }
 
   int fd() const noexcept { return fd_; }
-  uint64_t bytes_read() const noexcept { return bytes_read_; }
   // Returns true if the remote end sent an HTTP response.
   bool is_http() const noexcept { return http_; }
 
@@ -86,6 +98,8 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
 
  private:
   uint32_t receive(uint8_t* to, uint32_t n);
+  uint32_t read_socket(uint8_t* to, uint32_t n);
+  uint32_t write_socket(const uint8_t* from, uint32_t n);
   void prepare_frame(uint32_t size);
   uint32_t finish_frame() noexcept;
   int remaining_ms() const;
@@ -93,6 +107,7 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   void arm_send();
 
   std::shared_ptr<apache::thrift::transport::TSocket> socket_;
+  std::unique_ptr<TlsSocket> tls_;  // null on a plain connection; destroyed before the socket
   const int fd_;
   sdk::Host host_;
   uint32_t frame_bytes_max_;
@@ -101,7 +116,6 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   bool send_armed_ = false;
   bool in_frame_ = false;
   bool http_ = false;
-  uint64_t bytes_read_ = 0;
   uint32_t flushed_bytes_ = 0;  // the part of the written frame that try_flush() has sent
   std::unique_ptr<Frame, FrameRelease> frame_;
   std::unique_ptr<uint8_t[]> ahead_;  // read ahead: [ahead_begin_, ahead_end_)

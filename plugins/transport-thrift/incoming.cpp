@@ -41,7 +41,7 @@ class Dispatcher : public wire::PeerLinkProcessor {
 
 }  // namespace
 
-Incoming::Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_handshake)
+Incoming::Incoming(Context& context, int fd, OnHandshake on_handshake)
     : context_(context),
       on_handshake_(std::move(on_handshake)),
       transport_(std::make_shared<FrameTransport>(fd, context.host, kHandshakeFrameMax)),
@@ -72,6 +72,7 @@ void Incoming::run() {
 void Incoming::serve() {
   Dispatcher dispatcher(*this);
   const uint64_t handshake_deadline = context_.deadline_in(context_.settings.handshake_timeout_ms);
+  if (context_.tls.mode() != KVS_TLS_OFF) accept_tls(handshake_deadline);
   while (!ending_) {
     bool unidentified = peer() == 0;
     bool stream = !unidentified && kind_ == kStreamKind;
@@ -84,6 +85,22 @@ void Incoming::serve() {
     if (!dispatcher.process(protocol_, protocol_, nullptr)) {
       throw sdk::Error(KVS_E_INVALID, "unexpected call");
     }
+  }
+}
+
+// Performs the TLS handshake if the other side begins one. A plain connection continues even if TLS
+// is required, so that the response to its handshake can name the remedy.
+void Incoming::accept_tls(uint64_t deadline_ns) {
+  if (!begins_with_tls(transport_->fd(), context_.host, deadline_ns)) return;
+  transport_->set_deadline(deadline_ns);
+  try {
+    transport_->start_tls(context_.tls.accept(transport_->fd()));
+  } catch (const sdk::Error& why) {
+    ending_ = true;
+    if (interrupted_.load()) return;
+    context_.counters.handshakes_refused++;
+    context_.complain("TLS handshake from " + remote_ + " failed", why.what());
+    transport_->finish();  // lets the other side read the alert
   }
 }
 
@@ -130,7 +147,12 @@ void Incoming::accept_handshake(wire::Answer& answer, const wire::Handshake& the
   if (theirs.kind != kStreamKind && (theirs.kind < 0 || theirs.kind >= KVS_LANE_COUNT)) {
     throw Refused(KVS_E_INVALID, "invalid lane " + std::to_string(theirs.kind));
   }
-  kvs_node_id peer = context_.validate_handshake(true, 0, theirs.handshake, remote_);
+  // Two nodes that both have TLS must not stay plain because of one broken connection.
+  if (theirs.after_tls && context_.tls.mode() != KVS_TLS_OFF) {
+    throw Refused(KVS_E_BUSY, "both nodes have TLS: the next attempt will use it");
+  }
+  kvs_node_id peer =
+      context_.validate_handshake(true, 0, theirs.handshake, remote_, transport_->principal());
   kind_ = theirs.kind;
   peer_.store(peer, std::memory_order_release);
   answer.status = KVS_OK;
@@ -138,7 +160,7 @@ void Incoming::accept_handshake(wire::Answer& answer, const wire::Handshake& the
   uint32_t frame_bytes_max = context_.settings.frame_bytes_max();
   transport_->set_frame_bytes_max(frame_bytes_max);
   protocol_->setStringSizeLimit(static_cast<int32_t>(frame_bytes_max));
-  if (kind_ == KVS_LANE_CONTROL) on_handshake_(peer);
+  if (kind_ == KVS_LANE_CONTROL) on_handshake_(peer, theirs.reloaded);
 }
 
 void Incoming::refuse(const int32_t status, const std::string& message) {

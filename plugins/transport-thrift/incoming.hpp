@@ -21,8 +21,11 @@ namespace kvstore::transport_thrift {
 
 class Incoming : public wire::PeerLinkNull {
  public:
+  // `reloaded` is true if the peer has new certificates since it last connected.
+  using OnHandshake = std::function<void(kvs_node_id peer, bool reloaded)>;
+
   // Takes ownership of `fd`. Calls `on_handshake` when a peer completes a control lane handshake.
-  Incoming(Context& context, int fd, std::function<void(kvs_node_id)> on_handshake);
+  Incoming(Context& context, int fd, OnHandshake on_handshake);
 
   void run();
   // [any-thread] Makes run() return soon.
@@ -44,12 +47,13 @@ class Incoming : public wire::PeerLinkNull {
 
  private:
   void serve();
+  void accept_tls(uint64_t deadline_ns);
   void accept_handshake(wire::Answer& answer, const wire::Handshake& theirs);
   void open_stream(wire::Answer& answer, const std::string& header, uint64_t total);
   void end_stream(kvs_status why);
 
   Context& context_;
-  const std::function<void(kvs_node_id)> on_handshake_;
+  const OnHandshake on_handshake_;
   std::shared_ptr<FrameTransport> transport_;
   std::shared_ptr<Protocol> protocol_;
   const std::string remote_;

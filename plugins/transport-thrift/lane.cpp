@@ -67,6 +67,7 @@ void Lane::open(std::shared_ptr<Channel> channel, uint64_t session) {
   channel_ = std::move(channel);
   session_ = session;
   failed_ = false;
+  paused_ = false;
 }
 
 void Lane::close() {
@@ -82,6 +83,19 @@ void Lane::close() {
   }
   for (const QueuedMessage& m : dropped) release(m);
   context_.counters.messages_dropped += dropped.size();
+}
+
+void Lane::pause() {
+  std::unique_lock lock(mutex_);
+  paused_ = true;
+  idle_.wait(lock, [this] { return !writing_ && encoded_count_ == 0; });
+}
+
+void Lane::resume(std::shared_ptr<Channel> channel) {
+  std::lock_guard lock(mutex_);
+  channel_ = std::move(channel);
+  paused_ = false;
+  work_.notify_one();
 }
 
 uint64_t Lane::queued_bytes() const {
@@ -123,7 +137,7 @@ kvs_status Lane::send(const kvs_tx_message* m, uint32_t n, uint32_t* accepted, k
     if (channel_ == nullptr || failed_) {
       return sdk::fail(err, KVS_E_UNREACHABLE, "the peer is not connected");
     }
-    const bool idle = queue_.empty() && !writing_;
+    const bool idle = queue_.empty() && !writing_ && !paused_;
     while (status == KVS_OK && *accepted < n) {
       status = take(m[*accepted], err);
       if (status == KVS_OK) ++*accepted;
@@ -156,12 +170,17 @@ bool Lane::send_directly() {
   return true;
 }
 
+// Requires mutex_. A paused lane still completes a frame that send() has begun.
+bool Lane::has_work() const {
+  return channel_ && !failed_ && !queue_.empty() && (!paused_ || encoded_count_ != 0);
+}
+
 void Lane::run() {
   ::pthread_setname_np(::pthread_self(), "peer-send");
   Messages messages;
   std::unique_lock lock(mutex_);
   for (;;) {
-    work_.wait(lock, [this] { return stopping_ || (channel_ && !failed_ && !queue_.empty()); });
+    work_.wait(lock, [this] { return stopping_ || has_work(); });
     if (stopping_) return;
     messages.swap(queue_);
     const size_t encoded_count = std::exchange(encoded_count_, 0);

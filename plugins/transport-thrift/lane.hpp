@@ -7,7 +7,8 @@
 // Lifecycle: start(), one open() and close() for each session, then stop().
 //
 // Concurrency: send() may be called on any thread. The owning Peer calls the other methods, on its
-// link thread or during startup and shutdown.
+// link thread or during startup and shutdown. The lane's lock gives the channel, and thus its TLS
+// session, to one thread at a time.
 #pragma once
 
 #include <condition_variable>
@@ -45,6 +46,11 @@ class Lane {
   // channel must already have been interrupted. Idempotent.
   void close();
 
+  // Waits until the channel is unused and holds no partial frame. Messages are queued until
+  // resume(), which continues the session on `channel`, or until close().
+  void pause();
+  void resume(std::shared_ptr<Channel> channel);
+
   // See kvs_transport_api::send.
   kvs_status send(const kvs_tx_message* m, uint32_t n, uint32_t* accepted, kvs_error* err);
   uint64_t queued_bytes() const;
@@ -55,6 +61,7 @@ class Lane {
   using Messages = std::vector<QueuedMessage>;
 
   void run();
+  bool has_work() const;
   bool send_directly();
   bool write_all(Channel& channel, std::span<const QueuedMessage> messages, size_t encoded_count);
   void count_sent(std::span<const QueuedMessage> frame);
@@ -75,6 +82,7 @@ class Lane {
   uint64_t session_ = 0;
   uint64_t bytes_ = 0;    // total cost of the messages queued or being written
   bool writing_ = false;  // the thread is using the channel
+  bool paused_ = false;
   bool failed_ = false;
   bool owes_writable_ = false;
   bool stopping_ = false;

@@ -19,7 +19,8 @@ Peer::Peer(Context& context, kvs_node_id id, std::shared_ptr<Remote> remote)
     : context_(context),
       id_(id),
       remote_(std::move(remote)),
-      backoff_ms_(context.settings.backoff_min_ms) {
+      backoff_ms_(context.settings.backoff_min_ms),
+      tls_generation_(context.tls_generation()) {
   Lane::Callbacks callbacks;
   callbacks.on_failed = [this] { interrupt_.wake().notify(); };
   callbacks.on_writable = [this](uint64_t session, uint32_t lane) {
@@ -61,7 +62,8 @@ void Peer::set_remote(std::shared_ptr<Remote> remote) {
   interrupt_.wake().notify();
 }
 
-void Peer::poke() {
+void Peer::poke(bool reloaded) {
+  if (reloaded) renewal_due_.store(true);
   std::lock_guard lock(mutex_);
   if (!backing_off_) return;
   poked_ = true;
@@ -122,7 +124,7 @@ void Peer::run() {
     interrupt_.wake().drain();
     Channels channels;
     if (dial_lanes(&channels)) serve(std::move(channels));
-    interrupt_.detach_all();
+    interrupt_.keep_only({});
     back_off();
   }
   finished_.store(true, std::memory_order_release);
@@ -136,8 +138,10 @@ bool Peer::dial_lanes(Channels* channels) {
     redial_ = false;
   }
   try {
-    *channels = remote->connect(kLookupLimit, interrupt_,
-                                [this](const sdk::SocketAddress& at) { return dial_lanes_at(at); });
+    *channels = remote->connect(kLookupLimit, interrupt_, [&](const sdk::SocketAddress& at) {
+      return dial_lanes_at(remote->address().host, at);
+    });
+    interrupt_.keep_only(*channels);
     return true;
   } catch (const Refused& why) {
     report_refused(why);
@@ -147,13 +151,18 @@ bool Peer::dial_lanes(Channels* channels) {
   return false;
 }
 
-Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
+Channels Peer::dial_lanes_at(const std::string& host, const sdk::SocketAddress& at) {
   const Settings& s = context_.settings;
+  const uint64_t generation = context_.tls_generation();
+  renewal_due_.store(false);
+  DialTarget target{id_, host, at, 0, generation != tls_generation_};
   Channels channels;
-  for (int32_t lane = 0; lane < KVS_LANE_COUNT; ++lane) {
+  for (; target.kind < KVS_LANE_COUNT; ++target.kind) {
     const uint64_t deadline = context_.deadline_in(s.connect_timeout_ms + s.handshake_timeout_ms);
-    channels.push_back(dial(context_, interrupt_, id_, at, lane, deadline));
+    channels.push_back(dial(context_, interrupt_, target, deadline));
   }
+  reached_ = std::move(target);
+  tls_generation_ = generation;
   return channels;
 }
 
@@ -161,13 +170,14 @@ Peer::Channels Peer::dial_lanes_at(const sdk::SocketAddress& at) {
 void Peer::report_refused(const Refused& why) {
   std::string key =
       std::to_string(why.event_kind) + " " + std::to_string(why.code()) + " " + why.what();
-  report_connect_failure("refused: " + std::string(why.what()));
+  report_connect_failure("refused: " + std::string(why.what()),
+                         why.code() == KVS_E_UNAUTHENTICATED);
   if (key == last_refusal_) return;
   last_refusal_ = std::move(key);
   emit(why.event_kind, 0, why.code(), 0, why.what());
 }
 
-void Peer::report_connect_failure(const std::string& why) {
+void Peer::report_connect_failure(const std::string& why, bool is_tls) {
   bool news = false;
   std::string address;
   {
@@ -177,8 +187,9 @@ void Peer::report_connect_failure(const std::string& why) {
     trouble_ = why;
     address = remote_->address().text();
   }
-  context_.host.log(news ? KVS_LEVEL_INFO : KVS_LEVEL_DEBUG,
-                    "peer " + node_text(id_) + " at " + address + " cannot be reached: " + why);
+  const std::string what = "peer " + node_text(id_) + " at " + address + " cannot be reached";
+  if (is_tls) return context_.complain(what, why);  // needs an operator
+  context_.host.log(news ? KVS_LEVEL_INFO : KVS_LEVEL_DEBUG, what + ": " + why);
 }
 
 bool Peer::begin_session() {
@@ -199,7 +210,7 @@ void Peer::serve(Channels channels) {
   for (size_t i = 0; i < lanes_.size(); ++i) lanes_[i]->open(channels[i], session);
   emit(KVS_PEER_CONNECTED, session, KVS_OK, 0, {});
 
-  kvs_status why = watch(channels);
+  kvs_status why = watch(&channels);
 
   for (const auto& channel : channels) channel->interrupt();
   for (auto& lane : lanes_) lane->close();
@@ -217,22 +228,57 @@ void Peer::serve(Channels channels) {
 
 // Blocks until the session ends. A lane receives nothing after the handshake, so a readable socket
 // means that the connection has ended.
-kvs_status Peer::watch(const Channels& channels) {
-  std::array<pollfd, KVS_LANE_COUNT + 1> polled{};
-  for (size_t i = 0; i < channels.size(); ++i)
-    polled[i] = {channels[i]->fd(), POLLIN | POLLRDHUP, 0};
-  polled.back() = {interrupt_.wake().fd(), POLLIN, 0};
+kvs_status Peer::watch(Channels* channels) {
+  const int renewal_ms = static_cast<int>(context_.settings.backoff_max_ms);
+  const int timeout_ms = context_.tls.mode() == KVS_TLS_OFF ? -1 : renewal_ms;
   for (;;) {
-    if (poll(polled.data(), polled.size(), -1) < 0) continue;  // EINTR
+    std::array<pollfd, KVS_LANE_COUNT + 1> polled{};
+    for (size_t i = 0; i < channels->size(); ++i)
+      polled[i] = {(*channels)[i]->fd(), POLLIN | POLLRDHUP, 0};
+    polled.back() = {interrupt_.wake().fd(), POLLIN, 0};
+    const int ready = poll(polled.data(), polled.size(), timeout_ms);
+    if (ready < 0) continue;  // EINTR
     interrupt_.wake().drain();
     {
       std::lock_guard lock(mutex_);
       if (closed_ || redial_) return KVS_E_CANCELLED;
     }
-    for (size_t i = 0; i < channels.size(); ++i) {
+    for (size_t i = 0; i < channels->size(); ++i) {
       if (polled[i].revents != 0 || lanes_[i]->failed()) return KVS_E_UNREACHABLE;
     }
+    if (ready == 0 && !renew(channels)) return KVS_E_UNREACHABLE;
   }
+}
+
+// Moves the session to new connections if either node has reloaded its certificates. The hosts
+// close connections whose certificate expires or loses its CA, which would end the session. Keeps
+// the old connections if new ones cannot be opened. Returns false if the session must end.
+bool Peer::renew(Channels* channels) {
+  if (!renewal_due_.load() && context_.tls_generation() == tls_generation_) return true;
+  Channels next;
+  try {
+    next = dial_lanes_at(reached_.host, reached_.at);
+  } catch (const std::exception& e) {
+    renewal_due_.store(true);
+    interrupt_.keep_only(*channels);
+    if (!interrupt_.cancelled()) {
+      context_.complain("peer " + node_text(id_) + " stays connected with the old certificates",
+                        e.what());
+    }
+    return true;
+  }
+  for (size_t i = 0; i < lanes_.size(); ++i) {
+    lanes_[i]->pause();
+    // New messages must not overtake those on the old connection.
+    const uint64_t deadline_ns = context_.deadline_in(context_.settings.dead_peer_timeout_ms);
+    if (!(*channels)[i]->finish(deadline_ns)) return false;
+    (*channels)[i] = next[i];
+    lanes_[i]->resume(next[i]);
+  }
+  interrupt_.keep_only(*channels);
+  context_.counters.renewals++;
+  context_.host.log(KVS_LEVEL_INFO, "peer " + node_text(id_) + " has new TLS connections");
+  return true;
 }
 
 void Peer::back_off() {

@@ -4,6 +4,9 @@
 // and the thread monitors their sockets. The session ends (DISCONNECTED) when a socket closes, a
 // write fails or the address changes. The thread then reconnects after a backoff.
 //
+// When either node has reloaded its certificates, the link thread moves the session to new
+// connections. The host sees no event, and messages stay in order.
+//
 // The link thread emits all of the peer's events, in order, except WRITABLE. A lane's thread emits
 // that one during the session.
 #pragma once
@@ -32,8 +35,9 @@ class Peer {
   void start();
   void set_remote(std::shared_ptr<Remote> remote);
   std::shared_ptr<Remote> remote() const;
-  // Ends the current backoff. Called when the peer is known to be up.
-  void poke();
+  // Ends the current backoff. Called when the peer is known to be up. `reloaded` is true if it has
+  // new certificates.
+  void poke(bool reloaded);
 
   // After it returns, no more events are emitted and all messages have been released. Idempotent.
   // Must not be called from a callback.
@@ -54,15 +58,14 @@ class Peer {
   Status status() const;
 
  private:
-  using Channels = std::vector<std::shared_ptr<Channel>>;
-
   void run();
   bool dial_lanes(Channels* channels);
-  Channels dial_lanes_at(const sdk::SocketAddress& at);
+  Channels dial_lanes_at(const std::string& host, const sdk::SocketAddress& at);
   void report_refused(const Refused& why);
-  void report_connect_failure(const std::string& why);
+  void report_connect_failure(const std::string& why, bool is_tls = false);
   void serve(Channels channels);
-  kvs_status watch(const Channels& channels);
+  kvs_status watch(Channels* channels);
+  bool renew(Channels* channels);
   void back_off();
   bool begin_session();
   bool closed() const;
@@ -89,7 +92,10 @@ class Peer {
   // Link thread only.
   uint32_t backoff_ms_ = 0;
   std::string last_refusal_;
+  DialTarget reached_;       // where the lanes were last connected
+  uint64_t tls_generation_;  // of this node's certificates at that time
 
+  std::atomic<bool> renewal_due_{false};
   std::atomic<bool> finished_{false};
   std::thread thread_;
 };

@@ -6,6 +6,8 @@ struct Handshake {
   1: i32 protocol  // version of this file's protocol: kProtocolVersion
   2: i32 kind      // a lane (0 control, 1 log, 2 client), or 255 for one bulk stream
   3: binary handshake  // the host's opaque handshake data, at most 4 KiB
+  4: optional bool after_tls  // the connection is plain because a TLS handshake has just failed
+  5: optional bool reloaded   // the connecting node has new certificates since it last connected
 }
 
 struct Answer {

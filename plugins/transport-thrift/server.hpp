@@ -3,7 +3,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -18,7 +17,7 @@ namespace kvstore::transport_thrift {
 
 class Server {
  public:
-  Server(Context& context, std::function<void(kvs_node_id)> on_handshake)
+  Server(Context& context, Incoming::OnHandshake on_handshake)
       : context_(context), on_handshake_(std::move(on_handshake)) {}
   ~Server() { stop(); }
 
@@ -47,7 +46,7 @@ class Server {
   void reap();
 
   Context& context_;
-  const std::function<void(kvs_node_id)> on_handshake_;
+  const Incoming::OnHandshake on_handshake_;
   Address bound_;
   int listen_fd_ = -1;
   WakeFd wake_;

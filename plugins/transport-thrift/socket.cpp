@@ -22,6 +22,7 @@ namespace kvstore::transport_thrift {
 namespace {
 
 constexpr int kBacklog = 128;
+constexpr uint64_t kPollMsMax = 3'600'000;
 constexpr std::chrono::milliseconds kListenLookupLimit{30'000};
 
 struct FdGuard {
@@ -135,6 +136,29 @@ void tune(int fd, uint32_t dead_ms) noexcept {
   set_int(fd, IPPROTO_TCP, TCP_KEEPINTVL, interval_s);
   set_int(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
   set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(dead_ms));
+}
+
+bool wait_ready(int fd, short events, sdk::Host host, uint64_t deadline_ns) noexcept {
+  for (pollfd polled{fd, events, 0};;) {
+    int timeout_ms = -1;
+    if (deadline_ns != 0) {
+      const uint64_t now_ns = host.now_ns();
+      if (now_ns >= deadline_ns) return false;
+      timeout_ms = static_cast<int>(std::min((deadline_ns - now_ns) / 1'000'000 + 1, kPollMsMax));
+    }
+    if (poll(&polled, 1, timeout_ms) > 0) return true;
+  }
+}
+
+bool close_gracefully(int fd, sdk::Host host, uint64_t deadline_ns) noexcept {
+  ::shutdown(fd, SHUT_WR);
+  while (wait_ready(fd, POLLIN, host, deadline_ns)) {
+    char discarded[4096];
+    const ssize_t n = ::recv(fd, discarded, sizeof discarded, MSG_DONTWAIT);
+    if (n == 0) return true;
+    if (n < 0 && errno != EAGAIN && errno != EINTR) break;
+  }
+  return false;
 }
 
 std::string address_text(const sdk::SocketAddress& address) {

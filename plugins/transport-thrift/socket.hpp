@@ -4,13 +4,14 @@
 // - numeric IPv6 addresses on hosts without IPv6 routes
 // - socket options that detect dead peers
 //
-// Blocking reads and writes use Thrift's TSocket.
+// Reads and writes use Thrift's TSocket, or TlsSocket.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <string_view>
 
+#include <kvstore/sdk/host.hpp>
 #include <kvstore/sdk/host_addresses.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
 
@@ -53,6 +54,14 @@ Listener listen_on(const Address& address);
 // Enables TCP_NODELAY and keep-alive probes. The socket fails if the peer acknowledges neither
 // probes nor data for `dead_ms`. Best effort.
 void tune(int fd, uint32_t dead_ms) noexcept;
+
+// Waits for poll() `events` on `fd`, or for its end. Returns false at the deadline; 0 means none.
+bool wait_ready(int fd, short events, sdk::Host host, uint64_t deadline_ns) noexcept;
+
+// Ends the sending direction and discards input until the other side closes too. Returns false at
+// the deadline or if the connection fails. Closing a socket with unread input would reset the
+// connection instead, and the other side could lose the last bytes.
+bool close_gracefully(int fd, sdk::Host host, uint64_t deadline_ns) noexcept;
 
 // "ip:port".
 std::string address_text(const sdk::SocketAddress& address);

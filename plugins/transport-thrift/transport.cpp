@@ -166,6 +166,7 @@ std::string Transport::stats() const {
                         {"messages_dropped", c.messages_dropped.load()},
                         {"sends_refused", c.sends_refused.load()},
                         {"sessions", c.sessions.load()},
+                        {"renewals", c.renewals.load()},
                         {"handshakes_refused", c.handshakes_refused.load()},
                         {"incoming_connections_closed", c.connections_closed.load()},
                         {"incoming_connections", server_.connections()},

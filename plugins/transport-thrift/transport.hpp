@@ -50,8 +50,8 @@ class Transport {
   void reap();
 
   Context context_;
-  Server server_{context_, [this](kvs_node_id id) {
-                   if (auto peer = find(id)) peer->poke();
+  Server server_{context_, [this](kvs_node_id id, bool reloaded) {
+                   if (auto peer = find(id)) peer->poke(reloaded);
                  }};
 
   std::mutex control_mutex_;  // serializes peer_set, peer_remove, start and stop

@@ -37,10 +37,10 @@ void TxStream::open(kvs_node_id to, Remote& remote, const kvs_slice& header, uin
       throw sdk::Error(KVS_E_INVALID, "the stream's header is larger than 4 KiB");
     }
     uint64_t deadline = context_.deadline_in(timeout_ms);
-    channel_ = remote.connect(std::chrono::milliseconds(timeout_ms), interrupt_,
-                              [&](const sdk::SocketAddress& at) {
-                                return dial(context_, interrupt_, to, at, kStreamKind, deadline);
-                              });
+    channel_ = remote.connect(
+        std::chrono::milliseconds(timeout_ms), interrupt_, [&](const sdk::SocketAddress& at) {
+          return dial(context_, interrupt_, {to, remote.address().host, at, kStreamKind}, deadline);
+        });
     wire::Answer answer;
     channel_->call(deadline, [&](wire::PeerLinkClient& c) {
       c.streamOpen(answer, std::string(sdk::view(header)), static_cast<int64_t>(total_bytes));
