@@ -116,3 +116,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not write {{ $value }} log lines in 15 minutes"
           action: "Check that its stderr is being read and that the disk holding log_file has free space."
+      - alert: KvstoreCertificateExpiresSoon
+        expr: kvstore_tls_certificate_not_after_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 30 days"
+          action: "Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart."
+      - alert: KvstoreCertificateExpiresVerySoon
+        expr: kvstore_tls_certificate_not_after_seconds - time() < 7 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 7 days; its connections will then fail"
+          action: "Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart."
+      # A single failure is normal while the key and the certificate are being replaced.
+      - alert: KvstoreCertificateReloadFails
+        expr: increase(kvstore_tls_reloads_total{result="failed"}[15m]) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its changed TLS files and still uses the old ones"
+          action: "The node's log gives the reason. Repair the files before the node restarts."

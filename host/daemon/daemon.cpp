@@ -32,6 +32,7 @@
 #include "host/metrics.hpp"
 #include "host/plugin_options.hpp"
 #include "host/services.hpp"
+#include "host/tls/quorum_guard.hpp"
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/identity_file.hpp"
@@ -211,6 +212,15 @@ void refresh_periodically(tls::Service* tls, boost::asio::steady_timer* timer) {
   });
 }
 
+// Tells the TLS service who the voters are, and the node when its certificate expires.
+void connect_tls(tls::Service* tls, node::runtime::ServerOptions* options) {
+  if (tls->table() == nullptr) return;
+  const auto guard = std::make_shared<tls::QuorumGuard>(options->name);
+  options->on_voters = std::bind_front(&tls::QuorumGuard::set_voters, guard);
+  tls->set_reload_check(std::bind_front(&tls::QuorumGuard::check, guard));
+  options->node.certificate_problem = [tls] { return tls->expiry_problem(std::time(nullptr)); };
+}
+
 // Serves until a signal or a fatal error.
 int serve(node::runtime::ServerOptions options, tls::Service* tls,
           const std::function<void()>& reload) {
@@ -225,6 +235,7 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
   wait_for_signals(&signals, &loop, reload);
   boost::asio::steady_timer tls_timer(loop);
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
+  connect_tls(tls, &options);
 
   node::runtime::Server server(std::move(options));
   if (Status s = server.start(); !s.ok()) {

@@ -190,4 +190,11 @@ std::optional<Expiry> Service::expiry() const {
   return Expiry{context->material()->cert_path, own.not_after};
 }
 
+std::string Service::expiry_problem(int64_t now) const {
+  const std::optional<Expiry> next = expiry();
+  if (!next || next->not_after - now >= kDaySeconds) return "";
+  return fmt::format("the certificate in {} {} at {}: renew it", next->path,
+                     next->not_after > now ? "expires" : "expired", time_text(next->not_after));
+}
+
 }  // namespace kvstore::host::tls

@@ -62,6 +62,8 @@ class Service {
 
   // Returns the earliest expiry in this node's chain, including its CA.  [any-thread]
   std::optional<Expiry> expiry() const;
+  // Describes that expiry if it is less than a day after `now`, or returns "".  [any-thread]
+  std::string expiry_problem(int64_t now) const;
 
  private:
   struct Impl;

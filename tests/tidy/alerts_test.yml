@@ -1,4 +1,4 @@
-# Goal: alerts fire for dead nodes, by name, and not for removed ones.
+# Goal: alerts fire for dead nodes, by name, and not for removed ones; and for certificates.
 # Method: promtool evaluates deploy/alerts.yml over sample series.
 rule_files: [../../deploy/alerts.yml]
 evaluation_interval: 15s
@@ -45,3 +45,37 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape any kvstore node
               action: Check the machines and the network, then each node's log.
+  - name: certificates have 6, 29 and 31 days left; one reload fails once, and one keeps failing
+    interval: 1m
+    input_series:
+      - {series: 'kvstore_tls_certificate_not_after_seconds{instance="a",file="node.crt"}', values: '518400x40'}
+      - {series: 'kvstore_tls_certificate_not_after_seconds{instance="b",file="ca.crt"}', values: '2505600x40'}
+      - {series: 'kvstore_tls_certificate_not_after_seconds{instance="c",file="node.crt"}', values: '2678400x40'}
+      - {series: 'kvstore_tls_reloads_total{instance="a",result="failed"}', values: '0x20 1x20'}
+      - {series: 'kvstore_tls_reloads_total{instance="b",result="failed"}', values: '0+6x40'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: KvstoreCertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, file: node.crt}
+            exp_annotations:
+              summary: node.crt on a expires in less than 30 days
+              action: &renew Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart.
+          - exp_labels: {severity: warning, instance: b, file: ca.crt}
+            exp_annotations:
+              summary: ca.crt on b expires in less than 30 days
+              action: *renew
+      - eval_time: 30m
+        alertname: KvstoreCertificateExpiresVerySoon
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, file: node.crt}
+            exp_annotations:
+              summary: node.crt on a expires in less than 7 days; its connections will then fail
+              action: *renew
+      - eval_time: 30m
+        alertname: KvstoreCertificateReloadFails
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b, result: failed}
+            exp_annotations:
+              summary: b cannot load its changed TLS files and still uses the old ones
+              action: The node's log gives the reason. Repair the files before the node restarts.
