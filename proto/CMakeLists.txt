@@ -17,9 +17,9 @@ function(kvs_proto name)
 endfunction()
 
 kvs_proto(kvstore_etcd_proto
-  etcd/auth.proto etcd/cluster.proto etcd/election.proto etcd/header.proto etcd/kv.proto etcd/lease.proto
-  etcd/lock.proto etcd/maintenance.proto etcd/mvcc.proto etcd/watch.proto grpc/health.proto
-  grpc/reflection.proto)
+  etcd/auth.proto etcd/authpb.proto etcd/cluster.proto etcd/election.proto etcd/header.proto etcd/kv.proto
+  etcd/lease.proto etcd/lock.proto etcd/maintenance.proto etcd/mvcc.proto etcd/watch.proto
+  grpc/health.proto grpc/reflection.proto)
 kvs_proto(kvstore_proto kvstore.proto)
 if(KVS_SANITIZE MATCHES thread)
   target_compile_options(kvstore_proto PUBLIC -include${CMAKE_CURRENT_SOURCE_DIR}/tsan_layout.hpp)

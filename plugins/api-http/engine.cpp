@@ -2,6 +2,8 @@
 
 #include <optional>
 
+#include <kvstore/sdk/auth_code.hpp>
+
 namespace kvstore::http {
 namespace {
 
@@ -149,8 +151,10 @@ std::string Engine::metrics(const kvs_call& call) const {
   std::string text;
   kvs_error err = sdk::make_error();
   const kvs_status status = table_->metrics(table_->ctx, &call, sdk::append_to_string, &text, &err);
-  if (status != KVS_OK) throw error_from_status(status, err.message);
-  return text;
+  if (status == KVS_OK) return text;
+  ApiError error = error_from_status(status, err.message);
+  if (status == KVS_E_UNAUTHENTICATED) error.code = sdk::unauthenticated_code(call);
+  throw error;
 }
 
 kvs_call Engine::mark(kvs_call call) {

@@ -221,11 +221,9 @@ def test_auth_is_off():
         assert not cluster[0].auth.AuthStatus().enabled
         equal(cluster.etcdctl("--user=a:b", "put", "a", "1"), "OK\n")
         cluster.etcdctl("auth", "disable")
-        refused(cluster, "kvstore has no users", "auth", "enable")
         for kind in ("user", "role"):
             equal(cluster.etcdctl(kind, "list"), "")
             refused(cluster, f"{kind} name not found", kind, "get", "a")
-            refused(cluster, "kvstore has no users", kind, "add", "a:b")
 
 
 def test_moving_from_etcd():

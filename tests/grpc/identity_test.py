@@ -67,6 +67,9 @@ def test_http():
         for method, path in routes:
             for credential, status, code in cases:
                 response = api.send(method, "/api/v1/" + path, credential)
+                if path == "metrics" and status == 401 and credential:
+                    # This function has no result with a code, so the plugin derives one.
+                    code = "login_failed" if credential.startswith("Basic") else "invalid_token"
                 equal((path, response.status, json.load(response)["error"]),
                       (path, status, {"code": code, "message": f"<{credential}> secure",
                                       "retryable": False, "committed": "no"}))
@@ -129,9 +132,14 @@ def test_grpc_watch():
             revision = node.kv.Put(key=b"k").header.revision
             with Stream(api.stub("etcdserverpb.Watch").Watch, metadata) as stream:
                 stream.send(create_request={"key": b"k", "start_revision": revision})
-                with fails(code, "etcdserver: " + text):
-                    while True:
-                        assert not stream.receive().events
+                if code == "UNAUTHENTICATED":  # the client should log in again and resume
+                    with fails("UNAVAILABLE", "etcdserver: " + text):
+                        while True:
+                            assert not stream.receive().events
+                else:
+                    while not (response := stream.receive()).canceled:
+                        assert not response.events
+                    assert response.cancel_reason.endswith(text)
             native = Receiver(api.stub(NATIVE).Watch(range={"key": b"k"}, from_revision=revision,
                                                      metadata=metadata))
             with fails(code):

@@ -1,5 +1,11 @@
-// etcd's Auth service for a cluster that has no users and no authentication.
+// etcd's Auth service, on the verbs auth.* of VERBS.md.
+#include <algorithm>
+#include <exception>
+
+#include <kvstore/sdk/text/base64.hpp>
+
 #include <etcd/auth.pb.h>
+#include <nlohmann/json.hpp>
 
 #include "etcd/protocol.hpp"
 #include "services.hpp"
@@ -7,46 +13,304 @@
 namespace kvstore::grpc::etcd {
 namespace {
 
-template <typename Request, typename Response>
-Task<> respond_with_header(Call& call, const Request&, Response* response) {
-  const uint64_t revision = co_await local_revision(call);
+using nlohmann::json;
+
+constexpr const char* kRootName = "root";
+// As a range's end, it means that there is none.
+constexpr std::string_view kOpenEnd("\0", 1);
+
+Status precondition_error(std::string_view text) {
+  return etcd_error(Code::kFailedPrecondition, text);
+}
+
+json named(const std::string& name) {
+  return {{"name", name}};
+}
+
+// A verb may end the caller's session, so the revision is not read with the caller's identity.
+template <typename Response>
+void set_recent_header(const Call& call, Response* response) {
+  const uint64_t revision =
+      std::max<uint64_t>(call.node().revision, call.context().written_revision);
   set_header(call, revision, response->mutable_header());
 }
 
-Task<> auth_status(Call& call, const pb::AuthStatusRequest& request,
-                   pb::AuthStatusResponse* response) {
-  response->set_authrevision(1);  // as in a new etcd cluster
-  return respond_with_header(call, request, response);
+// Runs a verb whose result the response does not need.  If the verb fails with "not_granted", the
+// error has the text `not_granted`.
+template <typename Response>
+Task<> change_rules(Call& call, const char* verb, const json& arguments, Response* response,
+                    const char* not_granted = "") {
+  try {
+    co_await control(call, verb, arguments);
+  } catch (const EngineError& error) {
+    if (error.code != "not_granted") throw;
+    throw precondition_error(not_granted);
+  }
+  set_recent_header(call, response);
+}
+
+// Runs a verb.  Returns true if it fails with the code `expected`, and throws any other error.
+Task<bool> fails_with(Call& call, const char* verb, const json& arguments, const char* expected) {
+  try {
+    co_await control(call, verb, arguments);
+  } catch (const EngineError& error) {
+    if (error.code != expected) throw;
+    co_return true;
+  }
+  co_return false;
+}
+
+// ---- The state and sessions
+
+Task<> auth_enable(Call& call, const pb::AuthEnableRequest&, pb::AuthEnableResponse* response) {
+  const json root = named(kRootName), arguments = {{"state", "on"}};
+  try {
+    const bool lacks_root = co_await fails_with(call, "auth.set", arguments, "root_required");
+    if (!lacks_root) co_return set_recent_header(call, response);
+  } catch (const EngineError& error) {
+    if (error.status != KVS_E_CONFLICT && error.status != KVS_E_UNSUPPORTED) throw;
+    throw Status(Code::kFailedPrecondition,
+                 error.message + " (etcdctl has no 'force'; see kvstore-client auth)");
+  }
+  // After the second text, etcdctl creates the role and tries again.
+  const bool lacks_user = co_await fails_with(call, "auth.user.get", root, "user_not_found");
+  throw precondition_error(lacks_user ? "root user does not exist"
+                                      : "root user does not have root role");
+}
+
+Task<> auth_disable(Call& call, const pb::AuthDisableRequest&, pb::AuthDisableResponse* response) {
+  const json arguments = {{"state", "off"}};
+  co_await change_rules(call, "auth.set", arguments, response);
+}
+
+Task<> auth_status(Call& call, const pb::AuthStatusRequest&, pb::AuthStatusResponse* response) {
+  const json arguments = json::object();
+  const json status = co_await control(call, "auth.status", arguments);
+  response->set_enabled(status.at("state") == "on");
+  response->set_authrevision(status.at("rules_revision").get<uint64_t>() + 1);  // etcd starts at 1
+  set_recent_header(call, response);
+}
+
+// Returns the `state` of auth.status, which an anonymous caller gets unless it is "on".
+Task<std::string> auth_state(Call& call, std::string_view token) {
+  kvs_call caller = engine_call(call);
+  caller.credential = sdk::slice(token);
+  const json arguments = json::object();
+  try {
+    const json status = co_await control(call, caller, "auth.status", arguments);
+    co_return status.at("state").get<std::string>();
+  } catch (const EngineError& error) {
+    if (!error.is_access_error()) throw;
+  }
+  co_return "on";
+}
+
+// In the state "observe", a correct password yields a token, so that clients can be given their
+// users before auth is on.
+Task<> authenticate(Call& call, const pb::AuthenticateRequest& request,
+                    pb::AuthenticateResponse* response) {
+  const json arguments = {{"user", request.name()}, {"password", request.password()}};
+  std::exception_ptr failure;
+  try {
+    const json session = co_await control(call, "auth.login", arguments);
+    response->set_token(session.at("token").get<std::string>());
+  } catch (EngineError& error) {
+    if (error.status == KVS_E_INVALID) error.code = "login_failed";
+    failure = std::current_exception();
+  }
+  const std::string state = co_await auth_state(call, response->token());
+  // After this error, a client continues without its user.
+  if (state == "off" || (failure && state != "on"))
+    throw precondition_error("authentication is not enabled");
+  if (failure) std::rethrow_exception(failure);
+  set_recent_header(call, response);
+}
+
+// ---- Users
+
+// Returns the arguments of auth.user.put.  etcd's hashedPassword is a bcrypt hash in base64.
+template <typename Request>
+json user_with_password(const Request& request) {
+  json user = named(request.name());
+  if (request.hashedpassword().empty()) {
+    user["password"] = request.password();
+    return user;
+  }
+  std::string hash = sdk::base64_decode(request.hashedpassword()).value_or("");
+  if (!std::ranges::all_of(hash, [](char c) { return c > ' ' && c < '\x7f'; })) hash.clear();
+  user["password_hash"] = hash;  // the verb refuses an empty one
+  return user;
+}
+
+Task<> user_add(Call& call, const pb::AuthUserAddRequest& request,
+                pb::AuthUserAddResponse* response) {
+  if (request.name().empty()) throw etcd_error(Code::kInvalidArgument, "user name is empty");
+  json user = request.options().no_password() ? named(request.name()) : user_with_password(request);
+  user["exists"] = false;
+  co_await change_rules(call, "auth.user.put", user, response);
+}
+
+Task<> user_change_password(Call& call, const pb::AuthUserChangePasswordRequest& request,
+                            pb::AuthUserChangePasswordResponse* response) {
+  json user = user_with_password(request);
+  user["exists"] = true;
+  co_await change_rules(call, "auth.user.put", user, response);
+}
+
+Task<> user_get(Call& call, const pb::AuthUserGetRequest& request,
+                pb::AuthUserGetResponse* response) {
+  const json arguments = named(request.name());
+  const json user = co_await control(call, "auth.user.get", arguments);
+  for (const json& role : user.at("roles")) response->add_roles(role.get<std::string>());
+  set_recent_header(call, response);
+}
+
+Task<> user_list(Call& call, const pb::AuthUserListRequest&, pb::AuthUserListResponse* response) {
+  const json arguments = json::object();
+  const json list = co_await control(call, "auth.user.list", arguments);
+  for (const json& user : list.at("users")) response->add_users(user.at("name").get<std::string>());
+  set_recent_header(call, response);
+}
+
+Task<> user_delete(Call& call, const pb::AuthUserDeleteRequest& request,
+                   pb::AuthUserDeleteResponse* response) {
+  const json arguments = named(request.name());
+  co_await change_rules(call, "auth.user.delete", arguments, response);
+}
+
+// etcd grants the role root even if it has not been created.
+Task<> user_grant_role(Call& call, const pb::AuthUserGrantRoleRequest& request,
+                       pb::AuthUserGrantRoleResponse* response) {
+  const json grant = {{"name", request.user()}, {"role", request.role()}};
+  if (request.role() == kRootName) {
+    const bool lacks_role = co_await fails_with(call, "auth.user.grant", grant, "role_not_found");
+    if (!lacks_role) co_return set_recent_header(call, response);
+    const json role = named(kRootName);
+    co_await control(call, "auth.role.put", role);
+  }
+  co_await change_rules(call, "auth.user.grant", grant, response);
+}
+
+Task<> user_revoke_role(Call& call, const pb::AuthUserRevokeRoleRequest& request,
+                        pb::AuthUserRevokeRoleResponse* response) {
+  const json grant = {{"name", request.name()}, {"role", request.role()}};
+  co_await change_rules(call, "auth.user.revoke", grant, response,
+                        "role is not granted to the user");
+}
+
+// ---- Roles
+
+// Returns the arguments that name a role and a range.
+json role_with_range(const std::string& role, const std::string& key, const std::string& end) {
+  json out = named(role);
+  if (end.empty()) {
+    out["key_base64"] = sdk::base64_encode(key);
+  } else if (end == kOpenEnd && key.empty()) {
+    out["all"] = true;
+  } else if (end == end_of_prefix(key)) {
+    out["prefix_base64"] = sdk::base64_encode(key);
+  } else {
+    out["start_base64"] = sdk::base64_encode(key);
+    if (end != kOpenEnd) out["end_base64"] = sdk::base64_encode(end);
+  }
+  return out;
+}
+
+// Returns a bound of a permission's range, or an empty string if it is absent.
+std::string bound_of(const json& permission, const std::string& field) {
+  if (permission.contains(field)) return permission[field].get<std::string>();
+  return sdk::base64_decode(permission.value(field + "_base64", "")).value();
+}
+
+// etcd has no access "grant", so a permission that has only this one is not shown.
+void add_permission(const json& permission, pb::AuthRoleGetResponse* response) {
+  const json& access = permission.at("access");
+  const bool reads = std::count(access.begin(), access.end(), "read") != 0;
+  const bool writes = std::count(access.begin(), access.end(), "write") != 0;
+  if (!reads && !writes) return;
+  authpb::Permission* out = response->add_perm();
+  out->set_permtype(!writes ? authpb::Permission::READ
+                    : reads ? authpb::Permission::READWRITE
+                            : authpb::Permission::WRITE);
+  out->set_key(bound_of(permission, "key"));
+  if (!out->key().empty()) return;
+  const std::string prefix = bound_of(permission, "prefix");
+  const std::string end = prefix.empty() ? bound_of(permission, "end") : end_of_prefix(prefix);
+  out->set_key(prefix.empty() ? bound_of(permission, "start") : prefix);
+  out->set_range_end(end.empty() ? std::string(kOpenEnd) : end);
+}
+
+Task<> role_add(Call& call, const pb::AuthRoleAddRequest& request,
+                pb::AuthRoleAddResponse* response) {
+  if (request.name().empty()) throw etcd_error(Code::kInvalidArgument, "role name is empty");
+  const json role = {{"name", request.name()}, {"exists", false}};
+  co_await change_rules(call, "auth.role.put", role, response);
+}
+
+Task<> role_get(Call& call, const pb::AuthRoleGetRequest& request,
+                pb::AuthRoleGetResponse* response) {
+  const json arguments = named(request.role());
+  const json role = co_await control(call, "auth.role.get", arguments);
+  for (const json& permission : role.at("permissions")) add_permission(permission, response);
+  auto& all = *response->mutable_perm();
+  std::stable_sort(all.pointer_begin(), all.pointer_end(),
+                   [](const auto* a, const auto* b) { return a->key() < b->key(); });
+  set_recent_header(call, response);
+}
+
+Task<> role_list(Call& call, const pb::AuthRoleListRequest&, pb::AuthRoleListResponse* response) {
+  const json arguments = json::object();
+  const json list = co_await control(call, "auth.role.list", arguments);
+  for (const json& role : list.at("roles")) response->add_roles(role.at("name").get<std::string>());
+  set_recent_header(call, response);
+}
+
+Task<> role_delete(Call& call, const pb::AuthRoleDeleteRequest& request,
+                   pb::AuthRoleDeleteResponse* response) {
+  const json arguments = named(request.role());
+  co_await change_rules(call, "auth.role.delete", arguments, response);
+}
+
+Task<> role_grant_permission(Call& call, const pb::AuthRoleGrantPermissionRequest& request,
+                             pb::AuthRoleGrantPermissionResponse* response) {
+  if (!request.has_perm()) throw etcd_error(Code::kInvalidArgument, "permission not given");
+  const authpb::Permission& permission = request.perm();
+  json grant = role_with_range(request.name(), permission.key(), permission.range_end());
+  const int type = permission.permtype();
+  const bool both = type == authpb::Permission::READWRITE;
+  if (both || type == authpb::Permission::READ) grant["access"].push_back("read");
+  if (both || type == authpb::Permission::WRITE) grant["access"].push_back("write");
+  co_await change_rules(call, "auth.role.grant", grant, response);
+}
+
+Task<> role_revoke_permission(Call& call, const pb::AuthRoleRevokePermissionRequest& request,
+                              pb::AuthRoleRevokePermissionResponse* response) {
+  const json range = role_with_range(request.role(), request.key(), request.range_end());
+  co_await change_rules(call, "auth.role.revoke", range, response,
+                        "permission is not granted to the role");
 }
 
 }  // namespace
 
 void add_auth_service(Router* router) {
   const std::string service = "/etcdserverpb.Auth/";
+  router->add(kProtocol, service + "AuthEnable", auth_enable);
+  router->add(kProtocol, service + "AuthDisable", auth_disable);
   router->add(kProtocol, service + "AuthStatus", auth_status);
-  router->add(kProtocol, service + "AuthDisable",
-              respond_with_header<pb::AuthDisableRequest, pb::AuthDisableResponse>);
-  router->add(kProtocol, service + "UserList",
-              respond_with_header<pb::AuthUserListRequest, pb::AuthUserListResponse>);
-  router->add(kProtocol, service + "RoleList",
-              respond_with_header<pb::AuthRoleListRequest, pb::AuthRoleListResponse>);
-
-  const auto refuse = [&](const char* name, const Status& status) {
-    router->add(
-        {service + name, false, false, kProtocol, [status](Call&) -> Task<> { throw status; }});
-  };
-  // After this error, a client that has a user name continues without it.
-  refuse("Authenticate", etcd_error(Code::kFailedPrecondition, "authentication is not enabled"));
-  refuse("UserGet", etcd_error(Code::kFailedPrecondition, "user name not found"));
-  refuse("RoleGet", etcd_error(Code::kFailedPrecondition, "role name not found"));
-  for (const char* name :
-       {"AuthEnable", "UserAdd", "UserDelete", "UserChangePassword", "UserGrantRole",
-        "UserRevokeRole", "RoleAdd", "RoleDelete", "RoleGrantPermission", "RoleRevokePermission"}) {
-    refuse(
-        name,
-        {Code::kUnimplemented,
-         "kvstore has no users, roles or authentication yet: keep its ports on a trusted network"});
-  }
+  router->add(kProtocol, service + "Authenticate", authenticate);
+  router->add(kProtocol, service + "UserAdd", user_add);
+  router->add(kProtocol, service + "UserGet", user_get);
+  router->add(kProtocol, service + "UserList", user_list);
+  router->add(kProtocol, service + "UserDelete", user_delete);
+  router->add(kProtocol, service + "UserChangePassword", user_change_password);
+  router->add(kProtocol, service + "UserGrantRole", user_grant_role);
+  router->add(kProtocol, service + "UserRevokeRole", user_revoke_role);
+  router->add(kProtocol, service + "RoleAdd", role_add);
+  router->add(kProtocol, service + "RoleGet", role_get);
+  router->add(kProtocol, service + "RoleList", role_list);
+  router->add(kProtocol, service + "RoleDelete", role_delete);
+  router->add(kProtocol, service + "RoleGrantPermission", role_grant_permission);
+  router->add(kProtocol, service + "RoleRevokePermission", role_revoke_permission);
 }
 
 }  // namespace kvstore::grpc::etcd

@@ -43,10 +43,10 @@ Task<> report_status(Call& call, const pb::StatusRequest&, pb::StatusResponse* r
 
 // Alarms are not stored.  A member has the alarm NOSPACE exactly while its disk is nearly full.
 Task<> report_alarms(Call& call, const pb::AlarmRequest& request, pb::AlarmResponse* response) {
+  const ClusterView cluster = co_await view_cluster_linearizably(call);
   if (request.action() == pb::AlarmRequest::ACTIVATE) {
     throw Status(Code::kUnimplemented, "kvstore raises and clears alarms automatically");
   }
-  const ClusterView cluster = co_await view_cluster_linearizably(call);
   set_header(call, cluster.revision, response->mutable_header());
   if (request.action() != pb::AlarmRequest::GET || request.alarm() == pb::CORRUPT) co_return;
   for (const auto& [id, member] : cluster.members) {
@@ -181,12 +181,18 @@ Task<> move_leader(Call& call, const pb::MoveLeaderRequest& request, pb::MoveLea
   co_await control(call, "cluster.transfer", transfer);
 }
 
-// The storage engines reclaim space automatically.
-Task<> defragment(Call&, const pb::DefragmentRequest&, pb::DefragmentResponse*) {
-  co_return;
+// Methods that have no effect still refuse a client without a user.
+Task<> require_user(Call& call) {
+  co_await local_revision(call);
 }
 
-Task<> refuse_downgrade(Call&, const pb::DowngradeRequest& request, pb::DowngradeResponse*) {
+// The storage engines reclaim space automatically.
+Task<> defragment(Call& call, const pb::DefragmentRequest&, pb::DefragmentResponse*) {
+  return require_user(call);
+}
+
+Task<> refuse_downgrade(Call& call, const pb::DowngradeRequest& request, pb::DowngradeResponse*) {
+  co_await require_user(call);
   if (request.action() == pb::DowngradeRequest::CANCEL) {
     throw etcd_error(Code::kFailedPrecondition, "no inflight downgrade job");
   }

@@ -20,6 +20,13 @@ constexpr ErrorText kErrorTexts[] = {
     {"not_a_member", Code::kNotFound, "member not found"},
     {"address_taken", Code::kFailedPrecondition, "Peer URLs already exists"},
     {"quorum_loss", Code::kUnavailable, "unhealthy cluster"},
+    {"unauthenticated", Code::kInvalidArgument, "user name is empty"},
+    {"login_failed", Code::kInvalidArgument, "authentication failed, invalid user ID or password"},
+    {"user_not_found", Code::kFailedPrecondition, "user name not found"},
+    {"user_exists", Code::kFailedPrecondition, "user name already exists"},
+    {"role_not_found", Code::kFailedPrecondition, "role name not found"},
+    {"role_exists", Code::kFailedPrecondition, "role name already exists"},
+    {"root_required", Code::kInvalidArgument, "invalid auth management"},
 };
 
 }  // namespace
@@ -34,6 +41,8 @@ Status translate(const EngineError& error) {
   for (const ErrorText& row : kErrorTexts) {
     if (row.engine_code == error.code) return etcd_error(row.code, row.text);
   }
+  // After "invalid auth token", clients would send the password again.
+  if (error.code == "tls_required") return {Code::kFailedPrecondition, error.message};
   switch (error.status) {
     case KVS_E_COMPACTED:
       return etcd_error(Code::kOutOfRange, "mvcc: required revision has been compacted");

@@ -108,11 +108,27 @@ void select_steps(const Reader& reader, const pb::TxnRequest& txn, pb::TxnRespon
   }
 }
 
+// As in a transaction of the engine, the user must be allowed the parts that do not run, too.
+void check_all_ranges(const Reader& reader, const pb::TxnRequest& txn) {
+  for (const pb::Compare& compare : txn.compare()) reader.check_readable(to_compare(compare).range);
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const pb::RequestOp& op : *branch) {
+      if (op.has_request_txn()) {
+        check_all_ranges(reader, op.request_txn());
+      } else {
+        reader.check_readable(to_op(op.request_range()).range);
+      }
+    }
+  }
+}
+
 Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& request,
                        pb::TxnResponse* response) {
   uint64_t revision = 0;
   std::vector<TxnStep> steps;
+  const bool may_be_denied = has_identity(call);
   const auto fill = [&](const Reader& reader) {
+    if (may_be_denied) check_all_ranges(reader, request);
     revision = reader.revision();
     select_steps(reader, request, response, &steps);
     for (const TxnStep& step : steps) {
@@ -141,12 +157,16 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
 // The engine cannot read old revisions in a transaction.  They never change, so they are read
 // first. If such a read fails, the transaction must fail only if it selects that operation.  The
 // operation is therefore replaced with one that always fails: an update of a random key that does
-// not exist.
+// not exist.  That key begins with one that the transaction writes, so that a user who may write
+// below a prefix is allowed to.
 class WritingTxn {
  public:
   WritingTxn(Call& call, const pb::TxnRequest& request) : call_(call), request_(request) {}
 
   Task<> run(const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
+    const pb::RequestOp& write = **std::ranges::find_if_not(ops, &pb::RequestOp::has_request_range);
+    written_key_ =
+        write.has_request_put() ? write.request_put().key() : write.request_delete_range().key();
     for (const pb::RequestOp* op : ops) co_await prepare(*op);
     const kvs_txn* txn = build(request_);
     uint64_t revision = 0;
@@ -204,8 +224,10 @@ class WritingTxn {
 
   void add_failure(const pb::RequestOp& op, Status status) {
     const sdk::Host& host = call_.context().host;
-    failures_[&op] = {std::move(status),
-                      std::to_string(host.random_u64()) + std::to_string(host.random_u64())};
+    constexpr size_t kKeptBytesMax = 4000;  // leaves room within the longest key
+    std::string key(written_key_.substr(0, kKeptBytesMax));
+    key += std::to_string(host.random_u64()) + std::to_string(host.random_u64());
+    failures_[&op] = {std::move(status), std::move(key)};
   }
 
   // The engine does not say which operation failed, so the comparisons are evaluated again.
@@ -319,6 +341,7 @@ class WritingTxn {
 
   Call& call_;
   const pb::TxnRequest& request_;
+  std::string_view written_key_;  // of the first write
   std::map<const pb::RequestOp*, Upload> uploads_;
   std::map<const pb::RequestOp*, pb::RangeResponse> history_;
   std::map<const pb::RequestOp*, Failure> failures_;

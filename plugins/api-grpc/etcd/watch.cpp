@@ -47,9 +47,11 @@ class WatchSession {
   static constexpr size_t kCompactedIdsMax = 1000;
 
   Task<bool> step();
+  Task<std::optional<ChangeBatch>> poll();
   Task<> refresh_revision();
-  void handle(const pb::WatchRequest& request);
-  void create(const pb::WatchCreateRequest& request);
+  Task<> handle(const pb::WatchRequest& request);
+  Task<> create(const pb::WatchCreateRequest& request);
+  std::string reason_of(EngineError error) const;
   void refuse(const std::string& reason);
   void cancel(int64_t id, uint64_t compacted_revision = 0, const char* reason = "");
   void request_progress();
@@ -97,11 +99,8 @@ Task<bool> WatchSession::step() {
   pb::WatchRequest request;
   const bool has_request =
       !is_within_revision_ && !progress_revision_ && call_.try_receive(&request) == Input::kMessage;
-  if (has_request) {
-    co_await refresh_revision();
-    handle(request);
-  }
-  const std::optional<ChangeBatch> batch = co_await subscriptions_.poll();
+  if (has_request) co_await handle(request);
+  const std::optional<ChangeBatch> batch = co_await poll();
   if (batch) deliver(*batch);
   if (progress_revision_ && subscriptions_.has_reached_barrier()) {
     send(kNoId, *progress_revision_);
@@ -112,32 +111,73 @@ Task<bool> WatchSession::step() {
   co_return has_request || batch.has_value();
 }
 
+// A watch whose permission was revoked is canceled.  The others continue.
+Task<std::optional<ChangeBatch>> WatchSession::poll() {
+  while (true) {
+    try {
+      std::optional<ChangeBatch> batch = co_await subscriptions_.poll();
+      co_return std::move(batch);
+    } catch (const EngineError& error) {
+      if (error.status != KVS_E_DENIED) throw;
+      cancel(subscriptions_.failed_id(), 0, reason_of(error).c_str());
+    }
+  }
+}
+
 Task<> WatchSession::refresh_revision() {
-  const uint64_t revision = co_await local_revision(call_);
-  revision_ = std::max(revision_, revision);
+  try {
+    const uint64_t revision = co_await local_revision(call_);
+    revision_ = std::max(revision_, revision);
+  } catch (const EngineError& error) {
+    if (!error.is_access_error()) throw;
+    // Watches outlive the session that has created them.
+    if (!watches_.empty()) revision_ = std::max(revision_, call_.node().revision);
+  }
+}
+
+// Returns an access error as etcd prints it.  Clients compare this text.
+std::string WatchSession::reason_of(EngineError error) const {
+  add_access_code(call_, &error);
+  const Status status = translate(error);
+  const char* code = status.code == Code::kPermissionDenied  ? "PermissionDenied"
+                     : status.code == Code::kUnauthenticated ? "Unauthenticated"
+                     : status.code == Code::kInvalidArgument ? "InvalidArgument"
+                                                             : "FailedPrecondition";
+  return std::string("rpc error: code = ") + code + " desc = " + status.message;
 }
 
 // Like etcd, ignores unknown requests and ids.
-void WatchSession::handle(const pb::WatchRequest& request) {
-  if (request.has_create_request()) create(request.create_request());
+Task<> WatchSession::handle(const pb::WatchRequest& request) {
+  if (request.has_create_request()) {
+    try {
+      co_await create(request.create_request());
+    } catch (const EngineError& error) {
+      if (!error.is_access_error()) throw;
+      refuse(reason_of(error));
+    }
+    co_return;
+  }
+  co_await refresh_revision();
   if (request.has_cancel_request()) cancel(request.cancel_request().watch_id());
   if (request.has_progress_request()) request_progress();
 }
 
-void WatchSession::create(const pb::WatchCreateRequest& request) {
+Task<> WatchSession::create(const pb::WatchCreateRequest& request) {
+  const uint64_t revision = co_await local_revision(call_);
+  revision_ = std::max(revision_, revision);
   if (request.start_revision() < 0) {
-    return refuse("etcdserver: mvcc: required revision has been compacted");
+    co_return refuse("etcdserver: mvcc: required revision has been compacted");
   }
   std::string_view key = request.key();
   if (key.empty()) key = std::string_view("\0", 1);
   const std::optional<kvs_range> range = to_range(key, request.range_end());
-  if (!range) return refuse("mvcc: watcher range is empty");
+  if (!range) co_return refuse("mvcc: watcher range is empty");
   int64_t id = request.watch_id();
   if (id == 0) {
     while (watches_.contains(next_id_)) ++next_id_;
     id = next_id_++;
   } else if (id == kNoId || watches_.contains(id)) {
-    return refuse("mvcc: duplicate watch ID provided on the WatchStream");
+    co_return refuse("mvcc: duplicate watch ID provided on the WatchStream");
   }
 
   Watch watch;
@@ -150,11 +190,12 @@ void WatchSession::create(const pb::WatchCreateRequest& request) {
   watch.allows_fragments = request.fragment();
   watch.wants_notifications = request.progress_notify();
   try {
+    co_await authorize_watch(call_, *range);
     const uint32_t flags = request.prev_kv() ? uint32_t{KVS_WATCH_PREV} : 0u;
     subscriptions_.open(id, *range, watch.start_revision, flags);
   } catch (const EngineError& error) {
     if (error.status != KVS_E_BUSY && error.status != KVS_E_INVALID) throw;
-    return refuse(error.message);
+    co_return refuse(error.message);
   }
   watches_.emplace(id, watch);
   if (watch.wants_notifications) schedule_notifications();
@@ -270,8 +311,10 @@ Task<> serve_watch_session(Call& call) {
   try {
     co_await session.run();
   } catch (const EngineError& error) {
+    // With this code, clients resume their watches instead of giving up.  They log in again first.
+    if (error.status == KVS_E_UNAUTHENTICATED)
+      throw etcd_error(Code::kUnavailable, "invalid auth token");
     if (error.status != KVS_E_BUSY) throw;
-    // With this code, clients resume their watches instead of giving up.
     throw Status(Code::kUnavailable, error.message);
   }
 }

@@ -7,6 +7,16 @@
 
 namespace kvstore::grpc::gateway {
 
+namespace {
+
+// Monitoring tools expect 401, but etcd's API reports a missing user as an invalid argument.
+Status translate_probe_error(const EngineError& error) {
+  if (error.status == KVS_E_UNAUTHENTICATED) return {Code::kUnauthenticated, error.message};
+  return etcd::translate(error);
+}
+
+}  // namespace
+
 // Holds what a probe uses, because its handler may outlive the exchange.
 struct Exchange::HttpCall : Call {
   using Call::Call;
@@ -29,7 +39,7 @@ void Exchange::start(const Method& method, Metadata metadata, std::string_view b
 void Exchange::start(Probe probe, Metadata metadata, std::string_view query) {
   call_ = std::make_shared<HttpCall>(scheduler_, this, std::move(metadata));
   call_->probe.path = "a monitoring endpoint";
-  call_->probe.protocol.translate = etcd::translate;
+  call_->probe.protocol.translate = translate_probe_error;
   call_->probe.handler = [probe, parameters = std::string(query), reply = &call_->reply](
                              Call& call) { return probe(call, parameters, reply); };
   method_ = &call_->probe;

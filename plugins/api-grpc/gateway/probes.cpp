@@ -25,6 +25,16 @@ Task<nlohmann::json> node_checks(Call& call) {
   }
 }
 
+// Probes need no user.  If the engine refuses the read, the checks of `health` have to suffice.
+Task<> read_linearizably(Call& call) {
+  const auto nothing = [](const Reader&) {};
+  try {
+    co_await read(call, read_options(KVS_READ_LINEARIZABLE), nothing);
+  } catch (const EngineError& error) {
+    if (!error.is_access_error()) throw;
+  }
+}
+
 // Returns why the node is unhealthy, in etcd's words, or an empty string.
 Task<std::string> find_problem(Call& call, bool needs_quorum, bool needs_space) {
   try {
@@ -34,8 +44,7 @@ Task<std::string> find_problem(Call& call, bool needs_quorum, bool needs_space) 
     if (needs_space && fails("space")) co_return "ALARM NOSPACE";
     if (needs_quorum) {
       if (fails("leader")) co_return "RAFT NO LEADER";
-      const auto nothing = [](const Reader&) {};
-      co_await read(call, read_options(KVS_READ_LINEARIZABLE), nothing);
+      co_await read_linearizably(call);
     }
   } catch (const EngineError& error) {
     if (error.is_access_error()) throw;

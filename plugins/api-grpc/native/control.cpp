@@ -1,4 +1,5 @@
-// Leases, membership and maintenance.  The messages have the fields of the verbs in VERBS.md.
+// Leases, membership, maintenance and logins.  The messages have the fields of the verbs in
+// VERBS.md.
 #include <nlohmann/json.hpp>
 
 #include "documents.hpp"
@@ -20,6 +21,7 @@ constexpr VerbMethod kVerbMethods[] = {
     {"RemoveNode", "cluster.remove"}, {"TransferLeader", "cluster.transfer"},
     {"Compact", "admin.compact"},     {"BumpRevision", "admin.bump-revision"},
     {"Hash", "admin.hash", 60'000},   {"TakeSnapshot", "admin.snapshot", 60'000},
+    {"Login", "auth.login"},
 };
 
 constexpr uint64_t kAdmissionMs = 10'000;

@@ -268,11 +268,13 @@ Task<> send_changes(Call& call, const ChangeBatch& batch, v1::WatchResponse* res
 
 Task<> handle_watch(Call& call, const v1::WatchRequest& request, v1::WatchResponse* response) {
   require(request.from_revision() <= INT64_MAX, "from_revision: must be below 2^63");
-  uint64_t delivered = request.from_revision() - 1;
-  if (request.from_revision() == 0) delivered = co_await local_revision(call);
+  const uint64_t revision = co_await local_revision(call);
+  const kvs_range range = range_of(request.range());
+  co_await authorize_watch(call, range);
+  uint64_t delivered = request.from_revision() == 0 ? revision : request.from_revision() - 1;
   uint32_t flags = KVS_WATCH_PROGRESS | SubscriptionSet::kWithoutLargeValues;
   if (request.prev()) flags |= KVS_WATCH_PREV;
-  Subscription subscription(call, range_of(request.range()), delivered + 1, flags);
+  Subscription subscription(call, range, delivered + 1, flags);
   for (uint64_t heartbeat_ns = 0;;) {
     std::optional<ChangeBatch> batch;
     try {

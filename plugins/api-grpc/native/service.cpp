@@ -53,6 +53,11 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
   const auto fail = [&call](v1::Error error) {
     v1::ResponseHeader* header = complete_header(call, &error);
     if (header->revision() == 0) header->set_revision(call.node().revision);
+    if (error.http_status() == 401) {  // a client without a user learns nothing about the cluster
+      header->clear_revision();
+      header->clear_term();
+      error.clear_leader();
+    }
     throw status_of(error);
   };
   try {
@@ -61,7 +66,8 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
     co_await method.handler(call, *request, response.get());
   } catch (const v1::Error& error) {
     fail(error);
-  } catch (const EngineError& error) {
+  } catch (EngineError& error) {
+    add_access_code(call, &error);
     fail(error_of(error));
   }
   v1::ResponseHeader* header = complete_header(call, response.get());

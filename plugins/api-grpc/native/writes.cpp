@@ -303,6 +303,8 @@ class BatchRun {
       while (group.size() < keys.size()) group.push_back(run_one(next++));
       for (Task<>& task : group) co_await Task<>(std::move(task));
       if (too_old_) throw *too_old_;
+      if (std::ranges::all_of(response_->results(), is_unauthenticated))
+        throw response_->results(0).error();
     }
     // They must not overtake an operation that a retry may still execute.
     for (; next < plans_.size(); ++next) {
@@ -312,6 +314,10 @@ class BatchRun {
   }
 
  private:
+  static bool is_unauthenticated(const v1::OperationResult& result) {
+    return result.error().http_status() == 401;
+  }
+
   Task<> run_one(size_t index) {
     v1::OperationResult* out = response_->add_results();
     const kvs_op& op = plans_[index].then_ops[0];

@@ -42,7 +42,8 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
     co_await method.handler(*self);
   } catch (const Status& error) {
     status = error;
-  } catch (const EngineError& error) {
+  } catch (EngineError& error) {
+    add_access_code(*self, &error);
     status = method.protocol.translate(error);
   } catch (const std::exception& error) {
     status = Status(Code::kInternal, "internal error in " + method.path + ": " + error.what());

@@ -5,6 +5,7 @@
 #include <exception>
 #include <optional>
 
+#include <kvstore/sdk/auth_code.hpp>
 #include <kvstore/sdk/guard.hpp>
 
 #include <nlohmann/json.hpp>
@@ -128,11 +129,22 @@ struct PendingRead : PendingWork {
   }
   void run() noexcept override {
     ScanQueue* const scans = cost == ReadCost::kScan ? &call.context().scans : nullptr;
-    complete([&] {
+    kvs_reader* now = nullptr;
+    std::exception_ptr failure;
+    try {
       if (scans != nullptr) call.check_active();
-      reader = request(read_options(KVS_READ_STALE, revision), 0);  // always immediate
-      fn();
-    });
+      now = request(read_options(KVS_READ_STALE, revision), 0);
+    } catch (...) {
+      failure = std::current_exception();
+    }
+    // With neither, the engine is checking the user again, and done() queues this work once more.
+    if (now != nullptr || failure) {
+      complete([&] {
+        if (failure) std::rethrow_exception(std::exchange(failure, nullptr));
+        reader = now;
+        fn();
+      });
+    }
     if (scans != nullptr) scans->finish();
   }
   [[noreturn]] static void fail(EngineError error) {
@@ -249,6 +261,16 @@ kvs_call engine_call(Call& call) {
   return out;
 }
 
+bool has_identity(Call& call) {
+  const kvs_call caller = engine_call(call);
+  return caller.credential.len != 0 || caller.principal.len != 0;
+}
+
+void add_access_code(Call& call, EngineError* error) {
+  if (error->status != KVS_E_UNAUTHENTICATED || !error->code.empty()) return;
+  error->code = sdk::unauthenticated_code(engine_call(call));
+}
+
 std::string end_of_prefix(std::string_view prefix) {
   std::string end(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
   if (!end.empty()) ++end.back();
@@ -304,6 +326,10 @@ uint64_t Reader::count(const kvs_range& range) const {
   kvs_error error = sdk::make_error();
   check(engine_.count(reader_, &range, &count, &error), error);
   return count;
+}
+
+void Reader::check_readable(const kvs_range& range) const {
+  scan(range, KVS_OP_KEYS_ONLY, 1, [](const kvs_item&) {});
 }
 
 std::string Reader::value(std::string_view key) const {
@@ -363,6 +389,19 @@ Task<uint64_t> local_revision(Call& call) {
   const auto take = [&](const Reader& reader) { revision = reader.revision(); };
   co_await read(call, read_options(KVS_READ_STALE), take);
   co_return revision;
+}
+
+Task<> authorize_watch(Call& call, kvs_range range) {
+  if (!has_identity(call)) co_return;
+  const auto probe = [&](const Reader& reader) { reader.check_readable(range); };
+  try {
+    co_await read(call, read_options(KVS_READ_STALE), probe);
+    co_return;
+  } catch (const EngineError& error) {
+    if (error.status != KVS_E_DENIED) throw;
+  }
+  // This node may not have applied the permission yet.
+  co_await read(call, read_options(KVS_READ_LINEARIZABLE), probe);
 }
 
 Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision) {

@@ -31,6 +31,12 @@ void check(kvs_status status, const kvs_error& error);
 // Returns the caller's identity and deadline.  The deadline is at most 7 s away, as in etcd.
 kvs_call engine_call(Call& call);
 
+// Returns true if the client has sent a credential or a certificate.  Otherwise the engine allows
+// it either every key or none.
+bool has_identity(Call& call);
+// Gives an UNAUTHENTICATED error without a code the one that follows from the client's credential.
+void add_access_code(Call& call, EngineError* error);
+
 // Returns the first key above all keys with this prefix, or an empty string if there is none.
 std::string end_of_prefix(std::string_view prefix);
 
@@ -51,6 +57,8 @@ class Reader {
   // scan throws if the call is no longer active.
   void scan(kvs_range range, uint32_t flags, uint64_t limit, const OnItem& on_item) const;
   uint64_t count(const kvs_range& range) const;
+  // Throws unless the user may read the whole range.
+  void check_readable(const kvs_range& range) const;
   // Returns the value of a key that exists.
   std::string value(std::string_view key) const;
   kvs_reader* handle() const { return reader_; }
@@ -79,6 +87,9 @@ Task<> open_reader(Call& call, kvs_call caller, kvs_read_options options,
 Task<> catch_up(Call& call);
 // Returns the revision that this node has applied, after catch_up().
 Task<uint64_t> local_revision(Call& call);
+// Throws if a client with an identity may not read the range.  The engine may report that only
+// after a watch has opened.
+Task<> authorize_watch(Call& call, kvs_range range);
 // Returns the large value that `key` had at `revision`, after waiting until this node has it.
 Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision);
 

@@ -258,6 +258,7 @@ Task<std::optional<ChangeBatch>> SubscriptionSet::poll() {
   while (!batch) {
     Entry* const entry = next_ready();
     if (entry == nullptr) break;
+    polled_id_ = entry->id;
     batch = serve(entry);
     if (batch && batch->compacted_revision != 0) {
       close(entry->id);

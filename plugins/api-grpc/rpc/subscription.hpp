@@ -78,6 +78,8 @@ class SubscriptionSet {
   // Returns the next batch, or nothing if the handler should wait().  The watches take turns, but
   // the pieces of a revision are consecutive.  Throws EngineError, for example at shutdown.
   Task<std::optional<ChangeBatch>> poll();
+  // Returns the watch for which poll() has thrown.  After close(), the others can continue.
+  int64_t failed_id() const { return polled_id_; }
 
   // Withholds the changes after `revision`, which this node must have applied, until
   // lift_barrier().  Do not open watches in between.
@@ -109,6 +111,7 @@ class SubscriptionSet {
   const kvs_engine& engine_;
   std::map<int64_t, std::unique_ptr<Entry>> entries_;
   int64_t last_served_ = INT64_MAX;
+  int64_t polled_id_ = 0;
   uint64_t barrier_ = kNoBarrier;
   std::set<int64_t> before_barrier_, withheld_;
 

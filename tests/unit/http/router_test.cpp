@@ -40,6 +40,18 @@ TEST_CASE("the tail is the unmodified rest of the path") {
   CHECK(router.match(Method::kPut, "/api/v1/kv/").tail == "");
 }
 
+TEST_CASE("a variable segment matches exactly one segment") {
+  const Router router = all_routes();
+  const Router::Match grant = router.match(Method::kPut, "/api/v1/auth/users/a%2Fb/roles/c");
+  REQUIRE(grant.route != nullptr);
+  CHECK(grant.route->name == "user_grant");
+  CHECK(grant.tail == "a%2Fb/roles/c");
+  CHECK(router.match(Method::kGet, "/api/v1/auth/users/a/roles/c").allow == "PUT, DELETE");
+  for (const std::string rest : {"", "a/", "a/b", "/roles/c", "a/roles/", "a/roles/c/d"}) {
+    CHECK(router.match(Method::kPut, "/api/v1/auth/users/" + rest).route == nullptr);
+  }
+}
+
 TEST_CASE("a wrong method on a known path returns the allowed methods") {
   const Router router = all_routes();
   CHECK(router.match(Method::kPost, "/api/v1/kv/k").allow == "PUT, DELETE, GET, HEAD");
