@@ -51,8 +51,8 @@ target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
-# Needed to verify snapshot files and to search audit files.  No other part of the core is linked.
-target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire OpenSSL::Crypto)
+# Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
+target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

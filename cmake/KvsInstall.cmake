@@ -8,12 +8,15 @@ install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-htt
   LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)
 install(DIRECTORY proto/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/proto FILES_MATCHING PATTERN *.proto)
+# The unit finds kvstore-server in /usr/local/bin or /usr/bin.
+install(FILES deploy/kvstore-server.service DESTINATION lib/systemd/system)
+install(FILES deploy/kvstore.sysusers DESTINATION lib/sysusers.d RENAME kvstore.conf)
 # Documents keep their places in the source tree, so that the links between them work.
 install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} USE_SOURCE_PERMISSIONS
   PATTERN build EXCLUDE PATTERN __pycache__ EXCLUDE)
 file(GLOB references RELATIVE ${CMAKE_SOURCE_DIR} core/abi/*.md core/sdk/*.md plugin-check/*.md
-  plugin-check/*/*.md plugins/*/README.md client/README.md config/README.md host/METRICS.md)
+  plugin-check/*/*.md plugins/*/README.md client/README.md config/README.md deploy/README.md host/METRICS.md)
 foreach(reference ${references})
   cmake_path(GET reference PARENT_PATH folder)
   install(FILES ${reference} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})

@@ -266,6 +266,10 @@ Result<CommandLine> build(const Settings& settings, const std::string& program_d
   Result<Config> config = builder.finish(program_dir);
   if (!config) return config.status();
   out.config = *config;
+  for (const Setting& one : settings.assignments()) {
+    if (one.origin == Origin::kFlag)
+      out.flag_keys.push_back(one.value.substr(0, one.value.find('=')));
+  }
   return out;
 }
 

@@ -25,6 +25,7 @@ struct CommandLine {
   std::string output;  // for kExit: the text to print on stdout
   // Prefix for errors found while loading plugins: "--config: PATH: ".  Empty if there is no file.
   std::string config_prefix;
+  std::vector<std::string> flag_keys{};  // the dotted paths of --set
 };
 
 // Exit code for a usage or configuration error.

@@ -15,6 +15,7 @@
 
 #include "host/config_fields.hpp"
 #include "host/json_check.hpp"
+#include "host/key_source.hpp"
 #include "host/log_levels.hpp"
 
 namespace kvstore::host {
@@ -89,6 +90,7 @@ Config read_config(const Json& document) {
   read_section(document, "state_sync", [&](auto visit) { state_sync_fields(visit, c.state_sync); });
   read_section(document, "limits", [&](auto visit) { limits_fields(visit, c.limits); });
   read_section(document, "snapshot", [&](auto visit) { snapshot_fields(visit, c.snapshot); });
+  read_section(document, "encryption", [&](auto visit) { encryption_fields(visit, c.encryption); });
   read_section(document, "history", [&](auto visit) { history_fields(visit, c.history); });
   read_section(document, "membership", [&](auto visit) { membership_fields(visit, c.membership); });
   return c;
@@ -171,6 +173,7 @@ Status check_each(const Config& c) {
     if (c.apis[i].advertise.empty()) continue;
     if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s.ok()) return s;
   }
+  if (Status s = check_key_sources(c.encryption); !s.ok()) return s;
   Result<LogLevels> levels = parse_log_levels(c.log_level);
   return levels ? Status() : bad("/log_level", levels.status().message());
 }
@@ -226,6 +229,7 @@ struct Constraint {
 };
 constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"initial_members", check_bootstrap},
+                                       {"encryption", check_old_key},
                                        {"apis", check_apis},
                                        {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
@@ -537,6 +541,7 @@ std::string to_json(const Config& config) {
   state_sync_fields(writer(out["state_sync"]), config.state_sync);
   limits_fields(writer(out["limits"]), config.limits);
   snapshot_fields(writer(out["snapshot"]), config.snapshot);
+  encryption_fields(writer(out["encryption"]), config.encryption);
   history_fields(writer(out["history"]), config.history);
   membership_fields(writer(out["membership"]), config.membership);
   return out.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace);

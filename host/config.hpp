@@ -100,6 +100,13 @@ struct MembershipConfig {
   uint64_t remove_silent_ms = 0;
 };
 
+// The sources of keys, see key_source.hpp.  Empty: none.
+struct EncryptionConfig {
+  std::string key;
+  std::string old_key;
+  std::string restore_key;
+};
+
 struct Config {
   std::string node_id;
   std::string cluster_name = "kvstore";
@@ -112,6 +119,7 @@ struct Config {
   std::vector<std::string> initial_members;  // "name=host:port"
   std::string plugin_dir;                    // never empty after finish()
   bool checked = false;
+  bool core_dumps = false;
   std::string log_level = "info";
   std::string log_file;     // empty: stderr
   PluginChoice log, state;  // if unnamed, chosen from the contents of data_dir
@@ -123,6 +131,7 @@ struct Config {
   StateSyncConfig state_sync;
   LimitsConfig limits;
   SnapshotConfig snapshot;
+  EncryptionConfig encryption;
   HistoryConfig history;
   MembershipConfig membership;
 

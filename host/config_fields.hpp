@@ -1,5 +1,4 @@
-// The scalar configuration keys, listed once for both reading and writing JSON.  Internal to
-// config.cpp.
+// The scalar configuration keys, listed once for both reading and writing JSON.  Internal.
 #pragma once
 
 #include "host/config.hpp"
@@ -70,6 +69,13 @@ void snapshot_fields(Visit&& visit, Snapshot& c) {
   visit("download_idle_ms", c.download_idle_ms);
 }
 
+template <typename Visit, typename Encryption>
+void encryption_fields(Visit&& visit, Encryption& c) {
+  visit("key", c.key);
+  visit("old_key", c.old_key);
+  visit("restore_key", c.restore_key);
+}
+
 template <typename Visit, typename History>
 void history_fields(Visit&& visit, History& c) {
   visit("keep", c.keep);
@@ -98,6 +104,7 @@ void top_fields(Visit&& visit, Top& c) {
   visit("initial_members", c.initial_members);
   visit("plugin_dir", c.plugin_dir);
   visit("checked", c.checked);
+  visit("core_dumps", c.core_dumps);
   visit("log_level", c.log_level);
   visit("log_file", c.log_file);
 }

@@ -11,6 +11,8 @@
 #include <valijson/validation_results.hpp>
 #include <valijson/validator.hpp>
 
+#include "host/secret_options.hpp"
+
 namespace kvstore::host {
 namespace {
 
@@ -83,6 +85,10 @@ bool has_type(const Json& value, const std::string& type) {
 
 std::string shown(const Json& value) {
   std::string text = value.dump(-1, ' ', false, Json::error_handler_t::replace);
+  // Only a plugin knows which of its options are secret.
+  constexpr std::string_view kOptions = "\"options\":";
+  if (const size_t at = text.find(kOptions); at != text.npos)
+    text.replace(at + kOptions.size(), text.npos, "...");
   constexpr size_t kShown = 60;
   return text.size() <= kShown ? text : text.substr(0, kShown) + "...";
 }
@@ -153,8 +159,14 @@ std::string explain(const Json& schema, const Json& value) {
 std::string describe(const Json& root_schema, const Json& root, const std::string& where,
                      const valijson::ValidationResults::Error& error) {
   std::vector<std::string> path = path_of(error);
+  for (const std::string& secret : secret_pointers(root_schema, root)) {
+    if (!is_within(pointer_text("", path), secret)) continue;
+    return where + secret + ": the secret value \"" + kHiddenValue +
+           "\" does not match the schema; correct it";
+  }
+  const Json visible = without_secrets(root_schema, root);
   const Json* schema = &root_schema;
-  const Json* value = &root;
+  const Json* value = &visible;
   for (const std::string& step : path) {
     const Json* next = child(*value, step);
     if (schema != nullptr) schema = child_schema(*schema, *value, step);
@@ -216,6 +228,8 @@ Result<Json> parse_json(std::string_view text) {
     detail = colon == detail.npos ? "syntax error" : detail.substr(colon + 2);
     size_t cut = detail.find(" - ");
     if (cut != detail.npos) detail = detail.substr(cut + 3);
+    // The rest quotes the input, which may be a secret.
+    detail = detail.substr(0, detail.find("; last read: "));
     return Status(Code::kInvalid, "line " + std::to_string(line) + ", column " +
                                       std::to_string(column) + ": not valid JSON: " + detail);
   } catch (const std::exception& e) {

@@ -6,6 +6,7 @@
 
 #include "host/json_check.hpp"
 #include "host/loader.hpp"
+#include "host/secret_options.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -87,7 +88,69 @@ std::string lower(const std::vector<Bound>& bounds, bool for_clients, uint64_t s
   return lowered;
 }
 
+// The options of one plugin, and their place in the configuration.
+struct Placed {
+  std::string pointer;
+  const std::string* plugin;
+  std::string* options_json;
+};
+
+std::vector<Placed> placed_options(Config* c) {
+  std::vector<Placed> all = {
+      {"/log/options", &c->log.plugin, &c->log.options_json},
+      {"/state/options", &c->state.plugin, &c->state.options_json},
+      {"/transport/options", &c->transport.plugin, &c->transport.options_json}};
+  for (size_t i = 0; i < c->apis.size(); ++i) {
+    all.push_back(
+        {fmt::format("/apis/{}/options", i), &c->apis[i].plugin, &c->apis[i].options_json});
+  }
+  return all;
+}
+
+// Returns true if --set with this dotted path sets all or part of the value at `pointer`.
+bool flag_sets(std::string key, const std::string& pointer) {
+  std::replace(key.begin(), key.end(), '.', '/');
+  const auto overlaps = [&](const std::string& set) {
+    return is_within(pointer, set) || is_within(set, pointer);
+  };
+  if (!is_within(key, "storage")) return overlaps('/' + key);
+  const std::string rest = key.substr(std::string_view("storage").size());
+  return overlaps("/log" + rest) || overlaps("/state" + rest);
+}
+
 }  // namespace
+
+void hide_secrets(Config* config, Loader* loader) {
+  for (const Placed& one : placed_options(config)) {
+    const Result<PluginInfo> info = loader->inspect(*one.plugin);
+    const Json schema = info ? Json::parse(info->config_schema, nullptr, /*allow_exceptions=*/false)
+                             : Json::parse(R"({"additionalProperties": {"writeOnly": true}})");
+    const Json options = Json::parse(*one.options_json);
+    if (!secret_pointers(schema, options).empty())
+      *one.options_json = without_secrets(schema, options).dump();
+  }
+}
+
+Status check_no_secret_flags(Config config, const std::vector<std::string>& flag_keys,
+                             Loader* loader) {
+  for (const Placed& one : placed_options(&config)) {
+    const Json options = Json::parse(*one.options_json);
+    if (options.empty()) continue;
+    const Result<PluginInfo> info = loader->inspect(*one.plugin);
+    if (!info) continue;  // the caller reports this when it loads the plugin
+    const Json schema = Json::parse(info->config_schema, nullptr, /*allow_exceptions=*/false);
+    for (const std::string& secret : secret_pointers(schema, options)) {
+      for (const std::string& key : flag_keys) {
+        if (!flag_sets(key, one.pointer + secret)) continue;
+        return invalid(
+            fmt::format("--set {}: {}{} is a secret, and all users can see a command line; set it "
+                        "in the configuration file",
+                        key, one.pointer, secret));
+      }
+    }
+  }
+  return Status();
+}
 
 Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader) {
   std::vector<PluginOptions> all;

@@ -1,5 +1,7 @@
 // Host-side handling of plugin options, driven by the plugins' schemas.
 //
+// An option with "writeOnly": true is secret.
+//
 // The host supports two optional keywords in addition to JSON Schema:
 //   "x-defaults": {"log": 8, "state": 64}   per-role defaults
 //   "x-descriptors": 2                      each unit of this limit may use two file descriptors;
@@ -30,6 +32,13 @@ Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader
 
 // Fills in the default for every option that is not set.
 void add_defaults(const std::vector<PluginOptions>& all);
+
+// Replaces secret options with "***".  If a plugin cannot be loaded, all its options are secret.
+void hide_secrets(Config* config, Loader* loader);
+
+// Returns kInvalid if a secret option was set by one of `flag_keys`, the dotted paths of --set.
+Status check_no_secret_flags(Config config, const std::vector<std::string>& flag_keys,
+                             Loader* loader);
 
 // Lowers plugin limits so that their combined file descriptor use fits `limit`, the process's open
 // file limit.  Up to half of the descriptors are reserved for storage and peers.

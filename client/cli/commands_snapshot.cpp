@@ -16,8 +16,10 @@
 #include "display.hpp"
 #include "durable_output.hpp"
 #include "exit_code.hpp"
+#include "host/secret_file.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
+#include "seal/sealed_file.hpp"
 #include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -68,8 +70,17 @@ std::string summary_of(const SnapshotFileReader& reader) {
          std::to_string(reader.keys()) + " keys, " + format_bytes(reader.bytes());
 }
 
-// Feeds a whole file to `reader`.  Also passes each chunk to `sink`, if set.
-Failure read_file(const std::string& path, Progress* progress, SnapshotFileReader* reader,
+// Returns null without --key-file.
+Result<seal::KeyPtr> read_snapshot_key(const Options& options) {
+  if (options.key_file.empty()) return seal::KeyPtr();
+  const Result<host::Secret> text = host::read_secret_file(options.key_file);
+  if (!text) return text.status();
+  return seal::Key::parse(text->view(), options.key_file);
+}
+
+// Decrypts a whole file and feeds it to `reader`.  Also passes the stored bytes to `sink`, if set.
+Failure read_file(const std::string& path, const seal::KeyPtr& key, Progress* progress,
+                  SnapshotFileReader* reader,
                   const std::function<Failure(std::string_view)>& sink = {}) {
   std::error_code status;
   if (fs::is_directory(path, status)) return path + ": is a directory";
@@ -83,25 +94,28 @@ Failure read_file(const std::string& path, Progress* progress, SnapshotFileReade
     ~Finish() { progress->finish(); }
   } const finish{progress};
   std::string piece(kPieceBytes, '\0');
-  while (in) {
+  seal::FileReader decrypter(key, "--key-file");
+  const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
+  for (uint64_t done = 0; in;) {
     in.read(piece.data(), static_cast<std::streamsize>(piece.size()));
     const std::string_view got(piece.data(), static_cast<size_t>(in.gcount()));
-    if (Status s = reader->feed(got); !s.ok()) return path + ": " + s.message();
+    if (Status s = decrypter.feed(got, feed); !s.ok()) return path + ": " + s.message();
     if (Failure failed = sink ? sink(got) : std::nullopt) return failed;
-    progress->update(reader->bytes());
+    progress->update(done += got.size());
   }
   if (in.bad()) return path + ": " + std::strerror(errno != 0 ? errno : EIO);
+  if (Status s = decrypter.finish(feed); !s.ok()) return path + ": " + s.message();
   if (Status s = reader->finish(); !s.ok()) return path + ": " + s.message();
   return std::nullopt;
 }
 
-// Verifies a snapshot download while writing it to a file or stream.
+// Verifies a snapshot download while writing it to a file or stream.  With a key, it encrypts the
+// data before writing it.
 class Download {
  public:
-  Download(Io& io, std::string path)
-      : progress_(io, "snapshot save"),
-        path_(std::move(path)),
-        reader_(std::make_unique<SnapshotFileReader>()) {
+  Download(Io& io, std::string path, seal::KeyPtr key)
+      : progress_(io, "snapshot save"), path_(std::move(path)), key_(std::move(key)) {
+    begin_file();
     progress_.set_total(0, "bytes");
     if (path_ == "-") {
       out_ = &io.out;
@@ -122,20 +136,30 @@ class Download {
   void end_progress() { progress_.finish(); }
   Failure finish(bool replace) {
     if (Status s = reader_->finish(); !s.ok()) return s.message();
+    if (Failure failed = encrypter_ ? output(encrypter_->finish()) : std::nullopt) return failed;
     if (out_ != nullptr) return std::nullopt;  // run() checks standard output
     return file_->commit(replace);
   }
   const SnapshotFileReader& reader() const { return *reader_; }
 
  private:
+  void begin_file() {
+    reader_ = std::make_unique<SnapshotFileReader>();
+    if (key_) encrypter_.emplace(key_);
+  }
+
   Failure write(uint64_t offset, std::string_view bytes) {
     if (offset == 0 && reader_->bytes() != 0) {
       // The download restarted on another server, whose snapshot is different.
       if (out_ != nullptr) return "the download was interrupted";
       if (Failure failed = file_->restart()) return failed;
-      reader_ = std::make_unique<SnapshotFileReader>();
+      begin_file();
     }
     if (Status s = reader_->feed(bytes); !s.ok()) return s.message();
+    return output(encrypter_ ? encrypter_->feed(bytes) : bytes);
+  }
+
+  Failure output(std::string_view bytes) {
     if (file_) return file_->write(bytes);
     out_->write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     if (!*out_) return "cannot write to standard output";
@@ -144,6 +168,8 @@ class Download {
 
   Progress progress_;
   const std::string path_;
+  const seal::KeyPtr key_;
+  std::optional<seal::FileWriter> encrypter_;
   std::unique_ptr<SnapshotFileReader> reader_;
   std::ostream* out_ = nullptr;  // if set, used instead of the file
   std::optional<DurableOutput> file_;
@@ -228,7 +254,9 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (to_file && !options.force && fs::exists(options.file, status)) {
     return fail_locally(options, io, options.file + " already exists; use --force to replace it");
   }
-  Download download(io, options.file);
+  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  if (!key) return fail_locally(options, io, key.status().message());
+  Download download(io, options.file, *key);
   if (Failure failed = download.open()) return fail_locally(options, io, *failed);
   const auto saved = client.save_snapshot(
       options.read,
@@ -249,9 +277,11 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_snapshot_status(const Options& options, client::Client&, Io& io) {
+  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  if (!key) return fail_locally(options, io, key.status().message());
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
-  if (Failure failed = read_file(options.file, &progress, &reader)) {
+  if (Failure failed = read_file(options.file, *key, &progress, &reader)) {
     return fail_locally(options, io, *failed);
   }
   if (options.format == Format::kJson) {
@@ -282,10 +312,12 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Failure failed = check_data_dir(dir, options.force)) {
     return fail_locally(options, io, *failed);
   }
+  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  if (!key) return fail_locally(options, io, key.status().message());
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first;
-  if (Failure failed = read_file(options.file, &progress, &first)) {
+  if (Failure failed = read_file(options.file, *key, &progress, &first)) {
     return fail_locally(options, io, *failed);
   }
   if (Status s = first.check_feature_level(); !s.ok()) {
@@ -303,7 +335,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Failure failed = copy.open()) return fail_locally(options, io, *failed);
   SnapshotFileReader reader;
   const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
-  Failure failed = read_file(options.file, &progress, &reader, write);
+  Failure failed = read_file(options.file, *key, &progress, &reader, write);
   if (!failed) failed = copy.commit(options.force);
   if (failed) return fail_locally(options, io, *failed);
   if (options.format == Format::kJson) {
@@ -317,6 +349,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
            << "Start kvstore-server with --bootstrap on this data directory to create the new "
               "cluster.\n"
            << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
+    if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   }
   return kExitDone;
 }
@@ -328,6 +361,13 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
       add_group(app, "snapshot", "Back up a cluster, or create a new one from a backup");
   const auto add_file = [&](CLI::App& command, const char* text) {
     command.add_option("FILE", options.file, text)->required()->type_name("FILE");
+    command
+        .add_option(
+            "--key-file", options.key_file,
+            "FILE is encrypted with the key in this file; create one with openssl rand -base64 32")
+        ->check(
+            [](const std::string& name) { return name.empty() ? "the file name is empty" : ""; })
+        ->type_name("FILE");
   };
   CLI::App& save = add_command(snapshot, options, "save", run_snapshot_save,
                                "Download a point-in-time snapshot to a file and verify it");

@@ -50,6 +50,7 @@ struct Options {
   std::string data_dir;                  // snapshot restore: the first node's data directory
   std::optional<uint64_t> revision_gap;  // snapshot restore; unset: the default
   bool keep_revisions = false;           // snapshot restore
+  std::string key_file;                  // snapshot; empty: the file is not encrypted
   bool raw = false;
   std::string output;
   client::ListOptions list;

@@ -42,8 +42,8 @@ Result<LogStore> LogStore::open(const kvs_log_api* table, const kvs_host* host,
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<Handle>(table, host, instance.plugin);
   CallError error;
-  kvs_status status = open_instance(&handle->table, host, raw_storage_options(options),
-                                    instance.checked, handle->contract, &handle->log, error.raw());
+  kvs_status status = open_storage(&handle->table, host, options, instance.checked,
+                                   handle->contract, &handle->log, error.raw());
   if (status != KVS_OK) return error.status(status, "log.open");
   LogStore store;
   store.handle_ = std::move(handle);

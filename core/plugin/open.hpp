@@ -1,4 +1,4 @@
-// Opens plugin instances, directly or behind a checking proxy (internal to the wrappers).
+// Opens plugin instances, directly or behind proxies (internal to the wrappers).
 #pragma once
 
 #include <kvstore/abi/api.h>
@@ -8,6 +8,7 @@
 
 #include "plugin/contract.hpp"
 #include "plugin/options.hpp"
+#include "plugin/sealed.hpp"
 #include "plugin/slice.hpp"
 
 namespace kvstore::plugin {
@@ -37,14 +38,17 @@ kvs_status open_instance(const Table** table, const kvs_host* host, const Option
   return contract.check_handle("open", status, *out, err);
 }
 
-// Borrows the strings of `options`.
-inline kvs_storage_options raw_storage_options(const StorageOptions& options) {
-  kvs_storage_options raw{};
-  raw.struct_size = sizeof raw;
-  raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
-  raw.data_dir = to_slice(options.data_dir);
-  raw.config_json = to_slice(options.config_json);
-  return raw;
+// Like open_instance(), for a log or state. The encrypting proxy is below the checking proxy.
+template <typename Table, typename Handle>
+kvs_status open_storage(const Table** table, const kvs_host* host, const StorageOptions& options,
+                        bool checked, const Contract& contract, Handle** out, kvs_error* err) {
+  SealedOptions<Table> all{{}, *table, options.keyring};
+  all.raw.struct_size = sizeof all.raw;
+  all.raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
+  all.raw.data_dir = to_slice(options.data_dir);
+  all.raw.config_json = to_slice(options.config_json);
+  if (options.keyring != nullptr) *table = sealed_proxy(*table);
+  return open_instance(table, host, all.raw, checked, contract, out, err);
 }
 
 }  // namespace kvstore::plugin

@@ -3,13 +3,19 @@
 
 #include <string>
 
+namespace kvstore::seal {
+class Keyring;
+}
+
 namespace kvstore::plugin {
 
-// Mirrors kvs_storage_options.
+// Options of a log or state, mostly those of kvs_storage_options.
 struct StorageOptions {
   std::string data_dir;       // exclusive to this instance
   std::string config_json{};  // the plugin's "options" object, "" or "{}" for none
   bool create = false;        // the instance is new, see KVS_STORAGE_CREATE
+  // If set, a proxy encrypts the data with these keys. They must outlive the instance.
+  const seal::Keyring* keyring = nullptr;
 };
 
 // Options common to all interfaces.

@@ -265,9 +265,8 @@ Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* 
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<StateHandle>(table, host, instance.plugin);
   CallError error;
-  kvs_status status =
-      open_instance(&handle->table, host, raw_storage_options(options), instance.checked,
-                    handle->contract, &handle->state, error.raw());
+  kvs_status status = open_storage(&handle->table, host, options, instance.checked,
+                                   handle->contract, &handle->state, error.raw());
   if (status != KVS_OK) return error.status(status, "state.open");
   StateStore store;
   store.handle_ = std::move(handle);

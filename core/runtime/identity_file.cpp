@@ -26,9 +26,14 @@ using nlohmann::json;
 
 constexpr const char* kIdentityName = "node.json";
 
+uint32_t format_of(const IdentityFile& identity) {
+  return identity.sealed ? IdentityFile::kSealedFormat : IdentityFile::kFormat;
+}
+
 Result<IdentityFile> parse(const json& j) {
   IdentityFile out;
-  if (j.at("format").get<uint32_t>() != IdentityFile::kFormat) {
+  out.sealed = j.value("sealed", false);
+  if (j.at("format").get<uint32_t>() != format_of(out)) {
     return Status(Code::kIncompatible, "written by another version of kvstore");
   }
   out.name = j.at("node_id").get<std::string>();
@@ -74,12 +79,13 @@ Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir) {
 
 Status write_identity(const std::string& data_dir, const IdentityFile& identity) {
   nlohmann::ordered_json j;
-  j["format"] = IdentityFile::kFormat;
+  j["format"] = format_of(identity);
   j["node_id"] = identity.name;
   j["id"] = fmt::format("{:016x}", identity.id.value);
   j["cluster_id"] = identity.cluster == wire::ClusterId{} ? "" : cluster_id_text(identity.cluster);
   j["log_plugin"] = identity.log_plugin;
   j["state_plugin"] = identity.state_plugin;
+  if (identity.sealed) j["sealed"] = true;
   if (identity.restored_file) j["restored_file"] = *identity.restored_file;
   return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
 }

@@ -13,12 +13,15 @@ namespace kvstore::node::runtime {
 
 struct IdentityFile {
   static constexpr uint32_t kFormat = 1;
+  // The format if `sealed` is set, so that versions without encryption refuse the directory.
+  static constexpr uint32_t kSealedFormat = 2;
 
   wire::ClusterId cluster{};
   raft::NodeId id;
   std::string name;
   std::string log_plugin;  // plugin ids; prevent opening the directory with another engine
   std::string state_plugin;
+  bool sealed = false;  // the log and the state are encrypted
   // Fingerprint of the snapshot file from which this directory was restored.
   std::optional<uint32_t> restored_file;
 };

@@ -13,6 +13,7 @@
 #include "kv/records/system_records.hpp"
 #include "runtime/durable_file.hpp"
 #include "runtime/restore_pairs.hpp"
+#include "seal/sealed_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -29,15 +30,26 @@ Status with_path(const std::string& path, const Status& why) {
 }
 
 // Feeds the whole file to the reader, or only the header if `whole` is false.
-Status read_file(const std::string& path, int fd, bool whole, wire::SnapshotFileReader* reader) {
+Status read_file(const RestoreFile& file, int fd, bool whole, wire::SnapshotFileReader* reader) {
+  seal::FileReader decrypter(file.key, "encryption.restore_key");
+  bool is_readers_error = false;
+  const auto feed = [&](Bytes plaintext) {
+    Status fed = reader->feed(plaintext);
+    is_readers_error = !fed.ok();
+    return fed;
+  };
   std::string piece(kPieceBytes, '\0');
   while (whole || reader->header() == nullptr) {
     const ssize_t n = ::read(fd, piece.data(), piece.size());
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return io_error("cannot read", path);
-    if (n == 0) return with_path(path, reader->finish());
-    Status taken = reader->feed(Bytes(piece).substr(0, static_cast<size_t>(n)));
-    if (!taken.ok()) return with_path(path, taken);
+    if (n < 0) return io_error("cannot read", file.path);
+    const Bytes got = Bytes(piece).substr(0, static_cast<size_t>(n));
+    const Status taken = n == 0 ? decrypter.finish(feed) : decrypter.feed(got, feed);
+    if (taken.code() == Code::kInvalid && !is_readers_error) {
+      return invalid(file.path + ": " + taken.message());
+    }
+    if (!taken.ok()) return with_path(file.path, taken);
+    if (n == 0) return with_path(file.path, reader->finish());
   }
   return Status();
 }
@@ -96,15 +108,17 @@ Status holds_data(const std::string& what) {
 }  // namespace
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
-                                                     const IdentityFile* known, bool bootstrap) {
+                                                     const IdentityFile* known, bool bootstrap,
+                                                     seal::KeyPtr key) {
   RestoreFile found;
+  found.key = std::move(key);
   found.path = data_dir + "/" + wire::kRestoreFileName;
   File file(::open(found.path.c_str(), O_RDONLY | O_CLOEXEC));
   if (file.fd < 0 && errno == ENOENT) return std::optional<RestoreFile>();
   if (file.fd < 0) return io_error("cannot read", found.path);
   wire::SnapshotFileReader reader;
   const bool first_start = known == nullptr;
-  const Status read = read_file(found.path, file.fd, first_start && bootstrap, &reader);
+  const Status read = read_file(found, file.fd, first_start && bootstrap, &reader);
   if (!first_start) {
     const bool used = read.ok() && known->restored_file == reader.fingerprint();
     if (!used) {
@@ -158,7 +172,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     return put_bumped(&*restore, file.revision, pairs);
   });
-  if (Status s = read_file(file.path, in.fd, /*whole=*/true, &reader); !s.ok()) return s;
+  if (Status s = read_file(file, in.fd, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }

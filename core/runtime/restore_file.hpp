@@ -25,6 +25,7 @@
 #include "plugin/state_store.hpp"
 #include "raft/types.hpp"
 #include "runtime/identity_file.hpp"
+#include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::node::runtime {
@@ -32,6 +33,7 @@ namespace kvstore::node::runtime {
 // A verified snapshot file.
 struct RestoreFile {
   std::string path;
+  seal::KeyPtr key;  // null: the file is not encrypted
   wire::SnapshotFileHeader header;
   uint32_t fingerprint = 0;
   // The first revision of the new cluster. All earlier revisions are compacted, so that nothing can
@@ -41,14 +43,16 @@ struct RestoreFile {
 };
 
 // Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
-// null on the first start.
+// null on the first start. The file must be encrypted with `key`, or be unencrypted if that is
+// null.
 //
 // A first start with --bootstrap verifies the whole file. A later start deletes a file that has
 // already been restored. Returns INVALID and changes nothing if the file is damaged, if its format
 // is unknown, or if this start would not create a cluster. The message names the file and the
 // remedy.
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
-                                                     const IdentityFile* known, bool bootstrap);
+                                                     const IdentityFile* known, bool bootstrap,
+                                                     seal::KeyPtr key = nullptr);
 
 // Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
 // restore the same file.

@@ -26,6 +26,7 @@
 #include "runtime/recovery.hpp"
 #include "runtime/restore_file.hpp"
 #include "runtime/snapshot_streams.hpp"
+#include "runtime/startup_checks.hpp"
 #include "runtime/state_hasher.hpp"
 #include "runtime/storage_directory.hpp"
 #include "runtime/transport_host.hpp"
@@ -43,15 +44,16 @@ Status with_role(const char* role, const PluginUse& plugin, const Status& status
 
 template <typename Table, typename Store>
 Status open_store(const ServerOptions& options, const char* role, const PluginUse& use,
-                  bool may_create, StorageDirectory* dir, Store* store) {
+                  bool may_create, const KeyringFile& keys, StorageDirectory* dir, Store* store) {
   const auto* table = static_cast<const Table*>(use.table);
   const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
   Result<StorageDirectory> claimed = StorageDirectory::claim(
       options.data_dir + "/" + role, {use.id, interface_id, table->format}, may_create);
   if (!claimed) return claimed.status();
   *dir = std::move(*claimed);
-  Result<Store> opened = Store::open(table, use.host, {dir->path(), use.config_json, dir->is_new()},
-                                     {options.checked, use.id});
+  Result<Store> opened =
+      Store::open(table, use.host, {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
+                  {options.checked, use.id});
   if (!opened) return opened.status();
   *store = std::move(*opened);
   return dir->finish_creation();
@@ -82,11 +84,9 @@ struct Server::Impl : ObserverPort {
   void release();
 
   Status load_identity();
-  Status check_engines(const IdentityFile& file) const;
   Status open_transport();
   Status open_stores();
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
-  Status check_stores_are_new();
   Status finish_first_start();
   Status restore_cluster();
   void build_workers();
@@ -127,6 +127,7 @@ struct Server::Impl : ObserverPort {
   Identity identity;
   std::optional<RestoreFile> restore;  // the file to create a new cluster from
 
+  KeyringFile keys;
   StorageDirectory log_dir, state_dir;
   plugin::LogStore log_store;
   plugin::StateStore state_store;
@@ -173,9 +174,10 @@ Status Server::Impl::start_parts() {
   if (!locked) return locked.status();
   lock = std::move(*locked);
   if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
-  ballast.release();
   if (Status s = check_not_damaged(options.data_dir); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
+  ballast.release();
+  if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_stores(); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
@@ -188,8 +190,10 @@ Status Server::Impl::load_identity() {
   Result<std::optional<IdentityFile>> found = read_identity(options.data_dir);
   if (!found) return found.status();
   fresh = !found->has_value();
-  Result<std::optional<RestoreFile>> to_restore =
-      find_restore_file(options.data_dir, fresh ? nullptr : &**found, options.node.bootstrap);
+  const IdentityFile* known = fresh ? nullptr : &**found;
+  if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
+  Result<std::optional<RestoreFile>> to_restore = find_restore_file(
+      options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
   if (!to_restore) return to_restore.status();
   restore = std::move(*to_restore);
   if (fresh) {
@@ -197,13 +201,14 @@ Status Server::Impl::load_identity() {
     file.name = options.name;
     file.log_plugin = options.log.id;
     file.state_plugin = options.state.id;
+    file.sealed = keys.keyring() != nullptr;
   } else {
     file = **found;
     if (file.name != options.name) {
       return {Code::kInvalid, fmt::format("the data directory {} belongs to node '{}', not '{}'",
                                           options.data_dir, file.name, options.name)};
     }
-    if (Status s = check_engines(file); !s.ok()) return s;
+    if (Status s = check_engines(options, file); !s.ok()) return s;
   }
   identity.cluster = file.cluster;
   identity.id = file.id;
@@ -212,20 +217,6 @@ Status Server::Impl::load_identity() {
        {std::pair{"log", &options.log}, std::pair{"state", &options.state},
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
-  }
-  return Status();
-}
-
-Status Server::Impl::check_engines(const IdentityFile& known) const {
-  for (const auto& [role, was, is] :
-       {std::tuple{"log", &known.log_plugin, &options.log.id},
-        std::tuple{"state", &known.state_plugin, &options.state.id}}) {
-    if (*was == *is) continue;
-    return {Code::kIncompatible,
-            fmt::format("the {0} in {1} was written by {2} and cannot be opened with {3}: set "
-                        "{0}.plugin to the original plugin; or, to change the engine, remove the "
-                        "node from the cluster, empty the directory and add it again",
-                        role, options.data_dir, *was, *is)};
   }
   return Status();
 }
@@ -275,31 +266,19 @@ Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
 }
 
 Status Server::Impl::open_stores() {
-  Status s = open_store<kvs_log_api>(options, "log", options.log, fresh, &log_dir, &log_store);
+  Status s =
+      open_store<kvs_log_api>(options, "log", options.log, fresh, keys, &log_dir, &log_store);
   if (!s.ok()) return store_failed("log", options.log, s);
-  s = open_store<kvs_state_api>(options, "state", options.state, fresh, &state_dir, &state_store);
+  s = open_store<kvs_state_api>(options, "state", options.state, fresh, keys, &state_dir,
+                                &state_store);
   return s.ok() ? s : store_failed("state", options.state, s);
-}
-
-Status Server::Impl::check_stores_are_new() {
-  Result<std::unique_ptr<kv::View>> view = state_store.open_view();
-  if (!view) return view.status();
-  Result<kv::AppliedMark> mark = (*view)->applied();
-  if (!mark) return mark.status();
-  Result<kvs_log_state> log = log_store.state();
-  if (!log) return log.status();
-  if (mark->index == 0 && log->last.index == 0) return Status();
-  return {
-      Code::kInvalid,
-      fmt::format("{} contains data but no node.json: restore that file, or empty the directory",
-                  options.data_dir)};
 }
 
 // The node creates or joins a cluster later, see Bootstrap.
 Status Server::Impl::finish_first_start() {
   if (!fresh) return Status();
   if (restore) return restore_cluster();
-  if (Status s = check_stores_are_new(); !s.ok()) return s;
+  if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
@@ -315,6 +294,7 @@ Status Server::Impl::restore_cluster() {
   if (Status s = write_identity(options.data_dir, file); !s.ok()) return s;
   KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}",
           cluster_id_text(identity.cluster), cluster_id_text(restore->header.cluster));
+  restore.reset();
   return remove_restore_file(options.data_dir);
 }
 
@@ -580,6 +560,10 @@ Status Server::start() {
 
 void Server::stop() {
   impl_->stop();
+}
+
+Status Server::update_keyring(const MasterKeys& master) {
+  return impl_->keys.update(master);
 }
 
 const char* Server::stop_step() const noexcept {

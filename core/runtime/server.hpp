@@ -19,6 +19,7 @@
 #include "base/status.hpp"
 #include "node/options.hpp"
 #include "runtime/engine_limits.hpp"
+#include "runtime/keyring_file.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -58,6 +59,7 @@ struct ServerOptions {
   uint64_t drain_ms = 2'500;                      // stop(): leadership transfer and open requests
   Options node;                                   // raft.id is filled in
   EngineLimits limits;
+  MasterKeys master_keys;
   PluginUse log;
   PluginUse state;
   PluginUse transport;
@@ -81,6 +83,9 @@ class Server {
   // directory unchanged.
   Status start();
   void stop();
+  // Applies a change of the master key, see KeyringFile::update(). Call it on the thread of
+  // start(), after that has succeeded.
+  Status update_keyring(const MasterKeys& master);
   // Returns a static string that names the current step of stop(). Thread-safe.
   const char* stop_step() const noexcept;
 

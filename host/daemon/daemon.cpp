@@ -25,6 +25,7 @@
 
 #include "base/log.hpp"
 #include "host/command_line.hpp"
+#include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/loader.hpp"
 #include "host/log_levels.hpp"
@@ -171,7 +172,8 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments)
 }
 
 // Reads the configuration again and applies the keys that need no restart.
-void reload(const std::vector<std::string>& arguments, const Config& running, LogOutput* log) {
+void reload(const std::vector<std::string>& arguments, const Config& running, LogOutput* log,
+            KeySources* key_sources, node::runtime::Server* server) {
   Result<CommandLine> line = read_command_line(arguments);
   Status status = line.status();
   if (status.ok()) status = log->open(line->config.log_file);
@@ -180,8 +182,10 @@ void reload(const std::vector<std::string>& arguments, const Config& running, Lo
     return;
   }
   log->set_levels(parse_log_levels(line->config.log_level).value());  // already validated
+  reload_master_keys(line->config.encryption, key_sources, server);
   std::string restart;
   for (const std::string& key : changed_keys(running, line->config)) {
+    if (key.starts_with("encryption.")) continue;
     if (key != "log_level" && key != "log_file") restart += (restart.empty() ? "" : ", ") + key;
   }
   KVS_LOG(kInfo, "config", "SIGHUP: reloaded log_level and log_file; {}",
@@ -223,7 +227,7 @@ void connect_tls(tls::Service* tls, node::runtime::ServerOptions* options) {
 
 // Serves until a signal or a fatal error.
 int serve(node::runtime::ServerOptions options, tls::Service* tls,
-          const std::function<void()>& reload) {
+          const std::function<void(node::runtime::Server*)>& reload) {
   boost::asio::io_context loop(1);
   std::atomic<bool> failed{false};
   options.on_fatal = [&](const Status&) {
@@ -232,12 +236,12 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
   };
   // Set up signal handling before the server starts any threads.
   boost::asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
-  wait_for_signals(&signals, &loop, reload);
   boost::asio::steady_timer tls_timer(loop);
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
 
   node::runtime::Server server(std::move(options));
+  wait_for_signals(&signals, &loop, [&] { reload(&server); });
   if (Status s = server.start(); !s.ok()) {
     stop_with_timeout(&server);
     return report_error(s.message(), 1);
@@ -280,6 +284,7 @@ void choose_storage(Config* config, Loader* loader) {
 int print_config(Config config, Loader* loader) {
   Result<std::vector<PluginOptions>> plugins = plugin_options(&config, loader);
   if (plugins) add_defaults(*plugins);
+  hide_secrets(&config, loader);
   std::printf("%s\n", to_json(config).c_str());
   return plugins ? 0 : report_error(plugins.status().message(), 0);
 }
@@ -299,6 +304,9 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
                      LogOutput* log) {
   Config config = line.config;
   choose_storage(&config, loader);
+  if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
+    return report_error(s.message(), kExitUsage);
+  }
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
   const bool serves = line.action == Action::kRun;
   Status status = serves ? fit_to_limits(&config, loader) : Status();
@@ -306,6 +314,10 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = tls->load(); !s.ok()) return report_error(s.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
   if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
+  KeySources key_sources;
+  auto keys = load_master_keys(config.encryption, &key_sources);
+  if (!keys) return report_error(line.config_prefix + keys.status().message(), kExitUsage);
+  options->master_keys = std::move(*keys);
   if (!serves) {
     std::printf("the configuration is valid\n");
     return 0;
@@ -316,10 +328,10 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
     options->audit = &audit;
   }
-  return serve(std::move(*options), tls, [&] {
+  return serve(std::move(*options), tls, [&](node::runtime::Server* server) {
     tls->refresh(std::time(nullptr), /*requested=*/true);
     audit.reopen();
-    reload(arguments, line.config, log);
+    reload(arguments, line.config, log, &key_sources, server);
   });
 }
 
@@ -338,6 +350,8 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   set_log_sink(&log);
   active_log = &log;
   flush_log_on_crash();
+  if (!config.core_dumps) forbid_core_dumps();
+  if (line.action == Action::kRun) warn_if_root();
   if (line.action == Action::kRun) make_private(config.data_dir);
   Metrics metrics;
   tls::Service tls(config.tls, config.cluster_name, config.node_id, metrics.table());

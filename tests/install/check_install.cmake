@@ -11,6 +11,11 @@ foreach(plugin storage-leveldb storage-sqlite log-file transport-thrift api-http
 endforeach()
 run(${PREFIX}/bin/kvstore-server --config ${PREFIX}/share/kvstore/config/single.json --check-config)
 run(${PREFIX}/bin/kvstore-server --config ${PREFIX}/share/kvstore/config/etcd.json --check-config)
+foreach(file lib/systemd/system/kvstore-server.service lib/sysusers.d/kvstore.conf)
+  if(NOT EXISTS ${PREFIX}/${file})
+    message(FATAL_ERROR "${file} was not installed")
+  endif()
+endforeach()
 run(protoc -I${PREFIX}/share/kvstore/proto -o ${WORK}/descriptors kvstore.proto etcd/kv.proto)
 
 run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/client -B ${WORK}/client

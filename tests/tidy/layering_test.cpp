@@ -14,7 +14,7 @@ namespace {
 
 using Names = std::vector<std::string_view>;
 
-const Names kLayers = {"base", "raft", "kv", "wire", "node", "plugin", "runtime", "host"};
+const Names kLayers = {"base", "seal", "raft", "kv", "wire", "node", "plugin", "runtime", "host"};
 
 // Headers that code for virtual time must not see: threads, clocks, I/O, Boost.
 const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_variable", "future",
@@ -38,16 +38,17 @@ const Rule kRules[] = {
     {"core/sdk/include/kvstore/sdk/text/", "", {}, {kText}, kImpure},
     {"core/sdk/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"core/base/", "", {"base"}, {}, {"boost/"}},
+    {"core/seal/", "", {"base", "seal"}, {kText}, {"boost/"}},
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {}, kImpure},
     {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/runtime/",
      "",
-     {"base", "raft", "kv", "wire", "node", "plugin", "runtime"},
+     {"base", "seal", "raft", "kv", "wire", "node", "plugin", "runtime"},
      {"kvstore/abi/", kText},
      {}},
-    {"core/plugin/", "", {"base", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
+    {"core/plugin/", "", {"base", "seal", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     // The TLS service implements a function table, as a plugin does.
     {"host/tls/", "", {"base", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
@@ -59,8 +60,13 @@ const Rule kRules[] = {
      {},
      {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      {"boost/"}},
-    // The CLI needs wire to verify snapshot files, and kv for the key ranges in audit files.
-    {"client/cli/", "", {"base", "kv", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
+    // The CLI needs wire and seal for snapshot files, kv for the key ranges in audit files, and
+    // host for secret files.
+    {"client/cli/",
+     "",
+     {"base", "seal", "kv", "wire", "host"},
+     {"kvstore/client/", kText},
+     {"boost/"}},
 };
 
 struct Include {

@@ -1,0 +1,20 @@
+// Checks that a data directory fits the node that is starting. Each error names the remedy.
+#pragma once
+
+#include <string>
+
+#include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
+#include "runtime/identity_file.hpp"
+#include "runtime/server.hpp"
+
+namespace kvstore::node::runtime {
+
+// INCOMPATIBLE if other storage plugins wrote the directory.
+Status check_engines(const ServerOptions& options, const IdentityFile& known);
+
+// For a directory without node.json. INVALID if a store contains data.
+Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,
+                            plugin::StateStore* state_store);
+
+}  // namespace kvstore::node::runtime
