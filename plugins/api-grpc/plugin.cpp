@@ -24,7 +24,9 @@ class Instance {
       : host_(host),
         engine_(api.engine),
         options_(parse_options(api)),
-        address_(net::parse_listen_address(std::string(sdk::view(api.listen_address)))) {
+        address_(net::parse_listen_address(std::string(sdk::view(api.listen_address)))),
+        // gRPC clients offer only h2.  Clients that offer both, such as curl, want the gateway.
+        tls_(host, {"http/1.1", "h2", "http/1.0"}) {
     if (engine_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
     if (!KVS_HAS(engine_, calls_end) || !KVS_HAS(engine_, count) ||
         !KVS_HAS(engine_, watch_progress)) {
@@ -35,7 +37,8 @@ class Instance {
   void start() {
     std::lock_guard lock(mutex_);
     if (server_ != nullptr) return;
-    auto server = std::make_unique<Server>(host_, engine_, options_, address_, all_services());
+    auto server =
+        std::make_unique<Server>(host_, engine_, options_, address_, &tls_, all_services());
     server->start();
     server_ = std::move(server);
     host_.log(KVS_LEVEL_INFO, "listening for gRPC on " + server_->bound_address());
@@ -58,6 +61,7 @@ class Instance {
   const kvs_engine* const engine_;
   const Options options_;
   const sdk::HostPort address_;
+  const net::ServerTls tls_;
 
   mutable std::mutex mutex_;  // guards server_
   std::unique_ptr<Server> server_;

@@ -24,13 +24,15 @@ kvs_call make_call(const Context& context, const Request& request, const Params&
   kvs_call call{};
   call.struct_size = sizeof call;
   if (!params.boolean("forward", true)) call.flags |= KVS_CALL_NO_FORWARD;
-  if (net::is_loopback_client(request.remote_address)) call.flags |= KVS_CALL_SECURE;
+  if (request.is_encrypted || net::is_loopback_client(request.remote_address))
+    call.flags |= KVS_CALL_SECURE;
   const auto timeout = params.duration_ms("timeout");
   if (timeout && *timeout == 0) throw bad_request("parameter \"timeout\" must not be zero");
   const uint64_t timeout_ms =
       timeout.value_or(deadline_ms != 0 ? deadline_ms : context.config.request_timeout_ms);
   if (timeout_ms != 0) call.deadline_ns = context.host().now_ns() + timeout_ms * kNsPerMs;
   call.credential = sdk::slice(request.header("Authorization"));
+  call.principal = sdk::slice(request.principal);
   call.remote_address = sdk::slice(request.remote_address);
   call.request_revision = request_revision_of(request);
   return call;

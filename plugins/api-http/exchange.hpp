@@ -28,6 +28,8 @@ struct Request {
   std::string_view query;  // as sent, without the '?'
   const HeaderFields* headers = nullptr;
   std::string_view remote_address;
+  std::string_view principal;  // from the client's certificate
+  bool is_encrypted = false;
   // The whole body, or its first part if body_complete is false. That happens only on routes that
   // stream their bodies. Use Exchange::read_body() to read the rest.
   std::string_view body;

@@ -11,7 +11,8 @@ Instance::Instance(const kvs_host* host, const kvs_api_options& options)
       node_name_(sdk::view(options.node_name)),
       engine_table_(options.engine),
       config_(parse_config(options.config_json)),
-      listen_(net::parse_listen_address(std::string(sdk::view(options.listen_address)))) {
+      listen_(net::parse_listen_address(std::string(sdk::view(options.listen_address)))),
+      tls_(host, {"http/1.1", "http/1.0"}) {
   if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
 }
 
@@ -21,13 +22,14 @@ void Instance::start() {
   auto engine = std::make_shared<Engine>(engine_table_, host_);
   auto service =
       std::make_unique<Service>(engine, config_, name_, node_name_, net::is_loopback(listen_));
-  auto server = std::make_unique<Server>(service.get(), listen_);
+  auto server = std::make_unique<Server>(service.get(), listen_, &tls_);
   service->learn_cluster_id();
   server->start();
   engine_ = std::move(engine);
   service_ = std::move(service);
   server_ = std::move(server);
-  host_.log(KVS_LEVEL_INFO, "listening on http://" + server_->bound_address());
+  const std::string scheme = tls_.is_off() ? "http" : "https";
+  host_.log(KVS_LEVEL_INFO, "listening on " + scheme + "://" + server_->bound_address());
 }
 
 void Instance::stop() {

@@ -34,6 +34,7 @@ class Instance {
   const kvs_engine* const engine_table_;
   const Config config_;
   const sdk::HostPort listen_;
+  const net::ServerTls tls_;
 
   mutable std::mutex mutex_;  // guards the pointers against bound_address()
   std::shared_ptr<Engine> engine_;

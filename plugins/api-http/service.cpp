@@ -108,7 +108,7 @@ Service::Admission Service::admit(Request* request) {
   const Router::Match match = router_.match(request->method, request->path);
   admission.fields = web_access_.response_fields(request->method, *request->headers, match.allow);
   try {
-    if (const auto refusal = web_access_.check(*request->headers)) {
+    if (const auto refusal = web_access_.check(*request->headers, request->is_encrypted)) {
       throw ApiError(refusal->http_status, refusal->code, to_utf8(refusal->what()));
     }
     if (request->method == Method::kOptions) {

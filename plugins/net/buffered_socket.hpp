@@ -20,8 +20,10 @@ class BufferedSocket {
   explicit BufferedSocket(Socket socket) : socket_(std::move(socket)) {}
 
   int fd() const { return socket_.fd(); }
-  void end_sending() const { socket_.end_sending(); }
+  void end_sending() { socket_.end_sending(); }
   void close() { socket_.close(); }
+  bool is_encrypted() const { return socket_.is_encrypted(); }
+  std::string_view principal() const { return socket_.principal(); }
 
   // Records epoll events. They are edge-triggered, so each stays set until an I/O call exhausts it.
   void take_events(uint32_t events);

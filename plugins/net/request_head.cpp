@@ -170,8 +170,8 @@ void RequestHead::refuse_duplicates() const {
 
 void RequestHead::take_target(std::string_view target) {
   // The absolute form is for proxies, but a server has to understand it.
-  if (target.substr(0, 7) == "http://") {
-    const size_t slash = target.find('/', 7);
+  if (target.starts_with("http://") || target.starts_with("https://")) {
+    const size_t slash = target.find('/', target.find("//") + 2);
     target = slash == std::string_view::npos ? "/" : target.substr(slash);
   }
   target = target.substr(0, target.find('#'));

@@ -1,6 +1,7 @@
 #include "net/socket.hpp"
 
 #include <cerrno>
+#include <utility>
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -14,12 +15,99 @@ Socket::Io io_error() {
   return errno == EAGAIN || errno == EWOULDBLOCK ? Socket::Io::kLater : Socket::Io::kFailed;
 }
 
+std::string tls_required_response() {
+  const std::string body =
+      R"({"error":{"code":"tls_required","message":"this port requires TLS: use https://",)"
+      R"("retryable":false,"committed":"no"}})"
+      "\n";
+  return "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\n"
+         "X-Content-Type-Options: nosniff\r\nConnection: close\r\nContent-Length: " +
+         std::to_string(body.size()) + "\r\n\r\n" + body;
+}
+
 }  // namespace
 
-Socket::Io Socket::receive(std::span<char> room, size_t* got) const {
+Socket::Socket(int fd) : fd_(fd) {}
+
+Socket::Socket(Socket&& other) noexcept
+    : fd_(std::exchange(other.fd_, -1)), tls_(std::move(other.tls_)) {}
+
+Socket::~Socket() {
+  close();
+}
+
+void Socket::offer_tls(const ServerTls* server) {
+  if (server->is_off()) return;
+  tls_ = std::make_unique<Tls>();
+  tls_->server = server;
+}
+
+Socket::Io Socket::receive(std::span<char> room, size_t* got) {
+  if (fd_ < 0) return Io::kFailed;
+  if (tls_ != nullptr && tls_->phase == Phase::kFirstByte) {
+    if (const Io io = choose_protocol(); io != Io::kOk) return io;
+  }
+  if (tls_ == nullptr) return receive_plain(room, 0, got);
+  if (tls_->phase == Phase::kHandshake) {
+    if (const Io io = shake_hands(); io != Io::kOk) return io;
+  }
+  return tls_->phase == Phase::kEstablished ? decrypt(room, got) : discard(room);
+}
+
+Socket::Io Socket::choose_protocol() {
+  char first = 0;
+  size_t bytes = 0;
+  if (const Io io = receive_plain({&first, 1}, MSG_PEEK, &bytes); io != Io::kOk) return io;
+  if (first == sdk::kTlsFirstByte) {
+    tls_->session = tls_->server->tls.accept(fd_);
+    tls_->phase = Phase::kHandshake;
+  } else if (tls_->server->is_required()) {
+    static_cast<void>(send_plain(tls_required_response(), &bytes));  // the send buffer is empty
+    end_sending();
+  } else {
+    tls_.reset();
+  }
+  return Io::kOk;
+}
+
+Socket::Io Socket::shake_hands() {
+  kvs_error err = sdk::make_error();
+  const sdk::TlsStep step = tls_->session.handshake(&err);
+  if (!step.ok()) {
+    tls_->server->host.log(KVS_LEVEL_DEBUG, std::string("TLS handshake failed: ") + err.message);
+    // The client may have sent a request already. Closing now would reset the connection, and the
+    // client could lose the alert.
+    end_sending();
+    return Io::kOk;
+  }
+  if (step.want != KVS_TLS_WANT_NOTHING) return Io::kLater;
+  tls_->principal = tls_->session.principal();
+  tls_->phase = Phase::kEstablished;
+  return Io::kOk;
+}
+
+Socket::Io Socket::decrypt(std::span<char> room, size_t* got) {
+  const sdk::TlsStep step = tls_->session.read(room);
+  tls_->has_input = step.ok() && step.want == KVS_TLS_WANT_NOTHING;
+  if (!step.ok()) return step.status == KVS_E_END ? Io::kEnd : Io::kFailed;
+  *got = step.bytes;
+  return step.bytes != 0 ? Io::kOk : Io::kLater;
+}
+
+// A client that sends more than this at once is closed by its timeout, or at its next event.
+Socket::Io Socket::discard(std::span<char> room) const {
+  constexpr int kDiscardsAtOnce = 16;
+  for (int i = 0; i < kDiscardsAtOnce; ++i) {
+    size_t bytes = 0;
+    if (const Io io = receive_plain(room, MSG_TRUNC, &bytes); io != Io::kOk) return io;
+  }
+  return Io::kLater;
+}
+
+Socket::Io Socket::receive_plain(std::span<char> room, int flags, size_t* got) const {
   ssize_t n = 0;
   do {
-    n = ::recv(fd_, room.data(), room.size(), MSG_DONTWAIT);
+    n = ::recv(fd_, room.data(), room.size(), MSG_DONTWAIT | flags);
   } while (n < 0 && errno == EINTR);
   if (n == 0) return Io::kEnd;
   if (n < 0) return io_error();
@@ -27,7 +115,19 @@ Socket::Io Socket::receive(std::span<char> room, size_t* got) const {
   return Io::kOk;
 }
 
-Socket::Io Socket::send(std::string_view bytes, size_t* sent) const {
+Socket::Io Socket::send(std::string_view bytes, size_t* sent) {
+  if (tls_ == nullptr) return send_plain(bytes, sent);
+  if (tls_->phase == Phase::kFirstByte && !tls_->server->is_required()) {
+    return send_plain(bytes, sent);  // a refusal, before the client has sent anything
+  }
+  if (fd_ < 0 || tls_->phase != Phase::kEstablished) return Io::kFailed;
+  const sdk::TlsStep step = tls_->session.write(bytes);
+  if (!step.ok()) return Io::kFailed;
+  *sent = step.bytes;
+  return step.bytes != 0 ? Io::kOk : Io::kLater;
+}
+
+Socket::Io Socket::send_plain(std::string_view bytes, size_t* sent) const {
   ssize_t n = 0;
   do {
     n = ::send(fd_, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -37,7 +137,14 @@ Socket::Io Socket::send(std::string_view bytes, size_t* sent) const {
   return Io::kOk;
 }
 
-void Socket::end_sending() const {
+void Socket::end_sending() {
+  if (fd_ < 0) return;
+  if (is_encrypted()) {
+    tls_->session.shutdown();
+  } else if (tls_ != nullptr) {
+    tls_->session.close();
+    tls_->phase = Phase::kDiscarding;
+  }
   ::shutdown(fd_, SHUT_WR);
 }
 
@@ -50,6 +157,7 @@ void Socket::enable_keepalive() const {
 }
 
 void Socket::close() {
+  if (tls_ != nullptr) tls_->session.close();
   if (fd_ >= 0) ::close(fd_);
   fd_ = -1;
 }

@@ -1,15 +1,22 @@
-// A connected, non-blocking TCP socket. All bytes of a connection pass through this class.
+// A connected, non-blocking TCP socket, with or without TLS. All bytes of a connection pass through
+// this class.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
+#include <string>
 #include <string_view>
-#include <utility>
+
+#include "net/server_tls.hpp"
 
 namespace kvstore::net {
 
 // Owns the descriptor. One thread at a time.
+//
+// With TLS, the first byte from the client selects the protocol, and receive() runs the handshake.
+// If TLS is required, a plain client gets the HTTP error tls_required, and its input is discarded.
 class Socket {
  public:
   enum class Io : uint8_t {
@@ -19,24 +26,57 @@ class Socket {
     kFailed,  // the connection is broken
   };
 
-  explicit Socket(int fd) : fd_(fd) {}
-  Socket(Socket&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
+  explicit Socket(int fd);
+  Socket(Socket&& other) noexcept;
   Socket& operator=(Socket&&) = delete;
-  ~Socket() { close(); }
+  ~Socket();
 
   int fd() const { return fd_; }
+  // Call it before any I/O. It has no effect if TLS is off.
+  void offer_tls(const ServerTls* server);
 
-  // On kOk, *got is at least 1.
-  Io receive(std::span<char> room, size_t* got) const;
-  // On kOk, *sent is at least 1 and may be less than bytes.size().
-  Io send(std::string_view bytes, size_t* sent) const;
-  void end_sending() const;
+  // On kOk, *got is at least 1. Throws sdk::Error if no TLS session can be started.
+  Io receive(std::span<char> room, size_t* got);
+  // On kOk, *sent is at least 1 and may be less than bytes.size(). The next call must begin with
+  // the bytes that were not sent.
+  Io send(std::string_view bytes, size_t* sent);
+  void end_sending();
   // Makes the kernel break an idle connection about two minutes after the peer has disappeared.
   void enable_keepalive() const;
   void close();
 
+  // Returns true if a short receive() has left input that will raise no event.
+  bool has_buffered_input() const { return tls_ != nullptr && tls_->has_input; }
+  // Returns true if receive() must also be called when the socket becomes writable.
+  bool is_in_handshake() const { return tls_ != nullptr && tls_->phase == Phase::kHandshake; }
+
+  // These are final once receive() has returned data.
+  bool is_encrypted() const { return tls_ != nullptr && tls_->phase == Phase::kEstablished; }
+  // Returns the identity in the client's certificate, or an empty string. Valid until destruction.
+  std::string_view principal() const {
+    return tls_ != nullptr ? tls_->principal : std::string_view();
+  }
+
  private:
+  enum class Phase : uint8_t { kFirstByte, kHandshake, kEstablished, kDiscarding };
+  struct Tls {
+    const ServerTls* server = nullptr;
+    sdk::TlsSession session;
+    std::string principal;
+    Phase phase = Phase::kFirstByte;
+    bool has_input = false;
+  };
+
+  Io receive_plain(std::span<char> room, int flags, size_t* got) const;
+  Io send_plain(std::string_view bytes, size_t* sent) const;
+  // These return kOk when the next phase begins.
+  Io choose_protocol();
+  Io shake_hands();
+  Io decrypt(std::span<char> room, size_t* got);
+  Io discard(std::span<char> room) const;
+
   int fd_;
+  std::unique_ptr<Tls> tls_;  // null: plain
 };
 
 }  // namespace kvstore::net

@@ -36,12 +36,13 @@ bool contains(const std::vector<std::string>& list, std::string_view value) {
   });
 }
 
-// Returns true if the page was loaded from this server.
-bool is_own_origin(std::string_view origin, std::string_view host) {
+// Returns true if the page was loaded from this server. A proxy may have removed TLS. A page that
+// came in clear text may be forged, so it must not use the browser's client certificate.
+bool is_own_origin(std::string_view origin, std::string_view host, bool is_encrypted) {
   const size_t slashes = origin.find("://");
   if (slashes == std::string_view::npos || host.empty()) return false;
   const std::string_view scheme = origin.substr(0, slashes);
-  return (scheme == "http" || scheme == "https") &&
+  return (scheme == "https" || (scheme == "http" && !is_encrypted)) &&
          sdk::equal_ignoring_case(origin.substr(slashes + 3), host);
 }
 
@@ -52,7 +53,7 @@ HttpError cross_origin(const std::string& who) {
 
 }  // namespace
 
-std::optional<HttpError> WebAccess::check(const HeaderFields& fields) const {
+std::optional<HttpError> WebAccess::check(const HeaderFields& fields, bool is_encrypted) const {
   const std::string_view host = fields.find("Host").value_or("");
   if (!is_known_host(host)) {
     return HttpError(421, "unknown_host",
@@ -60,7 +61,8 @@ std::optional<HttpError> WebAccess::check(const HeaderFields& fields) const {
                          "\": use its IP address, or add the name to the option allowed_hosts");
   }
   if (const auto origin = fields.find("Origin")) {
-    if (is_own_origin(*origin, host) || is_allowed_origin(*origin)) return std::nullopt;
+    if (is_own_origin(*origin, host, is_encrypted) || is_allowed_origin(*origin))
+      return std::nullopt;
     return cross_origin("a web page from \"" + shown_field(*origin) + "\"");
   }
   // A page that embeds a URL of this server, for example as an image, sends no Origin.

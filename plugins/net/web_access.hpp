@@ -26,7 +26,7 @@ class WebAccess {
       : origins_(allowed_origins), hosts_(allowed_hosts), on_loopback_(on_loopback) {}
 
   // Returns an error if the request must be rejected. Examines only the header.
-  std::optional<HttpError> check(const HeaderFields& fields) const;
+  std::optional<HttpError> check(const HeaderFields& fields, bool is_encrypted) const;
 
   // Returns the CORS headers for any response to a request. They let a page from an allowed origin
   // read the response. `allow` lists the methods of the path, for a preflight.

@@ -3,6 +3,7 @@
 // The response to a change is the earlier member list with that change applied.  A second request
 // for the list could fail although the change was made.
 #include <kvstore/sdk/text/host_port.hpp>
+#include <kvstore/sdk/tls.hpp>
 
 #include <etcd/cluster.pb.h>
 #include <nlohmann/json.hpp>
@@ -13,16 +14,14 @@
 namespace kvstore::grpc::etcd {
 namespace {
 
-constexpr std::string_view kMemberUrlScheme = "http://";
-
-std::string member_url(const std::string& address) {
-  return std::string(kMemberUrlScheme) + address;
+std::string member_url(bool uses_tls, const std::string& address) {
+  return (uses_tls ? "https://" : "http://") + address;
 }
 
-// A member has exactly one address, without TLS.
+// A member has exactly one address.  The scheme has no effect, because tls.peers decides.
 std::string parse_peer_urls(const google::protobuf::RepeatedPtrField<std::string>& urls) {
-  if (urls.size() == 1 && urls[0].starts_with(kMemberUrlScheme)) {
-    const auto address = sdk::parse_host_port(urls[0].substr(kMemberUrlScheme.size()));
+  if (urls.size() == 1 && (urls[0].starts_with("http://") || urls[0].starts_with("https://"))) {
+    const auto address = sdk::parse_host_port(urls[0].substr(urls[0].find("//") + 2));
     if (address) return address->text();
   }
   throw etcd_error(Code::kInvalidArgument, "given member URLs are invalid");
@@ -34,11 +33,14 @@ MemberView& require_member(ClusterView* cluster, uint64_t id) {
   return found->second;
 }
 
-void describe_member(uint64_t id, const MemberView& member, pb::Member* out) {
+// Client URLs have the scheme of the call, because a client uses one scheme for all endpoints.
+void describe_member(const Call& call, uint64_t id, const MemberView& member, pb::Member* out) {
+  const sdk::Tls peers(call.context().host.raw(), KVS_TLS_PEERS);
   out->set_id(id);
   if (!member.is_pending) out->set_name(member.name);  // clients show it as unstarted otherwise
-  out->add_peerurls(member_url(member.peer_address));
-  if (!member.client_address.empty()) out->add_clienturls(member_url(member.client_address));
+  out->add_peerurls(member_url(peers.mode() == KVS_TLS_REQUIRED, member.peer_address));
+  if (!member.client_address.empty())
+    out->add_clienturls(member_url(call.metadata().is_encrypted, member.client_address));
   out->set_islearner(member.is_learner);
 }
 
@@ -46,7 +48,7 @@ template <typename Response>
 void describe_members(const Call& call, const ClusterView& cluster, Response* response) {
   set_header(call, cluster.revision, response->mutable_header());
   for (const auto& [id, member] : cluster.members)
-    describe_member(id, member, response->add_members());
+    describe_member(call, id, member, response->add_members());
 }
 
 // Sets the address and role of an existing member.  Waits at most `wait_ms` until it has the role.
@@ -79,7 +81,7 @@ Task<> member_add(Call& call, const pb::MemberAddRequest& request,
   const nlohmann::json added = co_await control(call, "cluster.add", change);
   const uint64_t id = member_id_of(added);
   cluster.members[id] = member;
-  describe_member(id, member, response->mutable_member());
+  describe_member(call, id, member, response->mutable_member());
   describe_members(call, cluster, response);
 }
 

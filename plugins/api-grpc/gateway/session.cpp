@@ -138,7 +138,7 @@ bool GatewaySession::read_head(std::string_view* input, uint64_t now_ns) {
 }
 
 void GatewaySession::check_web_page() const {
-  if (const auto refusal = web_access_.check(head_)) throw *refusal;
+  if (const auto refusal = web_access_.check(head_, session_.is_encrypted)) throw *refusal;
   // This port serves no pages, so a page that has its origin got it through DNS rebinding.
   const auto origin = head_.find("Origin");
   if (origin && !web_access_.is_allowed_origin(*origin)) {
@@ -180,6 +180,8 @@ Metadata GatewaySession::metadata() const {
   out.requires_leader = head_.find("Grpc-Metadata-Hasleader") == "true";
   out.credential = head_.find("Authorization").value_or("");
   out.remote_address = session_.remote_address;
+  out.principal = session_.principal;
+  out.is_encrypted = session_.is_encrypted;
   if (const auto timeout = head_.find("Grpc-Timeout")) {
     const std::optional<uint64_t> timeout_ns = h2::parse_timeout_ns(*timeout);
     if (!timeout_ns) throw Status(Code::kInvalidArgument, "malformed Grpc-Timeout");

@@ -106,6 +106,8 @@ void Http2Stream::start() {
   if (!shared_.account->has_room(kCallBaseBytes)) return reject({"200", busy(kNoMemoryText)});
   phase_ = Phase::kRunning;
   headers_.metadata.remote_address = shared_.remote_address;
+  headers_.metadata.principal = shared_.principal;
+  headers_.metadata.is_encrypted = shared_.is_encrypted;
   call_ = std::make_shared<ChargedCall>(shared_, this, std::move(headers_.metadata));
   call_->start(*headers_.method);
 }

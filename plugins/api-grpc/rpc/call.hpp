@@ -49,6 +49,8 @@ struct Metadata {
   bool requires_leader = false;        // `hasleader: true`
   std::string credential;              // `authorization` with its scheme, or etcd's bare `token`
   std::string remote_address;
+  std::string principal;  // from the client's certificate
+  bool is_encrypted = false;
 };
 
 // Error translation and admission for all methods of one API.

@@ -254,9 +254,11 @@ void check(kvs_status status, const kvs_error& error) {
 kvs_call engine_call(Call& call) {
   kvs_call out{};
   out.struct_size = sizeof out;
-  if (net::is_loopback_client(call.metadata().remote_address)) out.flags = KVS_CALL_SECURE;
+  if (call.metadata().is_encrypted || net::is_loopback_client(call.metadata().remote_address))
+    out.flags = KVS_CALL_SECURE;
   out.deadline_ns = std::min(call.metadata().deadline_ns, call.now_ns() + kEngineTimeoutNs);
   out.credential = sdk::slice(call.metadata().credential);
+  out.principal = sdk::slice(call.metadata().principal);
   out.remote_address = sdk::slice(call.metadata().remote_address);
   return out;
 }

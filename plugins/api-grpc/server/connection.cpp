@@ -75,6 +75,8 @@ void Connection::detect_protocol() {
   if (is_http2 && start.size() < kHttp2Preface.size()) return;
   SessionContext own = owner_->session_context;
   own.remote_address = client_.toString();
+  own.principal = socket_.principal();
+  own.is_encrypted = socket_.is_encrypted();
   own.wake = [this] { wake(); };
   session_ = is_http2 ? make_http2_session(std::move(own)) : make_gateway_session(std::move(own));
   phase_ = Phase::kServing;

@@ -9,8 +9,9 @@
 namespace kvstore::grpc {
 
 Server::Server(const sdk::Host& host, const kvs_engine* engine, const Options& options,
-               const sdk::HostPort& address, Router router)
-    : router_(std::move(router)),
+               const sdk::HostPort& address, const net::ServerTls* tls, Router router)
+    : tls_(tls),
+      router_(std::move(router)),
       metrics_(host, router_, options.name),
       connection_gauge_(host, "kvstore_grpc_connections", "Open connections.", options.name, "",
                         options.max_connections),
@@ -59,6 +60,7 @@ void Server::start() {
 
 void Server::accept(net::Socket socket, const Poco::Net::SocketAddress& client) {
   socket.enable_keepalive();  // an idle watch has no other way to detect that its client is gone
+  socket.offer_tls(tls_);
   ServerLoop* const owner = loops_[next_loop_++ % loops_.size()].get();
   std::make_shared<Connection>(owner, std::move(socket), client)->wake();
 }

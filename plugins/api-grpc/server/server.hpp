@@ -18,7 +18,7 @@ namespace kvstore::grpc {
 class Server {
  public:
   Server(const sdk::Host& host, const kvs_engine* engine, const Options& options,
-         const sdk::HostPort& address, Router router);
+         const sdk::HostPort& address, const net::ServerTls* tls, Router router);
   Server(const Server&) = delete;
   ~Server();
 
@@ -28,6 +28,7 @@ class Server {
  private:
   void accept(net::Socket socket, const Poco::Net::SocketAddress& client);
 
+  const net::ServerTls* const tls_;
   const Router router_;
   RequestMetrics metrics_;
   net::Load connection_gauge_, memory_gauge_;

@@ -17,6 +17,8 @@ struct SessionContext {
   Scheduler* scheduler;
   const Router* router;
   std::string remote_address;  // "host:port"
+  std::string principal;       // from the client's certificate
+  bool is_encrypted;
   bool listens_on_loopback;
   // Schedules a turn, for example because a handler has produced output.  Cheap to repeat.
   std::function<void()> wake;

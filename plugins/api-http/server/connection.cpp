@@ -330,6 +330,8 @@ bool Connection::read_head() {
 void Connection::start_call() {
   set_idle(false);
   Call& call = call_.emplace(head_, address_and_port_);
+  call.request.principal = socket_.principal();
+  call.request.is_encrypted = socket_.is_encrypted();
   socket_.receive_timeout =
       net::TransferTimeout(config().body_timeout_ms, config().min_bytes_per_second);
   set_send_timeout(true);

@@ -22,8 +22,9 @@ std::vector<std::unique_ptr<ServerLoop>> make_loops(const Service& service) {
 
 }  // namespace
 
-Server::Server(Service* service, const sdk::HostPort& address)
-    : clients_(service->connections()),
+Server::Server(Service* service, const sdk::HostPort& address, const net::ServerTls* tls)
+    : tls_(tls),
+      clients_(service->connections()),
       loops_(make_loops(*service)),
       listener_(std::make_shared<net::Listener>(
           &loops_[0]->loop, service->host(), address.host, address.port,
@@ -48,6 +49,7 @@ void Server::start() {
 }
 
 void Server::accept(net::Socket socket, const Poco::Net::SocketAddress& client) {
+  socket.offer_tls(tls_);
   ServerLoop* const owner = loops_[next_loop_++ % loops_.size()].get();
   std::make_shared<Connection>(owner, std::move(socket), client)->wake();
 }

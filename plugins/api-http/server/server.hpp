@@ -22,7 +22,7 @@ namespace kvstore::http {
 // begins accepting connections. stop(), called once, closes them and joins all threads.
 class Server {
  public:
-  Server(Service* service, const sdk::HostPort& address);
+  Server(Service* service, const sdk::HostPort& address, const net::ServerTls* tls);
   ~Server() { stop(); }
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
@@ -34,6 +34,7 @@ class Server {
  private:
   void accept(net::Socket socket, const Poco::Net::SocketAddress& client);
 
+  const net::ServerTls* const tls_;
   net::Clients clients_;
   std::vector<std::unique_ptr<ServerLoop>> loops_;
   const std::shared_ptr<net::Listener> listener_;  // on the first loop
