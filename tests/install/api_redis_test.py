@@ -13,6 +13,7 @@ import resource
 import signal
 import socket
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
@@ -272,6 +273,14 @@ class OneNode(LikeRedis, unittest.TestCase):
 
 
 class Lifecycle(unittest.TestCase):
+    def test_does_not_start_while_tls_is_required(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="kvs-redis."))
+        subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=n -keyout node.key -out node.crt".split(),
+                       cwd=folder, check=True, capture_output=True)
+        with self.assertRaisesRegex(AssertionError, "example.api-redis does not support TLS"):
+            start_cluster(self.addCleanup, 1, settings=[f"tls.dir={folder}", f"tls.ca_file={folder}/node.crt",
+                                                        "tls.peers=off"])
+
     def test_connection_limits(self):
         node, = start_cluster(self.addCleanup, 1, {"max_connections": 2})
 
