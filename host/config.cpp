@@ -87,6 +87,7 @@ Config read_config(const Json& document) {
   read_section(document, "tls", [&](auto visit) { tls_fields(visit, c.tls); });
   read_section(document, "raft", [&](auto visit) { raft_fields(visit, c.raft); });
   read_section(document, "audit", [&](auto visit) { audit_fields(visit, c.audit); });
+  read_section(document, "auth", [&](auto visit) { auth_fields(visit, c.auth); });
   read_section(document, "state_sync", [&](auto visit) { state_sync_fields(visit, c.state_sync); });
   read_section(document, "limits", [&](auto visit) { limits_fields(visit, c.limits); });
   read_section(document, "snapshot", [&](auto visit) { snapshot_fields(visit, c.snapshot); });
@@ -253,9 +254,8 @@ void add_warnings(Config* c) {
 
 // ---- one source
 
-// Rejects reserved keys and expands the "storage" shorthand into "log" and "state".
+// Expands the "storage" shorthand into "log" and "state".
 Status expand(Json* document, const std::string& source) {
-  if (document->contains("auth")) return bad(source, "/auth: is not available yet; remove it");
   auto storage = document->find("storage");
   if (storage == document->end()) return Status();
   for (const char* role : {"log", "state"}) {
@@ -365,7 +365,6 @@ Status assign(Json* document, const std::string& path, const Json& value) {
 // Returns a copy of the document with one value set; "storage.x" sets log and state.
 Result<Json> with_value(Json document, const std::string& path, const Json& value) {
   const std::string top = path.substr(0, path.find('.'));
-  if (top == "auth") return Status(Code::kInvalid, "is not available yet; remove it");
   if (top != "storage") {
     Status status = assign(&document, path, value);
     if (!status.ok()) return status;
@@ -538,6 +537,7 @@ std::string to_json(const Config& config) {
   tls_fields(writer(out["tls"]), config.tls);
   raft_fields(writer(out["raft"]), config.raft);
   audit_fields(writer(out["audit"]), config.audit);
+  auth_fields(writer(out["auth"]), config.auth);
   state_sync_fields(writer(out["state_sync"]), config.state_sync);
   limits_fields(writer(out["limits"]), config.limits);
   snapshot_fields(writer(out["snapshot"]), config.snapshot);

@@ -45,6 +45,15 @@ struct RaftConfig {
   uint64_t lane_queue_bytes_max = 64 << 20;
 };
 
+struct AuthConfig {
+  bool required = false;
+  std::string root_password_file;
+  bool open_metrics = false;
+  uint64_t hash_cost = 5;
+  uint64_t session_ms = 3'600'000;
+  uint64_t stale_ms_max = 600'000;
+};
+
 struct AuditConfig {
   std::string file;  // empty: off
   std::vector<std::string> events{"auth", "admin", "denied"};
@@ -128,6 +137,7 @@ struct Config {
   TlsConfig tls;
   RaftConfig raft;
   AuditConfig audit;
+  AuthConfig auth;
   StateSyncConfig state_sync;
   LimitsConfig limits;
   SnapshotConfig snapshot;

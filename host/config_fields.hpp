@@ -33,6 +33,16 @@ void audit_fields(Visit&& visit, Audit& c) {
   visit("when_full", c.when_full);
 }
 
+template <typename Visit, typename Auth>
+void auth_fields(Visit&& visit, Auth& c) {
+  visit("required", c.required);
+  visit("root_password_file", c.root_password_file);
+  visit("open_metrics", c.open_metrics);
+  visit("hash_cost", c.hash_cost);
+  visit("session_ms", c.session_ms);
+  visit("stale_ms_max", c.stale_ms_max);
+}
+
 template <typename Visit, typename Sync>
 void state_sync_fields(Visit&& visit, Sync& c) {
   visit("interval_ms", c.interval_ms);

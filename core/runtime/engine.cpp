@@ -2,64 +2,16 @@
 
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine_convert.hpp"
 #include "runtime/identity_file.hpp"
+#include "runtime/server.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
-
-bool only_reads(Bytes verb) {
-  return verb == "health" || verb == "cluster.status" || verb == "cluster.members" ||
-         verb == "admin.hash" || verb == "lease.get" || verb == "lease.list";
-}
-
-// Returns true if a plugin may use the verb for itself.
-bool takes_null_call(Bytes verb) {
-  return verb == "health" || verb == "cluster.status";
-}
-
-kvs_status engine_control(void* ctx, const kvs_call* call, const char* verb, const kvs_slice* json,
-                          kvs_done done, void* user, kvs_error* err) noexcept {
-  auto* frontend = static_cast<Engine::Frontend*>(ctx);
-  Engine& engine = frontend->engine();
-  const Result<kvs_call> c =
-      takes_null_call(verb) ? optional_call_from_abi(call) : call_from_abi(call);
-  if (!c) return plugin::fill_error(err, c.status());
-  if (!engine.reads().try_acquire(0)) {
-    return plugin::fill_error(err, Status(Code::kBusy, "too many requests are waiting"));
-  }
-  auto control = std::make_unique<Control>();
-  control->verb = verb;
-  if (json != nullptr) control->json = plugin::to_bytes(*json);
-  control->deadline_ms = engine.deadline_ms(&*c);
-  control->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
-  control->done = Completion<ControlOutcome>(
-      [frontend, done, user, reads = only_reads(verb)](ControlOutcome&& outcome) {
-        std::shared_ptr<const NodeView> view = frontend->engine().view();
-        kvs_result r =
-            make_result(outcome.code, outcome.message, {view ? view->term : raft::Term{}, {}},
-                        view.get(), frontend->name());
-        r.revision = frontend->engine().parts().machine->revision();
-        r.json = plugin::to_slice(outcome.json);
-        if (outcome.code == Code::kIndeterminate) r.committed = KVS_COMMITTED_UNKNOWN;
-        if (outcome.code == Code::kOk && !reads) r.committed = KVS_COMMITTED_YES;
-        frontend->engine().reads().release(0);
-        done(user, &r);
-      });
-  engine.parts().raft_thread->control(std::move(control), (c->flags & KVS_CALL_MORE) != 0);
-  return KVS_OK;
-}
-
-kvs_status engine_metrics(void* ctx, const kvs_call* call, kvs_slice_sink text, void* sctx,
-                          kvs_error* err) noexcept {
-  if (const auto c = optional_call_from_abi(call); !c) return plugin::fill_error(err, c.status());
-  auto* frontend = static_cast<Engine::Frontend*>(ctx);
-  std::string out = frontend->engine().parts().metrics_text();
-  kvs_slice slice = plugin::to_slice(out);
-  return text(sctx, &slice);
-}
 
 const void* engine_get_extension(void*, const char*) noexcept {
   return nullptr;
@@ -70,6 +22,9 @@ void engine_calls_end(void* ctx) noexcept {
 }
 
 }  // namespace
+
+static_assert(sizeof(kvs_engine) == offsetof(kvs_engine, watch_progress) + sizeof(void*),
+              "a new engine function must pass its call or its handle's verdict to the Gate");
 
 Engine::Frontend::Frontend(Engine* engine, std::string name)
     : engine_(engine), name_(std::move(name)) {
@@ -99,16 +54,23 @@ Engine::Frontend::Frontend(Engine* engine, std::string name)
   table_.calls_end = engine_calls_end;
 }
 
-Engine::Engine(const Parts& parts, const EngineLimits& limits)
+Engine::Engine(const Parts& parts, const ServerOptions& options)
     : parts_(parts),
-      limits_(limits),
-      proposals_(limits.proposals_max, limits.proposal_bytes_max),
-      reads_(limits.reads_max, UINT64_MAX),
-      readers_(limits.readers_max, UINT64_MAX),
-      uploads_(limits.uploads_max, UINT64_MAX),
-      blobs_(limits.blobs_max, UINT64_MAX),
-      upload_seed_(make_node_id().value) {
+      limits_(options.limits),
+      proposals_(limits_.proposals_max, limits_.proposal_bytes_max),
+      reads_(limits_.reads_max, UINT64_MAX),
+      readers_(limits_.readers_max, UINT64_MAX),
+      uploads_(limits_.uploads_max, UINT64_MAX),
+      blobs_(limits_.blobs_max, UINT64_MAX),
+      upload_seed_(make_node_id().value),
+      gate_({parts.raft_thread, parts.machine, parts.clock, options.metrics,
+             [this] { return cluster_id(); }, limits_.request_timeout_ms,
+             is_marked_catching_up(options.data_dir)},
+            options.auth),
+      auth_verbs_(&gate_, options.peers_tls_required),
+      auth_startup_(&gate_, options.data_dir) {
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
+  parts_.watches->attach(&gate_);
 }
 
 void Engine::publish(std::shared_ptr<const NodeView> view) {
@@ -121,6 +83,7 @@ void Engine::publish(const LocalReads& reads) {
   commit_index_.store(reads.commit.value);
   lease_until_ms_.store(reads.lease_until_ms);
   fresh_ms_.store(reads.fresh_ms);
+  gate_.set_fresh_ms(reads.fresh_ms);
 }
 
 bool Engine::can_read_locally(const kvs_read_options& o) const {
@@ -144,10 +107,9 @@ std::shared_ptr<const NodeView> Engine::view() const {
   return view_;
 }
 
-uint64_t Engine::deadline_ms(const kvs_call* call) const {
-  uint64_t now_ms = parts_.clock->now_ms();
-  if (call->deadline_ns == 0) return now_ms + limits_.request_timeout_ms;
-  return call->deadline_ns / 1'000'000;
+std::string Engine::cluster_id() const {
+  const std::shared_ptr<const NodeView> node = view();
+  return node && node->identity.joined() ? cluster_id_text(node->cluster) : "";
 }
 
 // Upload ids count up from a random start, so that they do not collide across nodes or restarts.
@@ -169,6 +131,14 @@ kvs_result make_result(Code code, const std::string& message, raft::LogId at, co
     if (name == frontend) r.leader_api_address = plugin::to_slice(address);
   }
   return r;
+}
+
+RefusalResult::RefusalResult(const Verdict& verdict)
+    : json_(reason_json(verdict.status.reason())),
+      result_(make_result(verdict.status.code(), verdict.status.message(), {}, nullptr, {})) {
+  if (verdict.status.reason() == Reason::kTooManyLogins)
+    json_.insert(json_.size() - 1, fmt::format(R"(,"retry_after_ms":{})", verdict.retry_after_ms));
+  result_.json = plugin::to_slice(json_);
 }
 
 }  // namespace kvstore::node::runtime

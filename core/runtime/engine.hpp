@@ -2,15 +2,16 @@
 //
 // Lifecycle: constructed before the front ends and destroyed after them. The Node completes all
 // requests before the front ends stop.
-// Concurrency: [any-thread]. Completions run on the raft or apply thread, so they should only post
+// Concurrency: [any-thread]. Completions run on the node's threads, so they should only post
 // work and return.
 //
 // Source files:
-//   engine.cpp        the tables, control requests and metrics
-//   engine_blob.cpp   snapshot downloads
-//   engine_read.cpp   readers
-//   engine_txn.cpp    writes and uploads
-//   engine_watch.cpp  watches
+//   engine.cpp          the tables
+//   engine_blob.cpp     snapshot downloads
+//   engine_control.cpp  verbs and metrics
+//   engine_read.cpp     readers
+//   engine_txn.cpp      writes and uploads
+//   engine_watch.cpp    watches
 #pragma once
 
 #include <atomic>
@@ -26,12 +27,17 @@
 #include "node/ports.hpp"
 #include "plugin/state_store.hpp"
 #include "runtime/audit/record.hpp"
+#include "runtime/auth/auth_startup.hpp"
+#include "runtime/auth/auth_verbs.hpp"
+#include "runtime/auth/gate.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/raft_thread.hpp"
 #include "runtime/watch_service.hpp"
 
 namespace kvstore::node::runtime {
+
+struct ServerOptions;
 
 class Engine {
  public:
@@ -62,7 +68,8 @@ class Engine {
     kvs_engine table_{};
   };
 
-  Engine(const Parts& parts, const EngineLimits& limits);
+  Engine(const Parts& parts, const ServerOptions& options);
+  ~Engine() { gate_.stop(); }
 
   // The newest view of the node, for leader names and addresses.
   void publish(std::shared_ptr<const NodeView> view);
@@ -70,11 +77,14 @@ class Engine {
 
   // [raft-thread]
   void publish(const LocalReads& reads);
+  void after_round(const Node& node) { auth_startup_.after_round(node); }
   // Returns whether the applied state can serve this read right now.
   bool can_read_locally(const kvs_read_options& options) const;
 
   const Parts& parts() const { return parts_; }
   const EngineLimits& limits() const { return limits_; }
+  Gate& gate() { return gate_; }
+  AuthVerbs& auth_verbs() { return auth_verbs_; }
   Budget& proposals() { return proposals_; }
   Budget& reads() { return reads_; }
   Budget& readers() { return readers_; }
@@ -107,11 +117,12 @@ class Engine {
   std::atomic<uint64_t>& puts_without_lease() { return puts_without_lease_; }
   std::atomic<uint64_t>& puts_above_leases() { return puts_above_leases_; }
 
-  // Returns the absolute deadline of a call on the node's clock.
-  uint64_t deadline_ms(const kvs_call* call) const;
   uint64_t next_upload_id();
 
  private:
+  // Returns an empty string until the node has joined a cluster.
+  std::string cluster_id() const;
+
   Parts parts_;
   EngineLimits limits_;
   Budget proposals_;
@@ -131,6 +142,9 @@ class Engine {
   std::atomic<uint64_t> fresh_ms_{0};
   mutable std::mutex view_mutex_;
   std::shared_ptr<const NodeView> view_;
+  Gate gate_;
+  AuthVerbs auth_verbs_;
+  AuthStartup auth_startup_;
 };
 
 // Fills in the fields common to all results: leader, message and log position. The strings are
@@ -138,7 +152,30 @@ class Engine {
 kvs_result make_result(Code code, const std::string& message, raft::LogId at, const NodeView* view,
                        const std::string& frontend);
 
+// The result of a request that did not start. It reveals nothing about the cluster.
+class RefusalResult {
+ public:
+  // Borrows the verdict.
+  explicit RefusalResult(const Verdict& verdict);
+  RefusalResult(const RefusalResult&) = delete;
+  const kvs_result* get() const { return &result_; }
+
+ private:
+  std::string json_;
+  kvs_result result_;
+};
+
+// Returns true if the raft thread may wait for calls_end() before it sees the request.
+inline bool may_defer(uint32_t call_flags, const Verdict& verdict) {
+  return (call_flags & KVS_CALL_MORE) != 0 && !verdict.deferred;
+}
+
 // ---- entries of the table, by file; ctx is the Frontend
+// engine_control.cpp
+kvs_status engine_control(void* ctx, const kvs_call* c, const char* verb, const kvs_slice* json,
+                          kvs_done done, void* user, kvs_error* err) noexcept;
+kvs_status engine_metrics(void* ctx, const kvs_call* c, kvs_slice_sink text, void* sctx,
+                          kvs_error* err) noexcept;
 // engine_txn.cpp
 kvs_status engine_txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
                       kvs_error* err) noexcept;

@@ -14,6 +14,9 @@
 // opening may block on the disk. The view includes everything applied before blob_open().
 struct kvs_blob {
   kvstore::node::runtime::Engine* engine = nullptr;
+  std::optional<kvstore::node::runtime::CallCopy> pending;  // the first read waits for its verdict
+  kvstore::node::runtime::Verdict verdict;
+  bool has_slot = false;  // it counts against snapshot.downloads_max
   std::unique_ptr<kvstore::kv::View> view;
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
   std::string piece;                                    // the part of the file being delivered
@@ -25,6 +28,18 @@ struct kvs_blob {
 namespace kvstore::node::runtime {
 namespace {
 
+constexpr Access kSnapshotAccess{
+    .need = kv::auth::Need::kBackup, .action = "snapshot", .local_state = true};
+
+// Takes a slot for a download that the gate allows.
+Status admit_blob(kvs_blob* b, Verdict verdict) {
+  if (!verdict.status.ok()) return verdict.status;
+  b->verdict = std::move(verdict);
+  b->has_slot = b->engine->blobs().try_acquire(0);
+  if (b->has_slot) return Status();
+  return {Code::kBusy, "too many snapshots are being downloaded (snapshot.downloads_max)"};
+}
+
 // Ends the download and releases its view.
 void end(kvs_blob* b, Status why) {
   b->ended = std::move(why);
@@ -35,6 +50,10 @@ void end(kvs_blob* b, Status why) {
 }
 
 Status begin(kvs_blob* b) {
+  Gate& gate = b->engine->gate();
+  if (const std::optional<CallCopy> call = std::exchange(b->pending, std::nullopt)) {
+    if (Status s = admit_blob(b, gate.await(call->get(), kSnapshotAccess)); !s.ok()) return s;
+  }
   const Engine::Parts& parts = b->engine->parts();
   const std::shared_ptr<const NodeView> node = b->engine->view();
   if (!node) return {Code::kUnreachable, "this node has not started yet"};
@@ -44,6 +63,9 @@ Status begin(kvs_blob* b) {
   if (!mark) return mark.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
+  if (Status s = gate.recheck(view->get(), revisions->current, &b->verdict, kSnapshotAccess);
+      !s.ok())
+    return s;
   Result<wire::SnapshotFileHeader> header =
       file_header(*mark, *revisions, node->identity, parts.clock->wall_ms());
   if (!header) return header.status();
@@ -72,9 +94,9 @@ Status check(const kvs_blob& b, uint64_t now_ms) {
 Status fill(kvs_blob* b, uint64_t bytes) {
   b->piece.clear();
   b->delivered = 0;
-  if (!b->view) {
-    if (Status s = begin(b); !s.ok()) return s;
-  }
+  const Status allowed =
+      b->view ? b->engine->gate().recheck(&b->verdict, kSnapshotAccess) : begin(b);
+  if (!allowed.ok()) return allowed;
   while (b->piece.size() < bytes) {
     Result<bool> more = b->frames->next(&b->piece);
     if (!more) return more.status();
@@ -88,7 +110,8 @@ Status fill(kvs_blob* b, uint64_t bytes) {
 kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, kvs_blob** out,
                             kvs_error* err) noexcept {
   Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
-  if (const auto c = call_from_abi(call); !c) return plugin::fill_error(err, c.status());
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
   if (Bytes(what) != "snapshot") {
     return plugin::fill_error(
         err, Status(Code::kUnsupported, "unknown download: only 'snapshot' is supported"));
@@ -96,14 +119,17 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
   }
-  if (!engine.blobs().try_acquire(0)) {
-    return plugin::fill_error(
-        err,
-        Status(Code::kBusy, "too many snapshots are being downloaded (snapshot.downloads_max)"));
-  }
   auto blob = std::make_unique<kvs_blob>();
   blob->engine = &engine;
   blob->used_ms = engine.parts().clock->now_ms();
+  Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);
+  if (verdict.pending) {
+    blob->pending.emplace(*c);
+  } else {
+    engine.gate().count(verdict);
+    if (Status s = admit_blob(blob.get(), std::move(verdict)); !s.ok())
+      return plugin::fill_error(err, s);
+  }
   *out = blob.release();
   return KVS_OK;
 }
@@ -133,7 +159,7 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
 
 void engine_blob_close(kvs_blob* b) noexcept {
   end(b, Status(Code::kClosed, "closed"));
-  b->engine->blobs().release(0);
+  if (b->has_slot) b->engine->blobs().release(0);
   delete b;
 }
 

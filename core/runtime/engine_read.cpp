@@ -19,12 +19,14 @@
 struct kvs_reader {
   kvstore::node::runtime::Engine* engine = nullptr;
   uint64_t wanted = 0;  // the requested revision; 0: the newest
+  kvstore::node::runtime::Verdict verdict;
 
   std::mutex mutex;  // held while using the view; another thread may release an idle view
   std::unique_ptr<kvstore::kv::View> view;
   std::list<kvs_reader*>::iterator holder;  // valid while there is a view
   uint64_t at = 0;                          // the revision argument for kv's read functions
   uint64_t revision = 0;                    // the revision being read
+  uint64_t view_revision = 0;               // the newest revision in the view
   uint64_t end_ms = 0;                      // when the reader expires; 0: not used yet
 };
 
@@ -96,6 +98,7 @@ Status open_view(kvs_reader* r) {
     r->end_ms = now_ms + r->engine->limits().reader_age_ms_max;
   }
   r->at = *at;
+  r->view_revision = revisions->current;
   Engine::ViewHolders& holders = r->engine->view_holders();
   std::lock_guard lock(holders.mutex);
   r->view = std::move(*view);
@@ -103,10 +106,16 @@ Status open_view(kvs_reader* r) {
   return Status();
 }
 
-// Like open_view(). A key that is too long to exist must not reach the state plugin.
-Status open_view_for(kvs_reader* r, const kvs_slice& key) {
-  Status status = open_view(r);
-  return status.ok() && key.len > kv::kKeyBytesMax ? Status(Code::kNotFound) : status;
+// Opens the view, and checks the access against rules that are at least as new.
+Status begin_read(kvs_reader* r, const Access& access) {
+  if (Status s = open_view(r); !s.ok()) return s;
+  return r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
+}
+
+// A key that is too long to exist must not reach the state plugin.
+Status begin_key_read(kvs_reader* r, Bytes key) {
+  Status status = begin_read(r, {.key = &key});
+  return status.ok() && key.size() > kv::kKeyBytesMax ? Status(Code::kNotFound) : status;
 }
 
 // Reports a failed read. An unreadable or damaged state stops the node, because the next read might
@@ -118,7 +127,7 @@ kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) 
 
 Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
   std::lock_guard lock(r->mutex);
-  if (Status s = open_view(r); !s.ok()) return s;
+  if (Status s = begin_read(r, {.range = &range}); !s.ok()) return s;
   return kv::scan_items(*r->view, r->at, range, kv::kOpCountOnly, 0, 0, nullptr);
 }
 
@@ -134,16 +143,20 @@ Status check_revision(const Engine& engine, uint64_t wanted) {
   return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
 }
 
-kvs_reader* make_reader(Engine* engine, uint64_t wanted) {
+kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict) {
   auto* reader = new kvs_reader;
+  reader->verdict = verdict;
   reader->engine = engine;
   reader->wanted = wanted;
   return reader;
 }
 
 void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
-                   kvs_read_done done, void* user) {
+                   Verdict* verdict, kvs_read_done done, void* user) {
   Engine& engine = frontend->engine();
+  // The node may have applied newer rules while the read was waiting.
+  if (outcome.code == Code::kOk) verdict->status = engine.gate().recheck(verdict, {});
+  if (!verdict->status.ok()) return done(user, RefusalResult(*verdict).get(), nullptr);
   std::shared_ptr<const NodeView> view = engine.view();
   Code code = outcome.code;
   std::string message = outcome.message;
@@ -157,7 +170,7 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
     code = Code::kBusy;
     message = "too many reads are open";
   } else if (code == Code::kOk) {
-    reader = make_reader(&engine, wanted);
+    reader = make_reader(&engine, wanted, *verdict);
   }
   kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
   r.revision = engine.parts().machine->revision();
@@ -168,13 +181,53 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
   done(user, &r, reader);
 }
 
+struct ReadRequest {
+  Engine::Frontend* frontend;
+  kvs_read_options options;
+  uint64_t deadline_ms;
+  uint32_t flags;
+  kvs_read_done done;
+  void* user;
+  kvs_reader** now;  // invalid once the request is deferred
+
+  Access access() const { return {.local_state = options.consistency == KVS_READ_STALE}; }
+  uint64_t bytes() const { return 0; }
+
+  Status start(const Verdict& verdict) const {
+    Engine& engine = frontend->engine();
+    if (!verdict.deferred && engine.can_read_locally(options)) {
+      if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
+      if (!engine.readers().try_acquire(0)) return {Code::kBusy, "too many reads are open"};
+      *now = make_reader(&engine, options.revision, verdict);
+      return Status();
+    }
+    if (!engine.reads().try_acquire(0)) return {Code::kBusy, "too many reads are waiting"};
+    auto read = std::make_unique<Read>();
+    read->consistency = static_cast<Consistency>(options.consistency);
+    read->max_staleness_ms = options.max_staleness_ms;
+    read->min_revision = options.min_revision;
+    read->deadline_ms = deadline_ms;
+    read->may_forward = (flags & KVS_CALL_NO_FORWARD) == 0;
+    read->done = Completion<ReadOutcome>([r = *this, v = verdict](ReadOutcome&& outcome) mutable {
+      Engine& e = r.frontend->engine();
+      e.reads().release(0);
+      if (outcome.code == Code::kOk && !r.access().local_state) e.gate().caught_up();
+      complete_read(r.frontend, outcome, r.options.revision, &v, r.done, r.user);
+    });
+    engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));
+    return Status();
+  }
+
+  void fail(const Verdict& verdict) const { done(user, RefusalResult(verdict).get(), nullptr); }
+};
+
 }  // namespace
 
 kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_options* options,
                             kvs_read_done done, void* user, kvs_reader** now,
                             kvs_error* err) noexcept {
   auto* frontend = static_cast<Engine::Frontend*>(ctx);
-  Engine& engine = frontend->engine();
+  Gate& gate = frontend->engine().gate();
   *now = nullptr;
   const Result<kvs_call> c = call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
@@ -185,30 +238,8 @@ kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_opti
         err, Status(Code::kUnsupported,
                     fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
   }
-  if (engine.can_read_locally(*o)) {
-    if (Status s = check_revision(engine, o->revision); !s.ok()) return plugin::fill_error(err, s);
-    if (!engine.readers().try_acquire(0)) {
-      return plugin::fill_error(err, Status(Code::kBusy, "too many reads are open"));
-    }
-    *now = make_reader(&engine, o->revision);
-    return KVS_OK;
-  }
-  if (!engine.reads().try_acquire(0)) {
-    return plugin::fill_error(err, Status(Code::kBusy, "too many reads are waiting"));
-  }
-  auto read = std::make_unique<Read>();
-  read->consistency = static_cast<Consistency>(o->consistency);
-  read->max_staleness_ms = o->max_staleness_ms;
-  read->min_revision = o->min_revision;
-  read->deadline_ms = engine.deadline_ms(&*c);
-  read->may_forward = (c->flags & KVS_CALL_NO_FORWARD) == 0;
-  read->done =
-      Completion<ReadOutcome>([frontend, done, user, wanted = o->revision](ReadOutcome&& outcome) {
-        frontend->engine().reads().release(0);
-        complete_read(frontend, outcome, wanted, done, user);
-      });
-  engine.parts().raft_thread->read(std::move(read), (c->flags & KVS_CALL_MORE) != 0);
-  return KVS_OK;
+  const ReadRequest request{frontend, *o, gate.deadline_ms(*c), c->flags, done, user, now};
+  return plugin::fill_error(err, gate.admit(*c, request));
 }
 
 kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
@@ -223,7 +254,7 @@ kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* er
 kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                       kvs_error* err) noexcept {
   std::lock_guard lock(r->mutex);
-  Status status = open_view_for(r, *key);
+  Status status = begin_key_read(r, plugin::to_bytes(*key));
   SinkState state;
   if (status.ok()) {
     status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
@@ -244,7 +275,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
   Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
   if (!bounds) return plugin::fill_error(err, bounds.status());
   std::lock_guard lock(r->mutex);
-  if (Status s = open_view(r); !s.ok()) return fail_read(r, s, err);
+  if (Status s = begin_read(r, {.range = &*bounds}); !s.ok()) return fail_read(r, s, err);
   SinkState state;
   Result<kv::ScanResult> result = kv::scan_items(*r->view, r->at, *bounds, flags, limit, bytes_max,
                                                  [&](const kv::ItemView& item) {
@@ -285,7 +316,7 @@ kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                              kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
   std::lock_guard lock(r->mutex);
-  Status status = open_view_for(r, *key);
+  Status status = begin_key_read(r, plugin::to_bytes(*key));
   SinkState state;
   if (status.ok()) {
     status =

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -20,8 +21,14 @@ struct kvs_upload {
   uint64_t id = 0;
   uint64_t total_bytes = 0;  // 0: unknown; a chunk shorter than a part is the last
   bool ended = false;        // the last chunk has arrived
-  uint64_t deadline_ns = 0;
-  uint32_t call_flags = 0;
+  std::optional<kvstore::node::runtime::CallCopy> call;  // each chunk is checked like a request
+  // The caller of the first chunk that the gate admitted. Shared with the chunks that wait.
+  struct Owner {
+    std::mutex mutex;
+    std::optional<kvstore::kv::auth::Caller> caller;
+  };
+  std::shared_ptr<Owner> owner = std::make_shared<Owner>();
+  bool has_slot = false;  // it counts against limits.uploads_max, unless it was evicted
   uint64_t received_bytes = 0;
   uint32_t next_part = 0;
   std::string buffer;
@@ -57,14 +64,15 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_don
   r.json = plugin::to_slice(reason_json(reason));
   if (reason == Reason::kLeaseNotFound) ++frontend->engine().puts_without_lease();
   if (reason == Reason::kTooManyLeases) ++frontend->engine().puts_above_leases();
+  frontend->engine().gate().metrics().refused(outcome.code, reason);
   done(user, &r);
 }
 
 ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command,
-                          uint64_t deadline_ms, uint32_t call_flags,
+                          const kv::auth::Caller& caller, uint64_t deadline_ms, uint32_t call_flags,
                           std::function<void(const ProposalOutcome&)> done) {
   auto proposal = std::make_unique<Proposal>();
-  proposal->command = kv::encode_command(command);
+  proposal->command = kv::encode_command(command, caller);
   proposal->level = kv::required_level(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = (call_flags & KVS_CALL_NO_FORWARD) == 0;
@@ -104,7 +112,6 @@ Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits
   if (!txn) return txn;
   if (c.request_id.len != 0) {
     kv::RequestId request;
-    request.principal = plugin::to_bytes(c.principal);
     request.id = plugin::to_bytes(c.request_id);
     request.fingerprint = kv::fingerprint_of(*txn, contents);
     request.revision = c.request_revision;
@@ -139,12 +146,6 @@ void unregister_upload(kvs_upload* upload) {
   open.uploads.remove(upload);
 }
 
-// "10.0.0.1:4711" -> "10.0.0.1"
-std::string host_of(const kvs_slice& address) {
-  const std::string_view text = plugin::to_bytes(address);
-  return std::string(text.substr(0, text.rfind(':')));
-}
-
 // Evicts an upload and takes its slot, so that slow or greedy clients cannot block others. An
 // upload qualifies if it has been idle for too long, or if its client has more uploads than
 // `client` will have. The one that has been idle longest is evicted.
@@ -167,11 +168,121 @@ bool evict_upload(Engine* engine, const std::string& client) {
   return true;
 }
 
+Status take_slot(kvs_upload* upload) {
+  Engine& engine = upload->frontend->engine();
+  if (!engine.uploads().try_acquire(0) && !evict_upload(&engine, upload->client))
+    return {Code::kBusy, "too many large values are being uploaded"};
+  upload->has_slot = true;
+  std::lock_guard lock(engine.open_uploads().mutex);
+  upload->used_ms = engine.parts().clock->now_ms();
+  engine.open_uploads().uploads.push_back(upload);
+  return Status();
+}
+
+// Returns nothing until a chunk has been admitted.
+std::optional<kv::auth::Caller> owner_of(const kvs_upload& upload) {
+  std::lock_guard lock(upload.owner->mutex);
+  return upload.owner->caller;
+}
+
+// Deletes unused parts. If this command is lost, the periodic sweep deletes them.
+void abort_upload(Engine::Frontend* frontend, uint64_t id, const kv::auth::Caller& owner,
+                  uint32_t call_flags) {
+  Engine& engine = frontend->engine();
+  ProposalPtr abort = make_proposal(frontend, kv::Command(kv::UploadAbort{id}), owner,
+                                    engine.gate().deadline_ms(kvs_call{}), call_flags,
+                                    [](const ProposalOutcome&) {});
+  if (reserve(engine, abort.get()).ok()) engine.parts().raft_thread->submit(std::move(abort));
+}
+
+struct TxnRequest {
+  Engine::Frontend* frontend;
+  kv::Txn txn;
+  uint64_t deadline_ms;
+  uint32_t flags;
+  kvs_done done;
+  void* user;
+  std::vector<std::pair<uint64_t, kv::auth::Caller>> uploads = {};  // id and owner
+
+  Access access() const { return {.txn = &txn}; }
+  uint64_t bytes() const { return kv::encode_txn(txn).size(); }
+
+  Status start(const Verdict& verdict) {
+    Engine& engine = frontend->engine();
+    // A cluster with an older member cannot check it.
+    if (txn.request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
+      txn.request->revision = 0;
+    ProposalPtr proposal =
+        make_proposal(frontend, kv::Command(std::move(txn)), verdict.caller, deadline_ms, flags,
+                      [to = frontend, fn = done, data = user](const ProposalOutcome& outcome) {
+                        deliver(to, outcome, fn, data);
+                      });
+    if (Status s = reserve(engine, proposal.get()); !s.ok()) return s;
+    engine.parts().raft_thread->submit(std::move(proposal), may_defer(flags, verdict));
+    return Status();
+  }
+
+  void fail(const Verdict& verdict) const {
+    for (const auto& [id, owner] : uploads) abort_upload(frontend, id, owner, flags);
+    done(user, RefusalResult(verdict).get());
+  }
+};
+
 // Waits for `parts` proposals, so that `done` is called once, with the first error if any.
 struct ChunkWait {
   std::mutex mutex;
   size_t parts = 0;
   ProposalOutcome outcome;
+};
+
+struct ChunkRequest {
+  Engine::Frontend* frontend;
+  std::shared_ptr<kvs_upload::Owner> owner;
+  std::vector<kv::UploadPart> parts;
+  uint64_t deadline_ms;
+  uint32_t flags;
+  kvs_done done;
+  void* user;
+
+  Access access() const { return {}; }
+  uint64_t bytes() const { return parts.size() * kv::kPartBytes; }
+
+  Status start(const Verdict& verdict) {
+    Engine& engine = frontend->engine();
+    {
+      std::lock_guard lock(owner->mutex);
+      if (!owner->caller) owner->caller = verdict.caller;
+    }
+    auto wait = std::make_shared<ChunkWait>();
+    wait->parts = std::max<size_t>(parts.size(), 1);
+    auto part_done = [to = frontend, wait, fn = done, data = user](const ProposalOutcome& outcome) {
+      {
+        std::lock_guard lock(wait->mutex);
+        if (wait->outcome.code == Code::kOk) wait->outcome = outcome;
+        if (--wait->parts != 0) return;
+      }
+      deliver(to, wait->outcome, fn, data);
+    };
+    // Without a part, the chunk is buffered until the part is full.
+    if (parts.empty()) engine.gate().post([part_done] { part_done(ProposalOutcome{}); });
+    for (kv::UploadPart& part : parts) {
+      ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), verdict.caller,
+                                           deadline_ms, flags, part_done);
+      Status reserved = reserve(engine, proposal.get());
+      if (reserved.ok()) {
+        engine.parts().raft_thread->submit(std::move(proposal));
+        continue;
+      }
+      // The chunk is partly consumed, so report the error through the completion.
+      ProposalOutcome busy;
+      busy.code = reserved.code();
+      busy.message = reserved.message();
+      engine.gate().post([part_done, busy] { part_done(busy); });
+    }
+    return Status();
+  }
+
+  void fail(const Verdict& verdict) const { done(user, RefusalResult(verdict).get()); }
 };
 
 }  // namespace
@@ -187,19 +298,19 @@ kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, k
   std::vector<kvs_upload*> uploads;
   Result<kv::Txn> txn = make_txn(*c, *t, engine.limits(), &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
-  // A cluster with an older member cannot check it.
-  if (txn->request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
-    txn->request->revision = 0;
-  ProposalPtr proposal =
-      make_proposal(frontend, kv::Command(std::move(*txn)), engine.deadline_ms(&*c), c->flags,
-                    [frontend, done, user](const ProposalOutcome& outcome) {
-                      deliver(frontend, outcome, done, user);
-                    });
-  if (Status s = reserve(engine, proposal.get()); !s.ok()) return plugin::fill_error(err, s);
-  // Do this first: the completion may run before submit() returns.
-  for (kvs_upload* upload : uploads) upload->used = true;
-  engine.parts().raft_thread->submit(std::move(proposal), (c->flags & KVS_CALL_MORE) != 0);
-  return KVS_OK;
+  TxnRequest admitted{frontend, std::move(*txn), engine.gate().deadline_ms(*c), c->flags, done,
+                      user};
+  // Do this first: the completion may run, and close the uploads, before admit() returns.
+  std::vector<kvs_upload*> newly_used;
+  for (kvs_upload* upload : uploads) {
+    if (std::exchange(upload->used, true)) continue;
+    newly_used.push_back(upload);
+    if (const auto owner = owner_of(*upload)) admitted.uploads.emplace_back(upload->id, *owner);
+  }
+  const Status status = engine.gate().admit(*c, std::move(admitted));
+  if (status.ok()) return KVS_OK;
+  for (kvs_upload* upload : newly_used) upload->used = false;
+  return plugin::fill_error(err, status);
 }
 
 kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_bytes,
@@ -214,23 +325,17 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
         Status(Code::kInvalid, "a value must be at most " +
                                    std::to_string(engine.limits().value_bytes_max) + " bytes"));
   }
-  std::string client = host_of(c->remote_address);
-  if (!engine.uploads().try_acquire(0) && !evict_upload(&engine, client)) {
-    return plugin::fill_error(err, Status(Code::kBusy, "too many large values are being uploaded"));
-  }
-  auto* upload = new kvs_upload;
+  auto upload = std::make_unique<kvs_upload>();
   upload->frontend = frontend;
   upload->id = engine.next_upload_id();
   upload->total_bytes = total_bytes;
-  upload->client = std::move(client);
-  upload->deadline_ns = c->deadline_ns;
-  upload->call_flags = c->flags;
-  upload->used_ms = engine.parts().clock->now_ms();
-  {
-    std::lock_guard lock(engine.open_uploads().mutex);
-    engine.open_uploads().uploads.push_back(upload);
+  upload->client = client_host(plugin::to_bytes(c->remote_address));
+  upload->call.emplace(*c);
+  // Only an admitted caller may take a slot. The first chunk reports a refusal.
+  if (const Verdict now = engine.gate().judge(*c, {}); now.status.ok() && !now.pending) {
+    if (Status s = take_slot(upload.get()); !s.ok()) return plugin::fill_error(err, s);
   }
-  *out = upload;
+  *out = upload.release();
   return KVS_OK;
 }
 
@@ -240,6 +345,9 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   Engine& engine = frontend->engine();
   if (Status s = check_chunk(*u, chunk->len, engine.limits()); !s.ok())
     return plugin::fill_error(err, s);
+  if (!u->has_slot && owner_of(*u)) {
+    if (Status s = take_slot(u); !s.ok()) return plugin::fill_error(err, s);
+  }
   if (!touch(u)) {
     return plugin::fill_error(
         err, Status(Code::kBusy, "the upload was evicted by another upload (limits.uploads_max)"));
@@ -256,52 +364,22 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
     parts.push_back({u->id, u->next_part++, u->buffer.substr(0, n)});
     u->buffer.erase(0, n);
   }
-  kvs_call call{};
-  call.deadline_ns = 0;  // each part gets the default timeout; the total time depends on the size
-  uint64_t deadline_ms = engine.deadline_ms(&call);
-  auto wait = std::make_shared<ChunkWait>();
-  wait->parts = std::max<size_t>(parts.size(), 1);
-  auto part_done = [frontend, wait, done, user](const ProposalOutcome& outcome) {
-    {
-      std::lock_guard lock(wait->mutex);
-      if (wait->outcome.code == Code::kOk) wait->outcome = outcome;
-      if (--wait->parts != 0) return;
-    }
-    deliver(frontend, wait->outcome, done, user);
-  };
-  if (parts.empty()) {  // buffered until the part is full
-    engine.parts().raft_thread->post([part_done] { part_done(ProposalOutcome{}); });
-    return KVS_OK;
-  }
-  for (kv::UploadPart& part : parts) {
-    ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), deadline_ms,
-                                         u->call_flags, part_done);
-    Status reserved = reserve(engine, proposal.get());
-    if (reserved.ok()) {
-      engine.parts().raft_thread->submit(std::move(proposal));
-      continue;
-    }
-    // The chunk is partly consumed, so report the error through the completion.
-    ProposalOutcome busy;
-    busy.code = reserved.code();
-    busy.message = reserved.message();
-    engine.parts().raft_thread->post([part_done, busy] { part_done(busy); });
-  }
-  return KVS_OK;
+  // Each chunk gets the default timeout, because the total time depends on the size.
+  const CallCopy kept = *u->call;  // the completion may close the upload
+  const kvs_call call = kept.get();
+  ChunkRequest request{
+      frontend, u->owner, std::move(parts), engine.gate().deadline_ms(call), call.flags,
+      done,     user};
+  return plugin::fill_error(err, engine.gate().admit(call, std::move(request)));
 }
 
 void engine_upload_close(kvs_upload* u) noexcept {
   std::unique_ptr<kvs_upload> upload(u);
-  Engine& engine = upload->frontend->engine();
   unregister_upload(u);
-  if (!upload->was_evicted) engine.uploads().release(0);
-  if (upload->used || upload->next_part == 0) return;
-  // Delete the unused parts. If this command is lost, the periodic sweep deletes them.
-  kvs_call call{};
-  ProposalPtr abort =
-      make_proposal(upload->frontend, kv::Command(kv::UploadAbort{upload->id}),
-                    engine.deadline_ms(&call), upload->call_flags, [](const ProposalOutcome&) {});
-  if (reserve(engine, abort.get()).ok()) engine.parts().raft_thread->submit(std::move(abort));
+  if (u->has_slot && !u->was_evicted) u->frontend->engine().uploads().release(0);
+  const std::optional<kv::auth::Caller> owner = owner_of(*u);
+  if (owner && !u->used && u->next_part != 0)
+    abort_upload(u->frontend, u->id, *owner, u->call->get().flags);
 }
 
 }  // namespace kvstore::node::runtime

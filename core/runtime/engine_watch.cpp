@@ -23,24 +23,36 @@ Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const Engi
   return out;
 }
 
-WatchService& service_of(void* ctx) {
-  return *static_cast<Engine::Frontend*>(ctx)->engine().parts().watches;
-}
-
 }  // namespace
 
 kvs_status engine_watch_open(void* ctx, const kvs_call* call, const kvs_watch_options* given,
                              kvs_watch_fn fn, void* user, kvs_watch** out,
                              kvs_error* err) noexcept {
-  if (const auto c = call_from_abi(call); !c) return plugin::fill_error(err, c.status());
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
   const Result<kvs_watch_options> o = struct_from_abi(given, "kvs_watch_options");
   if (!o) return plugin::fill_error(err, o.status());
-  const EngineLimits& limits = static_cast<Engine::Frontend*>(ctx)->engine().limits();
-  Result<kv::WatchOptions> options = options_from_abi(*o, limits);
+  Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
+  Result<kv::WatchOptions> options = options_from_abi(*o, engine.limits());
   if (!options) return plugin::fill_error(err, options.status());
-  const bool allow_compacted = (o->flags & KVS_WATCH_REPORT_COMPACTED) != 0;
-  Status opened = service_of(ctx).open(std::move(*options), allow_compacted, fn, user, out);
-  return opened.ok() ? KVS_OK : plugin::fill_error(err, opened);
+  Gate& gate = engine.gate();
+  WatchService* service = engine.parts().watches;
+  const auto range = std::make_shared<const kv::Range>(options->range);
+  const Access access{.range = range.get(), .local_state = true};
+  Verdict verdict = gate.judge(*c, access);
+  if (!verdict.pending) {
+    gate.count(verdict);
+    if (!verdict.status.ok()) return plugin::fill_error(err, verdict.status);
+  }
+  // The oldest revision must not be revealed before the watch is allowed.
+  const bool allow_compacted = (o->flags & KVS_WATCH_REPORT_COMPACTED) != 0 || !verdict.status.ok();
+  const Result<uint64_t> id = service->open(std::move(*options), allow_compacted, fn, user, out);
+  if (!id) return plugin::fill_error(err, id.status());
+  const auto admit = [service, range, watch = *id](Verdict last) {
+    service->admit(watch, std::move(last));
+  };
+  if (!verdict.pending || !gate.defer(*c, access, 0, &verdict, admit)) admit(std::move(verdict));
+  return KVS_OK;
 }
 
 }  // namespace kvstore::node::runtime

@@ -279,6 +279,7 @@ Status Server::Impl::finish_first_start() {
   if (!fresh) return Status();
   if (restore) return restore_cluster();
   if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
+  if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
@@ -308,7 +309,7 @@ void Server::Impl::build_workers() {
   engine = std::make_unique<Engine>(
       Engine::Parts{&raft_thread, &state_store, machine.get(), watches.get(), &clock,
                     options.metrics_text, on_fatal, options.audit},
-      options.limits);
+      options);
   log_thread = std::make_unique<LogThread>(
       &log_store, LogThread::Callbacks{
                       [this](uint64_t sequence) {
@@ -403,7 +404,10 @@ void Server::Impl::start_threads() {
   snapshots->start(node.get());
   host.open_for_peers(node.get(),
                       [this](const kvs_stream_info& info) { return snapshots->accept(info); });
-  raft_thread.start(node.get(), [this] { metrics->update(*node, *engine, clock.now_ms()); });
+  raft_thread.start(node.get(), [this] {
+    metrics->update(*node, *engine, clock.now_ms());
+    engine->after_round(*node);
+  });
   disk_monitor.start({options.data_dir + "/log", options.data_dir + "/state"},
                      [this](const DiskUse& use) {
                        ballast.on_free_space(use.free_bytes);
@@ -487,6 +491,7 @@ void Server::Impl::drain() {
   });
   raft_thread.post([this] { node->fail(Status(Code::kClosed, "the node is shutting down")); });
   engine->stop_blobs();
+  engine->gate().cancel();
   stop_step = "the cancellation of watches";
   watches->cancel_all();
   stop_step = "the requests in progress";
@@ -505,6 +510,8 @@ void Server::Impl::stop() {
   log_statistics("transport", transport);
   stop_step = "the API plugins";
   for (plugin::Api& api : apis) api.stop();
+  stop_step = "the access checks";
+  if (engine) engine->gate().stop();
   stop_step = "the watches";
   if (watches) watches->stop();
   stop_step = "the disk monitor";

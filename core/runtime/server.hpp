@@ -18,6 +18,7 @@
 
 #include "base/status.hpp"
 #include "node/options.hpp"
+#include "runtime/auth/options.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/keyring_file.hpp"
 
@@ -60,6 +61,7 @@ struct ServerOptions {
   Options node;                                   // raft.id is filled in
   EngineLimits limits;
   MasterKeys master_keys;
+  AuthOptions auth;
   PluginUse log;
   PluginUse state;
   PluginUse transport;

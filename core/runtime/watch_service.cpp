@@ -17,21 +17,28 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvs_watch_fn fn = nullptr;
   void* user = nullptr;
   kvstore::kv::WatchOptions options;
-  kvstore::kv::Watcher* watcher = nullptr;  // watch thread only
-  bool closed = false;                      // guarded by the service's mutex
-  std::optional<uint64_t> requested;        // likewise; the revision of a queued kProgress
+  uint64_t id = 0;
+  bool closed = false;                // guarded by the service's mutex
+  std::optional<uint64_t> requested;  // likewise; the revision of a queued kProgress
+
+  // Watch thread only.
+  kvstore::kv::Watcher* watcher = nullptr;  // null until it is admitted
+  kvstore::node::runtime::Verdict verdict;
+  std::optional<uint64_t> checked;  // the revision of the rules that allow it
+  bool ended = false;
 
   void on_changes(std::span<const kvstore::kv::ChangeView> changes, uint64_t revision) override;
   void on_progress(uint64_t revision) override {
     service->call(this, kvstore::Code::kOk, {}, revision);
   }
   void on_end(const kvstore::Status& why, uint64_t revision) override {
-    service->call(this, why.code(), {}, revision);
+    service->end(this, why.code(), revision);
   }
 };
 
 void kvs_watch::on_changes(std::span<const kvstore::kv::ChangeView> changes, uint64_t revision) {
   using kvstore::kv::ChangeView;
+  if (!service->may_deliver(this, changes.front().revision, changes.back().revision)) return;
   std::vector<kvs_item>& items = service->items_;
   std::vector<kvs_event>& events = service->events_;
   items.clear();
@@ -63,6 +70,9 @@ constexpr milliseconds kRetryPause{50};
 constexpr milliseconds kCancelTimeout{5'000};
 // The longest delay of writes in await_live_scan().
 constexpr milliseconds kLiveScanTimeout{500};
+// Interval between checks whether the node has published a revision, or has caught up.
+constexpr std::chrono::microseconds kPublishPause{100};
+constexpr milliseconds kCatchUpPause{20};
 
 uint64_t now_ms() {
   return static_cast<uint64_t>(
@@ -119,8 +129,8 @@ void WatchService::await_live_scan(uint64_t revision) {
   });
 }
 
-Status WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn,
-                          void* user, kvs_watch** out) {
+Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn,
+                                    void* user, kvs_watch** out) {
   const uint64_t oldest = machine_->oldest_watchable();
   if (options.from_revision == 0) {
     options.from_revision = machine_->revision() + 1;
@@ -129,17 +139,20 @@ Status WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_wa
   }
   if (watches_.fetch_add(1) >= watches_max_) {
     watches_.fetch_sub(1);
-    return {Code::kBusy, fmt::format("the limit of {} open watches is reached (limits.watches_max)",
-                                     watches_max_)};
+    return Status(
+        Code::kBusy,
+        fmt::format("the limit of {} open watches is reached (limits.watches_max)", watches_max_));
   }
   auto watch = std::make_unique<kvs_watch>();
   watch->service = this;
   watch->fn = fn;
   watch->user = user;
   watch->options = std::move(options);
+  uint64_t id = 0;
   {
     std::lock_guard lock(mutex_);
     if (!cancelled_ && running_) {
+      id = watch->id = ++last_id_;
       *out = watch.release();
       commands_.push_back({Command::Kind::kOpen, *out});
       sleeping_.store(false);
@@ -147,14 +160,20 @@ Status WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_wa
   }
   if (watch != nullptr) {
     watches_.fetch_sub(1);
-    return {Code::kClosed, "the node is shutting down"};
+    return Status(Code::kClosed, "the node is shutting down");
   }
   wake_.notify_one();
-  return Status();
+  return id;
+}
+
+void WatchService::admit(uint64_t id, Verdict verdict) {
+  auto kept = std::make_shared<Verdict>(std::move(verdict));
+  std::lock_guard lock(mutex_);
+  if (running_) push({Command::Kind::kAdmit, nullptr, id, std::move(kept)});
 }
 
 void WatchService::push(Command command) {
-  commands_.push_back(command);
+  commands_.push_back(std::move(command));
   sleeping_.store(false);
   wake_.notify_one();
 }
@@ -225,13 +244,14 @@ bool WatchService::wait(bool more, std::vector<Command>* commands) {
   const auto has_work = [&] {
     // Set the flag before every check: advanced() clears it even if the revision is not new.
     sleeping_.store(true);
-    return stopping_ || !commands_.empty() || (hub_.size() != 0 && revision_.load() > seen_);
+    const bool advanced = revision_.load() > seen_ || machine_->rules_revision() > rules_seen_;
+    return stopping_ || !commands_.empty() || (hub_.size() != 0 && advanced);
   };
   if (!more) {
     if (hub_.size() == 0) {
       wake_.wait(lock, has_work);
     } else {
-      wake_.wait_for(lock, milliseconds(kProgressMs), has_work);
+      wake_.wait_for(lock, held_ ? kCatchUpPause : milliseconds(kProgressMs), has_work);
     }
     sleeping_.store(false);
   }
@@ -243,25 +263,30 @@ void WatchService::execute(const Command& command) {
   kvs_watch* const watch = command.watch;
   switch (command.kind) {
     case Command::Kind::kOpen:
-      watch->watcher = hub_.open(watch->options, watch);
+      open_.emplace(watch->id, watch);
+      break;
+    case Command::Kind::kAdmit:
+      if (const auto found = open_.find(command.number); found != open_.end())
+        start_watch(found->second, std::move(*command.verdict));
       break;
     case Command::Kind::kCredit:
-      hub_.credit(watch->watcher, command.batches);
+      if (watch->watcher != nullptr)
+        hub_.credit(watch->watcher, command.number);
+      else
+        watch->options.credit += command.number;
       break;
-    case Command::Kind::kProgress: {
-      std::unique_lock lock(mutex_);
-      const uint64_t revision = *watch->requested;
-      watch->requested.reset();
-      lock.unlock();
-      hub_.request_progress(watch->watcher, revision);
+    case Command::Kind::kProgress:
+      if (watch->watcher != nullptr) report_progress(watch);
       break;
-    }
     case Command::Kind::kClose:
-      hub_.close(watch->watcher);
+      if (watch->watcher != nullptr) hub_.close(watch->watcher);
+      open_.erase(watch->id);
       delete watch;
       break;
     case Command::Kind::kCancelAll: {
       hub_.end_all(Status(Code::kCancelled, "the node is shutting down"));
+      for (const auto& [id, waiting] : open_)
+        end(waiting, Code::kCancelled, waiting->options.from_revision - 1);
       std::lock_guard lock(mutex_);
       all_notified_ = true;
       called_.notify_all();
@@ -270,10 +295,71 @@ void WatchService::execute(const Command& command) {
   }
 }
 
+void WatchService::start_watch(kvs_watch* watch, Verdict verdict) {
+  watch->verdict = std::move(verdict);
+  if (watch->ended) return;
+  const Status allowed = watch->verdict.status.ok() ? check_access(watch) : watch->verdict.status;
+  if (!allowed.ok()) return end(watch, allowed.code(), watch->options.from_revision - 1);
+  watch->watcher = hub_.open(watch->options, watch);
+  report_progress(watch);
+}
+
+// Serves a call of request_progress(), if there is one.
+void WatchService::report_progress(kvs_watch* watch) {
+  std::unique_lock lock(mutex_);
+  const std::optional<uint64_t> revision = std::exchange(watch->requested, std::nullopt);
+  lock.unlock();
+  if (revision) hub_.request_progress(watch->watcher, *revision);
+}
+
+void WatchService::end(kvs_watch* watch, Code code, uint64_t revision) {
+  call(watch, code, {}, revision);
+  watch->ended = true;
+}
+
+Status WatchService::check_access(kvs_watch* watch) {
+  const uint64_t revision = machine_->rules_revision();
+  if (watch->checked == revision) return Status();
+  Status status = gate_->recheck(&watch->verdict, {.range = &watch->options.range});
+  if (status.ok()) watch->checked = revision;
+  return status;
+}
+
+bool WatchService::may_deliver(kvs_watch* watch, uint64_t first, uint64_t last) {
+  if (watch->ended) return false;
+  // A view can be ahead of the rules while a snapshot is installed. They are published before the
+  // revision.
+  while (machine_->revision() < last) {
+    std::unique_lock lock(mutex_);
+    if (cancelled_) {
+      lock.unlock();
+      end(watch, Code::kCancelled, first - 1);
+      return false;
+    }
+    wake_.wait_for(lock, kPublishPause);
+  }
+  const Status allowed = check_access(watch);
+  if (!allowed.ok()) end(watch, allowed.code(), first - 1);
+  return allowed.ok();
+}
+
+// Also ends the watches that have no changes to deliver.
+void WatchService::end_refused_watches() {
+  const uint64_t revision = machine_->rules_revision();
+  if (std::exchange(rules_seen_, revision) == revision) return;
+  for (const auto& [id, watch] : open_) {
+    if (watch->watcher == nullptr || watch->ended) continue;
+    if (Status allowed = check_access(watch); !allowed.ok()) hub_.end(watch->watcher, allowed);
+  }
+}
+
 // Returns true if more work is ready.
 bool WatchService::step() {
   seen_ = revision_.load();
-  if (failed_) return false;
+  end_refused_watches();
+  // The history of a node that is catching up may be from a time when auth was off.
+  held_ = gate_->catching_up();
+  if (failed_ || held_) return false;
   Result<bool> more = hub_.step(seen_);
   if (more) return *more;
   const Status why = more.status();
@@ -291,7 +377,7 @@ void WatchService::call(kvs_watch* watch, Code code, const std::vector<kvs_event
                         uint64_t revision) {
   {
     std::lock_guard lock(mutex_);
-    if (watch->closed) return;
+    if (watch->closed || watch->ended) return;
     in_call_ = watch;
   }
   watch->fn(watch->user, plugin::to_abi(code), events.data(), static_cast<uint32_t>(events.size()),

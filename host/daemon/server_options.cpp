@@ -4,6 +4,8 @@
 #include <map>
 
 #include "base/log.hpp"
+#include "host/secret_file.hpp"
+#include "runtime/auth/passwords.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -71,6 +73,32 @@ void set_limits(const Config& config, ServerOptions* out) {
   limits.blobs_max = config.snapshot.downloads_max;
   limits.blob_idle_ms_max = config.snapshot.download_idle_ms;
   out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
+}
+
+Status set_auth(const Config& config, ServerOptions* out) {
+  const AuthConfig& c = config.auth;
+  node::runtime::AuthOptions& auth = out->auth;
+  auth.required = c.required;
+  auth.client_certificates =
+      config.tls.mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF && config.tls.client_certificate != "off";
+  auth.open_metrics = c.open_metrics;
+  auth.hash_cost = c.hash_cost;
+  auth.session_ms = c.session_ms;
+  auth.stale_ms_max = c.stale_ms_max;
+  if (c.root_password_file.empty()) {
+    if (!c.required || auth.client_certificates) return Status();
+    return invalid(
+        "auth.required is set, but root could not log in: set auth.root_password_file, or set up "
+        "client certificates");
+  }
+  if (!c.required)
+    return invalid("auth.root_password_file has no effect without auth.required: set both");
+  const Result<Secret> password = read_secret_file(c.root_password_file);
+  const Result<std::string> hash =
+      password ? node::runtime::hash_password(password->line(), c.hash_cost) : password.status();
+  if (!hash) return invalid("auth.root_password_file: " + hash.status().message());
+  auth.root_password_hash = *hash;
+  return Status();
 }
 
 // Builds a PluginUse from the plugin's manifest.
@@ -152,6 +180,12 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.metrics_text = [metrics] { return metrics->expose(); };
   set_raft(config, &out);
   set_limits(config, &out);
+  if (Status s = set_auth(config, &out); !s.ok()) return s;
+  if (out.auth.required && !out.peers_tls_required) {
+    KVS_LOG(kWarn, "config",
+            "anyone who can reach {} can bypass auth: set tls.peers to \"required\"",
+            config.bind_address);
+  }
 
   auto use = [&](const PluginChoice& choice, auto load, const char* pointer,
                  PluginUse* into) -> Status {

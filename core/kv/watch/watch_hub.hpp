@@ -11,7 +11,7 @@
 // with BUSY once its missed changes exceed WatchLimits::lag_bytes_max.
 //
 // Not thread-safe; uses no clock.  Listeners are called from step(), report_progress(),
-// request_progress() and end_all(), and must not call the hub.
+// request_progress(), end() and end_all(), and must not call the hub.
 #pragma once
 
 #include <cstdint>
@@ -46,7 +46,7 @@ class WatchListener {
   // after request_progress().
   virtual void on_progress(uint64_t revision) = 0;
   // The last call.  COMPACTED: `revision` is the oldest at which a watch can start.
-  // BUSY, or the code of end_all(): everything up to `revision` was delivered.
+  // BUSY, or the code of end() or end_all(): everything up to `revision` was delivered.
   virtual void on_end(const Status& why, uint64_t revision) = 0;
 };
 
@@ -86,6 +86,7 @@ class WatchHub {
   // Calls on_progress() once, as soon as the watcher has received everything up to `revision`.  One
   // call serves all requests that are pending.  Takes constant time and does not read the store.
   void request_progress(Watcher* watcher, uint64_t revision);
+  void end(Watcher* watcher, const Status& why) { end(watcher, why, delivered_up_to(*watcher)); }
   void end_all(const Status& why);
 
  private:

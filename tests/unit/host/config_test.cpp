@@ -96,7 +96,6 @@ TEST_CASE("settings reach into roles and lists that the file does not mention") 
   CHECK(set_fault("raft..x", "1") == "--set: raft..x: the key has an empty component");
   CHECK(set_fault("raft.heartbeat_ms", "soon") ==
         "--set: /raft/heartbeat_ms: must be an integer 10..10000, got a string \"soon\"");
-  CHECK(set_fault("auth.token", "x") == "--set: auth.token: is not available yet; remove it");
 }
 
 TEST_CASE("history.keep accepts only its two modes") {
@@ -157,9 +156,7 @@ TEST_CASE("invalid keys, types and values report the location and a remedy") {
             .find("a.json: /log_level: \"loud\" is not a log level; use trace") == 0);
 }
 
-TEST_CASE("reserved keys and the storage shorthand") {
-  CHECK(fault(R"({"node_id": "n", "auth": {}})") ==
-        "a.json: /auth: is not available yet; remove it");
+TEST_CASE("the storage shorthand") {
   CHECK(fault(R"({"node_id": "n", "storage": {"plugin": "x"}, "state": {"plugin": "y"}})") ==
         "a.json: /storage: is shorthand for log and state, but state is also set; remove one of "
         "them");

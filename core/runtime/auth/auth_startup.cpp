@@ -1,0 +1,80 @@
+#include "runtime/auth/auth_startup.hpp"
+
+#include <cerrno>
+
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "node/auth/verbs.hpp"
+#include "runtime/auth/auth_verbs.hpp"
+#include "runtime/auth/tokens.hpp"
+#include "runtime/durable_file.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr const char* kCatchingUpFile = "CATCHING_UP";
+constexpr uint64_t kStartupRetryMs = 100;
+
+}  // namespace
+
+Status mark_catching_up(const std::string& data_dir) {
+  return write_durable_file(data_dir, kCatchingUpFile,
+                            "This node is new. It removes this file once it is up to date.\n");
+}
+
+bool is_marked_catching_up(const std::string& data_dir) {
+  return access((data_dir + '/' + kCatchingUpFile).c_str(), F_OK) == 0 || errno != ENOENT;
+}
+
+void AuthStartup::after_round(const Node& node) {
+  if (marked_ && !gate_->catching_up()) remove_mark_when_safe(node);
+  if (!gate_->catching_up() && !gate_->awaits_administrator()) return;
+  const uint64_t now_ms = gate_->parts().clock->now_ms();
+  if (now_ms < next_attempt_ms_.load() || !node.raft().leader() || node.failed()) return;
+  next_attempt_ms_.store(UINT64_MAX);
+  gate_->barrier(now_ms + gate_->parts().request_timeout_ms, [this](Status status) {
+    if (status.ok() && gate_->awaits_administrator()) return create_administrator();
+    end_attempt(Status());
+  });
+}
+
+// After a crash, the state may return to an index at which auth was off.
+void AuthStartup::remove_mark_when_safe(const Node& node) {
+  if (!safe_index_) safe_index_ = gate_->enforces() ? node.applied().index.value : 0;
+  if (node.state_durable().index.value < *safe_index_) return;
+  marked_ = false;
+  // A file that reappears after a power failure does no harm, so the directory is not synced.
+  gate_->post([path = data_dir_ + '/' + kCatchingUpFile] {
+    if (unlink(path.c_str()) != 0) KVS_LOG(kWarn, "auth", "{}", io_error("remove", path).message());
+  });
+}
+
+// Several nodes may try at once.  One change succeeds, and the others have no effect.
+void AuthStartup::create_administrator() {
+  const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
+  if (rules->mode() == kv::auth::Mode::kOn) return end_attempt(Status());
+  auth::VerbInputs inputs;
+  inputs.secret = secure_random(kv::auth::kSecretBytes);
+  inputs.password_hash = gate_->options().root_password_hash;
+  const uint64_t deadline_ms = gate_->deadline_ms(kvs_call{});
+  propose_change(gate_, auth::first_administrator(*rules, inputs), {}, deadline_ms,
+                 /*may_forward=*/true, [this](Status status) {
+                   if (status.ok())
+                     KVS_LOG(kInfo, "auth", "turned auth on, with the administrator 'root'");
+                   const bool lost_race = status.code() == Code::kUnauthenticated ||
+                                          status.reason() == Reason::kRulesChanged;
+                   end_attempt(lost_race || status.code() == Code::kBusy ? Status() : status);
+                 });
+}
+
+void AuthStartup::end_attempt(const Status& result) {
+  if (!result.ok() && result.message() != last_problem_) {
+    last_problem_ = result.message();
+    KVS_LOG(kWarn, "auth", "auth.required is set, but auth cannot be turned on yet: {}",
+            last_problem_);
+  }
+  next_attempt_ms_.store(gate_->parts().clock->now_ms() + kStartupRetryMs);
+}
+
+}  // namespace kvstore::node::runtime

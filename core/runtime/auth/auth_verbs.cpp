@@ -1,0 +1,225 @@
+#include "runtime/auth/auth_verbs.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "base/codec.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
+#include "node/auth/verbs.hpp"
+#include "node/json_fields.hpp"
+#include "runtime/auth/passwords.hpp"
+#include "runtime/auth/tokens.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+// Ids of service keys must be exact in JSON.
+constexpr uint64_t kKeyIdMax = (uint64_t{1} << 53) - 1;
+
+// Returns why a member prevents turning auth on.  `status_json` is the response to cluster.status.
+Status check_member_list(const std::string& status_json) {
+  const auto status = nlohmann::json::parse(status_json, nullptr, /*allow_exceptions=*/false);
+  if (!status.is_object() || status.value("source", "") != "leader")
+    return {Code::kUnreachable, "the leader did not report the state of the members: try again"};
+  std::vector<std::string> old, silent;
+  for (const nlohmann::json& member : status.value("members", nlohmann::json::array())) {
+    if (member.value("role", "") == "pending") continue;
+    if (member.value("feature_level_max", kv::kAuthLevel) < kv::kAuthLevel)
+      old.push_back(member.value("node_id", ""));
+    if (!member.value("healthy", false)) silent.push_back(member.value("node_id", ""));
+  }
+  if (!old.empty()) {
+    return {Code::kUnsupported, fmt::format("auth needs feature level {}: upgrade {}",
+                                            kv::kAuthLevel, fmt::join(old, ", "))};
+  }
+  if (silent.empty()) return Status();
+  return {Code::kConflict,
+          fmt::format("an unreachable member would go on serving reads without auth: start or "
+                      "remove {}",
+                      fmt::join(silent, ", ")),
+          Reason::kNoContact};
+}
+
+// A hash with a high cost would let every login of its user occupy the login thread.
+Status check_imported_hash(const Control& control) {
+  if (control.verb != "auth.user.put") return Status();
+  const std::string hash = JsonFields(control.json).string("password_hash", "");
+  return hash.empty() ? Status() : check_hash_cost(hash);
+}
+
+}  // namespace
+
+Result<std::string> login_credential(const std::string& json) {
+  JsonFields arguments(json);
+  const std::string user = arguments.string("user");
+  const std::string password = arguments.string("password", "");
+  if (!arguments.error().empty()) return invalid_argument(arguments.error());
+  if (!arguments.has("password")) return invalid_argument("'password' is required");
+  if (nlohmann::json::parse(json).size() != 2)
+    return invalid_argument("the only fields of auth.login are 'user' and 'password'");
+  // No user has a colon in the name, and an empty name always fails.
+  return basic_credential(user.find(':') == std::string::npos ? user : "", password);
+}
+
+void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller& caller,
+                    uint64_t deadline_ms, bool may_forward, std::function<void(Status)> done) {
+  const kv::Command command(std::move(change));
+  auto proposal = std::make_unique<Proposal>();
+  proposal->command = kv::encode_command(command, caller);
+  proposal->level = kv::required_level(command);
+  proposal->deadline_ms = deadline_ms;
+  proposal->may_forward = may_forward;
+  proposal->done =
+      Completion<ProposalOutcome>([gate, done = std::move(done)](ProposalOutcome&& outcome) {
+        gate->post([done, status = outcome.status()] { done(status); });
+      });
+  gate->parts().raft_thread->submit(std::move(proposal));
+}
+
+struct AuthVerbs::Job {
+  ControlPtr control;
+  Verdict verdict;
+  bool secure = false;
+  std::string password_hash = {};
+  bool members_checked = false;
+
+  std::string source() const { return std::to_string(verdict.caller.user); }
+};
+
+void AuthVerbs::login(ControlPtr control, const Verdict& verdict) {
+  gate_->post([this, control = std::shared_ptr(std::move(control)), caller = verdict.caller] {
+    const uint64_t ttl_ms = gate_->options().session_ms;
+    const Session session{caller.user, caller.generation, gate_->parts().clock->wall_ms() + ttl_ms};
+    nlohmann::ordered_json out;
+    out["token"] = make_session_token(session, gate_->parts().machine->rules()->settings().secret,
+                                      gate_->parts().cluster_id());
+    out["expires_ms"] = session.expires_ms;
+    out["ttl_ms"] = ttl_ms;
+    gate_->metrics().login(Status());
+    control->finish(Code::kOk, {}, out.dump());
+  });
+}
+
+void AuthVerbs::run(ControlPtr control, const Verdict& verdict, bool secure) {
+  const auto job = std::make_shared<Job>(Job{std::move(control), verdict, secure});
+  if (running_.try_acquire(job->source(), 1)) return begin(job);
+  gate_->post([job] { job->control->fail({Code::kBusy, "too many auth requests are running"}); });
+}
+
+void AuthVerbs::begin(const JobPtr& job) {
+  gate_->barrier(job->control->deadline_ms,
+                 [this, job](Status status) { status.ok() ? step(job) : finish(job, status); });
+}
+
+// Runs again after each wait, because the rules may have changed.
+void AuthVerbs::step(const JobPtr& job) {
+  const Control& control = *job->control;
+  const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
+  const Status allowed =
+      gate_->recheck(*rules, &job->verdict, {.arguments = &control.json, .action = control.verb});
+  if (!allowed.ok()) return finish(job, allowed);
+  if (Status s = check_imported_hash(control); !s.ok()) return finish(job, s);
+
+  const std::optional<std::string> password = auth::new_password(control.verb, control.json);
+  if (password && !job->secure) {
+    return finish(job, {Code::kUnauthenticated, "a password needs an encrypted connection: use TLS",
+                        Reason::kTlsRequired});
+  }
+  if (password && job->password_hash.empty()) {
+    return gate_->hash(job->verdict.caller, *password, control.deadline_ms,
+                       [this, job](Result<std::string> hash) {
+                         if (!hash) return finish(job, hash.status());
+                         job->password_hash = std::move(*hash);
+                         step(job);
+                       });
+  }
+
+  const std::optional<auth::NewMode> mode = auth::new_mode(control.verb, control.json);
+  const bool wants_on = mode && mode->mode == kv::auth::Mode::kOn;
+  if (mode && !wants_on && gate_->options().required) {
+    return finish(job, {Code::kConflict,
+                        "auth must stay on while auth.required is set: restart all nodes without "
+                        "it first"});
+  }
+  const bool turns_on = wants_on && rules->mode() != kv::auth::Mode::kOn;
+  if (turns_on && !job->members_checked) return check_members(job);
+  execute(job, *rules, turns_on, mode && mode->force);
+}
+
+void AuthVerbs::check_members(const JobPtr& job) {
+  auto ask = std::make_unique<Control>();
+  ask->verb = "cluster.status";
+  ask->deadline_ms = job->control->deadline_ms;
+  ask->from_node = true;
+  ask->done = Completion<ControlOutcome>([this, job](ControlOutcome&& outcome) {
+    gate_->post([this, job, outcome = std::move(outcome)] {
+      const Status status = outcome.code == Code::kOk ? check_member_list(outcome.json)
+                                                      : Status(outcome.code, outcome.message);
+      if (!status.ok()) return finish(job, status);
+      job->members_checked = true;
+      step(job);
+    });
+  });
+  gate_->parts().raft_thread->control(std::move(ask));
+}
+
+void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool turns_on,
+                        bool force) {
+  const Control& control = *job->control;
+  auth::VerbInputs inputs;
+  inputs.now_ms = gate_->parts().clock->wall_ms();
+  inputs.secret =
+      rules.revision() == 0 ? secure_random(kv::auth::kSecretBytes) : rules.settings().secret;
+  inputs.password_hash = job->password_hash;
+  if (control.verb == "auth.key.create") {
+    inputs.key_id = 1 + read_be64(secure_random(8).data()) % kKeyIdMax;
+    inputs.key_text = make_service_key(inputs.key_id, inputs.secret);
+    inputs.key_sha256 = sha256(inputs.key_text);
+  }
+  kv::auth::Caller caller = job->verdict.caller;
+  caller.rules_revision = rules.revision();
+  const Result<const kv::auth::User*> user = rules.authenticate(caller);
+  Result<auth::VerbResult> result =
+      auth::run_verb(rules, user ? *user : nullptr, control.verb, control.json, inputs);
+  if (!result) return finish(job, result.status());
+  if (Status s = turns_on ? check_turning_on(rules, force) : Status(); !s.ok())
+    return finish(job, s);
+  if (!result->change) return finish(job, Status(), std::move(result->json));
+  propose_change(gate_, std::move(*result->change), caller, control.deadline_ms,
+                 control.may_forward, [this, job, json = std::move(result->json)](Status status) {
+                   const bool in_time = gate_->parts().clock->now_ms() < job->control->deadline_ms;
+                   if (status.reason() == Reason::kRulesChanged && in_time) return begin(job);
+                   finish(job, status, json);
+                 });
+}
+
+Status AuthVerbs::check_turning_on(const kv::auth::Rules& rules, bool force) const {
+  const kv::auth::User* root = rules.user(kv::auth::kRootName);
+  KVS_ASSERT(root != nullptr);  // run_verb() has succeeded
+  const uint64_t now_ms = gate_->parts().clock->wall_ms();
+  const bool has_key = std::ranges::any_of(rules.service_keys(), [&](const auto& entry) {
+    const kv::auth::ServiceKey& key = *entry.second;
+    return key.user == root->number && (key.expires_ms == 0 || key.expires_ms > now_ms);
+  });
+  if (root->password_hash.empty() && !has_key && !gate_->options().client_certificates) {
+    return {Code::kConflict,
+            "root could not log in: give root a password or a service key, or set up client "
+            "certificates",
+            Reason::kRootRequired};
+  }
+  if (peers_tls_required_ || force) return Status();
+  return {Code::kConflict,
+          "anyone who can reach the Raft port could bypass auth: set tls.peers to 'required', or "
+          "use 'force'"};
+}
+
+void AuthVerbs::finish(const JobPtr& job, const Status& status, std::string json) {
+  running_.release(job->source(), 1);
+  if (!status.ok()) return job->control->fail(status);
+  job->control->finish(Code::kOk, {}, std::move(json));
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,51 @@
+// Runs the verbs `auth.*` on the node that received them.
+//
+// A verb waits for a read barrier, runs against the rules, and proposes its change.  It starts
+// again if the rules have changed in between. Concurrency: [any-thread].  The steps run on
+// `kvs-auth`.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "runtime/auth/gate.hpp"
+
+namespace kvstore::node::runtime {
+
+// Returns the Basic credential in the arguments of auth.login, or INVALID.
+Result<std::string> login_credential(const std::string& json);
+
+// Proposes a change of the rules.  `done` runs on `kvs-auth`.
+void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller& caller,
+                    uint64_t deadline_ms, bool may_forward, std::function<void(Status)> done);
+
+class AuthVerbs {
+ public:
+  static constexpr uint64_t kRunningMax = 1'024;
+  static constexpr uint64_t kUserRunningMax = 256;
+
+  AuthVerbs(Gate* gate, bool peers_tls_required)
+      : gate_(gate), peers_tls_required_(peers_tls_required) {}
+
+  // These complete the control later.  The gate has admitted it with `verdict`.
+  void login(ControlPtr control, const Verdict& verdict);
+  // `secure` is true if the call has KVS_CALL_SECURE.
+  void run(ControlPtr control, const Verdict& verdict, bool secure);
+
+ private:
+  struct Job;
+  using JobPtr = std::shared_ptr<Job>;
+
+  void begin(const JobPtr& job);
+  void step(const JobPtr& job);
+  void check_members(const JobPtr& job);
+  void execute(const JobPtr& job, const kv::auth::Rules& rules, bool turns_on, bool force);
+  Status check_turning_on(const kv::auth::Rules& rules, bool force) const;
+  void finish(const JobPtr& job, const Status& status, std::string json = {});
+
+  Gate* const gate_;
+  const bool peers_tls_required_;
+  SharedBudget running_{kRunningMax, kUserRunningMax};
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,187 @@
+#include "runtime/auth/authenticator.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <utility>
+#include <vector>
+
+#include <kvstore/sdk/auth_code.hpp>
+#include <kvstore/sdk/text/base64.hpp>
+
+#include <fmt/format.h>
+
+#include "plugin/slice.hpp"
+#include "runtime/auth/passwords.hpp"
+#include "runtime/auth/tokens.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr Bytes kUserPrincipal = "user:";
+constexpr size_t kBasicBytesMax = (kv::auth::kNameBytesMax + 1 + kPasswordBytesMax + 2) / 3 * 4;
+
+struct CachedCredential {
+  uint64_t authenticator = 0;
+  std::string text;
+  std::string host;     // for a password: it is remembered only for its network
+  uint64_t delays = 0;  // for a password: PasswordAttempts::delays()
+  uint64_t expires_ms = 0;
+  kv::auth::Caller caller;
+  const char* via = "";
+};
+
+CachedCredential& cache_slot(Bytes text, Bytes host) {
+  thread_local std::vector<CachedCredential> slots(Authenticator::kCacheSlots);
+  const std::hash<Bytes> hash;
+  return slots[(hash(text) ^ hash(host)) % slots.size()];
+}
+
+uint64_t next_authenticator_serial() {
+  static std::atomic<uint64_t> last{0};
+  return ++last;
+}
+
+Identified unidentified(std::string message, Reason reason, bool may_become_valid = false) {
+  Identified out;
+  out.status = {Code::kUnauthenticated, std::move(message), reason};
+  out.may_become_valid = may_become_valid;
+  return out;
+}
+
+Identified foreign_token(bool may_become_valid = false) {
+  return unidentified("the token is malformed or was not issued by this cluster",
+                      Reason::kInvalidToken, may_become_valid);
+}
+
+Identified wrong_password() {
+  return unidentified("the user name or the password is wrong", Reason::kLoginFailed);
+}
+
+// Looks up the user of an authentic credential.
+Identified identify_caller(const kv::auth::Rules& rules, kv::auth::Caller caller, const char* via) {
+  Identified out;
+  const Result<const kv::auth::User*> user = rules.authenticate(caller);
+  if (!user) return unidentified(user.status().message(), Reason::kInvalidToken, true);
+  out.user = *user;
+  out.caller = caller;
+  out.caller.rules_revision = rules.revision();
+  out.via = via;
+  return out;
+}
+
+Identified identify_principal(const kv::auth::Rules& rules, Bytes principal) {
+  if (!principal.starts_with(kUserPrincipal)) return {};
+  const Bytes name = principal.substr(kUserPrincipal.size());
+  if (const kv::auth::User* user = rules.user(name))
+    return identify_caller(rules, {.user = user->number}, "certificate");
+  return unidentified(fmt::format("the client certificate is for the user '{}', who does not exist",
+                                  name.substr(0, kv::auth::kNameBytesMax)),
+                      Reason::kNone, true);
+}
+
+}  // namespace
+
+std::string basic_credential(Bytes user, Bytes password) {
+  return "Basic " + sdk::base64_encode(std::string(user).append(":").append(password));
+}
+
+Authenticator::Authenticator(Parts parts, uint64_t hash_cost)
+    : parts_(std::move(parts)),
+      serial_(next_authenticator_serial()),
+      fingerprint_key_(secure_random(kv::auth::kSecretBytes)),
+      unknown_user_hash_(make_hash_setting(hash_cost)) {}
+
+Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call& call) {
+  const Bytes text = plugin::to_bytes(call.credential);
+  if (text.empty()) return identify_principal(rules, plugin::to_bytes(call.principal));
+  const std::optional<Bytes> basic = sdk::after_scheme(text, "basic");
+  if (basic && (call.flags & KVS_CALL_SECURE) == 0) {
+    return unidentified("a password needs an encrypted connection: use TLS", Reason::kTlsRequired);
+  }
+  const Bytes address = plugin::to_bytes(call.remote_address);
+  const Bytes host = basic ? client_host(address) : Bytes();
+  const uint64_t delays = basic ? attempts_.delays() : 0;
+  CachedCredential& slot = cache_slot(text, host);
+  if (slot.authenticator == serial_ && slot.caller.rules_revision == rules.revision() &&
+      slot.delays == delays && slot.host == host && secrets_equal(slot.text, text) &&
+      (slot.expires_ms == 0 || parts_.wall_ms() < slot.expires_ms))
+    return identify_caller(rules, slot.caller, slot.via);
+
+  uint64_t expires_ms = 0;
+  Identified out =
+      basic ? identify_password(rules, *basic, address)
+            : identify_token(rules, sdk::after_scheme(text, "bearer").value_or(text), &expires_ms);
+  if (expires_ms != 0 && parts_.wall_ms() >= expires_ms)
+    return unidentified("the token has expired: get a new one", Reason::kInvalidToken);
+  // The size limit excludes a credential that is padded with spaces.
+  if (out.status.ok() && text.size() < 2 * kBasicBytesMax)
+    slot = {serial_, std::string(text), std::string(host), delays, expires_ms, out.caller, out.via};
+  return out;
+}
+
+Identified Authenticator::identify_token(const kv::auth::Rules& rules, Bytes token,
+                                         uint64_t* expires_ms) const {
+  // The secret never changes once it exists.  From then on, a wrong tag is final.
+  const std::string& secret = rules.settings().secret;
+  const std::string cluster_id = parts_.cluster_id();
+  if (secret.empty() || cluster_id.empty()) return foreign_token(has_token_format(token));
+  if (token.starts_with(kServiceKeyPrefix)) return identify_key(rules, token, expires_ms);
+  const std::optional<Session> session = open_session_token(token, secret, cluster_id);
+  if (!session || session->expires_ms == 0 || session->generation == 0) return foreign_token();
+  *expires_ms = session->expires_ms;
+  return identify_caller(rules, {session->user, session->generation}, "session");
+}
+
+Identified Authenticator::identify_key(const kv::auth::Rules& rules, Bytes key,
+                                       uint64_t* expires_ms) const {
+  const std::optional<uint64_t> id = open_service_key(key, rules.settings().secret);
+  if (!id) return foreign_token();
+  const kv::auth::ServiceKey* record = rules.service_key(*id);
+  if (record == nullptr)
+    return unidentified("the service key was deleted", Reason::kInvalidToken, true);
+  if (!secrets_equal(record->sha256, sha256(key))) return foreign_token();
+  *expires_ms = record->expires_ms;
+  return identify_caller(rules, {.user = record->user, .service_key = *id}, "key");
+}
+
+Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes encoded,
+                                            Bytes address) {
+  if (encoded.size() > kBasicBytesMax) return wrong_password();
+  const std::string pair = sdk::base64_decode(encoded).value_or("");
+  const size_t colon = pair.find(':');
+  if (colon == 0 || colon > kv::auth::kNameBytesMax) return wrong_password();
+  const Bytes name = Bytes(pair).substr(0, colon), password = Bytes(pair).substr(colon + 1);
+  if (!is_valid_password(password)) return wrong_password();
+
+  const kv::auth::User* user = rules.user(name);
+  PasswordAttempt attempt{client_network(address), std::string(name),
+                          hmac_sha256(fingerprint_key_, pair),
+                          user != nullptr ? user->password_hash : ""};
+  const PasswordAttempts::Outcome outcome = attempts_.begin(attempt, parts_.now_ms());
+  if (outcome.kind == PasswordAttempts::Outcome::kRemembered && user != nullptr)
+    return identify_caller(rules, {user->number, user->generation}, "password");
+  Identified out = wrong_password();
+  if (outcome.kind == PasswordAttempts::Outcome::kDelayed) {
+    out.status = {Code::kBusy,
+                  fmt::format("too many failed logins from this network: try again in {} ms",
+                              outcome.retry_after_ms),
+                  Reason::kTooManyLogins};
+    out.retry_after_ms = outcome.retry_after_ms;
+    return out;
+  }
+  out.may_become_valid = true;
+  out.unverified = std::make_shared<UnverifiedPassword>(
+      UnverifiedPassword{std::move(attempt), std::string(password)});
+  return out;
+}
+
+bool Authenticator::verify(const UnverifiedPassword& password) {
+  const std::string& hash = password.attempt.hash;
+  const bool correct =
+      password_matches(password.password, hash.empty() ? unknown_user_hash_ : hash) &&
+      !hash.empty();
+  attempts_.finish(password.attempt, correct);
+  return correct;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,70 @@
+// Finds the user of a call from its credential or its client certificate.
+//
+// A credential takes precedence over the certificate, even if it is invalid.  Each thread caches
+// verified credentials until the rules change, so a known credential takes no lock.
+// Concurrency: [any-thread].  Only verify() blocks.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include <kvstore/abi/api.h>
+
+#include "kv/auth/rules.hpp"
+#include "runtime/auth/password_attempts.hpp"
+
+namespace kvstore::node::runtime {
+
+// A password that needs a hash.
+struct UnverifiedPassword {
+  PasswordAttempt attempt;
+  std::string password;
+};
+
+struct Identified {
+  Status status;                         // OK also if the call has no credential
+  const kv::auth::User* user = nullptr;  // belongs to the rules; null unless identified
+  kv::auth::Caller caller;
+  const char* via = "";  // "session", "key", "password" or "certificate"
+
+  // For a failure:
+  bool may_become_valid = false;  // with newer rules, or after verify()
+  uint64_t retry_after_ms = 0;
+  std::shared_ptr<const UnverifiedPassword> unverified;
+};
+
+// Returns the credential "Basic ...".
+std::string basic_credential(Bytes user, Bytes password);
+
+class Authenticator {
+ public:
+  struct Parts {
+    std::function<uint64_t()> now_ms;         // monotonic
+    std::function<uint64_t()> wall_ms;        // Unix time
+    std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
+  };
+  static constexpr size_t kCacheSlots = 1'024;  // per thread
+
+  Authenticator(Parts parts, uint64_t hash_cost);
+
+  // A password that is not remembered fails with `unverified` set.  Call verify(), and repeat.
+  Identified identify(const kv::auth::Rules& rules, const kvs_call& call);
+  // Computes one hash, also for an unknown user, and remembers a correct password.
+  bool verify(const UnverifiedPassword& password);
+
+ private:
+  // These two set *expires_ms if the credential expires.
+  Identified identify_token(const kv::auth::Rules& rules, Bytes token, uint64_t* expires_ms) const;
+  Identified identify_key(const kv::auth::Rules& rules, Bytes key, uint64_t* expires_ms) const;
+  Identified identify_password(const kv::auth::Rules& rules, Bytes encoded, Bytes address);
+
+  const Parts parts_;
+  const uint64_t serial_;  // distinguishes the cache entries of several nodes in one process
+  const std::string fingerprint_key_;
+  const std::string unknown_user_hash_;
+  PasswordAttempts attempts_;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,204 @@
+// The checks.  gate_waiting.cpp has the requests that wait for a read barrier or a hash.
+#include "runtime/auth/gate.hpp"
+
+#include <fmt/format.h>
+
+#include "node/auth/verbs.hpp"
+#include "plugin/slice.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+// A store has no keys up to this revision.
+constexpr uint64_t kEmptyRevision = 1;
+
+uint64_t next_gate_serial() {
+  static std::atomic<uint64_t> last{0};
+  return ++last;
+}
+
+std::array<SharedBudget, 3> queue_budgets(uint64_t all, uint64_t source) {
+  return {{{all, source}, {all, source}, {all, source}}};
+}
+
+Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user, const Access& access) {
+  if (access.txn != nullptr) return rules.check_txn(user, *access.txn);
+  if (access.range != nullptr) return rules.check_range(user, kv::auth::kRead, *access.range);
+  if (access.key != nullptr) return rules.check_key(user, kv::auth::kRead, *access.key);
+  if (access.arguments != nullptr)
+    return auth::check_verb(rules, user, access.action, *access.arguments);
+  return rules.check(user, access.need, access.action);
+}
+
+Status no_administrator() {
+  return {Code::kUnreachable,
+          "auth.required is set, and this node does not have the access rules yet: try again"};
+}
+
+Status not_caught_up() {
+  return {Code::kUnreachable,
+          "this node is new and has not caught up with the cluster: use another node",
+          Reason::kTooStale};
+}
+
+}  // namespace
+
+CallCopy::CallCopy(const kvs_call& call)
+    : flags_(call.flags & ~uint32_t{KVS_CALL_MORE}),
+      principal_(plugin::to_bytes(call.principal)),
+      credential_(plugin::to_bytes(call.credential)),
+      remote_address_(plugin::to_bytes(call.remote_address)) {}
+
+kvs_call CallCopy::get() const {
+  kvs_call call{};
+  call.struct_size = sizeof call;
+  call.flags = flags_;
+  call.principal = plugin::to_slice(principal_);
+  call.credential = plugin::to_slice(credential_);
+  call.remote_address = plugin::to_slice(remote_address_);
+  return call;
+}
+
+Gate::Gate(Parts parts, AuthOptions options)
+    : parts_(std::move(parts)),
+      options_(std::move(options)),
+      serial_(next_gate_serial()),
+      metrics_(parts_.metrics),
+      authenticator_({[this] { return parts_.clock->now_ms(); },
+                      [this] { return parts_.clock->wall_ms(); }, parts_.cluster_id},
+                     options_.hash_cost),
+      catching_up_(parts_.catching_up),
+      waiting_(queue_budgets(kUnitsMax, kSourceUnitsMax)),
+      blocked_(queue_budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax)),
+      login_([this] { return parts_.clock->now_ms(); }) {
+  worker_.start("kvs-auth", [](std::vector<std::function<void()>>* tasks) {
+    for (auto& task : *tasks) std::exchange(task, nullptr)();
+  });
+}
+
+void Gate::stop() {
+  login_.stop();
+  worker_.stop();
+}
+
+kv::auth::RulesPtr& Gate::thread_rules() const {
+  thread_local uint64_t owner = 0;
+  thread_local kv::auth::RulesPtr rules;
+  if (owner != serial_ || rules->revision() < parts_.machine->rules_revision()) {
+    rules = parts_.machine->rules();
+    owner = serial_;
+  }
+  return rules;
+}
+
+Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barrier) {
+  const kv::auth::Rules& rules = *thread_rules();
+  Verdict verdict;
+  if (options_.required && rules.mode() != kv::auth::Mode::kOn) {
+    if (access.diagnostic && call.credential.len == 0 &&
+        plugin::to_bytes(call.principal) == "user:root") {
+      verdict.user = kv::auth::kRootName;
+      verdict.via = "certificate";
+    } else if (!access.probe) {
+      verdict.status = no_administrator();
+      verdict.pending = true;
+    }
+    return verdict;
+  }
+  if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)
+    judge_user(rules, call, access, &verdict);
+  if (access.local_state && verdict.status.ok() && !after_barrier) {
+    verdict.status = check_fresh(rules);
+    verdict.pending = verdict.pending || !verdict.status.ok();
+  }
+  return verdict;
+}
+
+void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
+                      Verdict* verdict) {
+  Identified who = authenticator_.identify(rules, call);
+  const bool refuses = access.login || (enforces(rules) && !access.probe);
+  const bool observes = rules.mode() == kv::auth::Mode::kObserve && !access.probe;
+  verdict->unverified = std::move(who.unverified);
+  // Even if nothing is refused here, the cluster may already have turned auth on.
+  verdict->pending = who.may_become_valid;
+  if (who.user != nullptr) {
+    verdict->caller = who.caller;
+    verdict->user = who.user->name;
+    verdict->via = who.via;
+    verdict->pending = access.login;
+  }
+  if (!refuses && !observes) return;
+  Status refusal = !who.status.ok()      ? who.status
+                   : who.user != nullptr ? authorize(rules, *who.user, access)
+                                         : rules.authenticate({}).status();
+  if (refusal.ok()) return;
+  if (!refuses) {
+    verdict->would_refuse = std::move(refusal);
+    return;
+  }
+  verdict->status = std::move(refusal);
+  verdict->retry_after_ms = who.retry_after_ms;
+  // Newer rules may grant the permission, or turn auth off unless it is required.
+  if (who.status.ok()) verdict->pending = who.user != nullptr || !options_.required;
+}
+
+Status Gate::check_fresh(const kv::auth::Rules& rules) const {
+  if (catching_up() && parts_.machine->revision() > kEmptyRevision) return not_caught_up();
+  if (rules.mode() != kv::auth::Mode::kOn || options_.stale_ms_max == 0) return Status();
+  const uint64_t fresh_ms = fresh_ms_.load();
+  if (fresh_ms != 0 && parts_.clock->now_ms() <= fresh_ms + options_.stale_ms_max) return Status();
+  return {Code::kUnreachable,
+          fmt::format("this node's access rules may be more than {} ms old: use another node, or "
+                      "restart this one with auth.stale_ms_max=0",
+                      options_.stale_ms_max),
+          Reason::kTooStale};
+}
+
+void Gate::count(const Verdict& verdict) const {
+  metrics_.refused(verdict.status.code(), verdict.status.reason());
+  metrics_.would_refuse(verdict.would_refuse);
+}
+
+Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const {
+  if (options_.required && rules.mode() != kv::auth::Mode::kOn) return no_administrator();
+  if (rules.mode() == kv::auth::Mode::kOff) return Status();
+  if (rules.mode() == kv::auth::Mode::kObserve && !verdict->would_refuse.ok()) return Status();
+  const Result<const kv::auth::User*> user = rules.authenticate(verdict->caller);
+  Status refusal = user ? authorize(rules, **user, access) : user.status();
+  if (rules.mode() == kv::auth::Mode::kOn) {
+    metrics_.refused(refusal.code(), refusal.reason());
+    return refusal;
+  }
+  metrics_.would_refuse(refusal);
+  verdict->would_refuse = std::move(refusal);
+  return Status();
+}
+
+Status Gate::recheck(kv::View* view, uint64_t revision, Verdict* verdict,
+                     const Access& access) const {
+  if (catching_up() && revision > kEmptyRevision) return not_caught_up();
+  kv::auth::RulesPtr& rules = thread_rules();
+  if (Status s = parts_.machine->refresh_rules(view, &rules); !s.ok()) return s;
+  return recheck(*rules, verdict, access);
+}
+
+bool Gate::awaits_administrator() const {
+  return options_.required && thread_rules()->mode() != kv::auth::Mode::kOn;
+}
+
+void Gate::caught_up() {
+  if (catching_up()) catching_up_.store(false);
+}
+
+void Gate::set_fresh_ms(uint64_t fresh_ms) {
+  fresh_ms_.store(fresh_ms, std::memory_order_release);
+  if (fresh_ms != 0) caught_up();
+}
+
+uint64_t Gate::deadline_ms(const kvs_call& call) const {
+  if (call.deadline_ns != 0) return call.deadline_ns / 1'000'000;
+  return parts_.clock->now_ms() + parts_.request_timeout_ms;
+}
+
+}  // namespace kvstore::node::runtime

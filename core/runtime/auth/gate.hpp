@@ -1,0 +1,160 @@
+// Authenticates and authorizes every engine call.  README.md describes the steps.
+//
+// Lifecycle: the constructor starts the threads `kvs-auth` and `kvs-login`.  cancel() when the node
+// stops serving; stop() after the front ends have stopped.
+// Concurrency: [any-thread].  Only await() and stop() block.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "kv/apply/state_machine.hpp"
+#include "node/ports.hpp"
+#include "runtime/auth/auth_metrics.hpp"
+#include "runtime/auth/authenticator.hpp"
+#include "runtime/auth/login_thread.hpp"
+#include "runtime/auth/options.hpp"
+#include "runtime/auth/shared_budget.hpp"
+#include "runtime/auth/verdict.hpp"
+#include "runtime/raft_thread.hpp"
+#include "runtime/worker.hpp"
+
+namespace kvstore::node::runtime {
+
+class Gate {
+ public:
+  struct Parts {
+    RaftThread* raft_thread = nullptr;
+    kv::StateMachine* machine = nullptr;
+    Clock* clock = nullptr;
+    const kvs_metrics* metrics = nullptr;     // may be null
+    std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
+    uint64_t request_timeout_ms = 0;
+    bool catching_up = false;  // the node started empty, and has never been up to date
+  };
+
+  // Limits on waiting requests.  They apply separately to requests without a usable credential,
+  // with an unverified password, and with any other credential.  A request takes one unit, and one
+  // more for each kUnitBytes that it holds.
+  static constexpr uint64_t kUnitsMax = 4'096;
+  static constexpr uint64_t kSourceUnitsMax = 512;  // per user, or per network without one
+  static constexpr uint64_t kUnitBytes = 64 << 10;
+  static constexpr uint64_t kBlockedThreadsMax = 8;  // in await()
+  static constexpr uint64_t kSourceBlockedThreadsMax = 4;
+
+  Gate(Parts parts, AuthOptions options);
+  ~Gate() { stop(); }
+  // Makes passwords that wait for a hash fail.
+  void cancel() { login_.cancel(); }
+  void stop();
+
+  // ---- Admission.  Every engine function that takes a call uses one of these.
+
+  // Checks a request that has a completion, and starts it now or later.  `Request` has:
+  //   Access access() const;
+  //   uint64_t bytes() const;             the memory that it holds while it waits
+  //   Status start(const Verdict&);       after an error, it must not complete
+  //   void fail(const Verdict&);          completes it with the verdict's status
+  // The request never completes if this function returns an error.
+  template <typename Request>
+  Status admit(const kvs_call& call, Request request) {
+    Verdict verdict = judge(call, request.access());
+    if (verdict.status.ok() && !verdict.pending) {
+      count(verdict);
+      return request.start(verdict);
+    }
+    const auto kept = std::make_shared<Request>(std::move(request));
+    const auto resume = [kept](Verdict last) {
+      if (last.status.ok()) last.status = kept->start(last);
+      if (!last.status.ok()) kept->fail(last);
+    };
+    if (defer(call, kept->access(), kept->bytes(), &verdict, resume)) return Status();
+    return verdict.status.ok() ? kept->start(verdict) : verdict.status;
+  }
+
+  // Checks a request without a completion.  Blocks while the verdict is pending.
+  Verdict await(const kvs_call& call, const Access& access);
+
+  // Checks a request against this node's rules.  Follow it with count() or defer().
+  Verdict judge(const kvs_call& call, const Access& access, bool after_barrier = false);
+  // Adds a final verdict to the metrics.
+  void count(const Verdict& verdict) const;
+  // Calls `done` with the final verdict, on another thread.  `access` must be valid until then.
+  // If too many requests wait, makes *verdict final instead and returns false.
+  bool defer(const kvs_call& call, const Access& access, uint64_t bytes, Verdict* verdict,
+             std::function<void(Verdict)> done);
+
+  // ---- Checks of requests that were admitted.  Expiry times are not checked again.
+
+  Status recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const;
+  Status recheck(Verdict* verdict, const Access& access) const {
+    return recheck(*thread_rules(), verdict, access);
+  }
+  // Uses rules that are at least as new as `view`, which is at `revision`.
+  Status recheck(kv::View* view, uint64_t revision, Verdict* verdict, const Access& access) const;
+
+  // ---- State of the node
+
+  // Returns true if requests without a user are refused.
+  bool enforces() const { return enforces(*thread_rules()); }
+  // Returns true if auth.required is set and the rules are not on yet.
+  bool awaits_administrator() const;
+  bool catching_up() const { return catching_up_.load(); }
+  // The node has applied everything that was acknowledged before some moment since its start.
+  void caught_up();
+  // See LocalReads::fresh_ms.
+  void set_fresh_ms(uint64_t fresh_ms);
+
+  // ---- Services for the auth verbs
+
+  // Runs `work` on `kvs-auth`.  After stop(), runs it on the calling thread.
+  void post(const std::function<void()>& work);
+  // Calls `done` on `kvs-auth` when this node has applied every acknowledged change.
+  void barrier(uint64_t deadline_ms, std::function<void(Status)> done);
+  // Calls `done` on `kvs-auth` with the hash of a new password.
+  void hash(const kv::auth::Caller& caller, std::string password, uint64_t deadline_ms,
+            std::function<void(Result<std::string>)> done);
+
+  const Parts& parts() const { return parts_; }
+  const AuthOptions& options() const { return options_; }
+  const AuthMetrics& metrics() const { return metrics_; }
+  // Returns the absolute deadline of a call on the node's clock.
+  uint64_t deadline_ms(const kvs_call& call) const;
+
+ private:
+  enum Queue : uint8_t { kAnonymous, kPasswords, kCredentials };
+  struct Waiting;
+  using WaitingPtr = std::shared_ptr<Waiting>;
+
+  // Returns this thread's reference to the newest rules.  The next call may replace them.
+  kv::auth::RulesPtr& thread_rules() const;
+  bool enforces(const kv::auth::Rules& rules) const {
+    return options_.required || rules.mode() == kv::auth::Mode::kOn;
+  }
+  void judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
+                  Verdict* verdict);
+  Status check_fresh(const kv::auth::Rules& rules) const;
+  static Queue queue_of(const kvs_call& call, const Verdict& verdict);
+  void overflow(Queue queue, Verdict* verdict) const;
+  void after_barrier(const WaitingPtr& waiting);
+  void verify_password(const WaitingPtr& waiting);
+  void finish(const WaitingPtr& waiting);
+
+  const Parts parts_;
+  const AuthOptions options_;
+  const uint64_t serial_;  // distinguishes the thread-local rules of several nodes in one process
+  const AuthMetrics metrics_;
+  Authenticator authenticator_;
+  std::atomic<bool> catching_up_;
+  alignas(64) std::atomic<uint64_t> fresh_ms_{0};  // changes often, unlike the members above
+  std::array<SharedBudget, 3> waiting_;            // by Queue
+  std::array<SharedBudget, 3> blocked_;
+  Worker<std::function<void()>> worker_;
+  LoginThread login_;
+};
+
+}  // namespace kvstore::node::runtime

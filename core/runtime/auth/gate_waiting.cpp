@@ -1,0 +1,184 @@
+// Requests that wait for a read barrier or a hash.
+#include <chrono>
+#include <future>
+
+#include "plugin/slice.hpp"
+#include "runtime/auth/gate.hpp"
+#include "runtime/auth/passwords.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr uint64_t kLoginRetryMs = 1'000;
+
+std::string user_source(const kv::auth::Caller& caller) {
+  return 'u' + std::to_string(caller.user);
+}
+
+std::string waiting_source(const kvs_call& call, const Verdict& verdict) {
+  return verdict.caller.user != 0 ? user_source(verdict.caller)
+                                  : client_network(plugin::to_bytes(call.remote_address));
+}
+
+Status logins_waiting() {
+  return {Code::kBusy, "too many passwords are waiting to be checked: try again",
+          Reason::kTooManyLogins};
+}
+
+}  // namespace
+
+struct Gate::Waiting {
+  CallCopy call;
+  Access access;
+  uint64_t deadline_ms;
+  Queue queue;
+  std::string source;
+  uint64_t units;
+  Verdict verdict;
+  std::function<void(Verdict)> done;
+  Code barrier = Code::kOk;
+};
+
+Gate::Queue Gate::queue_of(const kvs_call& call, const Verdict& verdict) {
+  if (verdict.unverified) return kPasswords;
+  const bool has_credential = call.credential.len != 0 || call.principal.len != 0;
+  return verdict.pending && has_credential ? kCredentials : kAnonymous;
+}
+
+// A request without a usable credential gets the verdict of this node's rules.
+void Gate::overflow(Queue queue, Verdict* verdict) const {
+  if (!verdict->status.ok() && queue == kPasswords) {
+    verdict->status = logins_waiting();
+    verdict->retry_after_ms = kLoginRetryMs;
+  } else if (!verdict->status.ok() && queue == kCredentials) {
+    verdict->status = {Code::kBusy, "too many requests are waiting for an access check: try again"};
+  }
+  verdict->pending = false;
+  count(*verdict);
+}
+
+bool Gate::defer(const kvs_call& call, const Access& access, uint64_t bytes, Verdict* verdict,
+                 std::function<void(Verdict)> done) {
+  const Queue queue = queue_of(call, *verdict);
+  std::string source = waiting_source(call, *verdict);
+  const uint64_t units = 1 + (bytes + call.credential.len) / kUnitBytes;
+  if (!waiting_[queue].try_acquire(source, units)) {
+    overflow(queue, verdict);
+    return false;
+  }
+  const auto waiting =
+      std::make_shared<Waiting>(Waiting{CallCopy(call), access, deadline_ms(call), queue,
+                                        std::move(source), units, *verdict, std::move(done)});
+  if (!verdict->pending) {
+    post([this, waiting] { finish(waiting); });
+    return true;
+  }
+  // Half of the time remains for the request, which may succeed without a quorum.
+  barrier((parts_.clock->now_ms() + waiting->deadline_ms) / 2, [this, waiting](Status status) {
+    waiting->barrier = status.code();
+    after_barrier(waiting);
+  });
+  return true;
+}
+
+void Gate::after_barrier(const WaitingPtr& w) {
+  w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
+  // A cluster without users ignores passwords.
+  const bool ignored = w->verdict.status.ok() && thread_rules()->users().empty();
+  if (!w->verdict.unverified || ignored) return finish(w);
+  login_.push(w->source, w->deadline_ms, [this, w](bool in_time) {
+    if (in_time) {
+      verify_password(w);
+    } else if (!w->verdict.status.ok()) {
+      w->verdict.status = logins_waiting();
+      w->verdict.retry_after_ms = kLoginRetryMs;
+    }
+    finish(w);
+  });
+}
+
+// [login-thread]
+void Gate::verify_password(const WaitingPtr& w) {
+  // An earlier job may have verified the same password, or started a delay.
+  w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
+  if (!w->verdict.unverified) return;
+  metrics_.hashed();
+  if (authenticator_.verify(*w->verdict.unverified))
+    w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
+}
+
+void Gate::finish(const WaitingPtr& w) {
+  Verdict& verdict = w->verdict;
+  const Code code = verdict.status.code();
+  const bool is_refusal = code == Code::kUnauthenticated || code == Code::kDenied;
+  // The barrier's own message is not shown, because it names other nodes.
+  if (code != Code::kOk && w->barrier == Code::kClosed) {
+    verdict.status = {Code::kClosed, "the node is shutting down"};
+  } else if (is_refusal && verdict.pending && w->barrier != Code::kOk) {
+    verdict.status = {Code::kUnreachable,
+                      "this node cannot confirm that its access rules are current; by them, " +
+                          verdict.status.message()};
+  }
+  verdict.pending = false;
+  verdict.deferred = true;
+  verdict.unverified.reset();
+  count(verdict);
+  waiting_[w->queue].release(w->source, w->units);
+  w->done(std::move(verdict));
+}
+
+Verdict Gate::await(const kvs_call& call, const Access& access) {
+  Verdict verdict = judge(call, access);
+  if (!verdict.pending) {
+    count(verdict);
+    return verdict;
+  }
+  const Queue queue = queue_of(call, verdict);
+  const std::string source = waiting_source(call, verdict);
+  if (!blocked_[queue].try_acquire(source, 1)) {
+    overflow(queue, &verdict);
+    return verdict;
+  }
+  const auto promise = std::make_shared<std::promise<Verdict>>();
+  std::future<Verdict> last = promise->get_future();
+  if (defer(call, access, 0, &verdict,
+            [promise](Verdict v) { promise->set_value(std::move(v)); })) {
+    // The barrier never completes while the raft thread is stalled.
+    const uint64_t now_ms = parts_.clock->now_ms();
+    const std::chrono::milliseconds limit(
+        std::min(std::max(deadline_ms(call), now_ms) - now_ms, parts_.request_timeout_ms));
+    if (last.wait_for(limit) == std::future_status::ready)
+      verdict = last.get();
+    else if (!verdict.status.ok())
+      verdict.status = {Code::kTimeout, "the access check did not finish in time"};
+  }
+  blocked_[queue].release(source, 1);
+  return verdict;
+}
+
+void Gate::post(const std::function<void()>& work) {
+  if (!worker_.push(work)) work();
+}
+
+void Gate::barrier(uint64_t deadline_ms, std::function<void(Status)> done) {
+  auto read = std::make_unique<Read>();
+  read->deadline_ms = deadline_ms;
+  read->done = Completion<ReadOutcome>([this, done = std::move(done)](ReadOutcome&& outcome) {
+    if (outcome.code == Code::kOk) caught_up();
+    post([done, status = Status(outcome.code, std::move(outcome.message))] { done(status); });
+  });
+  parts_.raft_thread->read(std::move(read));
+}
+
+void Gate::hash(const kv::auth::Caller& caller, std::string password, uint64_t deadline_ms,
+                std::function<void(Result<std::string>)> done) {
+  login_.push(user_source(caller), deadline_ms,
+              [this, password = std::move(password), done = std::move(done)](bool in_time) {
+                if (in_time) metrics_.hashed();
+                const Result<std::string> hashed =
+                    in_time ? hash_password(password, options_.hash_cost) : logins_waiting();
+                post([done, hashed] { done(hashed); });
+              });
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,19 @@
+// The settings of authentication on one node.  config/README.md describes the keys `auth.*`.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+namespace kvstore::node::runtime {
+
+struct AuthOptions {
+  bool required = false;
+  std::string root_password_hash;    // for the first administrator; empty: no password
+  bool client_certificates = false;  // clients can present certificates to this node
+  bool open_metrics = false;
+  uint64_t hash_cost = 5;
+  uint64_t session_ms = 3'600'000;
+  uint64_t stale_ms_max = 600'000;  // 0: no limit
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,88 @@
+// Limits password guessing, and remembers correct passwords so that they need only one hash.
+//
+// Both are kept per user name and source network, so an attacker cannot lock out clients in other
+// networks.  A remembered password would let an attacker test guesses without a hash.  An attempt
+// therefore counts as a failure from its beginning, and a delay also applies to a remembered
+// password.
+// Concurrency: [any-thread].
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <list>
+#include <mutex>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "base/bytes.hpp"
+
+namespace kvstore::node::runtime {
+
+// "10.0.0.1:4711" -> "10.0.0.1"
+inline Bytes client_host(Bytes address) {
+  return address.substr(0, address.rfind(':'));
+}
+
+// Returns a key for the /24 or /64 network of "host:port".  Any other address is its own network.
+std::string client_network(Bytes address);
+
+struct PasswordAttempt {
+  std::string network;
+  std::string user;
+  std::string fingerprint;  // a MAC of the user name and the password
+  std::string hash;         // the user's current hash; empty if there is none
+};
+
+class PasswordAttempts {
+ public:
+  // Per user and network: the delay begins with this failure, and doubles with each further one.
+  static constexpr uint32_t kFailuresBeforeDelay = 5;
+  static constexpr uint64_t kFirstDelayMs = 1'000;
+  static constexpr uint64_t kDelayMsMax = 60'000;
+  static constexpr uint64_t kForgetFailuresMs = 900'000;
+  // Per network, for all user names: a burst of failures, and then one per interval.
+  static constexpr uint64_t kNetworkBurst = 100;
+  static constexpr uint64_t kNetworkIntervalMs = 500;
+  // At the limit, the entry that was unused for the longest time is dropped.
+  static constexpr size_t kEntriesMax = 32'768;
+
+  struct Outcome {
+    enum Kind : uint8_t { kRemembered, kNeedsHash, kDelayed } kind;
+    uint64_t retry_after_ms = 0;
+  };
+  // Until finish(), repeating the same attempt is free.
+  Outcome begin(const PasswordAttempt& attempt, uint64_t now_ms);
+  // Reports the result of the hash.
+  void finish(const PasswordAttempt& attempt, bool correct);
+
+  // Increases when a delay begins.  A cached kRemembered is valid only while this is unchanged.
+  uint64_t delays() const { return delays_.load(); }
+  size_t size() const;
+
+ private:
+  static constexpr size_t kUnverifiedMax = 8;
+
+  // For a user in a network, or for a network.
+  struct Entry {
+    std::string key;
+    // User: the end of the delay.  Network: when the whole burst is available again.
+    uint64_t until_ms = 0;
+    uint64_t failed_ms = 0;
+    uint32_t failures = 0;
+    std::vector<std::string> unverified;  // fingerprints between begin() and finish()
+    std::string correct;                  // the remembered fingerprint
+    std::string correct_hash;             // the hash that it matched
+  };
+
+  Entry* find(const std::string& key);
+  Entry* find_or_add(const std::string& key);
+  void count_failure(Entry* user, uint64_t now_ms);
+
+  mutable std::mutex mutex_;
+  std::list<Entry> entries_;  // the most recently used first
+  std::unordered_map<Bytes, std::list<Entry>::iterator> index_;
+  std::atomic<uint64_t> delays_{0};
+};
+
+}  // namespace kvstore::node::runtime
