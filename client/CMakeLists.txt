@@ -8,14 +8,15 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 add_library(kvstore_client STATIC
   lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
   lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
-  lib/txn_codec.cpp lib/watcher.cpp)
+  lib/txn_codec.cpp lib/watcher.cpp lib/client_auth.cpp lib/connection.cpp lib/credentials.cpp lib/tls.cpp
+  lib/tls_socket.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
           $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp and text/ only
-# Users of the installed library need Poco to link, but no JSON headers.
+# Users of the installed library need Poco and OpenSSL to link, but no JSON headers.
 target_link_libraries(kvstore_client
-  PRIVATE Poco::Net Poco::Foundation $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>
+  PRIVATE Poco::Net Poco::Foundation OpenSSL::SSL $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>
   PUBLIC Threads::Threads)
 kvs_warnings(kvstore_client)
 # Poco stores the HTTP status in an enum, even if the server sends an out-of-range value.
@@ -42,6 +43,7 @@ kvs_precompile(kvstore_client_bench std)
 add_library(kvstore_client_cli STATIC
   cli/commands_audit.cpp
   cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp
+  cli/auth_request.cpp cli/commands_auth.cpp cli/commands_role.cpp cli/commands_user.cpp cli/credentials.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp

@@ -2,7 +2,7 @@
 # kvs_add_plugin() and kvs_check_plugin().
 # <kvstore/sdk/options.hpp> also needs nlohmann_json, which the caller must find.
 # find_package(kvstore COMPONENTS client): also kvstore::client, the C++ client library, which is
-# linked with Poco.
+# linked with Poco and OpenSSL.
 include(${CMAKE_CURRENT_LIST_DIR}/kvstoreTargets.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/KvsAddPlugin.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/KvsCheckPlugin.cmake)
@@ -16,6 +16,7 @@ if("client" IN_LIST kvstore_FIND_COMPONENTS)
   include(CMakeFindDependencyMacro)
   find_dependency(Threads)
   find_dependency(Poco COMPONENTS Foundation Net)
+  find_dependency(OpenSSL 3.0)
   include(${CMAKE_CURRENT_LIST_DIR}/kvstoreClientTargets.cmake)
   set(kvstore_client_FOUND TRUE)
 endif()

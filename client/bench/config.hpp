@@ -4,12 +4,15 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include <kvstore/client/types.hpp>
 
 #include "lib/endpoint.hpp"
+#include "lib/tls.hpp"
 
 namespace kvstore::bench {
 
@@ -31,6 +34,11 @@ struct Config {
   std::chrono::nanoseconds duration{0};   // measured; unused with `count`
   uint64_t count = 0;                     // measured requests; 0: by duration
   std::chrono::nanoseconds timeout{0};    // per request and per connection attempt
+
+  std::shared_ptr<client::TlsContext> tls;  // required if a server has TLS
+  // Returns the current token, or "" to keep the previous one.  It is called about every 50 ms.
+  // Null: the requests have no credential.
+  std::function<std::string()> token;
 
   std::string prefix = "bench/";
   uint64_t keys = 10'000;  // distinct keys, 1..1,000,000,000

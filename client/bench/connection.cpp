@@ -10,6 +10,11 @@
 #include <unistd.h>
 
 namespace kvstore::bench {
+namespace {
+
+constexpr size_t kTlsRecordBytes = 16 << 10;
+
+}  // namespace
 
 Connection::Connection(Connection&& other) noexcept
     : server_(other.server_),
@@ -23,7 +28,8 @@ Connection::Connection(Connection&& other) noexcept
       body_(other.body_),
       sent_(other.sent_),
       response_(std::move(other.response_)),
-      grpc_(std::move(other.grpc_)) {}
+      grpc_(std::move(other.grpc_)),
+      tls_(std::move(other.tls_)) {}
 
 Connection::Outcome Connection::connect() {
   untried_ = server_.addresses.size();
@@ -66,7 +72,22 @@ Connection::Outcome Connection::finish_connect() {
   if (::getpeername(fd_, reinterpret_cast<sockaddr*>(&peer), &peer_bytes) != 0) {
     return Outcome::kNothing;  // still connecting
   }
-  if (server_.grpc) grpc_ = std::make_unique<GrpcCalls>(server_.host);
+  if (!server_.tls) return become_idle();
+  using enum client::TlsStream::Protocol;
+  tls_ = std::make_unique<client::TlsStream>(server_.tls, fd_, server_.endpoint,
+                                             server_.grpc ? kHttp2 : kHttp1);
+  return continue_handshake();
+}
+
+Connection::Outcome Connection::continue_handshake() {
+  if (tls_->handshake() == 0) return become_idle();
+  if (errno == EAGAIN) return Outcome::kNothing;
+  close();
+  return try_addresses();
+}
+
+Connection::Outcome Connection::become_idle() {
+  if (server_.grpc) grpc_ = std::make_unique<GrpcCalls>(server_.host, tls_ != nullptr);
   state_ = State::kIdle;
   return Outcome::kConnected;
 }
@@ -78,6 +99,8 @@ Connection::Outcome Connection::send(const Request& request) {
   } else {
     head_ = request.head;
     body_ = request.body;
+    // One record and one system call for a small request, as without TLS.
+    if (tls_ && body_.size() <= kTlsRecordBytes) head_.append(std::exchange(body_, {}));
   }
   sent_ = 0;
   response_.reset();
@@ -94,20 +117,26 @@ bool Connection::has_unsent() {
   return sent_ < head_.size() + body_.size();
 }
 
+// Sends a prefix of the unsent bytes.  Fails like send().
+ssize_t Connection::send_some() {
+  iovec parts[2] = {};
+  size_t count = 0;
+  if (sent_ < head_.size()) parts[count++] = {head_.data() + sent_, head_.size() - sent_};
+  const size_t body_sent = sent_ > head_.size() ? sent_ - head_.size() : 0;
+  if (body_sent < body_.size()) {
+    parts[count++] = {const_cast<char*>(body_.data()) + body_sent, body_.size() - body_sent};
+  }
+  if (tls_) return tls_->write(static_cast<const char*>(parts[0].iov_base), parts[0].iov_len);
+  msghdr message{};
+  message.msg_iov = parts;
+  message.msg_iovlen = count;
+  return ::sendmsg(fd_, &message, MSG_NOSIGNAL);
+}
+
 // False when the connection is broken.
 bool Connection::send_rest() {
   while (has_unsent()) {
-    iovec parts[2];
-    int count = 0;
-    if (sent_ < head_.size()) parts[count++] = {head_.data() + sent_, head_.size() - sent_};
-    const size_t body_sent = sent_ > head_.size() ? sent_ - head_.size() : 0;
-    if (body_sent < body_.size()) {
-      parts[count++] = {const_cast<char*>(body_.data()) + body_sent, body_.size() - body_sent};
-    }
-    msghdr message{};
-    message.msg_iov = parts;
-    message.msg_iovlen = static_cast<size_t>(count);
-    const ssize_t sent = ::sendmsg(fd_, &message, MSG_NOSIGNAL);
+    const ssize_t sent = send_some();
     if (sent < 0 && errno == EINTR) continue;
     if (sent < 0) return errno == EAGAIN;
     sent_ += static_cast<size_t>(sent);
@@ -120,7 +149,7 @@ Connection::Outcome Connection::handle_events(char* buffer, size_t capacity) {
     case State::kClosed:
       return Outcome::kNothing;
     case State::kConnecting:
-      return finish_connect();
+      return tls_ ? continue_handshake() : finish_connect();
     case State::kIdle:
     case State::kBusy:
       break;
@@ -133,7 +162,7 @@ Connection::Outcome Connection::handle_events(char* buffer, size_t capacity) {
 
 Connection::Outcome Connection::receive(char* buffer, size_t capacity) {
   while (true) {
-    const ssize_t got = ::recv(fd_, buffer, capacity, 0);
+    const ssize_t got = tls_ ? tls_->read(buffer, capacity) : ::recv(fd_, buffer, capacity, 0);
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return Outcome::kNothing;
     if (got <= 0) return fail(state_ == State::kIdle ? Outcome::kClosedIdle : Outcome::kLost);
@@ -168,6 +197,7 @@ Connection::Outcome Connection::fail(Outcome outcome) {
 
 void Connection::close() {
   if (state_ == State::kConnecting) address_ = (address_ + 1) % server_.addresses.size();
+  tls_.reset();
   if (fd_ >= 0) ::close(fd_);
   fd_ = -1;
   state_ = State::kClosed;

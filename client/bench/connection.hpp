@@ -18,6 +18,8 @@ struct Server {
   std::string host;                           // for the Host header
   std::vector<sdk::SocketAddress> addresses;  // at least one
   bool grpc = false;
+  client::Endpoint endpoint{};
+  std::shared_ptr<client::TlsContext> tls{};  // null: no TLS
 };
 
 // Owned by one thread.  Registers its socket with the epoll instance, edge-triggered, under `tag`.
@@ -59,6 +61,9 @@ class Connection {
   Outcome try_addresses();
   bool begin_connect();
   Outcome finish_connect();
+  Outcome continue_handshake();
+  Outcome become_idle();
+  ssize_t send_some();
   bool has_unsent();
   bool send_rest();
   Outcome receive(char* buffer, size_t capacity);
@@ -75,7 +80,8 @@ class Connection {
   std::string_view body_;
   size_t sent_ = 0;  // bytes sent, counting head and body
   ResponseReader response_;
-  std::unique_ptr<GrpcCalls> grpc_;  // null with HTTP
+  std::unique_ptr<GrpcCalls> grpc_;         // null with HTTP
+  std::unique_ptr<client::TlsStream> tls_;  // null without TLS, and until TCP is connected
 };
 
 }  // namespace kvstore::bench

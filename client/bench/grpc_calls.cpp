@@ -9,7 +9,7 @@ void GrpcCalls::start(const Request& request) {
   is_batch_ = request.method == "Batch";
   status_ = 200;
   body_bytes_ = 0;
-  session_.start(request.method);
+  session_.start(request.method, request.authorization);
   session_.send(request.head, unsent_value_.empty());
 }
 

@@ -13,7 +13,7 @@ namespace kvstore::bench {
 
 class GrpcCalls {
  public:
-  explicit GrpcCalls(const std::string& host) : session_(host) {}
+  GrpcCalls(const std::string& host, bool has_tls) : session_(host, has_tls) {}
 
   // Borrows the body until the response arrives.
   void start(const Request& request);

@@ -95,8 +95,13 @@ std::optional<std::string> Runner::prepare() {
     const auto limit = std::chrono::duration_cast<std::chrono::milliseconds>(config_.timeout);
     auto found = sdk::HostAddresses(endpoint.host, endpoint.port).find(limit);
     if (found.addresses.empty()) return endpoint.url() + ": " + found.error;
-    servers_.push_back(
-        {endpoint.url().substr(std::strlen("http://")), std::move(found.addresses), config_.grpc});
+    const bool is_local = std::ranges::all_of(
+        found.addresses,
+        [](const sdk::SocketAddress& address) { return client::is_loopback(address.get()); });
+    if (config_.token && !endpoint.tls && !is_local)
+      return endpoint.url() + ": " + client::kClearTextError;
+    servers_.push_back({endpoint.authority(), std::move(found.addresses), config_.grpc, endpoint,
+                        endpoint.tls ? config_.tls : nullptr});
   }
   links_.reserve(config_.connections);
   for (size_t i = 0; i < config_.connections; ++i) {
@@ -232,6 +237,9 @@ void Runner::connect(Link& link, size_t index, uint64_t now) {
 
 void Runner::tick(uint64_t now) {
   next_tick_ns_ = now + kTickNs;
+  if (const std::string token = config_.token ? config_.token() : ""; !token.empty()) {
+    workload_.set_token(token);
+  }
   const uint64_t timeout = ns_of(config_.timeout);
   for (size_t i = 0; i < links_.size(); ++i) {
     Link& link = links_[i];

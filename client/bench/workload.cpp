@@ -55,8 +55,14 @@ Workload::Workload(const Config& config)
       encoded_prefix_(client::percent_encode(config.prefix)),
       read_query_(name_of(config.consistency)),
       cluster_field_(config.cluster.empty() ? "" : "X-Kvstore-Cluster: " + config.cluster + "\r\n"),
+      common_fields_(cluster_field_),
       // Values are slices of this buffer at varying offsets.
       value_(random_bytes(config.value_bytes_max + 1024, random_)) {}
+
+void Workload::set_token(const std::string& token) {
+  authorization_ = "Bearer " + token;
+  common_fields_ = cluster_field_ + "Authorization: " + authorization_ + "\r\n";
+}
 
 std::string Workload::key(uint64_t index) const {
   return config_.prefix + padded(index);
@@ -122,14 +128,14 @@ void Workload::next(const std::string& host, Request* out) {
     out->head.append("\r\nContent-Type: application/json\r\nContent-Length: ");
     out->head.append(std::to_string(body.size())).append("\r\n");
     append_request_id(&out->head);
-    out->head.append(cluster_field_).append("\r\n").append(body);
+    out->head.append(common_fields_).append("\r\n").append(body);
     return;
   }
   const std::string key = encoded_prefix_ + padded(chooser_.next(random_));
   const auto begin = [&](const char* method) { out->head.assign(method).append(" /api/v1/kv"); };
   const auto end = [&](std::string_view headers) {
     out->head.append(" HTTP/1.1\r\nHost: ").append(host).append("\r\n").append(headers);
-    out->head.append(cluster_field_).append("\r\n");
+    out->head.append(common_fields_).append("\r\n");
   };
   switch (out->operation) {
     case Operation::kPut: {

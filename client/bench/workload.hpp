@@ -17,9 +17,10 @@ inline constexpr size_t kPieceBytes = 1 << 20;
 // With gRPC, `head` is the first message, and `body` is the rest of a large value.
 struct Request {
   Operation operation = Operation::kGet;
-  std::string head;         // the request header; for a batch, also the body
-  std::string_view body;    // points into the Workload; may be empty
-  std::string_view method;  // only with gRPC
+  std::string head;                // the request header; for a batch, also the body
+  std::string_view body;           // points into the Workload; may be empty
+  std::string_view method;         // only with gRPC
+  std::string_view authorization;  // only with gRPC; points into the Workload
 };
 
 class Workload {
@@ -28,6 +29,9 @@ class Workload {
 
   // Sets `out` to the next request, addressed to `host` ("127.0.0.1:8081").
   void next(const std::string& host, Request* out);
+
+  // Sets the credential of the following requests.
+  void set_token(const std::string& token);
 
   // Returns a key such as "bench/000000000042".  The padding makes keys sort by index.
   std::string key(uint64_t index) const;
@@ -48,6 +52,8 @@ class Workload {
   KeyChooser chooser_;
   std::string encoded_prefix_, read_query_;
   const std::string cluster_field_;
+  std::string authorization_;
+  std::string common_fields_;  // of every HTTP request
   std::string value_;
 };
 

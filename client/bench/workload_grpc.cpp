@@ -19,6 +19,7 @@ void Workload::next_call(Request* out) {
     if (!config_.cluster.empty()) request.mutable_header()->set_cluster_id(config_.cluster);
     if (writes && config_.request_ids) request.mutable_header()->set_request_id(request_id());
     out->method = method;
+    out->authorization = authorization_;
     request.SerializeToString(&out->head);
   };
   if (out->operation == Operation::kPut && config_.batch > 1) {

@@ -172,7 +172,7 @@ void Directory::begin_rotation() {
     throw Failure(
         "a rotation has already begun: continue with 'cert renew' and 'cert rotate-ca finish'");
   }
-  authorities_.push_back(make_authority(describe(authorities_.front().certificate).organization));
+  authorities_.push_back(make_authority(cluster()));
   write(path_ / kNextCaKey, to_pem(authorities_.back().key));
   publish();
 }

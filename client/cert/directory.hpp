@@ -43,6 +43,8 @@ class Directory {
   // Removes the first CA.  Fails while a certificate depends on it.
   void finish_rotation();
 
+  // These two require that one of the methods above has succeeded.
+  std::string cluster() const { return describe(authorities_.front().certificate).organization; }
   bool is_rotating() const { return authorities_.size() > 1; }
   // The files that the methods have changed, in order.
   const std::vector<std::string>& written() const { return written_; }

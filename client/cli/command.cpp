@@ -44,6 +44,18 @@ std::string check_lease_id(const std::string& text) {
   return in_range ? "" : "'" + text + "' is not in 1.." + std::to_string(kMax);
 }
 
+// The messages omit the text, because it may be "NAME:PASSWORD" as in other programs.
+std::string check_auth_name(const std::string& text) {
+  if (text.empty()) return "the name is empty";
+  if (text.find(':') == std::string::npos) return "";
+  return "a name cannot contain ':', and a password cannot be an argument";
+}
+
+void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
+                   const std::string& help) {
+  app.add_option(name, target, help)->required()->check(check_auth_name)->type_name("");
+}
+
 void add_consistency(CLI::App& app, Options& options) {
   using enum client::Consistency;
   add_choice(app, "--consistency", options.read.consistency,

@@ -36,6 +36,7 @@ std::chrono::milliseconds require_duration(const std::string& option, const std:
 // Validators for CLI::Option::check().  They return the error, or "" if `text` is valid.
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
+std::string check_auth_name(const std::string& text);
 
 // Adds an unsigned option.  CLI11 alone would parse "-1" as a very large number.
 template <typename Target>
@@ -74,6 +75,9 @@ CLI::Option* add_choice(CLI::App& app, const std::string& name, Enum& target,
 // Options that several commands share.
 void add_consistency(CLI::App& app, Options& options);
 void add_request_id(CLI::App& app, Options& options);
+// Adds a required argument that names a user or a role.
+void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
+                   const std::string& help);
 
 // One function for each commands_*.cpp file.
 void add_audit_command(CLI::App& app, Options& options);
@@ -85,6 +89,10 @@ void add_lease_commands(CLI::App& app, Options& options);
 void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
+void add_auth_commands(CLI::App& app, Options& options);
+void add_user_commands(CLI::App& app, Options& options);
+void add_role_commands(CLI::App& app, Options& options);
+void add_service_key_commands(CLI::App& app, Options& options);
 void add_cert_commands(CLI::App& app, Options& options);
 void add_bench_command(CLI::App& app, Options& options);
 

@@ -66,14 +66,26 @@ int fail_bench(const Options& options, Io& io, client::ErrorKind kind, const cha
   return fail(options, io, {kind, code, message});
 }
 
-int run_bench(const Options& options, client::Client& client, Io& io) {
+// The load generator only counts errors.  If TLS or a credential may be their cause, one request
+// through the library provides the reason.
+std::optional<client::Error> diagnose(const Config& config, const Results& results,
+                                      client::Client& client) {
+  const bool has_tls = std::ranges::any_of(config.servers, &client::Endpoint::tls);
+  const bool was_refused =
+      results.errors.contains("http_400") || results.errors.contains("http_401");
+  if (results.succeeded() != 0 || (!has_tls && !was_refused)) return std::nullopt;
+  const auto status = client.status();
+  return status ? std::nullopt : std::optional(status.error());
+}
+
+client::Result<Config> bench_config(const Options& options, client::Client& client) {
   Config config = options.bench;
   config.consistency = options.read.consistency;
   config.timeout = options.timeout;
   config.grpc = options.protocol == Protocol::kGrpc;
   for (const std::string& server : options.servers) {
-    auto endpoint = client::parse_endpoint(server);
-    if (!endpoint) return fail(options, io, endpoint.error());
+    auto endpoint = client::parse_endpoint(server, !options.security.tls.empty());
+    if (!endpoint) return endpoint.error();
     config.servers.push_back(std::move(*endpoint));
   }
   // The servers might belong to different clusters, so pin one.
@@ -81,10 +93,29 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
   if (config.cluster.empty() && config.servers.size() > 1) {
     if (const auto health = client.health()) config.cluster = health->info.cluster;
   }
+  const auto tls = client::TlsContext::create(options.security.tls);
+  if (!tls) return tls.error();
+  config.tls = *tls;
+  const auto token = client.token();
+  if (!token) return token.error();
+  if (token->text.empty()) return config;
+  // The client renews the session.
+  config.token = [&client] {
+    const auto current = client.token();
+    return current ? current->text : std::string();
+  };
+  return config;
+}
+
+int run_bench(const Options& options, client::Client& client, Io& io) {
+  const auto prepared = bench_config(options, client);
+  if (!prepared) return fail(options, io, prepared.error());
+  const Config& config = *prepared;
   const InterruptGuard guard;
   if (options.preload) {
     Results loaded;
     const auto error = run_phase(preload_of(config), "loading", io, &loaded);
+    if (const auto reason = diagnose(config, loaded, client)) return fail(options, io, *reason);
     if (error) {
       return fail_bench(options, io, client::ErrorKind::kUnreachable, "unreachable", *error);
     }
@@ -97,7 +128,9 @@ int run_bench(const Options& options, client::Client& client, Io& io) {
     }
   }
   Results results;
-  if (auto error = run_phase(config, "measuring", io, &results)) {
+  const auto error = run_phase(config, "measuring", io, &results);
+  if (const auto reason = diagnose(config, results, client)) return fail(options, io, *reason);
+  if (error) {
     return fail_bench(options, io, client::ErrorKind::kUnreachable, "unreachable", *error);
   }
   if (options.format == Format::kJson) {

@@ -5,13 +5,13 @@
 #include <map>
 #include <set>
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include "cert/directory.hpp"
 #include "command.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "lib/http.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -87,11 +87,12 @@ int change_directory(const Options& options, Io& io,
   }
 }
 
-std::string node_advice(const Options& options, const cert::Subject& node) {
+std::string node_advice(const Options& options, const cert::Directory& directory,
+                        const cert::Subject& node) {
   return fmt::format(
       "Copy each node's directory to its machine, and start the node with it:\n"
-      "  kvstore-server --node-id {} --set tls.dir={} ...",
-      node.name, cert_path(options, node.name));
+      "  kvstore-server --node-id {} --set cluster_name={} --set tls.dir={} ...",
+      node.name, directory.cluster(), cert_path(options, node.name));
 }
 
 int run_cert_init(const Options& options, client::Client&, Io& io) {
@@ -109,7 +110,7 @@ int run_cert_init(const Options& options, client::Client&, Io& io) {
         "{}\nConnect as the administrator:\n"
         "  kvstore-client --tls {} --server https://{}:8081 cluster-status\n"
         "Do not copy {} to the nodes.  Anyone who has it can control the cluster.",
-        node_advice(options, subjects.front()), cert_path(options, "root"),
+        node_advice(options, directory, subjects.front()), cert_path(options, "root"),
         host.find(':') == host.npos ? host : "[" + host + "]", cert_path(options, "ca.key"));
   });
 }
@@ -118,7 +119,7 @@ int run_cert_node(const Options& options, client::Client&, Io& io) {
   return change_directory(options, io, [&](cert::Directory& directory) {
     const auto nodes = subjects_of(options, cert::Kind::kNode);
     directory.add(nodes, certificate_ttl(options));
-    return node_advice(options, nodes.front());
+    return node_advice(options, directory, nodes.front());
   });
 }
 
@@ -202,15 +203,26 @@ void show_directory(const std::filesystem::path& path, std::vector<ShownCertific
   if (out->empty()) throw cert::Failure(path.string() + " has no *.crt files");
 }
 
+// Shows the certificates even if they are not trusted, because that explains a failed connection.
+std::optional<client::Error> show_server(const std::string& url, std::chrono::milliseconds timeout,
+                                         std::vector<ShownCertificate>* out) {
+  const auto endpoint = client::parse_endpoint(url);
+  if (!endpoint) return endpoint.error();
+  client::HttpConnection connection(*endpoint, {nullptr, client::TlsContext::create_unverified()});
+  if (const auto error = connection.connect(client::Clock::now() + timeout, nullptr)) {
+    return client::Error{client::ErrorKind::kUnreachable, "unreachable", url + ": " + *error};
+  }
+  for (const auto& certificate : cert::parse_certificates(connection.server_certificates(), url)) {
+    out->push_back({url, cert::describe(certificate)});
+  }
+  return std::nullopt;
+}
+
 const char* state_of(const ShownCertificate& shown) {
   const std::time_t now = std::time(nullptr);
   if (shown.is_revoked) return "revoked";
   if (now > shown.description.not_after) return "expired";
   return now < shown.description.not_before ? "not_yet_valid" : "valid";
-}
-
-std::string utc_text(std::time_t time) {
-  return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(time));
 }
 
 void print_certificates(const Options& options, const std::vector<ShownCertificate>& all, Io& io) {
@@ -249,7 +261,10 @@ int run_cert_show(const Options& options, client::Client&, Io& io) {
   const std::string& source = options.file.empty() ? options.cert.dir : options.file;
   std::vector<ShownCertificate> all;
   try {
-    if (std::filesystem::is_directory(source)) {
+    if (source.starts_with("https://")) {
+      if (auto error = show_server(source, options.timeout, &all)) return fail(options, io, *error);
+      io.err << "These certificates were not verified against a CA.\n";
+    } else if (std::filesystem::is_directory(source)) {
       show_directory(source, &all);
     } else {
       show_file(source, &all);
@@ -301,7 +316,7 @@ void add_cert_commands(CLI::App& app, Options& options) {
   CLI::App& init = add_issuing_command(group, options, "init", run_cert_init,
                                        "Create a CA, and certificates for the nodes and for root");
   add_nodes(init);
-  init.add_option("--cluster", options.cert.cluster, "Name of the cluster in the certificates")
+  init.add_option("--cluster", options.cert.cluster, "The servers' cluster_name, in lower case")
       ->check([](const std::string& name) {
         if (cert::is_cluster_name(name)) return std::string();
         return "'" + name + "' is not a valid name: " + kNameRule + ", in lower case";

@@ -67,6 +67,13 @@ std::string escape(std::string_view bytes) {
   return out;
 }
 
+std::string utc_text(std::time_t time) {
+  std::tm parts{};
+  char text[32] = "?";
+  if (::gmtime_r(&time, &parts) != nullptr) std::strftime(text, sizeof text, "%FT%TZ", &parts);
+  return text;
+}
+
 std::string shorten(std::string_view bytes, size_t columns) {
   std::string out;
   size_t width = 0;

@@ -1,6 +1,7 @@
 // Human-readable output: tables, escaping and colours.
 #pragma once
 
+#include <ctime>
 #include <ostream>
 #include <string>
 #include <string_view>
@@ -14,6 +15,9 @@ bool is_text(std::string_view bytes, bool lines);
 // Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
 // UTF-8.
 std::string escape(std::string_view bytes);
+
+// Formats a time such as "2026-03-01T12:00:00Z".
+std::string utc_text(std::time_t time);
 
 // Maximum width of a value in a table.
 inline constexpr size_t kValueColumns = 60;

@@ -11,6 +11,8 @@ inline constexpr int kExitUsage = 2;
 inline constexpr int kExitUnreachable = 3;  // or the cluster has no leader
 inline constexpr int kExitUnknown = 4;      // the write may or may not take effect
 inline constexpr int kExitRefused = 5;      // by the server, or a file cannot be read or written
+inline constexpr int kExitUnauthenticated = 6;
+inline constexpr int kExitDenied = 7;
 
 inline int exit_code(client::ErrorKind kind) {
   switch (kind) {
@@ -25,6 +27,10 @@ inline int exit_code(client::ErrorKind kind) {
       return kExitUnreachable;
     case client::ErrorKind::kUnknownOutcome:
       return kExitUnknown;
+    case client::ErrorKind::kUnauthenticated:
+      return kExitUnauthenticated;
+    case client::ErrorKind::kPermissionDenied:
+      return kExitDenied;
     case client::ErrorKind::kRefused:
     case client::ErrorKind::kCancelled:
     case client::ErrorKind::kMalformedResponse:

@@ -11,10 +11,12 @@
 namespace kvstore::cli {
 namespace {
 
-constexpr const char* kDefaultGrpcServer = "http://127.0.0.1:2379";
+// The scheme depends on --tls.
+constexpr const char* kDefaultHttpServer = "127.0.0.1:8081";
+constexpr const char* kDefaultGrpcServer = "127.0.0.1:2379";
 constexpr const char* kExitCodes =
     "Exit codes: 0 done, 1 not found or condition failed, 2 usage, 3 unreachable or no leader,\n"
-    "4 outcome unknown, 5 refused.";
+    "4 outcome unknown, 5 refused, 6 not authenticated, 7 permission denied.";
 
 // This command has no handler, because it needs the parser.
 void add_completion_command(CLI::App& app, std::string& shell) {
@@ -64,6 +66,29 @@ void add_program_options(CLI::App& app, Options& options) {
       ->default_str("5s");
 }
 
+// load_credentials() reads the variables of the credentials, because a flag overrides all of them.
+void add_security_options(CLI::App& app, SecurityOptions& security) {
+  app.add_option("--tls", security.tls_dir,
+                 "Directory with ca.crt, and optionally client.crt, client.key and crl.pem")
+      ->envname("KVSTORE_TLS")
+      ->type_name("PATH");
+  CLI::Option* user =
+      app.add_option("--user", security.user, "Log in as this user (or KVSTORE_USER)")
+          ->check(check_auth_name)
+          ->type_name("NAME");
+  CLI::Option* password =
+      app.add_option(
+             "--password-file", security.password_file,
+             "File with the password (or KVSTORE_PASSWORD_FILE, KVSTORE_PASSWORD; default: ask)")
+          ->type_name("PATH");
+  app.add_option(
+         "--token-file", security.token_file,
+         "File with a service key or a session token (or KVSTORE_TOKEN_FILE, KVSTORE_TOKEN)")
+      ->type_name("PATH")
+      ->excludes(user)
+      ->excludes(password);
+}
+
 // Returns the command named by the arguments, such as "member add".  It may be partial or empty.
 std::string command_of(const CLI::App& app) {
   const auto chosen = app.get_subcommands();
@@ -90,7 +115,11 @@ client::ClientOptions Options::client_options() const {
           .timeout = timeout,
           .request_ids = request_ids,
           .cluster = cluster,
-          .transport = protocol == Protocol::kGrpc ? &client::kGrpcTransport : nullptr};
+          .transport = protocol == Protocol::kGrpc ? &client::kGrpcTransport : nullptr,
+          .tls = security.tls,
+          .token = security.token,
+          .user = security.password.empty() ? "" : security.user,
+          .password = security.password};
 }
 
 std::string Options::title() const {
@@ -115,6 +144,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   app.require_subcommand(1);
   app.footer(kExitCodes);
   add_program_options(app, options);
+  add_security_options(app, options.security);
   add_key_commands(app, options);
   add_txn_command(app, options);
   add_import_command(app, options);
@@ -123,6 +153,10 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_lock_command(app, options);
   add_cluster_commands(app, options);
   add_snapshot_commands(app, options);
+  add_auth_commands(app, options);
+  add_user_commands(app, options);
+  add_role_commands(app, options);
+  add_service_key_commands(app, options);
   add_cert_commands(app, options);
   add_bench_command(app, options);
   add_audit_command(app, options);
@@ -140,8 +174,11 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
     out << completion_script(app, shell);
     return kExitDone;
   }
-  if (options.protocol == Protocol::kGrpc && app.count("--server") == 0)
-    options.servers = {kDefaultGrpcServer};
+  if (app.count("--server") == 0) {
+    options.servers = {
+        std::string(options.security.tls_dir.empty() ? "http://" : "https://") +
+        (options.protocol == Protocol::kGrpc ? kDefaultGrpcServer : kDefaultHttpServer)};
+  }
   options.command = command_of(app);
   return options;
 }

@@ -3,8 +3,10 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <ostream>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -26,6 +28,27 @@ using Handler = int (*)(const Options& options, client::Client& client, Io& io);
 enum class Protocol { kHttp, kGrpc };
 enum class Format { kTable, kJson };
 
+// The global options for TLS and credentials.
+struct SecurityOptions {
+  std::string tls_dir, user, password_file, token_file;
+  // Set by load_credentials().
+  client::TlsOptions tls;
+  std::string password, token;
+};
+
+// Options of the commands user, role and key.
+struct AuthOptions {
+  std::string name;  // of the user or role; for key delete, the id
+  std::string role;  // user grant, revoke
+  std::vector<std::string> roles, capabilities;
+  std::string new_password_file, password_hash_file;
+  bool no_password = false;
+  std::map<std::string, std::set<std::string>> prefixes;  // the access to each prefix
+  std::map<std::string, std::string> range;               // fields such as "start" and "end"
+  std::vector<std::string> access;                        // to `range`
+  std::string label;                                      // key create
+};
+
 struct CertOptions {
   std::string dir = "certs";
   std::string cluster = "kvstore";
@@ -43,6 +66,7 @@ struct Options {
   std::chrono::milliseconds timeout{5000};
   Protocol protocol = Protocol::kHttp;
   Format format = Format::kTable;
+  SecurityOptions security;
   // Per-command options.  The parser rejects those that do not apply to the command.
   std::string key;
   std::string value;  // "-": standard input
@@ -74,6 +98,7 @@ struct Options {
   std::string address;
   bool learner = false;
   bool force = false;
+  AuthOptions auth;
   CertOptions cert;
   // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;

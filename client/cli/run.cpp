@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "credentials.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -15,6 +16,17 @@ bool reader_has_ended(const Io& io) {
   if (io.out) return false;
   pollfd out{STDOUT_FILENO, POLLOUT, 0};
   return ::poll(&out, 1, 0) == 1 && (out.revents & POLLERR) != 0;
+}
+
+// The server's message cannot name the flags of this program.
+const char* advice_for(const std::string& code) {
+  if (code == "unauthenticated") {
+    return "Pass --user, --token-file, or --tls with a directory that has a user's certificate.\n";
+  }
+  if (code == "invalid_token") return "Run 'auth login' again, or use another service key.\n";
+  if (code == "permission_denied") return "'auth status' shows the current user and its roles.\n";
+  if (code == "tls_required") return "Use --server https://HOST:PORT and --tls DIR.\n";
+  return "";
 }
 
 }  // namespace
@@ -32,7 +44,8 @@ int fail(const Options& options, Io& io, const client::Error& error) {
     }
     print_json({{"error", std::move(document)}}, io.out);
   }
-  io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n';
+  io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n'
+         << advice_for(error.code);
   if (!request.id.empty() && error.code != "request_too_old") {
     io.err << "To retry safely, run it again with --request-id " << escape(request.id)
            << " --request-revision " << request.revision << '\n';
@@ -58,7 +71,8 @@ int print_json_text(const Options& options, Io& io, const std::string& text) {
 int run(int argc, const char* const* argv, Io& io) {
   auto parsed = parse_options(argc, argv, io.out, io.err);
   if (const int* code = std::get_if<int>(&parsed)) return *code;
-  const Options& options = std::get<Options>(parsed);
+  Options& options = std::get<Options>(parsed);
+  if (const auto error = load_credentials(&options, io)) return fail(options, io, *error);
   auto client = client::Client::create(options.client_options());
   if (!client) return fail(options, io, client.error());
   const int code = options.handler(options, *client, io);

@@ -51,6 +51,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/admin/compact", "Compact"},
     {"POST", "/admin/snapshot", "TakeSnapshot"},
     {"GET", "/admin/snapshot", "SaveSnapshot"},
+    {"POST", "/auth/login", "Login"},
 };
 
 // Removes and returns the text up to `separator`, or all of it.
@@ -86,7 +87,8 @@ std::string parse_target(const HttpRequest& request, Document* fields) {
     add_parameter(route.field, take_until('/', &rest), fields);
     return route.method;
   }
-  throw std::invalid_argument("there is no gRPC method for " + request.target);
+  throw std::invalid_argument("there is no gRPC method for " + std::string(path) +
+                              ": use --protocol http");
 }
 
 void add_headers(const Headers& headers, Document* fields) {

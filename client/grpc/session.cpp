@@ -83,7 +83,8 @@ struct GrpcSession::Callbacks {
   }
 };
 
-GrpcSession::GrpcSession(std::string authority) : authority_(std::move(authority)) {
+GrpcSession::GrpcSession(std::string authority, bool has_tls)
+    : authority_(std::move(authority)), scheme_(has_tls ? "https" : "http") {
   nghttp2_session_callbacks* callbacks = nullptr;
   if (nghttp2_session_callbacks_new(&callbacks) != 0) throw std::bad_alloc();
   nghttp2_session_callbacks_set_on_header_callback(callbacks, Callbacks::on_header);
@@ -107,19 +108,20 @@ bool GrpcSession::can_start() const {
   return call_.stream == 0 && nghttp2_session_check_request_allowed(session_) != 0;
 }
 
-void GrpcSession::start(std::string_view method) {
+void GrpcSession::start(std::string_view method, std::string_view authorization) {
   const std::string path = std::string("/kvstore.v1.KvStore/").append(method);
   const nghttp2_nv fields[] = {header_field(":method", "POST"),
-                               header_field(":scheme", "http"),
+                               header_field(":scheme", scheme_),
                                header_field(":authority", authority_),
                                header_field(":path", path),
                                header_field("content-type", "application/grpc"),
-                               header_field("te", "trailers")};
+                               header_field("te", "trailers"),
+                               header_field("authorization", authorization)};
+  const size_t count = std::size(fields) - (authorization.empty() ? 1 : 0);
   const nghttp2_data_provider body{{}, Callbacks::on_read};
   call_ = CallState();
   call_.is_complete = false;
-  call_.stream =
-      nghttp2_submit_request(session_, nullptr, fields, std::size(fields), &body, nullptr);
+  call_.stream = nghttp2_submit_request(session_, nullptr, fields, count, &body, nullptr);
   call_.outcome.has_ended = call_.outcome.was_refused = call_.stream < 0;
 }
 

@@ -26,7 +26,7 @@ class GrpcSession {
   };
 
   // `authority` is "host:port".
-  explicit GrpcSession(std::string authority);
+  GrpcSession(std::string authority, bool has_tls);
   GrpcSession(const GrpcSession&) = delete;
   ~GrpcSession();
 
@@ -35,8 +35,8 @@ class GrpcSession {
   // Returns true if the previous call is complete and the server accepts another.
   bool can_start() const;
 
-  // Starts a call of a method of KvStore, such as "Put".
-  void start(std::string_view method);
+  // Starts a call of a method of KvStore, such as "Put".  `authorization` may be empty.
+  void start(std::string_view method, std::string_view authorization);
   // Returns true if the request is incomplete and its previous message has been taken.
   bool wants_message() const { return !call_.is_complete && call_.unsent.empty(); }
   // Queues an encoded message.  Requires wants_message().
@@ -65,6 +65,7 @@ class GrpcSession {
   };
 
   const std::string authority_;
+  const std::string_view scheme_;
   nghttp2_session* session_ = nullptr;
   bool is_established_ = false;
   CallState call_;

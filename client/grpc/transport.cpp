@@ -5,11 +5,7 @@
 #include <climits>
 #include <stdexcept>
 
-#include <kvstore/sdk/text/host_port.hpp>
-
-#include <Poco/Net/StreamSocket.h>
 #include <poll.h>
-#include <sys/socket.h>
 
 #include "reply.hpp"
 
@@ -20,9 +16,13 @@ class GrpcConnection final : public Connection {
  public:
   using Connection::Connection;
 
-  Exchange exchange(const HttpRequest& request, Deadline deadline) override {
-    const CancelGuard guard(request.cancel, fd());
-    const std::string cluster_id = cluster_->id();
+ private:
+  TlsStream::Protocol protocol() const override { return TlsStream::Protocol::kHttp2; }
+
+  Exchange transmit(const HttpRequest& request, const std::string& authorization,
+                    Deadline deadline) override {
+    const CancelGuard guard(request.cancel, descriptor());
+    const std::string cluster_id = shared_.cluster->id();
     std::optional<GrpcRequest> call;
     try {
       call.emplace(request, cluster_id);
@@ -35,40 +35,37 @@ class GrpcConnection final : public Connection {
       if (request.cancel != nullptr && request.cancel->is_cancelled()) {
         throw ExchangeFailure{ExchangeEnd::kNotConnected, "cancelled"};
       }
-      GrpcReply reply(request, *call, cluster_.get(), !cluster_id.empty());
+      GrpcReply reply(request, *call, shared_.cluster.get(), !cluster_id.empty());
+      session_->start(call->method(), authorization);
       run(request, deadline, &*call, &reply);
       return {ExchangeEnd::kResponded, reply.finish(session_->outcome()), {}};
     } catch (const ExchangeFailure& failure) {
-      const bool was_established = session_->is_established();
-      close();
-      if (was_established) return {failure.end, {}, failure.message};
-      return {ExchangeEnd::kNotConnected, {}, failure.message + " (is this the gRPC port?)"};
+      if (session_->is_established()) return close_after({failure.end, {}, failure.message});
+      const char* hint = endpoint().tls ? "" : " If it has TLS, use https://";
+      return close_after({ExchangeEnd::kNotConnected,
+                          {},
+                          failure.message + " (is this the gRPC port?" + hint + ")"});
     }
   }
 
- private:
   bool is_idle() override {
     // The first read takes frames such as GOAWAY.  The second detects a close that followed them.
     return session_ && read_some() && read_some() && session_->can_start();
   }
 
-  void attach(const Poco::Net::StreamSocket& socket) override {
-    socket_ = socket;
-    session_.emplace(sdk::HostPort{endpoint().host, endpoint().port}.text());
+  void attach(const Poco::Net::StreamSocket&) override {
+    session_.emplace(endpoint().authority(), endpoint().tls);
   }
 
-  void close() override {
-    socket_.close();
+  void detach() override {
     session_.reset();
     output_.clear();
+    may_have_input_ = false;
   }
-
-  int fd() const { return socket_.impl()->sockfd(); }
 
   void run(const HttpRequest& request, Deadline deadline, GrpcRequest* call, GrpcReply* reply) {
     const Clock::duration idle_timeout =
         request.progress_extends ? deadline - Clock::now() : request.idle_timeout;
-    session_->start(call->method());
     std::string encoded;
     while (!session_->outcome().has_ended) {
       if (session_->wants_message()) {
@@ -94,12 +91,13 @@ class GrpcConnection final : public Connection {
         std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
     if (left_ms <= 0) throw ExchangeFailure{ExchangeEnd::kTimedOut, "timed out"};
     if (output_.empty()) session_->take_output(&output_);
-    pollfd ready{fd(), static_cast<short>(output_.empty() ? POLLIN : POLLIN | POLLOUT), 0};
-    if (::poll(&ready, 1, static_cast<int>(std::min<int64_t>(left_ms, INT_MAX))) <= 0) return;
+    pollfd ready{descriptor(), static_cast<short>(output_.empty() ? POLLIN : POLLIN | POLLOUT), 0};
+    if (!may_have_input_ &&
+        ::poll(&ready, 1, static_cast<int>(std::min<int64_t>(left_ms, INT_MAX))) <= 0)
+      return;
     if (ready.revents == POLLOUT) {
       // After an error, the next read returns the server's response or fails too.
-      const ssize_t sent =
-          ::send(fd(), output_.data(), output_.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+      const ssize_t sent = send(output_);
       if (sent > 0) output_.erase(0, static_cast<size_t>(sent));
     } else if (!read_some()) {
       throw ExchangeFailure{ExchangeEnd::kConnectionLost, "connection lost"};
@@ -109,14 +107,15 @@ class GrpcConnection final : public Connection {
   // Returns false if the connection is unusable.
   bool read_some() {
     char buffer[64 << 10];
-    const ssize_t got = ::recv(fd(), buffer, sizeof buffer, MSG_DONTWAIT);
+    const ssize_t got = receive(buffer, sizeof buffer);
+    may_have_input_ = got > 0 && has_pending();
     if (got < 0) return errno == EAGAIN || errno == EINTR;
     return got > 0 && session_->feed({buffer, static_cast<size_t>(got)});
   }
 
-  Poco::Net::StreamSocket socket_;
   std::optional<GrpcSession> session_;  // absent: not connected
   std::string output_;
+  bool may_have_input_ = false;  // TLS has buffered it, so the socket is not readable
 };
 
 }  // namespace

@@ -115,10 +115,11 @@ Result<AsyncClient> AsyncClient::create(const AsyncOptions& options) {
   if (options.queue_max < 1 || options.queue_max > kQueueMax) {
     return invalid_argument("queue_max must be from 1 to " + std::to_string(kQueueMax));
   }
-  const auto cluster = std::make_shared<ClusterPin>(options.client.cluster);
+  const auto shared = SharedState::create(options.client);
+  if (!shared) return shared.error();
   std::vector<Client> clients;
   for (size_t i = 0; i < options.threads; ++i) {
-    auto client = Client::create(options.client, cluster);
+    auto client = Client::create(options.client, *shared);
     if (!client) return client.error();
     clients.push_back(std::move(*client));
   }

@@ -62,15 +62,14 @@ struct Caller::Progress {
   std::optional<Result<Response>> result;
 };
 
-Caller::Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
-               const ClientOptions& options)
-    : cluster_(std::move(cluster)),
+Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
+    : shared_(std::move(shared)),
       transport_(transport_of(options)),
       configured_count_(servers.size()),
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes) {
   for (auto& server : servers)
-    connections_.push_back(transport_.create(std::move(server), cluster_));
+    connections_.push_back(transport_.create(std::move(server), shared_));
 }
 
 Result<Response> Caller::run(const Call& call) {
@@ -134,10 +133,13 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
       current_ = (current_ + 1) % connections_.size();
       --progress.servers_left;
     }
+    if (!progress.any_connected && is_cancelled()) {
+      return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
+    }
     if (!progress.any_connected && progress.any_other_cluster) {
       return Error{
           ErrorKind::kUnreachable, "wrong_cluster",
-          "no server of cluster " + cluster_->id() + " reachable: " + join(progress.notes)};
+          "no server of cluster " + shared_.cluster->id() + " reachable: " + join(progress.notes)};
     }
     if (!progress.any_connected) {
       return Error{ErrorKind::kUnreachable, "unreachable",
@@ -191,8 +193,11 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
 
 Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progress& progress) {
   const Endpoint& endpoint = connections_[current_]->endpoint();
-  (exchange.end == ExchangeEnd::kOtherCluster ? progress.any_other_cluster
-                                              : progress.any_connected) = true;
+  if (exchange.end == ExchangeEnd::kOtherCluster) {
+    progress.any_other_cluster = true;
+  } else if (exchange.end != ExchangeEnd::kUnusable) {
+    progress.any_connected = true;
+  }
   const auto finish = [&](Result<Response> result) {
     progress.result = std::move(result);
     return Step::kFinished;
@@ -202,7 +207,8 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
       const int status = exchange.response.status;
       newest_revision_ =
           std::max(newest_revision_, read_info(exchange.response, endpoint).revision);
-      if (status / 100 != 2 && status != call.accepted_status) {
+      if (status / 100 != 2 &&
+          (status != call.accepted_status || exchange.response.is_from_login)) {
         return handle_error_response(call, exchange.response, progress);
       }
       ResponseInfo info = read_info(exchange.response, endpoint);
@@ -232,6 +238,7 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
     case ExchangeEnd::kConnectionLost:
       return handle_lost_response(call, exchange, progress);
     case ExchangeEnd::kNotConnected:
+    case ExchangeEnd::kUnusable:
     case ExchangeEnd::kOtherCluster:
       break;
   }
@@ -273,6 +280,8 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   progress.last_error = std::move(failure.error);
   progress.retry_after = failure.retry_after;
   if (failure.follow && failure.leader && progress.hops < kLeaderHopsMax) {
+    // A redirect never leads from TLS to clear text.
+    failure.leader->tls = failure.leader->tls || connections_[current_]->endpoint().tls;
     const size_t leader = find_or_add(*failure.leader);
     if (leader != current_) {
       ++progress.hops;
@@ -317,7 +326,7 @@ bool Caller::wait_for_next_round(Progress& progress) const {
 Error Caller::timeout_error(const Call& call, const Progress& progress) const {
   if (progress.last_error) {
     Error error = *progress.last_error;
-    error.kind = ErrorKind::kNoLeader;
+    if (error.kind != ErrorKind::kUnauthenticated) error.kind = ErrorKind::kNoLeader;
     error.message = "could not complete within " + std::to_string(timeout_.count()) +
                     " ms: " + join(progress.notes);
     return error;
@@ -332,9 +341,9 @@ size_t Caller::find_or_add(const Endpoint& endpoint) {
     if (connections_[i]->endpoint() == endpoint) return i;
   }
   if (connections_.size() - configured_count_ >= kDiscoveredLeadersMax) {
-    connections_.back() = transport_.create(endpoint, cluster_);
+    connections_.back() = transport_.create(endpoint, shared_);
   } else {
-    connections_.push_back(transport_.create(endpoint, cluster_));
+    connections_.push_back(transport_.create(endpoint, shared_));
   }
   return connections_.size() - 1;
 }

@@ -39,8 +39,7 @@ struct Response {
 
 class Caller {
  public:
-  Caller(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
-         const ClientOptions& options);
+  Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options);
 
   void set_limits(CallLimits limits) { limits_ = std::move(limits); }
 
@@ -66,7 +65,7 @@ class Caller {
   Error timeout_error(const Call& call, const Progress& progress) const;
   size_t find_or_add(const Endpoint& endpoint);
 
-  const std::shared_ptr<ClusterPin> cluster_;
+  const SharedState shared_;
   const Transport transport_;
   std::vector<std::unique_ptr<Connection>>
       connections_;  // configured servers, then discovered leaders

@@ -83,10 +83,12 @@ Client& Client::operator=(Client&&) noexcept = default;
 Client::~Client() = default;
 
 Result<Client> Client::create(const ClientOptions& options) {
-  return create(options, std::make_shared<ClusterPin>(options.cluster));
+  const auto shared = SharedState::create(options);
+  if (!shared) return shared.error();
+  return create(options, *shared);
 }
 
-Result<Client> Client::create(const ClientOptions& options, std::shared_ptr<ClusterPin> cluster) {
+Result<Client> Client::create(const ClientOptions& options, const SharedState& shared) {
   if (options.servers.empty()) return invalid_argument("no server specified");
   if (options.servers.size() > kServersMax) {
     return invalid_argument("more than " + std::to_string(kServersMax) + " servers specified");
@@ -100,11 +102,11 @@ Result<Client> Client::create(const ClientOptions& options, std::shared_ptr<Clus
   }
   std::vector<Endpoint> endpoints;
   for (const std::string& server : options.servers) {
-    auto endpoint = parse_endpoint(server);
+    auto endpoint = parse_endpoint(server, !options.tls.empty());
     if (!endpoint) return endpoint.error();
     endpoints.push_back(std::move(*endpoint));
   }
-  return Client(std::make_unique<Impl>(std::move(endpoints), std::move(cluster), options));
+  return Client(std::make_unique<Impl>(std::move(endpoints), shared, options));
 }
 
 void Client::limit_calls(CallLimits limits) {

@@ -1,6 +1,7 @@
 // Internals shared by the source files that implement Client.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -68,13 +69,12 @@ inline Call write_call(std::string method, std::string target) {
 
 class Client::Impl {
  public:
-  Impl(std::vector<Endpoint> servers, std::shared_ptr<ClusterPin> cluster,
-       const ClientOptions& options)
+  Impl(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
       : transport_(transport_of(options)),
         servers_(servers),
-        cluster_(std::move(cluster)),
+        shared_(std::move(shared)),
         timeout_(options.timeout),
-        caller_(std::move(servers), cluster_, options),
+        caller_(std::move(servers), shared_, options),
         request_ids_(options.request_ids) {}
 
   void set_limits(CallLimits limits) {
@@ -83,7 +83,15 @@ class Client::Impl {
   }
   // A watch uses its own connections, separate from those of other calls.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
-    return Watcher(transport_, servers_, cluster_, timeout_, limits_, options, sink).run();
+    return Watcher(transport_, servers_, shared_, timeout_, limits_, options, sink).run();
+  }
+
+  Credentials* credentials() { return shared_.credentials.get(); }
+  // Requires credentials().
+  Credentials::State acquire_token() {
+    const Deadline deadline = Clock::now() + timeout_;
+    return credentials()->acquire(std::min(deadline, limits_.deadline.value_or(deadline)),
+                                  limits_.cancel ? &limits_.cancel->state() : nullptr);
   }
 
   Caller& caller() { return caller_; }
@@ -119,7 +127,7 @@ class Client::Impl {
  private:
   const Transport transport_;
   const std::vector<Endpoint> servers_;
-  const std::shared_ptr<ClusterPin> cluster_;
+  const SharedState shared_;
   const std::chrono::milliseconds timeout_;
   CallLimits limits_;
   Caller caller_;

@@ -1,6 +1,7 @@
 #include "http.hpp"
 
 #include <algorithm>
+#include <cerrno>
 #include <istream>
 #include <ostream>
 
@@ -11,38 +12,14 @@
 #include <Poco/Net/HTTPRequest.h>
 #include <Poco/Net/HTTPResponse.h>
 #include <Poco/Net/NetException.h>
-#include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/StreamSocket.h>
+
+#include "poco_support.hpp"
 
 namespace kvstore::client {
 namespace {
 
 constexpr size_t kChunkBytes = size_t{256} << 10;
-// For each address of a server.
-constexpr std::chrono::milliseconds kConnectLimit{2000};
-// How often a call checks for cancellation while it waits for DNS.
-constexpr std::chrono::milliseconds kCancelInterval{50};
-
-Poco::Timespan time_left(Deadline deadline) {
-  const auto left =
-      std::chrono::duration_cast<std::chrono::microseconds>(deadline - Clock::now()).count();
-  return Poco::Timespan(std::max<int64_t>(left, 1000));
-}
-
-std::string describe(const Poco::Exception& e) {
-  if (dynamic_cast<const Poco::TimeoutException*>(&e) != nullptr) return "timed out";
-  if (dynamic_cast<const Poco::Net::ConnectionRefusedException*>(&e) != nullptr) {
-    return "connection refused";
-  }
-  if (dynamic_cast<const Poco::Net::ConnectionResetException*>(&e) != nullptr) {
-    return "connection reset by the server";
-  }
-  if (dynamic_cast<const Poco::Net::NoMessageException*>(&e) != nullptr) {
-    return "connection closed without a response (is this the HTTP port?)";
-  }
-  const std::string text = e.displayText();
-  return text.empty() ? e.name() : text;
-}
 
 }  // namespace
 
@@ -63,18 +40,10 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
     attachSocket(stream);
   }
 
-  // True when the idle connection can take a request.  A readable idle socket was closed by the
-  // server.
-  bool is_idle() {
-    return connected() && !socket().poll(Poco::Timespan(0), Poco::Net::Socket::SELECT_READ);
-  }
-
   void set_deadline(Deadline deadline) {
     socket().setSendTimeout(time_left(deadline));
     socket().setReceiveTimeout(time_left(deadline));
   }
-
-  int descriptor() { return socket().impl()->sockfd(); }
 
   // Ends a request whose body could not be sent in full, so that an early response can be read.
   void abandon_request() {
@@ -166,85 +135,55 @@ Transport transport_of(const ClientOptions& options) {
                                       : Transport{make_connection<HttpConnection>};
 }
 
-Connection::Connection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster)
-    : cluster_(std::move(cluster)),
-      endpoint_(std::move(endpoint)),
-      addresses_(endpoint_.host, endpoint_.port) {}
+HttpConnection::HttpConnection(Endpoint endpoint, SharedState shared)
+    : Connection(std::move(endpoint), std::move(shared)) {}
 
-std::optional<std::string> Connection::connect(Deadline deadline, const CancelState* cancel) {
-  try {
-    if (is_idle()) return std::nullopt;
-  } catch (const Poco::Exception&) {
-    // The connection was closed.  Open a new one below.
-  }
+HttpConnection::~HttpConnection() {
   close();
-  const auto must_stop = [&] {
-    return Clock::now() >= deadline || (cancel != nullptr && cancel->is_cancelled());
-  };
-  sdk::HostAddresses::Found found;
-  do {
-    found = addresses_.find(kCancelInterval);
-  } while (found.is_pending && !must_stop());
-  std::string error = found.error;
-  for (const sdk::SocketAddress& address : found.addresses) {
-    if (!error.empty() && must_stop()) break;
-    try {
-      Poco::Net::StreamSocket socket;
-      socket.connect(Poco::Net::SocketAddress(address.get(), address.bytes),
-                     time_left(std::min<Deadline>(deadline, Clock::now() + kConnectLimit)));
-      socket.setNoDelay(true);
-      attach(socket);
-      addresses_.prefer(address);
-      return std::nullopt;
-    } catch (const Poco::Exception& e) {
-      if (error.empty()) error = describe(e);
-    }
-  }
-  return error;
 }
 
-HttpConnection::HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster)
-    : Connection(std::move(endpoint), std::move(cluster)) {}
-HttpConnection::~HttpConnection() = default;
-
+// An idle connection with input was closed by the server.  Session tickets do not count as input.
 bool HttpConnection::is_idle() {
-  return session_ && session_->is_idle();
+  char byte = 0;
+  return session_ && session_->connected() && receive(&byte, 1) < 0 && errno == EAGAIN;
 }
 
 void HttpConnection::attach(const Poco::Net::StreamSocket& socket) {
   session_ = std::make_unique<Session>(endpoint(), socket);
 }
 
-void HttpConnection::close() {
+void HttpConnection::detach() {
   session_.reset();
 }
 
-Exchange HttpConnection::exchange(const HttpRequest& request, Deadline deadline) {
+Exchange HttpConnection::transmit(const HttpRequest& request, const std::string& authorization,
+                                  Deadline deadline) {
   Exchange result;
-  const CancelGuard guard(request.cancel, session_->descriptor());
+  const CancelGuard guard(request.cancel, descriptor());
   if (request.cancel != nullptr && request.cancel->is_cancelled()) {
-    session_.reset();
+    close();
     return {ExchangeEnd::kNotConnected, {}, "cancelled"};
   }
   try {
-    result = run(request, deadline);
+    result = run(request, authorization, deadline);
   } catch (const Poco::TimeoutException&) {
     result = {ExchangeEnd::kTimedOut, {}, "timed out"};
   } catch (const Poco::Exception& e) {
     result = {ExchangeEnd::kConnectionLost, {}, describe(e)};
   }
-  const bool reusable = result.end == ExchangeEnd::kResponded && session_ &&
-                        !sdk::equal_ignoring_case(result.response.header("Connection"), "close");
-  if (!reusable) session_.reset();
+  if (result.end != ExchangeEnd::kResponded) return close_after(std::move(result));
+  if (sdk::equal_ignoring_case(result.response.header("Connection"), "close")) close();
   return result;
 }
 
-Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
+Exchange HttpConnection::run(const HttpRequest& request, const std::string& authorization,
+                             Deadline deadline) {
   const Clock::duration extension =
       request.progress_extends ? deadline - Clock::now() : Clock::duration::zero();
   Poco::Net::HTTPRequest head(request.method, request.target, Poco::Net::HTTPMessage::HTTP_1_1);
   for (const auto& [name, value] : request.headers) head.set(name, value);
-  const std::string wanted = cluster_->id();
+  if (!authorization.empty()) head.set("Authorization", authorization);
+  const std::string wanted = shared_.cluster->id();
   if (!wanted.empty()) head.set(kClusterField, wanted);
   head.setContentLength64(request.body ? static_cast<int64_t>(request.body->bytes) : 0);
 
@@ -268,10 +207,10 @@ Exchange HttpConnection::run(const HttpRequest& request, Deadline deadline) {
   rearm();
   std::istream& in = session_->receiveResponse(response_head);
   const std::string cluster = response_head.get(kClusterField, "");
-  if (!cluster.empty() && !cluster_->accepts(cluster, response_head.getStatus() < 500)) {
+  if (!cluster.empty() && !shared_.cluster->accepts(cluster, response_head.getStatus() < 500)) {
     return {wanted.empty() ? ExchangeEnd::kOtherClusterResponded : ExchangeEnd::kOtherCluster,
             {},
-            "belongs to cluster " + cluster + ", not to " + cluster_->id()};
+            "belongs to cluster " + cluster + ", not to " + shared_.cluster->id()};
   }
   Exchange result = read_response(request, response_head, in, deadline, extension);
   if (!complete && result.end == ExchangeEnd::kResponded) {

@@ -17,7 +17,9 @@
 
 #include "cancel.hpp"
 #include "cluster_pin.hpp"
+#include "credentials.hpp"
 #include "endpoint.hpp"
+#include "tls.hpp"
 
 namespace Poco::Net {
 class HTTPResponse;
@@ -50,7 +52,8 @@ struct HttpRequest {
 struct HttpResponse {
   int status = 0;
   Headers headers;
-  std::string body;  // at most kResponseBytesMax
+  std::string body;            // at most kResponseBytesMax
+  bool is_from_login = false;  // the login failed, and the request itself was not sent
 
   // Returns the first header called `name`, ignoring case, or "" if there is none.
   std::string_view header(std::string_view name) const;
@@ -59,9 +62,10 @@ struct HttpResponse {
 inline constexpr uint64_t kResponseBytesMax = uint64_t{256} << 20;
 
 enum class ExchangeEnd {
-  kResponded,       // a complete response was received
-  kNotConnected,    // the server never saw the request
-  kTimedOut,        // sent, and the deadline passed before the response was complete
+  kResponded,     // a complete response was received
+  kNotConnected,  // the server never saw the request
+  kUnusable,  // as above, and a retry will not help: the server refused the client's certificate
+  kTimedOut,  // sent, and the deadline passed before the response was complete
   kConnectionLost,  // sent, and the connection failed before the response was complete
   kTooLarge,        // the response is larger than kResponseBytesMax
   kSourceFailed,    // HttpRequest::body could not be read; the server has no complete request
@@ -76,61 +80,97 @@ struct Exchange {
   std::string message;    // otherwise a readable reason, such as "connection refused"
 };
 
+// Common to all connections of a client, or of a pool of clients.
+struct SharedState {
+  // Errors: kInvalidArgument.
+  static Result<SharedState> create(const ClientOptions& options);
+
+  std::shared_ptr<ClusterPin> cluster;
+  std::shared_ptr<TlsContext> tls{};
+  std::shared_ptr<Credentials> credentials{};  // null: none
+};
+
 // Reports how far each exchange got before it failed.  Requests and responses have the form of the
 // HTTP API, whatever the protocol is.
 class Connection {
  public:
-  Connection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
-  virtual ~Connection() = default;
+  Connection(Endpoint endpoint, SharedState shared);
+  virtual ~Connection();
 
   const Endpoint& endpoint() const { return endpoint_; }
 
   // Reuses the open connection, or connects to the first address of the host that accepts.  Stops
   // at `deadline` or on cancellation.  Returns an error message, or nullopt on success.
-  std::optional<std::string> connect(Deadline deadline, const CancelState* cancel);
+  std::optional<std::string> connect(Deadline deadline, CancelState* cancel);
 
-  // Sends a request and waits for the full response until `deadline`.  Call connect() first.
-  virtual Exchange exchange(const HttpRequest& request, Deadline deadline) = 0;
+  // Sends a request and waits for the full response until `deadline`.  Call connect() first.  With
+  // a password, logs in when a session is needed, and once more if the server rejects the session.
+  Exchange exchange(const HttpRequest& request, Deadline deadline);
+
+  // Returns the certificates of the server as PEM, or "" without an open TLS connection.
+  std::string server_certificates() const { return tls_ ? tls_->server_certificates() : ""; }
 
  protected:
-  const std::shared_ptr<ClusterPin> cluster_;
+  void close();
+  // Closes the connection, and completes `failure` with the reason that TLS has given.
+  Exchange close_after(Exchange failure);
+  // The next four require an open connection.
+  int descriptor() const;
+  // Like recv() and send(), but never block.
+  ssize_t receive(char* buffer, size_t capacity);
+  ssize_t send(std::string_view bytes);
+  // Returns true if receive() may have data although the socket is not readable.
+  bool has_pending() const { return tls_ && tls_->has_pending(); }
+
+  const SharedState shared_;
 
  private:
+  virtual TlsStream::Protocol protocol() const = 0;
   // Returns true if the connection is open and can take a request.
   virtual bool is_idle() = 0;
+  // `socket` encrypts if the endpoint has TLS.  It is usable until detach().
   virtual void attach(const Poco::Net::StreamSocket& socket) = 0;
-  virtual void close() = 0;
+  virtual void detach() = 0;
+  // `authorization` is the value of that header; empty: none.
+  virtual Exchange transmit(const HttpRequest& request, const std::string& authorization,
+                            Deadline deadline) = 0;
+
+  std::optional<std::string> open(const sdk::SocketAddress& address, Deadline deadline,
+                                  CancelState* cancel);
+  Exchange log_in(const HttpRequest& original, Deadline deadline, Token* token);
 
   const Endpoint endpoint_;
   sdk::HostAddresses addresses_;
+  std::unique_ptr<Poco::Net::StreamSocket> socket_;  // null: not connected
+  std::unique_ptr<TlsStream> tls_;                   // null: not encrypted
 };
 
 // Creates the connections of one protocol.
 struct Transport {
-  std::unique_ptr<Connection> (*create)(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
+  std::unique_ptr<Connection> (*create)(Endpoint endpoint, SharedState shared);
 };
 
 template <typename Type>
-std::unique_ptr<Connection> make_connection(Endpoint endpoint,
-                                            std::shared_ptr<ClusterPin> cluster) {
-  return std::make_unique<Type>(std::move(endpoint), std::move(cluster));
+std::unique_ptr<Connection> make_connection(Endpoint endpoint, SharedState shared) {
+  return std::make_unique<Type>(std::move(endpoint), std::move(shared));
 }
 
 Transport transport_of(const ClientOptions& options);
 
 class HttpConnection final : public Connection {
  public:
-  HttpConnection(Endpoint endpoint, std::shared_ptr<ClusterPin> cluster);
+  HttpConnection(Endpoint endpoint, SharedState shared);
   ~HttpConnection() override;
-
-  Exchange exchange(const HttpRequest& request, Deadline deadline) override;
 
  private:
   class Session;
+  TlsStream::Protocol protocol() const override { return TlsStream::Protocol::kHttp1; }
   bool is_idle() override;
   void attach(const Poco::Net::StreamSocket& socket) override;
-  void close() override;
-  Exchange run(const HttpRequest& request, Deadline deadline);
+  void detach() override;
+  Exchange transmit(const HttpRequest& request, const std::string& authorization,
+                    Deadline deadline) override;
+  Exchange run(const HttpRequest& request, const std::string& authorization, Deadline deadline);
   // Reads the body that follows `response_head`.  Progress extends `deadline` by `extension`.
   Exchange read_response(const HttpRequest& request, const Poco::Net::HTTPResponse& response_head,
                          std::istream& in, Deadline deadline, Clock::duration extension);

@@ -12,9 +12,15 @@ uint64_t number_or_zero(std::string_view text) {
 }
 
 ErrorKind kind_of(int status, const std::string& code, bool retryable) {
-  if (status == 412 || code == "lease_exists") return ErrorKind::kConditionFailed;
-  if (code == "not_found" || code == "not_a_member" || code == "lease_not_found")
-    return ErrorKind::kNotFound;
+  if (status == 401 || code == "too_many_logins") return ErrorKind::kUnauthenticated;
+  if (code == "permission_denied") return ErrorKind::kPermissionDenied;
+  if (status == 412 || code == "lease_exists" || code == "user_exists" || code == "role_exists") {
+    return ErrorKind::kConditionFailed;
+  }
+  constexpr std::string_view kNotFound[] = {
+      "not_found",      "not_a_member", "lease_not_found",      "user_not_found",
+      "role_not_found", "not_granted",  "service_key_not_found"};
+  if (std::ranges::count(kNotFound, code) != 0) return ErrorKind::kNotFound;
   if (retryable) return ErrorKind::kNoLeader;
   return ErrorKind::kRefused;
 }
@@ -55,6 +61,7 @@ Error error_of(const Json& error, int status, bool is_write) {
 }
 
 ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
+  if (response.is_from_login) is_write = false;
   const Json document = Json::parse(response.body, nullptr, false);
   const Json* error = document.is_object() ? find_object(document, "error") : nullptr;
   ErrorResponse out = read_non_api_error(response, is_write);

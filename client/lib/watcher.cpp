@@ -16,16 +16,16 @@ constexpr milliseconds kReconnectDelayLast{1000};
 
 }  // namespace
 
-Watcher::Watcher(Transport transport, std::vector<Endpoint> servers,
-                 const std::shared_ptr<ClusterPin>& cluster, milliseconds timeout,
-                 const CallLimits& limits, const WatchOptions& options, const ChangeSink& sink)
+Watcher::Watcher(Transport transport, std::vector<Endpoint> servers, const SharedState& shared,
+                 milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
+                 const ChangeSink& sink)
     : limits_(limits),
       options_(options),
       timeout_(timeout),
       lines_(options.from_revision, &sink, options.on_progress),
       reconnect_deadline_(Clock::now() + timeout) {
   for (Endpoint& server : servers)
-    connections_.push_back(transport.create(std::move(server), cluster));
+    connections_.push_back(transport.create(std::move(server), shared));
 }
 
 Result<WatchEnd> Watcher::run() {

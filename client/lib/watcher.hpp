@@ -20,9 +20,9 @@ namespace kvstore::client {
 class Watcher {
  public:
   // The options and the sink are borrowed.
-  Watcher(Transport transport, std::vector<Endpoint> servers,
-          const std::shared_ptr<ClusterPin>& cluster, std::chrono::milliseconds timeout,
-          const CallLimits& limits, const WatchOptions& options, const ChangeSink& sink);
+  Watcher(Transport transport, std::vector<Endpoint> servers, const SharedState& shared,
+          std::chrono::milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
+          const ChangeSink& sink);
 
   Result<WatchEnd> run();
 

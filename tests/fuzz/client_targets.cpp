@@ -290,7 +290,7 @@ void run_client_http(Bytes input) {
   });
   {
     client::HttpConnection connection({"127.0.0.1", pairs.port()},
-                                      std::make_shared<client::ClusterPin>(""));
+                                      {std::make_shared<client::ClusterPin>("")});
     client::HttpRequest request;
     request.method = "GET";
     request.target = "/k";

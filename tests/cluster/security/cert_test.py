@@ -56,7 +56,8 @@ class Certs:
 
 def test_init_creates_nodes_and_root():
     with Certs() as certs:
-        assert "tls.dir=certs/n1" in certs.run("init --cluster demo n1=10.0.0.1,kv.example.com n2")
+        advice = certs.run("init --cluster demo n1=10.0.0.1,kv.example.com n2")
+        assert "--set cluster_name=demo --set tls.dir=certs/n1" in advice, advice
         files = certs.files()
         equal(set(files), {"ca.crt", "ca.key", "issued.pem", "root/ca.crt", "root/client.crt",
                            "root/client.key", *(f"{node}/{file}" for node in ("n1", "n2")

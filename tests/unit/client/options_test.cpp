@@ -317,9 +317,9 @@ TEST_CASE("durations") {
 }
 
 TEST_CASE("wrong server URLs are usage errors") {
-  const auto result = test::run_cli({"health", "--server", "https://a:1"});
+  const auto result = test::run_cli({"health", "--server", "ftp://a:1"});
   CHECK(result.code == 2);
-  CHECK(result.err.find("https is not supported") != std::string::npos);
+  CHECK(result.err.find("expected http://HOST:PORT") != std::string::npos);
   CHECK(test::run_cli({"health", "--server", ","}).code == 2);
 }
 

@@ -454,9 +454,9 @@ TEST_CASE("invalid arguments are rejected without a request") {
   ClientOptions options;
   options.servers = {};
   CHECK(Client::create(options).error().message == "no server specified");
-  options.servers = {"https://a:1"};
+  options.servers = {"ftp://a:1"};
   CHECK(Client::create(options).error().message ==
-        "server 'https://a:1': https is not supported, use http://");
+        "server 'ftp://a:1': expected http://HOST:PORT or https://HOST:PORT");
   options.servers = {"a:1"};
   options.timeout = std::chrono::milliseconds(0);
   CHECK_FALSE(Client::create(options));

@@ -49,7 +49,9 @@ TEST_CASE("endpoints") {
   CHECK(url_of("localhost:1") == "http://localhost:1");
   CHECK(url_of("http://[::1]:8081") == "http://[::1]:8081");
   CHECK(url_of("localhost") == "error: server 'localhost': the port is missing");
-  CHECK(url_of("ftp://a:1") == "error: server 'ftp://a:1': expected http://HOST:PORT");
+  CHECK(url_of("ftp://a:1") ==
+        "error: server 'ftp://a:1': expected http://HOST:PORT or https://HOST:PORT");
+  CHECK(url_of("https://a:1/") == "https://a:1");
   for (const char* text : {"a:0", "a:65536", "a:", "a:1x", ":1", "http://", "a b:1", "a:1/path",
                            "[::1]", "user@a:1", ""}) {
     CAPTURE(text);

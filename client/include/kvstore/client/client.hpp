@@ -1,4 +1,4 @@
-// The kvstore C++ client: blocking calls over HTTP, with failover between servers.  See
+// The kvstore C++ client: blocking calls over HTTP or HTTPS, with failover between servers.  See
 // <kvstore/client/async.hpp> for non-blocking calls.
 //
 // A Client keeps one persistent connection per server.  ClientOptions::timeout limits each call.  A
@@ -35,7 +35,7 @@
 
 namespace kvstore::client {
 
-class ClusterPin;
+struct SharedState;
 
 class Client {
  public:
@@ -155,11 +155,21 @@ class Client {
   // Returns the metrics of the first server that responds, in the Prometheus text format.
   Result<std::string> metrics();
 
+  // Returns ClientOptions::token, or the token of the current session.  Logs in if necessary.  The
+  // text is empty if the client has neither a token nor a password.
+  Result<Token> token();
+
+  // Manages users, roles and service keys.  Sends a request to /api/v1/auth + `path`, such as
+  // ("PUT", "/users/app", R"({"roles":["app"]})"), and returns the response's JSON document.
+  // `path` must be percent-encoded.  Methods other than GET are writes without a request id.
+  Result<std::string> auth_json(const std::string& method, const std::string& path,
+                                std::string_view document = {});
+
  private:
   friend class AsyncClient;
   class Impl;
-  // `cluster` is shared by the clients of a pool.
-  static Result<Client> create(const ClientOptions& options, std::shared_ptr<ClusterPin> cluster);
+  // `shared` is common to the clients of a pool.
+  static Result<Client> create(const ClientOptions& options, const SharedState& shared);
   explicit Client(std::unique_ptr<Impl> impl);
   std::unique_ptr<Impl> impl_;
 };

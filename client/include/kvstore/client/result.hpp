@@ -15,7 +15,7 @@ namespace kvstore::client {
 // After any other error, it has not, except for the completed chunks of a range delete.
 enum class ErrorKind {
   kInvalidArgument,    // rejected by the library; nothing was sent
-  kNotFound,           // no such key, lease or member
+  kNotFound,           // no such key, lease, member, user or role
   kConditionFailed,    // a condition in the request is not met
   kUnreachable,        // no server was reachable, or a read timed out
   kNoLeader,           // servers respond, but the cluster could not accept the request in time
@@ -24,6 +24,8 @@ enum class ErrorKind {
   kCancelled,          // stopped by a callback, a token or the client's destructor
   kOverloaded,         // the AsyncClient queue is full; nothing was sent
   kMalformedResponse,  // the response to a read does not conform to this API
+  kUnauthenticated,    // the credential is missing or invalid
+  kPermissionDenied,   // the user lacks a permission
 };
 
 // Identifies a write across retries.

@@ -13,8 +13,28 @@ namespace kvstore::client {
 
 struct Transport;
 
+// PEM files for https:// servers.  A new connection reads them again if they have changed.
+struct TlsOptions {
+  // Returns ca.crt of `directory`, and client.crt, client.key and crl.pem if they exist.
+  static TlsOptions of_directory(const std::string& directory);
+
+  std::string ca_file{};    // the CAs to trust; empty: those of the system
+  std::string cert_file{};  // the client's certificate and its issuers; empty: none
+  std::string key_file{};   // its private key, unencrypted
+  std::string crl_file{};   // one revocation list for each CA; empty: none
+
+  bool empty() const { return ca_file.empty() && cert_file.empty() && crl_file.empty(); }
+};
+
+// A session token or a service key.
+struct Token {
+  std::string text;
+  uint64_t expires_ms = 0;  // Unix time; 0: unknown
+};
+
 struct ClientOptions {
-  // Base URLs, "http://host:port" or "host:port", tried in this order.  At least one, at most 64.
+  // Base URLs, "https://host:port" or "http://host:port", tried in this order.  At least one, at
+  // most 64.  "host:port" means https if `tls` names a file, and http otherwise.
   std::vector<std::string> servers{"http://127.0.0.1:8081"};
   // Timeout for one call, including retries, 1 ms..1 h.  Sending a large value extends it by one
   // second per 4 MiB.
@@ -32,6 +52,12 @@ struct ClientOptions {
   std::string cluster{};
   // Null selects HTTP.  The gRPC transport of kvstore-client is not part of the installed library.
   const Transport* transport = nullptr;
+  TlsOptions tls{};
+  // Credentials: either a token, or a user and a password.  They take precedence over the client
+  // certificate.  Without TLS, they are sent only to loopback addresses.
+  std::string token{};  // a session token or a service key
+  std::string user{};   // the client logs in, and renews the session automatically
+  std::string password{};
 };
 
 // Response metadata.

@@ -1,0 +1,34 @@
+// Client calls for sessions, users, roles and service keys.
+#include "client_impl.hpp"
+#include "credentials.hpp"
+
+namespace kvstore::client {
+
+Result<Token> Client::token() {
+  Credentials* const credentials = impl_->credentials();
+  if (credentials == nullptr) return Token{};
+  const Credentials::State state = impl_->acquire_token();
+  if (!state.must_log_in) {
+    if (!state.token.text.empty()) return state.token;
+    return Error{ErrorKind::kUnreachable, "timeout", "the login did not complete in time"};
+  }
+  const auto response =
+      impl_->run_text(read_call(kLoginPath, "POST"), credentials->login_document());
+  if (auto token = credentials->finish_login(response ? response->http.body : "")) return *token;
+  if (!state.token.text.empty()) return state.token;
+  return response ? malformed(*response, "login result") : response.error();
+}
+
+Result<std::string> Client::auth_json(const std::string& method, const std::string& path,
+                                      std::string_view document) {
+  const std::string target = kApi + "/auth" + path;
+  const Call call = method == "GET" ? read_call(target) : write_call(method, target);
+  auto response = document.empty() ? impl_->run(call) : impl_->run_text(call, document);
+  if (!response) return response.error();
+  if (!Json::parse(response->http.body, nullptr, false).is_object()) {
+    return malformed(*response, "JSON object");
+  }
+  return std::move(response->http.body);
+}
+
+}  // namespace kvstore::client

@@ -1,0 +1,180 @@
+// The part of a connection that HTTP and gRPC share: connecting, TLS and credentials.
+#include <cerrno>
+
+#include <Poco/Exception.h>
+#include <Poco/Net/SocketAddress.h>
+#include <sys/socket.h>
+
+#include "credentials.hpp"
+#include "http.hpp"
+#include "poco_support.hpp"
+#include "response.hpp"
+#include "tls_socket.hpp"
+
+namespace kvstore::client {
+namespace {
+
+// For each address of a server.
+constexpr std::chrono::milliseconds kConnectLimit{2000};
+// How often a call checks for cancellation while it waits for DNS.
+constexpr std::chrono::milliseconds kCancelInterval{50};
+
+bool rejects_token(const Exchange& exchange) {
+  return exchange.end == ExchangeEnd::kResponded && exchange.response.status == 401 &&
+         read_error_response(exchange.response, false).error.code == "invalid_token";
+}
+
+}  // namespace
+
+Result<SharedState> SharedState::create(const ClientOptions& options) {
+  auto tls = TlsContext::create(options.tls);
+  if (!tls) return tls.error();
+  auto credentials = Credentials::create(options);
+  if (!credentials) return credentials.error();
+  return SharedState{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials};
+}
+
+Connection::Connection(Endpoint endpoint, SharedState shared)
+    : shared_(std::move(shared)),
+      endpoint_(std::move(endpoint)),
+      addresses_(endpoint_.host, endpoint_.port) {}
+
+Connection::~Connection() = default;
+
+std::optional<std::string> Connection::connect(Deadline deadline, CancelState* cancel) {
+  try {
+    if (is_idle()) return std::nullopt;
+  } catch (const Poco::Exception&) {
+    // The connection was closed.  Open a new one below.
+  }
+  close();
+  const auto must_stop = [&] {
+    return Clock::now() >= deadline || (cancel != nullptr && cancel->is_cancelled());
+  };
+  sdk::HostAddresses::Found found;
+  do {
+    found = addresses_.find(kCancelInterval);
+  } while (found.is_pending && !must_stop());
+  std::string error = found.error;
+  for (const sdk::SocketAddress& address : found.addresses) {
+    if (!error.empty() && must_stop()) break;
+    const auto failure = open(address, deadline, cancel);
+    if (!failure) {
+      addresses_.prefer(address);
+      return std::nullopt;
+    }
+    // An address that accepted the connection has the more useful error.
+    if (error.empty() || tls_) error = *failure;
+    close();
+  }
+  return error;
+}
+
+std::optional<std::string> Connection::open(const sdk::SocketAddress& address, Deadline deadline,
+                                            CancelState* cancel) {
+  if (shared_.credentials && !endpoint_.tls && !is_loopback(address.get())) return kClearTextError;
+  try {
+    socket_ = std::make_unique<Poco::Net::StreamSocket>();
+    socket_->connect(Poco::Net::SocketAddress(address.get(), address.bytes),
+                     time_left(std::min<Deadline>(deadline, Clock::now() + kConnectLimit)));
+    socket_->setNoDelay(true);
+    if (!endpoint_.tls) {
+      attach(*socket_);
+      return std::nullopt;
+    }
+    const CancelGuard guard(cancel, descriptor());
+    tls_ = std::make_unique<TlsStream>(shared_.tls, descriptor(), endpoint_, protocol());
+    if (auto error = finish_handshake(*tls_, descriptor(), deadline)) return error;
+    attach(make_tls_socket(*tls_, descriptor()));
+    return std::nullopt;
+  } catch (const Poco::Exception& e) {
+    return describe(e);
+  }
+}
+
+void Connection::close() {
+  detach();
+  tls_.reset();
+  socket_.reset();
+}
+
+int Connection::descriptor() const {
+  return socket_->impl()->sockfd();
+}
+
+ssize_t Connection::receive(char* buffer, size_t capacity) {
+  return tls_ ? tls_->read(buffer, capacity) : ::recv(descriptor(), buffer, capacity, MSG_DONTWAIT);
+}
+
+ssize_t Connection::send(std::string_view bytes) {
+  return tls_ ? tls_->write(bytes.data(), bytes.size())
+              : ::send(descriptor(), bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+Exchange Connection::close_after(Exchange failure) {
+  // After a failed write, the server's alert has not been read.
+  char byte = 0;
+  if (tls_ && failure.end == ExchangeEnd::kConnectionLost) tls_->read(&byte, 1);
+  if (tls_ && tls_->was_refused()) failure.end = ExchangeEnd::kUnusable;
+  if (tls_ && !tls_->error().empty()) failure.message = tls_->error();
+  close();
+  return failure;
+}
+
+Exchange Connection::exchange(const HttpRequest& request, Deadline deadline) {
+  Credentials* const credentials = shared_.credentials.get();
+  if (credentials == nullptr || request.target.starts_with(kLoginPath)) {
+    return transmit(request, "", deadline);
+  }
+  for (bool is_first = true;; is_first = false) {
+    Credentials::State state = credentials->acquire(deadline, request.cancel);
+    if (state.must_log_in) {
+      Exchange failure = log_in(request, deadline, &state.token);
+      if (state.token.text.empty()) return failure;
+    }
+    if (state.token.text.empty() || Clock::now() >= deadline) {
+      return {ExchangeEnd::kNotConnected, {}, "the login did not complete in time"};
+    }
+    if (state.must_log_in || !is_first) {
+      if (auto error = connect(deadline, request.cancel)) {
+        return {ExchangeEnd::kNotConnected, {}, std::move(*error)};
+      }
+    }
+    Exchange result = transmit(request, "Bearer " + state.token.text, deadline);
+    if (!credentials->has_password() || !rejects_token(result)) return result;
+    // The request had no effect, so it can be sent again.
+    credentials->discard(state.token.text);
+    if (!is_first) return result;
+  }
+}
+
+// Sets `token` on success.  Otherwise returns the outcome for `original`, which was not sent.
+Exchange Connection::log_in(const HttpRequest& original, Deadline deadline, Token* token) {
+  Credentials& credentials = *shared_.credentials;
+  const ValueSource body = ValueSource::of(credentials.login_document());
+  HttpRequest request;
+  request.method = "POST";
+  request.target = kLoginPath;
+  request.headers = {{"Content-Type", "application/json"}};
+  request.body = &body;
+  request.cancel = original.cancel;
+  auto error = connect(deadline, request.cancel);
+  Exchange result = error ? Exchange{ExchangeEnd::kNotConnected, {}, std::move(*error)}
+                          : transmit(request, "", deadline);
+  const bool responded = result.end == ExchangeEnd::kResponded;
+  const int status = responded ? result.response.status : 0;
+  if (auto fresh = credentials.finish_login(status == 200 ? result.response.body : "")) {
+    *token = std::move(*fresh);
+    return result;
+  }
+  if (status >= 400) {
+    result.response.is_from_login = true;
+  } else if (result.end != ExchangeEnd::kOtherCluster && result.end != ExchangeEnd::kUnusable) {
+    result = {ExchangeEnd::kNotConnected,
+              {},
+              responded ? "the response to the login has no token" : result.message};
+  }
+  return result;
+}
+
+}  // namespace kvstore::client
