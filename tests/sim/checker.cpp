@@ -23,8 +23,9 @@ uint64_t digest(const test::MemoryData& data) {
   return sum;
 }
 
-Checker::Checker(SimCluster* cluster, Coverage* coverage)
-    : cluster_(cluster), coverage_(coverage), invariants_(all_invariants()) {}
+Checker::Checker(SimCluster* cluster, Coverage* coverage,
+                 std::vector<std::unique_ptr<Invariant>> invariants)
+    : cluster_(cluster), coverage_(coverage), invariants_(std::move(invariants)) {}
 
 void Checker::violated(const std::string& invariant, const std::string& what) {
   if (failed()) return;

@@ -82,7 +82,8 @@ std::vector<std::unique_ptr<Invariant>> all_invariants();
 
 class Checker final : public Probe {
  public:
-  Checker(SimCluster* cluster, Coverage* coverage);
+  Checker(SimCluster* cluster, Coverage* coverage,
+          std::vector<std::unique_ptr<Invariant>> invariants = all_invariants());
 
   // Call after every simulation step.
   void look();

@@ -73,6 +73,11 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "refused as too stale",
     "revision awaited",
     "range too large",
+    "rules changed",
+    "rules changed, disk full",
+    "refused at apply",
+    "change seen by a user",
+    "watch revoked",
 };
 
 }  // namespace

@@ -81,6 +81,12 @@ enum class Fault : uint8_t {
   kTooStale,
   kRevisionAwaited,
   kTooManyVisits,
+  // only in revocation runs
+  kRulesChanged,
+  kRulesChangedWhenFull,
+  kRefusedAtApply,
+  kChangeWatched,
+  kWatchRevoked,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

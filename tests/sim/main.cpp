@@ -2,10 +2,10 @@
 // Method: each seed is one run of a whole cluster in virtual time (run.hpp); seeds that failed once
 // always run first, followed by the requested number.
 //
-//   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation]
+//   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | --revocation]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
-// --formation: only cluster formation.
+// --formation: only cluster formation.  --revocation: changes of the access rules under load.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -30,10 +30,9 @@ constexpr size_t kFailuresMax = 10;  // stop after this many
 std::string program;
 char replay_line[512];
 
-void set_replay(uint64_t seed, bool formation) {
-  std::snprintf(replay_line, sizeof replay_line, "  replay: %s --seed %llu --trace%s\n",
-                program.c_str(), static_cast<unsigned long long>(seed),
-                formation ? " --formation" : "");
+void set_replay(uint64_t seed, const std::string& scenario) {
+  std::snprintf(replay_line, sizeof replay_line, "  replay: %s --seed %llu --trace %s\n",
+                program.c_str(), static_cast<unsigned long long>(seed), scenario.c_str());
 }
 
 // Prints the seed when the product crashes or fails an assertion.
@@ -55,7 +54,7 @@ struct Arguments {
   uint64_t first = number_from("KVS_SIM_FIRST", 1);
   uint64_t only = 0;
   bool trace = false;
-  bool formation = false;
+  std::string scenario;  // its flag, or empty
   bool good = true;
 
   Arguments(int argc, char** argv) {
@@ -63,8 +62,8 @@ struct Arguments {
       const std::string name = argv[i];
       if (name == "--trace") {
         trace = true;
-      } else if (name == "--formation") {
-        formation = true;
+      } else if (name == "--formation" || name == "--revocation") {
+        scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
       } else if (i + 1 < argc && name == "--first") {
@@ -108,8 +107,10 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
   options.seed = seed;
   if (arguments.trace)
     options.trace = [](const std::string& line) { std::printf("%s\n", line.c_str()); };
-  set_replay(seed, arguments.formation);
-  const RunResult result = arguments.formation ? run_formation(options) : run(options);
+  set_replay(seed, arguments.scenario);
+  const RunResult result = arguments.scenario.empty()            ? run(options)
+                           : arguments.scenario == "--formation" ? run_formation(options)
+                                                                 : run_revocation(options);
   ++totals->runs;
   totals->coverage.add(result.coverage);
   totals->operations += result.operations;
@@ -148,7 +149,8 @@ int search(const Arguments& arguments) {
   print(totals, took.count());
   // A run in which no operation succeeds proves nothing.
   const bool useful =
-      totals.acknowledged > (arguments.formation ? 1 : 5) * totals.runs || arguments.only != 0;
+      totals.acknowledged > (arguments.scenario == "--formation" ? 1 : 5) * totals.runs ||
+      arguments.only != 0;
   if (!useful) std::printf("too few operations succeeded\n");
   return totals.failures == 0 && useful ? 0 : 1;
 }
@@ -161,7 +163,8 @@ int main(int argc, char** argv) {
   const kvstore::sim::Arguments arguments(argc, argv);
   if (!arguments.good) {
     std::fprintf(stderr,
-                 "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation]\n",
+                 "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
+                 "--revocation]\n",
                  argv[0]);
     return 2;
   }

@@ -134,6 +134,34 @@ Plan Plan::draw(SimCluster* cluster) {
   return plan;
 }
 
+Plan Plan::draw_revocation(SimCluster* cluster) {
+  World& world = cluster->world;
+  Plan plan;
+  plan.voters = world.chance(85) ? 3 : 5;
+  plan.steps = 2;
+  plan.step_max_us = 800 * kMs;
+  plan.clients = 32;
+  plan.client_pause_us = world.between(300, 600) * kMs;
+  plan.crashes = plan.power_cuts = plan.partitions = plan.disks = true;
+  plan.network.delay_max_us = world.between(kMs, 20 * kMs);
+  plan.network.duplicate_percent = world.chance(30) ? 10 : 0;
+  plan.network.reorder_percent = world.chance(50) ? 30 : 0;
+  plan.disk.write_max_us = world.between(kMs, 20 * kMs);
+  plan.disk.apply_max_us = world.between(kMs, 20 * kMs);
+  for (uint64_t i = 0; i < plan.voters; ++i) {
+    SimConfig& config = (*cluster)[cluster->add_node()].config;
+    draw_options(world, &config);
+    // Short elections keep the run short, and enough capacity keeps 32 clients busy.
+    const node::Options usual;
+    config.options.raft = usual.raft;
+    config.options.raft.heartbeat_ticks = 2;
+    config.options.raft.election_ticks = 8;
+    config.options.forwarded_requests_max = usual.forwarded_requests_max;
+    config.options.history.keep_revisions = config.options.history.keep_ms = 30;
+  }
+  return plan;
+}
+
 std::string Plan::describe() const {
   std::string families;
   auto add = [&families](bool has, const char* name) {

@@ -35,6 +35,8 @@ struct Plan {
 
   // Draws a random plan and configures the cluster's nodes without starting them.
   static Plan draw(SimCluster* cluster);
+  // The same for run_revocation(), which chooses its own faults.
+  static Plan draw_revocation(SimCluster* cluster);
   std::string describe() const;
 };
 

@@ -34,5 +34,7 @@ struct RunResult {
 RunResult run(const RunOptions& options);
 // Simulates only cluster formation.
 RunResult run_formation(const RunOptions& options);
+// Simulates changes of the access rules under load (revocation/README.md).
+RunResult run_revocation(const RunOptions& options);
 
 }  // namespace kvstore::sim
