@@ -122,7 +122,15 @@ TEST_CASE("a write without the permission is not committed") {
 
 TEST_CASE("a new leader that lags neither misses a revocation nor refuses a grant") {
   Secured s(3);
+  // The leader searches only the start of a long backlog for changes.
+  size_t backlog_bytes = 0;
+  SUBCASE("short backlog") {}
+  SUBCASE("long backlog") {
+    backlog_bytes = 100'000;
+  }
   const size_t leader = s.elect_lagging([&] {
+    s.cluster.caller = {kRootUser};
+    s.cluster.put(s.leader(), "a", std::string(backlog_bytes, 'x'));
     s.change(kv::auth::User{"olga", kOlga, 1, "", {}},
              kv::auth::User{"bob", kBob, 1, "", {kOpsRole}});
   });

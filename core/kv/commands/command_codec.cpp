@@ -331,6 +331,11 @@ bool has_caller(Bytes encoded) {
   return encoded.size() > kKindOffset && encoded[kKindOffset] == kWithCaller;
 }
 
+bool is_rules_change(Bytes encoded) {
+  Decoder d(encoded);
+  return peek_kind(&d) == kRulesChange;
+}
+
 bool is_txn(Bytes encoded) {
   Decoder d(encoded);
   const uint8_t kind = peek_kind(&d);

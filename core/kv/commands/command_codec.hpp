@@ -29,6 +29,7 @@ Result<DecodedCommand> decode_command(Bytes bytes);
 // These inspect an encoded command, which is cheaper than decoding it.
 bool has_caller(Bytes encoded);
 bool is_checkpoint(Bytes encoded);
+bool is_rules_change(Bytes encoded);
 bool is_txn(Bytes encoded);
 // Returns the revision of a watchable Compact, or 0 for any other command.
 uint64_t watchable_compaction(Bytes encoded);

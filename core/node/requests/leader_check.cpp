@@ -1,13 +1,35 @@
 #include "node/requests/leader_check.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "kv/commands/command_codec.hpp"
+
 namespace kvstore::node {
+namespace {
+
+// Limit on the unapplied entries that are searched for a change of the rules.
+constexpr uint64_t kSearchedBytesMax = 64 << 10;
+
+}  // namespace
+
+// Returns true if every acknowledged change is certainly applied. This leader applies its own
+// changes before it acknowledges them, but those of earlier leaders may still wait in the log.
+bool LeaderCheck::has_current_rules() const {
+  const raft::RaftLog& log = ctx_.raft().log();
+  const raft::Index applied = ctx_.applied().index;
+  if (log.contains({ctx_.raft().term(), applied})) return true;
+  const std::vector<raft::Entry> rest =
+      log.cached(applied + 1, log.last().index, kSearchedBytesMax);
+  if (rest.empty() || rest.back().id != log.last()) return false;
+  return std::ranges::none_of(rest, [](const raft::Entry& entry) {
+    return entry.kind == raft::EntryKind::kCommand && kv::is_rules_change(entry.data.view());
+  });
+}
 
 void LeaderCheck::admit(ControlPtr control, const Serve& serve) {
-  // Earlier leaders may have acknowledged changes that precede the first entry of this term.
-  const bool is_current = ctx_.raft().log().contains({ctx_.raft().term(), ctx_.applied().index});
-  if (control->from_node || (is_current && check(*control).ok())) return serve(std::move(control));
+  if (control->from_node || (has_current_rules() && check(*control).ok()))
+    return serve(std::move(control));
   confirm(std::move(control), serve);
 }
 

@@ -34,6 +34,7 @@ class LeaderCheck {
   const kv::auth::User* restricted_user(const Control& control) const;
 
  private:
+  bool has_current_rules() const;
   bool is_enforced(const Control& control) const;
 
   Context& ctx_;

@@ -310,6 +310,7 @@ TEST_CASE("access: a caller survives the encoding, and does not hide the command
     CHECK(decoded->caller == caller);
     CHECK(has_caller(encoded));
     CHECK(!has_caller(encode_command(command, {0, 1, 2, 3})));
+    CHECK(is_rules_change(encoded) == std::holds_alternative<auth::Change>(command));
     CHECK(is_txn(encoded) == std::holds_alternative<Txn>(command));
     CHECK(watchable_compaction(encoded) == (std::holds_alternative<Compact>(command) ? 5u : 0u));
     for (size_t size = 0; size < encoded.size(); size++)
