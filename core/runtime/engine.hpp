@@ -61,6 +61,11 @@ class Engine {
     const kvs_engine* table() const { return &table_; }
     Engine& engine() { return *engine_; }
     const std::string& name() const { return name_; }
+    // Begins the record of a request. The arguments are an AuditAction, or a verb and its JSON.
+    template <typename... What>
+    AuditRecord audit(const kvs_call& call, What... what) const {
+      return {engine_->parts().audit, name_, call, what...};
+    }
 
    private:
     Engine* engine_;

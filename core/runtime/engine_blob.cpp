@@ -16,7 +16,8 @@ struct kvs_blob {
   kvstore::node::runtime::Engine* engine = nullptr;
   std::optional<kvstore::node::runtime::CallCopy> pending;  // the first read waits for its verdict
   kvstore::node::runtime::Verdict verdict;
-  bool has_slot = false;  // it counts against snapshot.downloads_max
+  kvstore::node::runtime::AuditRecord audit;  // finished before the first byte is delivered
+  bool has_slot = false;                      // it counts against snapshot.downloads_max
   std::unique_ptr<kvstore::kv::View> view;
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
   std::string piece;                                    // the part of the file being delivered
@@ -33,7 +34,7 @@ constexpr Access kSnapshotAccess{
 
 // Takes a slot for a download that the gate allows.
 Status admit_blob(kvs_blob* b, Verdict verdict) {
-  if (!verdict.status.ok()) return verdict.status;
+  if (Status s = audit_verdict(b->audit, verdict); !s.ok()) return s;
   b->verdict = std::move(verdict);
   b->has_slot = b->engine->blobs().try_acquire(0);
   if (b->has_slot) return Status();
@@ -70,6 +71,7 @@ Status begin(kvs_blob* b) {
       file_header(*mark, *revisions, node->identity, parts.clock->wall_ms());
   if (!header) return header.status();
   b->piece = wire::encode_snapshot_file_header(*header);
+  b->audit.finish(revisions->current);
   b->view = std::move(*view);
   b->frames.emplace(b->view.get(), wire::snapshot_file_chain(b->piece));
   return Status();
@@ -109,7 +111,8 @@ Status fill(kvs_blob* b, uint64_t bytes) {
 
 kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, kvs_blob** out,
                             kvs_error* err) noexcept {
-  Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
   const Result<kvs_call> c = call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
   if (Bytes(what) != "snapshot") {
@@ -121,6 +124,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   }
   auto blob = std::make_unique<kvs_blob>();
   blob->engine = &engine;
+  blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
   blob->used_ms = engine.parts().clock->now_ms();
   Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);
   if (verdict.pending) {
@@ -128,7 +132,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   } else {
     engine.gate().count(verdict);
     if (Status s = admit_blob(blob.get(), std::move(verdict)); !s.ok())
-      return plugin::fill_error(err, s);
+      return plugin::fill_error(err, blob->audit.conclude(s));
   }
   *out = blob.release();
   return KVS_OK;
@@ -147,7 +151,7 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
   if (!status.ok()) {
     if (is_fatal_state_error(status.code()) && b->ended.ok()) b->engine->parts().fatal(status);
     end(b, status);
-    return plugin::fill_error(err, status);
+    return plugin::fill_error(err, b->audit.conclude(status));
   }
   const Bytes next = Bytes(b->piece).substr(b->delivered, bytes_max);
   const kvs_slice slice = plugin::to_slice(next);

@@ -47,6 +47,7 @@ void adjust_health(const Gate& gate, bool is_anonymous, ControlOutcome* outcome)
 
 struct ControlRequest {
   Engine::Frontend* frontend;
+  AuditRecord audit;
   std::string verb;
   std::string json;
   uint64_t deadline_ms;
@@ -102,6 +103,7 @@ struct ControlRequest {
     if (outcome.code == Code::kOk && std::ranges::count(kReadingVerbs, Bytes(verb)) == 0)
       r.committed = KVS_COMMITTED_YES;
     engine.reads().release(0);
+    audit.finish(r);
     done(user, &r);
   }
 
@@ -119,9 +121,11 @@ kvs_status engine_control(void* ctx, const kvs_call* call, const char* verb, con
   Gate& gate = frontend->engine().gate();
   Result<kvs_call> c = takes_null_call(verb) ? optional_call_from_abi(call) : call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
+  const Bytes arguments = json != nullptr ? plugin::to_bytes(*json) : Bytes();
   ControlRequest request{frontend,
+                         frontend->audit(*c, Bytes(verb), arguments),
                          verb,
-                         std::string(json != nullptr ? plugin::to_bytes(*json) : Bytes()),
+                         std::string(arguments),
                          gate.deadline_ms(*c),
                          c->flags,
                          call == nullptr,
@@ -131,7 +135,7 @@ kvs_status engine_control(void* ctx, const kvs_call* call, const char* verb, con
   if (!request.is_login()) return plugin::fill_error(err, gate.admit(*c, std::move(request)));
   // A login is checked like Basic authentication, and ignores the call's own credential.
   const Result<std::string> credential = login_credential(std::exchange(request.json, {}));
-  if (!credential) return plugin::fill_error(err, credential.status());
+  if (!credential) return plugin::fill_error(err, request.audit.conclude(credential.status()));
   c->credential = plugin::to_slice(*credential);
   return plugin::fill_error(err, gate.admit(*c, std::move(request)));
 }
@@ -140,10 +144,13 @@ kvs_status engine_metrics(void* ctx, const kvs_call* call, kvs_slice_sink text, 
                           kvs_error* err) noexcept {
   const Result<kvs_call> c = optional_call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
-  Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
   if (call != nullptr && !engine.gate().options().open_metrics) {
     const Verdict verdict = engine.gate().await(*c, {.action = "metrics", .diagnostic = true});
-    if (!verdict.status.ok()) return plugin::fill_error(err, verdict.status);
+    const AuditRecord audit = frontend->audit(*c, AuditAction::kMetrics);
+    if (Status s = audit.conclude(audit_verdict(audit, verdict)); !s.ok())
+      return plugin::fill_error(err, s);
   }
   std::string out = engine.parts().metrics_text();
   kvs_slice slice = plugin::to_slice(out);

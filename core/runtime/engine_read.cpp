@@ -20,6 +20,7 @@ struct kvs_reader {
   kvstore::node::runtime::Engine* engine = nullptr;
   uint64_t wanted = 0;  // the requested revision; 0: the newest
   kvstore::node::runtime::Verdict verdict;
+  kvstore::node::runtime::AuditRecord audit;  // finished when the reader is closed
 
   std::mutex mutex;  // held while using the view; another thread may release an idle view
   std::unique_ptr<kvstore::kv::View> view;
@@ -108,6 +109,8 @@ Status open_view(kvs_reader* r) {
 
 // Opens the view, and checks the access against rules that are at least as new.
 Status begin_read(kvs_reader* r, const Access& access) {
+  if (access.key != nullptr) r->audit.add_key(*access.key);
+  if (access.range != nullptr) r->audit.add(*access.range);
   if (Status s = open_view(r); !s.ok()) return s;
   return r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
 }
@@ -122,7 +125,7 @@ Status begin_key_read(kvs_reader* r, Bytes key) {
 // silently return wrong data.
 kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
   if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
-  return plugin::fill_error(err, status);
+  return plugin::fill_error(err, r->audit.note(status));
 }
 
 Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
@@ -143,8 +146,10 @@ Status check_revision(const Engine& engine, uint64_t wanted) {
   return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
 }
 
-kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict) {
+kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
+                        const AuditRecord& audit) {
   auto* reader = new kvs_reader;
+  reader->audit = audit;
   reader->verdict = verdict;
   reader->engine = engine;
   reader->wanted = wanted;
@@ -152,11 +157,15 @@ kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict)
 }
 
 void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
-                   Verdict* verdict, kvs_read_done done, void* user) {
+                   Verdict* verdict, const AuditRecord& audit, kvs_read_done done, void* user) {
   Engine& engine = frontend->engine();
   // The node may have applied newer rules while the read was waiting.
   if (outcome.code == Code::kOk) verdict->status = engine.gate().recheck(verdict, {});
-  if (!verdict->status.ok()) return done(user, RefusalResult(*verdict).get(), nullptr);
+  if (!verdict->status.ok()) {
+    const RefusalResult refusal(*verdict);
+    audit.finish(*refusal.get());
+    return done(user, refusal.get(), nullptr);
+  }
   std::shared_ptr<const NodeView> view = engine.view();
   Code code = outcome.code;
   std::string message = outcome.message;
@@ -170,7 +179,7 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
     code = Code::kBusy;
     message = "too many reads are open";
   } else if (code == Code::kOk) {
-    reader = make_reader(&engine, wanted, *verdict);
+    reader = make_reader(&engine, wanted, *verdict, audit);
   }
   kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
   r.revision = engine.parts().machine->revision();
@@ -178,11 +187,13 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
   if (code == Code::kCompacted) {
     r.compacted_revision = engine.parts().machine->compacted_revision();
   }
+  if (reader == nullptr) audit.finish(r);
   done(user, &r, reader);
 }
 
 struct ReadRequest {
   Engine::Frontend* frontend;
+  AuditRecord audit;
   kvs_read_options options;
   uint64_t deadline_ms;
   uint32_t flags;
@@ -198,7 +209,7 @@ struct ReadRequest {
     if (!verdict.deferred && engine.can_read_locally(options)) {
       if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
       if (!engine.readers().try_acquire(0)) return {Code::kBusy, "too many reads are open"};
-      *now = make_reader(&engine, options.revision, verdict);
+      *now = make_reader(&engine, options.revision, verdict, audit);
       return Status();
     }
     if (!engine.reads().try_acquire(0)) return {Code::kBusy, "too many reads are waiting"};
@@ -212,7 +223,7 @@ struct ReadRequest {
       Engine& e = r.frontend->engine();
       e.reads().release(0);
       if (outcome.code == Code::kOk && !r.access().local_state) e.gate().caught_up();
-      complete_read(r.frontend, outcome, r.options.revision, &v, r.done, r.user);
+      complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.done, r.user);
     });
     engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));
     return Status();
@@ -238,8 +249,11 @@ kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_opti
         err, Status(Code::kUnsupported,
                     fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
   }
-  const ReadRequest request{frontend, *o, gate.deadline_ms(*c), c->flags, done, user, now};
-  return plugin::fill_error(err, gate.admit(*c, request));
+  ReadRequest request{frontend, frontend->audit(*c, AuditAction::kRead),
+                      *o,       gate.deadline_ms(*c),
+                      c->flags, done,
+                      user,     now};
+  return plugin::fill_error(err, gate.admit(*c, std::move(request)));
 }
 
 kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
@@ -332,6 +346,8 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
 
 void engine_read_close(kvs_reader* r) noexcept {
   close_view(r);
+  r->audit.would_refuse(r->verdict.would_refuse);
+  r->audit.finish(r->revision);
   r->engine->readers().release(0);
   delete r;
 }

@@ -44,8 +44,8 @@ struct kvs_upload {
 namespace kvstore::node::runtime {
 namespace {
 
-void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_done done,
-             void* user) {
+void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, const AuditRecord& audit,
+             kvs_done done, void* user) {
   std::shared_ptr<const NodeView> view = frontend->engine().view();
   ResultArrays arrays(outcome.result);
   kvs_result r =
@@ -65,6 +65,7 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, kvs_don
   if (reason == Reason::kLeaseNotFound) ++frontend->engine().puts_without_lease();
   if (reason == Reason::kTooManyLeases) ++frontend->engine().puts_above_leases();
   frontend->engine().gate().metrics().refused(outcome.code, reason);
+  audit.finish(r);
   done(user, &r);
 }
 
@@ -197,6 +198,7 @@ void abort_upload(Engine::Frontend* frontend, uint64_t id, const kv::auth::Calle
 
 struct TxnRequest {
   Engine::Frontend* frontend;
+  AuditRecord audit;
   kv::Txn txn;
   uint64_t deadline_ms;
   uint32_t flags;
@@ -212,11 +214,11 @@ struct TxnRequest {
     // A cluster with an older member cannot check it.
     if (txn.request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
       txn.request->revision = 0;
-    ProposalPtr proposal =
-        make_proposal(frontend, kv::Command(std::move(txn)), verdict.caller, deadline_ms, flags,
-                      [to = frontend, fn = done, data = user](const ProposalOutcome& outcome) {
-                        deliver(to, outcome, fn, data);
-                      });
+    ProposalPtr proposal = make_proposal(
+        frontend, kv::Command(std::move(txn)), verdict.caller, deadline_ms, flags,
+        [to = frontend, record = audit, fn = done, data = user](const ProposalOutcome& outcome) {
+          deliver(to, outcome, record, fn, data);
+        });
     if (Status s = reserve(engine, proposal.get()); !s.ok()) return s;
     engine.parts().raft_thread->submit(std::move(proposal), may_defer(flags, verdict));
     return Status();
@@ -237,6 +239,7 @@ struct ChunkWait {
 
 struct ChunkRequest {
   Engine::Frontend* frontend;
+  AuditRecord audit;
   std::shared_ptr<kvs_upload::Owner> owner;
   std::vector<kv::UploadPart> parts;
   uint64_t deadline_ms;
@@ -255,13 +258,16 @@ struct ChunkRequest {
     }
     auto wait = std::make_shared<ChunkWait>();
     wait->parts = std::max<size_t>(parts.size(), 1);
-    auto part_done = [to = frontend, wait, fn = done, data = user](const ProposalOutcome& outcome) {
+    auto part_done = [to = frontend, wait, record = audit, fn = done,
+                      data = user](const ProposalOutcome& outcome) {
       {
         std::lock_guard lock(wait->mutex);
         if (wait->outcome.code == Code::kOk) wait->outcome = outcome;
         if (--wait->parts != 0) return;
       }
-      deliver(to, wait->outcome, fn, data);
+      // A chunk that succeeds is recorded as the transaction that stores the value.
+      deliver(to, wait->outcome, wait->outcome.code == Code::kOk ? AuditRecord() : record, fn,
+              data);
     };
     // Without a part, the chunk is buffered until the part is full.
     if (parts.empty()) engine.gate().post([part_done] { part_done(ProposalOutcome{}); });
@@ -298,8 +304,14 @@ kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, k
   std::vector<kvs_upload*> uploads;
   Result<kv::Txn> txn = make_txn(*c, *t, engine.limits(), &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
-  TxnRequest admitted{frontend, std::move(*txn), engine.gate().deadline_ms(*c), c->flags, done,
+  TxnRequest admitted{frontend,
+                      frontend->audit(*c, AuditAction::kTxn),
+                      std::move(*txn),
+                      engine.gate().deadline_ms(*c),
+                      c->flags,
+                      done,
                       user};
+  admitted.audit.add(admitted.txn);
   // Do this first: the completion may run, and close the uploads, before admit() returns.
   std::vector<kvs_upload*> newly_used;
   for (kvs_upload* upload : uploads) {
@@ -367,9 +379,14 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   // Each chunk gets the default timeout, because the total time depends on the size.
   const CallCopy kept = *u->call;  // the completion may close the upload
   const kvs_call call = kept.get();
-  ChunkRequest request{
-      frontend, u->owner, std::move(parts), engine.gate().deadline_ms(call), call.flags,
-      done,     user};
+  ChunkRequest request{frontend,
+                       frontend->audit(call, AuditAction::kUpload),
+                       u->owner,
+                       std::move(parts),
+                       engine.gate().deadline_ms(call),
+                       call.flags,
+                       done,
+                       user};
   return plugin::fill_error(err, engine.gate().admit(call, std::move(request)));
 }
 

@@ -32,23 +32,28 @@ kvs_status engine_watch_open(void* ctx, const kvs_call* call, const kvs_watch_op
   if (!c) return plugin::fill_error(err, c.status());
   const Result<kvs_watch_options> o = struct_from_abi(given, "kvs_watch_options");
   if (!o) return plugin::fill_error(err, o.status());
-  Engine& engine = static_cast<Engine::Frontend*>(ctx)->engine();
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
   Result<kv::WatchOptions> options = options_from_abi(*o, engine.limits());
   if (!options) return plugin::fill_error(err, options.status());
   Gate& gate = engine.gate();
   WatchService* service = engine.parts().watches;
   const auto range = std::make_shared<const kv::Range>(options->range);
   const Access access{.range = range.get(), .local_state = true};
+  const AuditRecord audit = frontend->audit(*c, AuditAction::kWatch);
+  audit.add(*range);
   Verdict verdict = gate.judge(*c, access);
   if (!verdict.pending) {
     gate.count(verdict);
-    if (!verdict.status.ok()) return plugin::fill_error(err, verdict.status);
+    if (Status s = audit_verdict(audit, verdict); !s.ok())
+      return plugin::fill_error(err, audit.conclude(s));
   }
   // The oldest revision must not be revealed before the watch is allowed.
   const bool allow_compacted = (o->flags & KVS_WATCH_REPORT_COMPACTED) != 0 || !verdict.status.ok();
   const Result<uint64_t> id = service->open(std::move(*options), allow_compacted, fn, user, out);
-  if (!id) return plugin::fill_error(err, id.status());
-  const auto admit = [service, range, watch = *id](Verdict last) {
+  if (!id) return plugin::fill_error(err, audit.conclude(id.status()));
+  const auto admit = [service, range, audit, watch = *id](Verdict last) {
+    last.status = audit.conclude(audit_verdict(audit, last));
     service->admit(watch, std::move(last));
   };
   if (!verdict.pending || !gate.defer(*c, access, 0, &verdict, admit)) admit(std::move(verdict));

@@ -45,6 +45,12 @@ bool is_refusal(Code code) {
   return code == Code::kUnauthenticated || code == Code::kDenied;
 }
 
+// API plugins read a key's metadata after a put, to fill in the response.
+bool is_lookup_after_put(const kv::Op& previous, const kv::Op& op) {
+  return previous.kind == kv::Op::Kind::kPut && op.kind == kv::Op::Kind::kGet &&
+         op.flags == kv::kOpKeysOnly && op.range == previous.range;
+}
+
 bool changed_keys(const kvs_result& result) {
   return std::any_of(result.ops, result.ops + result.op_count, [](const kvs_op_result& op) {
     return (op.kind == KVS_OP_PUT || op.kind == KVS_OP_DELETE) && op.count != 0;
@@ -99,6 +105,7 @@ struct AuditRecord::State {
       for (const kv::Op& op : *ops) {
         for (const kv::Txn& nested : op.nested) add_ops(nested, writes, in_else);
         if (op.kind == kv::Op::Kind::kTxn || (op.kind == kv::Op::Kind::kGet) == writes) continue;
+        if (&op != ops->data() && is_lookup_after_put(*(&op - 1), op)) continue;
         const char* name = !writes ? "get" : op.kind == kv::Op::Kind::kPut ? "put" : "delete";
         add_op(name, op.range, op.lease, in_else);
       }
@@ -125,7 +132,7 @@ struct AuditRecord::State {
   }
 
   // Ends the request and appends the common fields.  Returns nothing if no line is to be written.
-  std::optional<AuditLog::Priority> conclude(Code outcome) {
+  std::optional<AuditLog::Priority> close(Code outcome) {
     if (std::exchange(is_finished, true)) return std::nullopt;
     const std::optional<AuditLog::Priority> wanted = priority(outcome);
     if (!wanted) return wanted;
@@ -218,7 +225,7 @@ void AuditRecord::do_note(const Status& status) const {
 void AuditRecord::do_finish(const kvs_result& result) const {
   State& s = *state_;
   const auto code = static_cast<Code>(result.status);
-  const std::optional<AuditLog::Priority> priority = s.conclude(code);
+  const std::optional<AuditLog::Priority> priority = s.close(code);
   if (!priority) return;
   audit::add_response(plugin::to_bytes(result.json), code == Code::kOk, &s.fields);
   // The revision in the result of a verb is only the newest one that this node knows.
@@ -234,7 +241,9 @@ void AuditRecord::do_finish(const kvs_result& result) const {
 
 void AuditRecord::do_finish(uint64_t revision) const {
   State& s = *state_;
-  const std::optional<AuditLog::Priority> priority = s.conclude(s.code);
+  // Plugins open readers only to learn the revision or to check the caller.
+  if (s.event == kAuditRead && !s.is_verb && s.op_count == 0 && s.code == Code::kOk) s.event = 0;
+  const std::optional<AuditLog::Priority> priority = s.close(s.code);
   if (!priority) return;
   audit::add_response(reason_json(s.reason), false, &s.fields);
   if (revision != 0) audit::add_number("read_revision", revision, &s.fields);

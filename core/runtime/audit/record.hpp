@@ -21,13 +21,13 @@ enum class AuditAction : uint8_t { kTxn, kRead, kWatch, kUpload, kSnapshot, kMet
 // Collects the facts of a request, and passes them to the log as one line when it finishes.  The
 // record decides if the line is wanted, so the engine makes one for every request:
 //
-//   AuditRecord audit(engine.parts().audit, frontend->name(), call, AuditAction::kTxn);
-//   audit.set_user(name, "session");
+//   AuditRecord audit = frontend->audit(call, AuditAction::kTxn);
 //   audit.add(txn);
-//   if (Status s = audit.admit(); !s.ok()) return fill_error(err, audit.fail(s));
+//   if (Status s = audit_verdict(audit, verdict); !s.ok()) return audit.conclude(s);
 //   ...
 //   audit.finish(result);  // in the completion
 //
+// Gate::admit() contains the third line.
 // Copies refer to the same record.  Without a log, every function is only a test for null.
 // Concurrency: one thread at a time.  No function waits for the disk.
 class AuditRecord {
@@ -83,8 +83,8 @@ class AuditRecord {
   void finish(uint64_t revision = 0) const {
     if (state_) do_finish(revision);
   }
-  // For an immediate failure.  Returns its argument.
-  Status fail(Status status) const {
+  // note() and finish() in one.  Returns its argument.
+  Status conclude(Status status) const {
     status = note(std::move(status));
     finish();
     return status;

@@ -43,6 +43,12 @@ Status not_caught_up() {
 
 }  // namespace
 
+Status audit_verdict(const AuditRecord& audit, const Verdict& verdict) {
+  if (!verdict.user.empty()) audit.set_user(verdict.user, verdict.via);
+  audit.would_refuse(verdict.would_refuse);
+  return verdict.status.ok() ? audit.admit() : verdict.status;
+}
+
 CallCopy::CallCopy(const kvs_call& call)
     : flags_(call.flags & ~uint32_t{KVS_CALL_MORE}),
       principal_(plugin::to_bytes(call.principal)),

@@ -14,6 +14,7 @@
 
 #include "kv/apply/state_machine.hpp"
 #include "node/ports.hpp"
+#include "runtime/audit/record.hpp"
 #include "runtime/auth/auth_metrics.hpp"
 #include "runtime/auth/authenticator.hpp"
 #include "runtime/auth/login_thread.hpp"
@@ -24,6 +25,10 @@
 #include "runtime/worker.hpp"
 
 namespace kvstore::node::runtime {
+
+// Adds a final verdict to the request's record.  Returns the verdict's status, or BUSY if the audit
+// log refuses the request.
+Status audit_verdict(const AuditRecord& audit, const Verdict& verdict);
 
 class Gate {
  public:
@@ -55,6 +60,7 @@ class Gate {
   // ---- Admission.  Every engine function that takes a call uses one of these.
 
   // Checks a request that has a completion, and starts it now or later.  `Request` has:
+  //   AuditRecord audit;                  its completion finishes it, except after fail()
   //   Access access() const;
   //   uint64_t bytes() const;             the memory that it holds while it waits
   //   Status start(const Verdict&);       after an error, it must not complete
@@ -65,15 +71,15 @@ class Gate {
     Verdict verdict = judge(call, request.access());
     if (verdict.status.ok() && !verdict.pending) {
       count(verdict);
-      return request.start(verdict);
+      return start(&request, verdict);
     }
     const auto kept = std::make_shared<Request>(std::move(request));
     const auto resume = [kept](Verdict last) {
-      if (last.status.ok()) last.status = kept->start(last);
+      last.status = start(kept.get(), last);
       if (!last.status.ok()) kept->fail(last);
     };
     if (defer(call, kept->access(), kept->bytes(), &verdict, resume)) return Status();
-    return verdict.status.ok() ? kept->start(verdict) : verdict.status;
+    return start(kept.get(), verdict);
   }
 
   // Checks a request without a completion.  Blocks while the verdict is pending.
@@ -129,6 +135,14 @@ class Gate {
   enum Queue : uint8_t { kAnonymous, kPasswords, kCredentials };
   struct Waiting;
   using WaitingPtr = std::shared_ptr<Waiting>;
+
+  // Starts the request if the verdict allows it.  Returns an error, and records it, otherwise.
+  template <typename Request>
+  static Status start(Request* request, const Verdict& verdict) {
+    Status status = audit_verdict(request->audit, verdict);
+    if (status.ok()) status = request->start(verdict);
+    return status.ok() ? status : request->audit.conclude(std::move(status));
+  }
 
   // Returns this thread's reference to the newest rules.  The next call may replace them.
   kv::auth::RulesPtr& thread_rules() const;

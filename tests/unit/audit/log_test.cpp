@@ -73,7 +73,7 @@ TEST_CASE_FIXTURE(Fixture, "refuse: a full buffer refuses new requests and keeps
   REQUIRE(accepted.admit().ok());
   while (log.check_room().ok()) log.add(numbered(0), Priority::kNormal);
   const AuditRecord late(&log, "api", call, "cluster.add", "{}");
-  CHECK(late.fail(late.admit()).code() == Code::kBusy);
+  CHECK(late.conclude(late.admit()).code() == Code::kBusy);
   CHECK(AuditRecord(&log, "api", call, AuditAction::kRead).admit().ok());  // it needs no line
   accepted.finish();
   CHECK(finish(&log).back()["do"] == "admin.compact");

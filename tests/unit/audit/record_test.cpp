@@ -94,7 +94,7 @@ TEST_CASE_FIXTURE(Fixture, "each event selects its requests") {
     }
     make(AuditAction::kSnapshot).finish();
     make(AuditAction::kMetrics).finish();
-    CHECK(!make(AuditAction::kMetrics).fail(Status(Code::kDenied)).ok());
+    CHECK(!make(AuditAction::kMetrics).conclude(Status(Code::kDenied)).ok());
     const AuditRecord observed = make(AuditAction::kUpload);
     observed.would_refuse(Status(Code::kUnauthenticated));
     observed.finish();
@@ -174,7 +174,7 @@ TEST_CASE_FIXTURE(Fixture, "long requests are shortened, and reads cannot hide a
   for (const Code code : {Code::kOk, Code::kDenied}) {
     const AuditRecord record(&log, "api", plain_call(), AuditAction::kTxn);
     record.add(txn);
-    CHECK(record.fail(Status(code)).code() == code);
+    CHECK(record.conclude(Status(code)).code() == code);
   }
   Json role = {{"permissions", std::vector(1001, Json{{"all", true}})}};
   for (int n = 0; n < 101; ++n) role["roles"].push_back(std::to_string(n));
