@@ -1,0 +1,77 @@
+"""Goal: the commands that scripts/run-cluster prints work, and --secure admits nobody else.
+
+Method: runs the script with this build on free ports, and passes its suggestions to a shell.
+"""
+import base64
+import contextlib
+import http.client
+import json
+import os
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+from harness import BUILD, TIMEOUT, Program, equal, free_port, tls_context
+from protocol import ROOT
+
+NODES = 2
+
+
+def free_ports():
+    """Returns the first of two consecutive free ports."""
+    while True:
+        port = free_port()
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port + 1)):
+            return port
+
+
+@contextlib.contextmanager
+def run_cluster(folder, ports, *flags):
+    """Runs the script and its suggested commands.  Stops it at the end."""
+    script = Program([ROOT / "scripts/run-cluster", "--no-build", "--etcd", "--nodes", NODES,
+                      "--dir", folder / "my cluster", *flags,
+                      *(word for pair in ports.items() for word in pair)],
+                     env=os.environ | {"KVS_BUILD": str(BUILD)})
+    try:
+        lines = []
+        while not lines or not lines[-1].startswith("The cluster runs until"):
+            lines.append(script.receive(3 * TIMEOUT))
+            assert lines[-1] is not None, lines
+        outputs = [subprocess.run(["bash", "-c", line], capture_output=True, text=True,
+                                  check=True, timeout=TIMEOUT).stdout
+                   for line in lines[lines.index("Try, in another terminal:") + 1:-2]]
+        equal(["Hello, World!" in text for text in outputs], [False, True, False, False, True])
+        equal(json.loads(outputs[3])["value"], base64.b64encode(b"Hello, World!").decode())
+        yield
+    finally:
+        script.process.terminate()
+        status = script.process.wait(TIMEOUT)
+    equal(status, 0)
+
+
+def choose_ports():
+    return {f"--{kind}-port": free_ports() for kind in ("http", "raft", "grpc")}
+
+
+def status_of(connection):
+    with contextlib.closing(connection):
+        connection.request("GET", "/api/v1/kv/mykey")
+        return connection.getresponse().status
+
+
+def test_open():
+    ports = choose_ports()
+    with tempfile.TemporaryDirectory() as name, run_cluster(Path(name), ports):
+        equal(status_of(http.client.HTTPConnection("127.0.0.1", ports["--http-port"])), 200)
+
+
+def test_secure():
+    ports = choose_ports()
+    address = ("127.0.0.1", ports["--http-port"])
+    with tempfile.TemporaryDirectory() as name:
+        for _ in ("first start", "restart"):
+            with run_cluster(Path(name), ports, "--secure"):
+                only_ca = tls_context(Path(name) / "my cluster/certs")
+                equal(status_of(http.client.HTTPSConnection(*address, context=only_ca)), 401)
+                equal(status_of(http.client.HTTPConnection(*address)), 400)
