@@ -45,3 +45,13 @@ foreach(pair storage-leveldb.log storage-leveldb.state storage-sqlite.log storag
   set_tests_properties(${pair}.syncs-only-on-request PROPERTIES LABELS conformance
     PASS_REGULAR_EXPRESSION "without SYNC: 0(\\.[0-4][0-9]*)? syncs each")
 endforeach()
+
+# The encrypting proxies, without the cases that concern only files.  The other excluded cases need
+# the largest sizes or exact byte limits, see core/plugin/sealed.hpp.
+set(excluded power-cut|crash|kill|fault|sync|space|disk|small-beside|speed|damage|unreadable|failure|files|long)
+foreach(kind log state)
+  kvs_check_plugin(sealed KIND ${kind} NO_SKIPS
+    ARGS --strict --seed 1 --include "^(log|state|iter|restore)-" --exclude
+      "${excluded}|largest-entry|read-windows|read-mixed-sizes|value-sizes|unordered-and-large"
+    PROPERTIES LABELS conformance ENVIRONMENT KVS_WRAPPED=$<TARGET_FILE:storage-leveldb>)
+endforeach()

@@ -334,7 +334,8 @@ def test_snapshots():
             client(*restore, file)
             equal(containing(node.data_dir, PLANTED), [])
             use_keys(node, key)
-            for source, error in (("", "with encryption.restore_key"), (other.source, "another key")):
+            for source, error in (("", "with encryption.restore_key"),
+                                  (other.source, "another key")):
                 node.settings["encryption.restore_key"] = source
                 assert error in refusal(node)
             node.settings["encryption.restore_key"] = backup.source

@@ -45,10 +45,12 @@ def test_secret_options_are_hidden():
     login, hidden = {"user": "u", "password": "hunter2"}, {"user": "u", "password": "***"}
     equal(server(login, "--print-config"), hidden)
     equal(server({"password": "hunter2"}, "--print-config", "--set=log.options.user=u"), hidden)
-    equal(server({"user": "u"}, "--print-config", KVSTORE_SET="log.options.password=hunter2"), hidden)
+    equal(server({"user": "u"}, "--print-config",
+                 KVSTORE_SET="log.options.password=hunter2"), hidden)
     equal(server(login, "--print-config", plugin="missing"), {"user": "***", "password": "***"})
     for bad in (["hunter2"], "hunter2" * 10):
-        assert '/log/options/password: the secret value "***"' in server({"password": bad}, status=2)
+        error = server({"password": bad}, status=2)
+        assert '/log/options/password: the secret value "***"' in error, error
     for flag in ("log.options.password=hunter2", "storage.options.password=hunter2",
                  f"log.options={json.dumps(login)}"):
         error = server({}, "--check-config", "--set", flag, status=2)
@@ -57,5 +59,7 @@ def test_secret_options_are_hidden():
 
 def test_a_key_in_place_of_its_source_is_not_shown():
     key = Key()
-    done = run(SERVER, "--node-id=n", "--print-config", f"--set=encryption.key={key.text}", text=True)
-    assert "not the key itself" in done.stderr and key.text[:8] not in done.stdout + done.stderr, done
+    done = run(SERVER, "--node-id=n", "--print-config", f"--set=encryption.key={key.text}",
+               text=True)
+    assert "not the key itself" in done.stderr, done
+    assert key.text[:8] not in done.stdout + done.stderr, done
