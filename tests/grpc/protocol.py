@@ -36,6 +36,13 @@ def messages(*packages):
     return types.SimpleNamespace(**names)
 
 
+def methods():
+    """Returns the MethodDescriptorProto of every RPC, by its name "package.Service/Method"."""
+    files = [descriptor_pb2.FileDescriptorProto.FromString(file.serialized_pb) for file in _files]
+    return {f"{file.package}.{service.name}/{method.name}": method
+            for file in files for service in file.service for method in service.method}
+
+
 class Method:
     """One RPC.  Call it with a message, with the fields of one, or with an iterator of messages."""
 

@@ -122,18 +122,24 @@ struct PendingRead : PendingWork {
     if (result->status != KVS_OK) return self->complete([&] { self->fail(EngineError(*result)); });
     self->enqueue(opened);
   }
-  void enqueue(kvs_reader* first) {
-    call.context().engine->read_close(first);
+  void enqueue(kvs_reader* opened) {
+    if (is_reopening) {
+      reader = opened;
+    } else {
+      call.context().engine->read_close(opened);
+    }
     if (cost == ReadCost::kSmall) return submit();
     call.context().scans.submit(call.metadata().remote_address, this);
   }
   void run() noexcept override {
     ScanQueue* const scans = cost == ReadCost::kScan ? &call.context().scans : nullptr;
-    kvs_reader* now = nullptr;
+    kvs_reader* now = reader;
     std::exception_ptr failure;
     try {
-      if (scans != nullptr) call.check_active();
-      now = request(read_options(KVS_READ_STALE, revision), 0);
+      if (!std::exchange(is_reopening, true)) {
+        if (scans != nullptr) call.check_active();
+        now = request(read_options(KVS_READ_STALE, revision), 0);
+      }
     } catch (...) {
       failure = std::current_exception();
     }
@@ -155,6 +161,7 @@ struct PendingRead : PendingWork {
   ReadCost cost = ReadCost::kSmall;
   kvs_call caller{};
   uint64_t revision = 0;
+  bool is_reopening = false;  // the next reader is the second, which `fn` uses
   kvs_reader* reader = nullptr;
 };
 

@@ -153,6 +153,8 @@ void append_end_line(uint64_t revision, uint64_t count, const std::string& curso
 
 Response stream_response(Context& context, StreamCall call, ListPlan plan, Reader reader,
                          uint64_t search_ns) {
+  // Check this before the status is sent.
+  if (!call.is_anonymous()) reader.check_readable(plan.rest.to_abi());
   Response response;
   response.content_type = kLines;
   response.revision = reader.revision();

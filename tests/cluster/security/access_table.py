@@ -1,0 +1,235 @@
+"""Who may use each HTTP route and each gRPC method.  routes_test.py checks every row.
+
+A row has the least that a client needs, a function that returns a valid request, and the verb that
+the request runs.  The function receives the Scene of routes_test.py.  Permissions on keys are for
+the prefix "k/".
+"""
+from typing import Callable, NamedTuple
+
+from guarded import ROOT_PASSWORD
+from harness import prefix
+
+ANYONE = None
+USER = frozenset()
+READ, WRITE, GRANT, READ_ALL, MAINTAIN, MEMBERS, BACKUP, ROOT, LEASE_OWNER = (
+    frozenset([name]) for name in
+    "read write grant read-all maintain members backup root lease-owner".split())
+
+
+class Row(NamedTuple):
+    needs: frozenset | None
+    request: Callable = lambda s: {}
+    verb: str = ""
+    result: str = "ok"  # with enough permissions
+
+
+def at(path, body=None):
+    return lambda s: {"path": path, "body": body}
+
+
+def sends(body):
+    return at(None, body)
+
+
+PUT_OPERATION = {"op": "put", "key": "k/w", "text": "v"}
+UNUSED_ADDRESS = "127.0.0.1:9"
+
+# A request has a `path` below /api/v1 (by default that of the route) and a `body`.
+PROBES = {
+    "GET /health": Row(ANYONE, verb="health"),
+    "GET /readyz": Row(ANYONE, at("/readyz?verbose")),
+    "GET /readyz/{check}": Row(ANYONE, at("/readyz/leader")),
+    "GET /livez": Row(ANYONE),
+    "GET /livez/{check}": Row(ANYONE, at("/livez/process")),
+    "GET /metrics": Row(USER),
+}
+API = {
+    "GET /openapi.json": Row(ANYONE),
+    "GET /kv/{key}": Row(READ, at("/kv/k/planted-key")),
+    "PUT /kv/{key}": Row(WRITE, at("/kv/k/w", "v")),
+    "DELETE /kv/{key}": Row(WRITE, lambda s: {"path": "/kv/" + s.key().decode()}),
+    "GET /kv": Row(READ, at("/kv?prefix=k/")),
+    "DELETE /kv": Row(WRITE, lambda s: {"path": "/kv?prefix=" + s.key().decode()}),
+    "POST /txn": Row(WRITE, sends({"then": [PUT_OPERATION]})),
+    # A user without the permission gets 207, with 403 for each operation.
+    "POST /batch": Row(WRITE, sends({"operations": [PUT_OPERATION, PUT_OPERATION | {"key": "k/x"}]})),
+    "GET /watch": Row(READ, at("/watch?prefix=k/&from_revision=1&wait=1m")),
+
+    "POST /leases": Row(USER, sends({"ttl": "1h"}), "lease.grant"),
+    "GET /leases": Row(USER, verb="lease.list"),
+    "GET /leases/{id}": Row(LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.get"),
+    "POST /leases/{id}/keepalive": Row(
+        LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}/keepalive"}, "lease.keepalive"),
+    "DELETE /leases/{id}": Row(
+        LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.revoke"),
+
+    "GET /cluster/status": Row(USER, verb="cluster.status"),
+    "POST /cluster/nodes": Row(
+        MEMBERS, at("/cluster/nodes?timeout=1s", {"node_id": "new", "address": UNUSED_ADDRESS}),
+        "cluster.add"),
+    "DELETE /cluster/nodes/{name}": Row(
+        MEMBERS, lambda s: {"path": "/cluster/nodes/" + s.pending_member()["node_id"]},
+        "cluster.remove"),
+    "POST /cluster/leader": Row(MAINTAIN, sends({"node_id": "node1"}), "cluster.transfer"),
+
+    "GET /admin/hash": Row(MAINTAIN, verb="admin.hash"),
+    "POST /admin/compact": Row(MAINTAIN, sends({"revision": 2}), "admin.compact"),
+    "POST /admin/bump-revision": Row(MAINTAIN, sends({"revision": 9000}), "admin.bump-revision"),
+    "POST /admin/snapshot": Row(MAINTAIN, verb="admin.snapshot"),
+    "GET /admin/snapshot": Row(BACKUP),
+
+    "GET /auth": Row(USER, verb="auth.status"),
+    "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),
+    "POST /auth/login": Row(ANYONE, sends({"user": "root", "password": ROOT_PASSWORD}), "auth.login"),
+    "POST /auth/logout": Row(USER, verb="auth.logout"),
+    # Users may also read their own record and roles, and manage their own password and keys.
+    "GET /auth/users": Row(ROOT, verb="auth.user.list"),
+    "GET /auth/users/{name}": Row(ROOT, at("/auth/users/other"), "auth.user.get"),
+    "PUT /auth/users/{name}": Row(ROOT, at("/auth/users/other", {"password": "new"}), "auth.user.put"),
+    "DELETE /auth/users/{name}": Row(
+        ROOT, lambda s: {"path": "/auth/users/" + s.account()}, "auth.user.delete"),
+    "PUT /auth/users/{name}/roles/{role}": Row(
+        ROOT, lambda s: {"path": f"/auth/users/{s.account()}/roles/root"}, "auth.user.grant"),
+    "DELETE /auth/users/{name}/roles/{role}": Row(
+        ROOT, lambda s: {"path": "/auth/users/{0}/roles/{0}".format(s.account())}, "auth.user.revoke"),
+    "GET /auth/roles": Row(ROOT, verb="auth.role.list"),
+    "GET /auth/roles/{name}": Row(ROOT, at("/auth/roles/planted-role"), "auth.role.get"),
+    "PUT /auth/roles/{name}": Row(ROOT, at("/auth/roles/new", {}), "auth.role.put"),
+    "DELETE /auth/roles/{name}": Row(
+        ROOT, lambda s: {"path": "/auth/roles/" + s.account()}, "auth.role.delete"),
+    "POST /auth/roles/{name}/permissions": Row(
+        GRANT, lambda s: {"path": f"/auth/roles/{s.account()}/permissions",
+                          "body": {"prefix": "k/", "access": ["read"]}}, "auth.role.grant"),
+    "DELETE /auth/roles/{name}/permissions": Row(
+        GRANT, lambda s: {"path": f"/auth/roles/{s.account()}/permissions?key=k/granted"},
+        "auth.role.revoke"),
+    "GET /auth/keys": Row(ROOT, at("/auth/keys?user=other"), "auth.key.list"),
+    "POST /auth/keys": Row(ROOT, sends({"user": "other"}), "auth.key.create"),
+    "DELETE /auth/keys/{id}": Row(
+        ROOT, lambda s: {"path": f"/auth/keys/{s.service_key()}"}, "auth.key.delete"),
+}
+HTTP = PROBES | {name.replace(" ", " /api/v1"): row for name, row in (PROBES | API).items()}
+
+# The paths that the gRPC port serves over HTTP, apart from those of its methods.
+GATEWAY_PROBES = {"/version": ANYONE, "/health": ANYONE, "/livez": ANYONE, "/readyz": ANYONE,
+                  "/metrics": USER}
+
+
+def fields(**request):
+    return lambda s: request
+
+
+def service(name, **rows):
+    return {f"{name}/{method}": row for method, row in rows.items()}
+
+
+KEY, KEYS = b"k/planted-key", {"prefix": b"k/"}
+NATIVE_PUT = {"op": "PUT", "range": {"key": b"k/w"}, "value": b"v"}
+
+# A request is the fields of its message.
+GRPC = service(
+    "etcdserverpb.KV",
+    Range=Row(READ, fields(**prefix(b"k/"))),
+    Put=Row(WRITE, fields(key=b"k/w")),
+    DeleteRange=Row(WRITE, lambda s: prefix(s.key())),
+    Txn=Row(WRITE, fields(success=[{"request_put": {"key": b"k/w"}}])),
+    Compact=Row(MAINTAIN, fields(revision=2)),
+) | service(
+    "etcdserverpb.Watch",
+    Watch=Row(READ, fields(create_request=prefix(b"k/") | {"start_revision": 2})),
+) | service(
+    "etcdserverpb.Lease",
+    LeaseGrant=Row(USER, fields(TTL=3600)),
+    LeaseRevoke=Row(LEASE_OWNER, lambda s: {"ID": s.lease()}),
+    LeaseKeepAlive=Row(LEASE_OWNER, lambda s: {"ID": s.lease()}),
+    LeaseTimeToLive=Row(LEASE_OWNER, lambda s: {"ID": s.lease(), "keys": True}),
+    LeaseLeases=Row(USER),
+) | service(
+    "v3lockpb.Lock",
+    Lock=Row(READ | WRITE, lambda s: {"name": b"k/lock", "lease": s.ownerless_lease}),
+    Unlock=Row(WRITE, lambda s: {"key": s.key()}),
+) | service(
+    "v3electionpb.Election",
+    Campaign=Row(READ | WRITE, lambda s: {"name": b"k/vote", "lease": s.ownerless_lease}),
+    Proclaim=Row(READ | WRITE, lambda s: {"leader": s.elected(), "value": b"v"}),
+    Resign=Row(READ | WRITE, lambda s: {"leader": s.elected()}),
+    Leader=Row(READ, lambda s: {"name": s.elected().name}),
+    Observe=Row(READ, lambda s: {"name": s.elected().name}),
+) | service(
+    "etcdserverpb.Maintenance",
+    Status=Row(USER),
+    Hash=Row(READ_ALL),
+    HashKV=Row(READ_ALL),
+    Snapshot=Row(BACKUP),
+    MoveLeader=Row(MAINTAIN, lambda s: {"targetID": s.root.maintenance.Status().leader}),
+    # These three never change anything.
+    Alarm=Row(USER),
+    Defragment=Row(USER),
+    Downgrade=Row(USER, result="UNIMPLEMENTED"),
+) | service(
+    "etcdserverpb.Auth",
+    AuthEnable=Row(ROOT),
+    AuthDisable=Row(ROOT),
+    AuthStatus=Row(USER),
+    Authenticate=Row(ANYONE, fields(name="root", password=ROOT_PASSWORD)),
+    UserAdd=Row(ROOT, fields(name="new", password="new")),
+    UserGet=Row(ROOT, fields(name="other")),
+    UserList=Row(ROOT),
+    UserDelete=Row(ROOT, lambda s: {"name": s.account()}),
+    UserChangePassword=Row(ROOT, fields(name="other", password="new")),
+    UserGrantRole=Row(ROOT, lambda s: {"user": s.account(), "role": "root"}),
+    UserRevokeRole=Row(ROOT, lambda s: dict.fromkeys(["name", "role"], s.account())),
+    RoleAdd=Row(ROOT, fields(name="new")),
+    RoleGet=Row(ROOT, fields(role="planted-role")),
+    RoleList=Row(ROOT),
+    RoleDelete=Row(ROOT, lambda s: {"role": s.account()}),
+    RoleGrantPermission=Row(GRANT, lambda s: {"name": s.account(), "perm": prefix(b"k/")}),
+    RoleRevokePermission=Row(GRANT, lambda s: {"role": s.account(), "key": b"k/granted"}),
+) | service(
+    "etcdserverpb.Cluster",
+    MemberList=Row(USER),
+    MemberAdd=Row(MEMBERS, fields(peerURLs=["http://" + UNUSED_ADDRESS])),
+    MemberRemove=Row(MEMBERS, lambda s: {"ID": int(s.pending_member()["id"], 16)}),
+    MemberUpdate=Row(MEMBERS, lambda s: {"ID": s.learner(), "peerURLs": ["http://" + UNUSED_ADDRESS]},
+                     "cluster.moved"),
+    MemberPromote=Row(MEMBERS, lambda s: {"ID": s.learner()}),
+) | service(
+    "kvstore.v1.KvStore",
+    Put=Row(WRITE, fields(key=b"k/w")),
+    Upload=Row(WRITE, fields(key=b"k/w", value=b"v", value_bytes=1)),
+    Get=Row(READ, fields(key=KEY)),
+    Download=Row(READ, fields(key=KEY)),
+    Delete=Row(WRITE, lambda s: {"key": s.key()}),
+    DeleteRange=Row(WRITE, lambda s: {"range": {"prefix": s.key()}}),
+    List=Row(READ, fields(range=KEYS)),
+    Export=Row(READ, fields(range=KEYS)),
+    Txn=Row(WRITE, fields(then_ops=[NATIVE_PUT])),
+    # A user without the permission gets an error for each operation.
+    Batch=Row(WRITE, fields(operations=[NATIVE_PUT])),
+    Watch=Row(READ, fields(range=KEYS, from_revision=2)),
+    GrantLease=Row(USER, fields(ttl_ms=3_600_000)),
+    KeepAlive=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
+    GetLease=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
+    RevokeLease=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
+    ListLeases=Row(USER),
+    ClusterStatus=Row(USER),
+    AddNode=Row(MEMBERS, fields(header={"timeout_ms": 1000}, node_id="new", address=UNUSED_ADDRESS)),
+    RemoveNode=Row(MEMBERS, lambda s: {"node_id": s.pending_member()["node_id"]}),
+    TransferLeader=Row(MAINTAIN, fields(node_id="node1")),
+    Health=Row(ANYONE),
+    Metrics=Row(USER),
+    Compact=Row(MAINTAIN, fields(revision=2)),
+    BumpRevision=Row(MAINTAIN, fields(revision=9000)),
+    Hash=Row(MAINTAIN),
+    TakeSnapshot=Row(MAINTAIN),
+    SaveSnapshot=Row(BACKUP),
+    Login=Row(ANYONE, fields(user="root", password=ROOT_PASSWORD)),
+) | service(
+    "grpc.health.v1.Health",
+    Check=Row(ANYONE),
+    Watch=Row(ANYONE),
+) | service(
+    # It describes only the files in proto/.
+    "grpc.reflection.v1.ServerReflection",
+    ServerReflectionInfo=Row(ANYONE, fields(list_services="*")),
+)
