@@ -385,8 +385,8 @@ class _Fixture:
 class Cluster(_Fixture, Endpoints):
     """kvstore servers.  `options` configure the plugin, and `settings` are keys for --set.
 
-    With `pki` (see tests/cluster/security/pki.py), each node has certificates in `node.tls_dir`, and
-    requests use TLS.  `tls` and `authorization` identify the client, see Server.use().
+    With `pki` (see tests/cluster/security/pki.py), each node has certificates in `node.tls_dir`,
+    and requests use TLS.  `tls` and `authorization` identify the client, see Server.use().
     """
 
     def __init__(self, size=1, *, engine=None, options=None, settings=None, compatibility="etcd",

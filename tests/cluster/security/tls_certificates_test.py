@@ -63,7 +63,8 @@ def test_bad_certificates_are_refused():
 
 def test_certificate_is_required_or_ignored():
     pki = Pki()
-    with tls_node({"tls.client_certificate": "required"}, pki=pki, tls=pki.user("app")) as (node, _):
+    settings = {"tls.client_certificate": "required"}
+    with tls_node(settings, pki=pki, tls=pki.user("app")) as (node, _):
         for port in ports(node):
             equal(alert(port, context_for(pki.client())), "CERTIFICATE_REQUIRED")
             equal(alert(port, context_for(pki.client(), TLS_1_2)), "HANDSHAKE_FAILURE")
@@ -169,7 +170,8 @@ def test_expiry_ends_connections_and_tickets():
 def test_bad_files_keep_the_old_certificate():
     with tls_node({"tls.reload_ms": 3_600_000}) as (node, pki):
         folder, old_serial = node.tls_dir, served_serial(node)
-        connection, new = open_connection(node, pki.user("app")), pki.node_certificate("node1", days=9)
+        connection = open_connection(node, pki.user("app"))
+        new = pki.node_certificate("node1", days=9)
         cases = [("node.key", new.key_pem()[:100], "node.key contains no complete private key"),
                  ("node.crt", new.pem(), "node.key is not the key of"),
                  ("ca.crt", pki.ca.pem() + pki.ca.pem()[:200], "certificate number 2 is damaged"),

@@ -14,7 +14,7 @@ PROBE = b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 def tls_node(settings=None, *, pki=None, tls=None, **options):
     """Yields a node and its Pki.  `options` apply to both API plugins."""
     pki = pki or Pki()
-    cluster = Cluster(pki=pki, tls=tls, settings={"tls.reload_ms": 50, "tls.peers": "off"} | (settings or {}))
+    cluster = Cluster(pki=pki, tls=tls, settings={"tls.reload_ms": 50} | (settings or {}))
     for name, value in options.items():
         cluster[0].settings |= {f"apis.{i}.options.{name}": value for i in (0, 1)}
     if options:

@@ -14,7 +14,8 @@ from pki import SERVER, Pki, write
 
 
 def run(settings, *flags, **environment):
-    flags += tuple(f"--set={key}={json.dumps(value, default=str)}" for key, value in settings.items())
+    flags += tuple(f"--set={key}={json.dumps(value, default=str)}"
+                   for key, value in settings.items())
     return subprocess.run([BUILD / "bin/kvstore-server", "--node-id=node1", *flags], text=True,
                           capture_output=True, timeout=TIMEOUT, env=os.environ | environment)
 
@@ -70,7 +71,8 @@ def test_wrong_certificates_are_refused():
             ({"names": ["spiffe://b/kvstore/node/node1"]}, 'cluster "b", but cluster_name is'),
             ({"names": ["a.example"]}, "has no URI spiffe://kvstore/kvstore/node/NAME")]:
         check({"tls.dir": pki.node("node1", **changes)}, message)
-    check({"tls.dir": pki.node("node1", names=["a.example"]), "tls.peer_names": ["*.example"]}, None)
+    check({"tls.dir": pki.node("node1", names=["a.example"]), "tls.peer_names": ["*.example"]},
+          None)
     check({"tls.dir": pki.node("node1", names=[], usages=[SERVER]), "tls.peers": "off"}, None)
 
 

@@ -34,8 +34,8 @@ def test_large_values_and_watches():
     with tls_node() as (node, _):
         large, medium = random.randbytes(12 * MIB), random.randbytes(MIB)
         assert node.http("PUT", "/api/v1/kv/large", large)[0] < 300
-        assert node.http("GET", "/api/v1/kv/large", headers={"Accept": "application/octet-stream"}) \
-            == (200, large)
+        raw = {"Accept": "application/octet-stream"}
+        assert node.http("GET", "/api/v1/kv/large", headers=raw) == (200, large)
         with Stream(node.watch.Watch) as stream, \
                 contextlib.closing(node.connect(node.http_port)) as http:
             stream.send(create_request={"key": b"k"})
@@ -159,7 +159,8 @@ def test_common_clients():
         run(*curl, "-XPUT", "-dvalue", f"https://localhost:{node.http_port}/api/v1/kv/a")
         assert "dmFsdWU=" in run(*curl, '-d{"key":"YQ=="}', f"https://{node.address}/v3/kv/range")
         equal(node.using(tls=user).etcdctl("get", "a"), "a\nvalue\n")
-        assert f"https://{node.address}" in node.etcdctl("member", "list")
+        urls = f"https://{node.raft_address}, https://{node.address}"
+        assert urls in node.etcdctl("member", "list")
 
         openssl = ["openssl", "s_client", "-CAfile", ca, "-verify_return_error", "-verify_ip",
                    "127.0.0.1", "-cert", certificate, "-key", key, "-connect"]

@@ -136,6 +136,15 @@ TEST_CASE("a flood of key updates ends the session") {
   CHECK(update_keys(33).status == KVS_E_UNREACHABLE);
 }
 
+TEST_CASE("the output of a session is limited") {
+  Node a("a"), b("b");
+  std::string names = uri("node/b");
+  while (names.size() < (300 << 10)) names += ",DNS:" + std::string(200, 'x');
+  Certificate({"b"}, &ca(), names).write(b.dir.path() + "/node");
+  b.service.refresh(std::time(nullptr), false);
+  CHECK(Link(a, b).shake_hands() == KVS_E_UNREACHABLE);
+}
+
 TEST_CASE("tickets stop working after a day") {
   Node node("a");
   RawClient first(node, TLS1_2_VERSION);
