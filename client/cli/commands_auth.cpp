@@ -38,10 +38,9 @@ int run_auth_login(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_auth_logout(const Options& options, client::Client& client, Io& io) {
-  return run_auth_request(
-      options, client, io, {"POST", "/logout", Json::object()}, [&](const Json& user) {
-        io.out << "OK all sessions of " << field_text(user, "name") << " have ended\n";
-      });
+  return run_auth_request(options, client, io, {"POST", "/logout"}, [&](const Json& user) {
+    io.out << "OK all sessions of " << field_text(user, "name") << " have ended\n";
+  });
 }
 
 std::string expiry_of(const Json& key) {

@@ -68,9 +68,14 @@ void add_program_options(CLI::App& app, Options& options) {
 
 // load_credentials() reads the variables of the credentials, because a flag overrides all of them.
 void add_security_options(CLI::App& app, SecurityOptions& security) {
+  // An unset shell variable must not turn TLS off, or select another credential.
+  const auto check_path = [](const std::string& path) {
+    return std::string(path.empty() ? "the path is empty" : "");
+  };
   app.add_option("--tls", security.tls_dir,
                  "Directory with ca.crt, and optionally client.crt, client.key and crl.pem")
       ->envname("KVSTORE_TLS")
+      ->check(check_path)
       ->type_name("PATH");
   CLI::Option* user =
       app.add_option("--user", security.user, "Log in as this user (or KVSTORE_USER)")
@@ -80,10 +85,12 @@ void add_security_options(CLI::App& app, SecurityOptions& security) {
       app.add_option(
              "--password-file", security.password_file,
              "File with the password (or KVSTORE_PASSWORD_FILE, KVSTORE_PASSWORD; default: ask)")
+          ->check(check_path)
           ->type_name("PATH");
   app.add_option(
          "--token-file", security.token_file,
          "File with a service key or a session token (or KVSTORE_TOKEN_FILE, KVSTORE_TOKEN)")
+      ->check(check_path)
       ->type_name("PATH")
       ->excludes(user)
       ->excludes(password);

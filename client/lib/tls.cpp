@@ -182,13 +182,21 @@ Result<std::shared_ptr<TlsContext>> TlsContext::create(const TlsOptions& options
   }
   auto out = std::make_shared<TlsContext>();
   out->options_ = options;
-  out->file_stamps_ = stamps_of(options);
   if (options.empty()) return out;
-  auto context = load_context(options);
-  if (!context) return context.error();
-  out->context_ = *context;
-  SSL_CTX_sess_set_new_cb(context->get(), TlsStream::Callbacks::on_ticket);
+  if (auto error = out->load()) return *error;
   return out;
+}
+
+std::optional<Error> TlsContext::load() {
+  auto stamps = stamps_of(options_);
+  if (context_ && stamps == file_stamps_) return std::nullopt;
+  const auto context = load_context(options_);
+  if (!context) return context.error();
+  context_ = *context;
+  SSL_CTX_sess_set_new_cb(context_.get(), TlsStream::Callbacks::on_ticket);
+  file_stamps_ = std::move(stamps);
+  tickets_.clear();
+  return std::nullopt;
 }
 
 std::shared_ptr<TlsContext> TlsContext::create_unverified() {
@@ -199,15 +207,8 @@ std::shared_ptr<TlsContext> TlsContext::create_unverified() {
 
 SSL* TlsContext::open(const std::string& server) {
   const std::lock_guard lock(mutex_);
-  if (auto stamps = stamps_of(options_); !context_ || stamps != file_stamps_) {
-    // Loading fails while the files are being replaced.  The old ones then stay in use.
-    if (auto context = load_context(options_)) {
-      context_ = *context;
-      SSL_CTX_sess_set_new_cb(context_.get(), TlsStream::Callbacks::on_ticket);
-      file_stamps_ = std::move(stamps);
-      tickets_.clear();
-    }
-  }
+  // Loading fails while the files are being replaced.  The old ones then stay in use.
+  static_cast<void>(load());
   SSL* ssl = SSL_new(context_.get());
   if (ssl == nullptr) throw std::bad_alloc();
   SSL_set_verify(ssl, verifies_ ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nullptr);

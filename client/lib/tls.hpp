@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -32,6 +33,8 @@ class TlsContext {
   friend class TlsStream;
   using Ticket = std::shared_ptr<ssl_session_st>;
 
+  // Reads the files if they have changed.
+  std::optional<Error> load();
   // Returns a connection with the current files, and with the ticket of `server` if there is one.
   SSL* open(const std::string& server);
   void keep_ticket(const std::string& server, const SSL* ssl, const ssl_session_st* session);

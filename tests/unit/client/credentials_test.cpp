@@ -1,8 +1,8 @@
 // Goal: a client with a password logs in as rarely as possible, and never sends a request twice
 // unless the server has rejected its token.  A call that waits for TLS can be cancelled.
 // Method: scripted servers that issue the tokens t1, t2 and so on.
-#include <algorithm>
 #include <future>
+#include <thread>
 
 #include <kvstore/client/async.hpp>
 
@@ -73,6 +73,14 @@ TEST_CASE("an expired session is renewed before the request") {
   CHECK(client->token()->text == "t3");
   CHECK(trace(server) == Lines{"login", "Bearer t1", "login", "Bearer t2", "login"});
   CHECK(server.connection_count() == 1);
+}
+
+TEST_CASE("a session is renewed after three quarters of its lifetime") {
+  const ScriptedServer server(with_logins(400, accept));
+  auto client = Client::create(as_user(server.url()));
+  CHECK(client->token()->text == "t1");
+  std::this_thread::sleep_for(std::chrono::milliseconds(300));
+  CHECK(client->token()->text == "t2");
 }
 
 TEST_CASE("a rejected session is replaced once, and a rejected service key never") {
