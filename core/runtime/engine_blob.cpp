@@ -50,6 +50,17 @@ void end(kvs_blob* b, Status why) {
   b->delivered = 0;
 }
 
+// The holder of the session secret could log in to the running cluster as any user.
+Status omit_session_secret(kv::View* view, wire::SnapshotFrames* frames) {
+  Result<std::string> value = std::string();
+  const Status found = view->get(kv::kTableSystem, kv::auth::kSettingsKey, [&](Bytes stored) {
+    value = kv::auth::with_session_secret(stored, "");
+  });
+  if (!found.ok()) return found.code() == Code::kNotFound ? Status() : found;
+  if (value) frames->replace_record(kv::auth::kSettingsKey, *value);
+  return value.status();
+}
+
 Status begin(kvs_blob* b) {
   Gate& gate = b->engine->gate();
   if (const std::optional<CallCopy> call = std::exchange(b->pending, std::nullopt)) {
@@ -74,7 +85,7 @@ Status begin(kvs_blob* b) {
   b->audit.finish(revisions->current);
   b->view = std::move(*view);
   b->frames.emplace(b->view.get(), wire::snapshot_file_chain(b->piece));
-  return Status();
+  return omit_session_secret(b->view.get(), &*b->frames);
 }
 
 // Whether the blob may still be read.

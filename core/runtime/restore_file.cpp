@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <fstream>
+#include <list>
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -10,7 +11,9 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "kv/auth/records.hpp"
 #include "kv/records/system_records.hpp"
+#include "runtime/auth/tokens.hpp"
 #include "runtime/durable_file.hpp"
 #include "runtime/restore_pairs.hpp"
 #include "seal/sealed_file.hpp"
@@ -83,18 +86,22 @@ Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
   return kv::encode_machine(*machine);
 }
 
-// Writes the pairs to the plugin, raising the revision in the machine record.
-Status put_bumped(plugin::Restore* restore, uint64_t revision,
-                  std::span<const wire::SnapshotPair> pairs) {
-  const auto is_machine = [](const wire::SnapshotPair& pair) {
-    return pair.table == kv::kTableSystem && pair.key == kv::kMachineKey;
-  };
-  const auto found = std::find_if(pairs.begin(), pairs.end(), is_machine);
-  if (found == pairs.end()) return put_pairs(restore, pairs);
-  const Result<std::string> bumped = bump_machine(found->value, revision);
-  if (!bumped) return bumped.status();
+// Writes the pairs to the plugin. Raises the revision, and draws a new session secret.
+Status put_renewed(plugin::Restore* restore, uint64_t revision,
+                   std::span<const wire::SnapshotPair> pairs) {
   std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
-  changed[static_cast<size_t>(found - pairs.begin())].value = *bumped;
+  std::list<std::string> values;
+  for (wire::SnapshotPair& pair : changed) {
+    const bool is_machine = pair.key == kv::kMachineKey;
+    if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
+      continue;
+    const Result<std::string> value =
+        is_machine
+            ? bump_machine(pair.value, revision)
+            : kv::auth::with_session_secret(pair.value, secure_random(kv::auth::kSecretBytes));
+    if (!value) return value.status();
+    pair.value = values.emplace_back(*value);
+  }
   return put_pairs(restore, changed);
 }
 
@@ -170,7 +177,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   Result<plugin::Restore> restore = state->restore();
   if (!restore) return restore.status();
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
-    return put_bumped(&*restore, file.revision, pairs);
+    return put_renewed(&*restore, file.revision, pairs);
   });
   if (Status s = read_file(file, in.fd, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {

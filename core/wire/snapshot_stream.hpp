@@ -52,6 +52,10 @@ class SnapshotFrames {
   // encoded configuration, at most kSnapshotChunkBytes, or empty to omit it.
   explicit SnapshotFrames(kv::View* view, uint32_t chain = 0, std::string configuration = {})
       : view_(view), body_(std::move(configuration)), chain_(chain) {}
+  // Writes `value` instead of the stored value of this key in kTableSystem.  Call it before next().
+  void replace_record(Bytes key, std::string value) {
+    replaced_ = {std::string(key), std::move(value)};
+  }
   // Appends the next piece of the stream.  At the end, appends nothing and returns false.
   // Errors: those of the view; CORRUPT for a pair larger than kSnapshotPairBytesMax.
   Result<bool> next(std::string* out);
@@ -64,6 +68,7 @@ class SnapshotFrames {
   std::unique_ptr<kv::Cursor> cursor_;  // over table_; null until opened
   bool at_pair_ = false;                // the cursor is at an unconsumed pair
   std::string body_;
+  std::pair<std::string, std::string> replaced_;  // an empty key: none
   uint32_t table_ = 0;
   uint32_t chain_;
   uint64_t pairs_ = 0;

@@ -60,7 +60,8 @@ Result<bool> SnapshotFrames::fill() {
       continue;
     }
     const Bytes key = cursor_->key();
-    const Bytes value = cursor_->value();
+    const bool is_replaced = table_ == kv::kTableSystem && !key.empty() && key == replaced_.first;
+    const Bytes value = is_replaced ? Bytes(replaced_.second) : cursor_->value();
     const size_t pair_bytes = key.size() + value.size() + kPairOverheadMax;
     if (pair_bytes > kSnapshotPairBytesMax)
       return Status(Code::kCorrupt,

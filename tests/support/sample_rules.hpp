@@ -19,6 +19,7 @@ template <typename... Records>
 kv::auth::Change rules_change(uint64_t base_revision, kv::auth::Mode mode,
                               const Records&... records) {
   const kv::auth::Settings settings{mode, base_revision + 1, 1'000,
+                                    std::string(kv::auth::kSecretBytes, 's'),
                                     std::string(kv::auth::kSecretBytes, 's')};
   return {base_revision, {encode(settings), encode(records)...}, {}};
 }

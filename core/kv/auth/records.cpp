@@ -48,6 +48,7 @@ Record encode(const Settings& settings) {
   e.varint(settings.revision);
   e.varint(settings.next_number);
   e.raw(settings.secret);
+  e.bytes(settings.session_secret);
   return record;
 }
 
@@ -95,10 +96,19 @@ Result<Settings> decode_settings(Bytes value) {
   settings.revision = d.varint();
   settings.next_number = d.varint();
   settings.secret = d.raw(kSecretBytes);
+  settings.session_secret = d.bytes();
+  if (!settings.session_secret.empty() && settings.session_secret.size() != kSecretBytes) d.fail();
   if (!d.done() || mode > static_cast<uint8_t>(Mode::kOn) || settings.next_number == 0)
     return corrupt("the record of the auth settings is malformed");
   settings.mode = static_cast<Mode>(mode);
   return settings;
+}
+
+Result<std::string> with_session_secret(Bytes value, Bytes session_secret) {
+  Result<Settings> settings = decode_settings(value);
+  if (!settings) return settings.status();
+  settings->session_secret = session_secret;
+  return encode(*settings).second;
 }
 
 Result<User> decode_user(Bytes key, Bytes value) {

@@ -32,6 +32,12 @@ inline constexpr size_t kRecordBytesMax = 256 << 10;
 // For the names of users and roles, and for the labels of service keys.
 inline constexpr size_t kNameBytesMax = 128;
 inline constexpr size_t kSecretBytes = 32;
+inline constexpr size_t kPasswordBytesMax = 511;  // the limit of crypt(3)
+
+inline bool is_valid_password(Bytes password) {
+  return !password.empty() && password.size() <= kPasswordBytesMax &&
+         password.find('\0') == Bytes::npos;
+}
 
 enum class Mode : uint8_t {
   kOff = 0,
@@ -48,7 +54,10 @@ struct Settings {
   Mode mode = Mode::kOff;
   uint64_t revision = 0;     // of the rules: increases by 1 with each change
   uint64_t next_number = 1;  // for the next user or role; numbers are never reused
-  std::string secret;        // kSecretBytes that sign session tokens; empty at revision 0
+  // Each secret has kSecretBytes, and is empty at revision 0.
+  std::string secret;  // marks service keys, and is not enough to forge one
+  // Signs session tokens.  A backup does not contain it, and a restore draws a new one.
+  std::string session_secret = {};
   bool operator==(const Settings&) const = default;
 };
 
@@ -94,5 +103,7 @@ Result<Settings> decode_settings(Bytes value);
 Result<User> decode_user(Bytes key, Bytes value);
 Result<Role> decode_role(Bytes key, Bytes value);
 Result<ServiceKey> decode_service_key(Bytes key, Bytes value);
+// Returns the value of kSettingsKey with another session secret, which may be empty.
+Result<std::string> with_session_secret(Bytes value, Bytes session_secret);
 
 }  // namespace kvstore::kv::auth

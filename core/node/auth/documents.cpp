@@ -18,7 +18,6 @@ constexpr Names kAccessNames = {"read", "write", "grant"};
 constexpr Names kCapabilityNames = {"maintain", "members", "backup"};
 constexpr Names kModeNames = {"off", "observe", "on"};
 
-constexpr size_t kPasswordBytesMax = 511;  // the limit of crypt(3)
 constexpr size_t kHashBytesMax = 255;
 constexpr size_t kFieldBytesShown = 64;
 
@@ -169,12 +168,9 @@ std::string Arguments::name(const char* field) {
 
 std::optional<std::string> Arguments::password() {
   std::optional<std::string> password = text("password");
-  if (!password) return std::nullopt;
-  if (!password->empty() && password->size() <= kPasswordBytesMax &&
-      password->find('\0') == std::string::npos) {
-    return password;
-  }
-  fail("'password' must have 1 to " + std::to_string(kPasswordBytesMax) + " bytes, none of them 0");
+  if (!password || kv::auth::is_valid_password(*password)) return password;
+  fail("'password' must have 1 to " + std::to_string(kv::auth::kPasswordBytesMax) +
+       " bytes, none of them 0");
   return std::nullopt;
 }
 

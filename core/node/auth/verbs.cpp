@@ -41,6 +41,7 @@ struct VerbCall {
   kv::auth::Change take_change() {
     change.base_revision = settings.revision++;
     if (settings.secret.empty()) settings.secret = inputs.secret;
+    if (settings.session_secret.empty()) settings.session_secret = inputs.session_secret;
     put(settings);
     return std::move(change);
   }

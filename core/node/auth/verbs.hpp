@@ -13,8 +13,9 @@ namespace kvstore::node::auth {
 
 // The inputs of a verb that are not deterministic or take long to compute.
 struct VerbInputs {
-  uint64_t now_ms = 0;        // Unix time
-  std::string secret;         // kSecretBytes random bytes; used by the first change of a cluster
+  uint64_t now_ms = 0;  // Unix time
+  // Each has kSecretBytes random bytes, and is used if the rules do not have it yet.
+  std::string secret, session_secret;
   std::string password_hash;  // the hash of new_password(), if there is one
   // For auth.key.create.
   uint64_t key_id = 0;  // random, in 1..2^53-1

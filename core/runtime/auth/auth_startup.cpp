@@ -7,7 +7,6 @@
 #include "base/log.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/auth_verbs.hpp"
-#include "runtime/auth/tokens.hpp"
 #include "runtime/durable_file.hpp"
 
 namespace kvstore::node::runtime {
@@ -54,8 +53,7 @@ void AuthStartup::remove_mark_when_safe(const Node& node) {
 void AuthStartup::create_administrator() {
   const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
   if (rules->mode() == kv::auth::Mode::kOn) return end_attempt(Status());
-  auth::VerbInputs inputs;
-  inputs.secret = secure_random(kv::auth::kSecretBytes);
+  auth::VerbInputs inputs = verb_inputs(*gate_, *rules);
   inputs.password_hash = gate_->options().root_password_hash;
   const uint64_t deadline_ms = gate_->deadline_ms(kvs_call{});
   propose_change(gate_, auth::first_administrator(*rules, inputs), {}, deadline_ms,

@@ -10,7 +10,6 @@
 #include "kv/commands/validate.hpp"
 #include "node/auth/verbs.hpp"
 #include "node/json_fields.hpp"
-#include "runtime/auth/passwords.hpp"
 #include "runtime/auth/tokens.hpp"
 
 namespace kvstore::node::runtime {
@@ -43,13 +42,6 @@ Status check_member_list(const std::string& status_json) {
           Reason::kNoContact};
 }
 
-// A hash with a high cost would let every login of its user occupy the login thread.
-Status check_imported_hash(const Control& control) {
-  if (control.verb != "auth.user.put") return Status();
-  const std::string hash = JsonFields(control.json).string("password_hash", "");
-  return hash.empty() ? Status() : check_hash_cost(hash);
-}
-
 }  // namespace
 
 Result<std::string> login_credential(const std::string& json) {
@@ -62,6 +54,15 @@ Result<std::string> login_credential(const std::string& json) {
     return invalid_argument("the only fields of auth.login are 'user' and 'password'");
   // No user has a colon in the name, and an empty name always fails.
   return basic_credential(user.find(':') == std::string::npos ? user : "", password);
+}
+
+auth::VerbInputs verb_inputs(const Gate& gate, const kv::auth::Rules& rules) {
+  auth::VerbInputs inputs;
+  inputs.now_ms = gate.parts().clock->wall_ms();
+  inputs.secret =
+      rules.revision() == 0 ? secure_random(kv::auth::kSecretBytes) : rules.settings().secret;
+  inputs.session_secret = secure_random(kv::auth::kSecretBytes);
+  return inputs;
 }
 
 void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller& caller,
@@ -94,8 +95,9 @@ void AuthVerbs::login(ControlPtr control, const Verdict& verdict) {
     const uint64_t ttl_ms = gate_->options().session_ms;
     const Session session{caller.user, caller.generation, gate_->parts().clock->wall_ms() + ttl_ms};
     nlohmann::ordered_json out;
-    out["token"] = make_session_token(session, gate_->parts().machine->rules()->settings().secret,
-                                      gate_->parts().cluster_id());
+    out["token"] =
+        make_session_token(session, gate_->parts().machine->rules()->settings().session_secret,
+                           gate_->parts().cluster_id());
     out["expires_ms"] = session.expires_ms;
     out["ttl_ms"] = ttl_ms;
     gate_->metrics().login(Status());
@@ -121,7 +123,6 @@ void AuthVerbs::step(const JobPtr& job) {
   const Status allowed =
       gate_->recheck(*rules, &job->verdict, {.arguments = &control.json, .action = control.verb});
   if (!allowed.ok()) return finish(job, allowed);
-  if (Status s = check_imported_hash(control); !s.ok()) return finish(job, s);
 
   const std::optional<std::string> password = auth::new_password(control.verb, control.json);
   if (password && !job->secure) {
@@ -169,10 +170,7 @@ void AuthVerbs::check_members(const JobPtr& job) {
 void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool turns_on,
                         bool force) {
   const Control& control = *job->control;
-  auth::VerbInputs inputs;
-  inputs.now_ms = gate_->parts().clock->wall_ms();
-  inputs.secret =
-      rules.revision() == 0 ? secure_random(kv::auth::kSecretBytes) : rules.settings().secret;
+  auth::VerbInputs inputs = verb_inputs(*gate_, rules);
   inputs.password_hash = job->password_hash;
   if (control.verb == "auth.key.create") {
     inputs.key_id = 1 + read_be64(secure_random(8).data()) % kKeyIdMax;

@@ -8,12 +8,16 @@
 #include <memory>
 #include <string>
 
+#include "node/auth/verbs.hpp"
 #include "runtime/auth/gate.hpp"
 
 namespace kvstore::node::runtime {
 
 // Returns the Basic credential in the arguments of auth.login, or INVALID.
 Result<std::string> login_credential(const std::string& json);
+
+// Returns the time and the secrets for a change of these rules.
+auth::VerbInputs verb_inputs(const Gate& gate, const kv::auth::Rules& rules);
 
 // Proposes a change of the rules.  `done` runs on `kvs-auth`.
 void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller& caller,

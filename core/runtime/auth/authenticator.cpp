@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include <kvstore/sdk/auth_code.hpp>
+#include <kvstore/sdk/text/auth_scheme.hpp>
 #include <kvstore/sdk/text/base64.hpp>
 
 #include <fmt/format.h>
@@ -18,7 +18,8 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr Bytes kUserPrincipal = "user:";
-constexpr size_t kBasicBytesMax = (kv::auth::kNameBytesMax + 1 + kPasswordBytesMax + 2) / 3 * 4;
+constexpr size_t kBasicBytesMax =
+    (kv::auth::kNameBytesMax + 1 + kv::auth::kPasswordBytesMax + 2) / 3 * 4;
 
 struct CachedCredential {
   uint64_t authenticator = 0;
@@ -121,8 +122,8 @@ Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call&
 
 Identified Authenticator::identify_token(const kv::auth::Rules& rules, Bytes token,
                                          uint64_t* expires_ms) const {
-  // The secret never changes once it exists.  From then on, a wrong tag is final.
-  const std::string& secret = rules.settings().secret;
+  // A cluster's secrets never change once they exist.  From then on, a wrong tag is final.
+  const std::string& secret = rules.settings().session_secret;
   const std::string cluster_id = parts_.cluster_id();
   if (secret.empty() || cluster_id.empty()) return foreign_token(has_token_format(token));
   if (token.starts_with(kServiceKeyPrefix)) return identify_key(rules, token, expires_ms);
@@ -151,7 +152,7 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   const size_t colon = pair.find(':');
   if (colon == 0 || colon > kv::auth::kNameBytesMax) return wrong_password();
   const Bytes name = Bytes(pair).substr(0, colon), password = Bytes(pair).substr(colon + 1);
-  if (!is_valid_password(password)) return wrong_password();
+  if (!kv::auth::is_valid_password(password)) return wrong_password();
 
   const kv::auth::User* user = rules.user(name);
   PasswordAttempt attempt{client_network(address), std::string(name),

@@ -126,8 +126,9 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
   const bool refuses = access.login || (enforces(rules) && !access.probe);
   const bool observes = rules.mode() == kv::auth::Mode::kObserve && !access.probe;
   verdict->unverified = std::move(who.unverified);
-  // Even if nothing is refused here, the cluster may already have turned auth on.
-  verdict->pending = who.may_become_valid;
+  // Even if nothing is refused here, the cluster may already have turned auth on.  Certificates
+  // without a user are normal while auth is off, so they must not cost a barrier.
+  verdict->pending = who.may_become_valid && (refuses || call.credential.len != 0);
   if (who.user != nullptr) {
     verdict->caller = who.caller;
     verdict->user = who.user->name;

@@ -6,15 +6,16 @@
 #include <fmt/format.h>
 #include <openssl/crypto.h>
 
+#include "kv/auth/records.hpp"
 #include "runtime/auth/tokens.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
+using kv::auth::is_valid_password;
+using kv::auth::kPasswordBytesMax;
+
 constexpr size_t kSaltBytes = 16;
-// The encoded parameters for the costs 1 to kYescryptCostMax.
-constexpr Bytes kYescryptPrefixes[kYescryptCostMax] = {"$y$j75$", "$y$j85$", "$y$j7T$", "$y$j8T$",
-                                                       "$y$j9T$", "$y$jAT$", "$y$jBT$", "$y$jCT$"};
 
 // Returns an empty string on failure.
 std::string run_crypt(Bytes password, const std::string& setting) {
@@ -27,11 +28,6 @@ std::string run_crypt(Bytes password, const std::string& setting) {
 }
 
 }  // namespace
-
-bool is_valid_password(Bytes password) {
-  return !password.empty() && password.size() <= kPasswordBytesMax &&
-         password.find('\0') == Bytes::npos;
-}
 
 std::string make_hash_setting(uint64_t cost) {
   KVS_ASSERT(cost >= 1 && cost <= kYescryptCostMax);
@@ -50,25 +46,8 @@ Result<std::string> hash_password(Bytes password, uint64_t cost) {
   return Status(Code::kBusy, "not enough memory to hash the password: lower auth.hash_cost");
 }
 
-Status check_hash_cost(Bytes hash) {
-  for (const Bytes prefix : kYescryptPrefixes) {
-    if (hash.starts_with(prefix)) return Status();
-  }
-  for (uint64_t cost = 4; cost <= kBcryptCostMax; ++cost) {
-    for (const char variant : {'a', 'b', 'y'}) {
-      if (hash.starts_with(fmt::format("$2{}${:02}$", variant, cost))) return Status();
-    }
-  }
-  return {Code::kInvalid,
-          fmt::format("'password_hash' must be a yescrypt hash with a cost of at most {}, or a "
-                      "bcrypt hash with a cost of at most {}",
-                      kYescryptCostMax, kBcryptCostMax),
-          Reason::kInvalidArgument};
-}
-
 bool password_matches(Bytes password, const std::string& hash) {
-  return is_valid_password(password) && check_hash_cost(hash).ok() &&
-         secrets_equal(run_crypt(password, hash), hash);
+  return is_valid_password(password) && secrets_equal(run_crypt(password, hash), hash);
 }
 
 }  // namespace kvstore::node::runtime

@@ -26,13 +26,12 @@ struct Session {
   bool operator==(const Session&) const = default;
 };
 
-// In these functions, `secret` is the replicated secret of the access rules.
-
+// `secret` is Settings::session_secret.  An empty one verifies nothing.
 std::string make_session_token(const Session& session, Bytes secret, Bytes cluster_id);
 // Returns nothing unless this cluster issued the token.  Does not check the expiry time.
 std::optional<Session> open_session_token(Bytes token, Bytes secret, Bytes cluster_id);
 
-// A service key does not depend on the cluster's id, so it stays valid after a restore.
+// `secret` is Settings::secret, so a service key stays valid after a restore.
 std::string make_service_key(uint64_t id, Bytes secret);
 // Returns the id of a key that was issued with this secret.  The caller must still compare the
 // key's SHA-256 with its record.
