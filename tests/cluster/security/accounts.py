@@ -3,9 +3,10 @@ import contextlib
 import http.client
 import json
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import TIMEOUT, Cluster, basic, equal
+from harness import TIMEOUT, Cluster, basic, equal, wait_for
 
 ROOT = basic("root", "root secret")
 APP = basic("app", "app secret")
@@ -38,7 +39,9 @@ def add_root(node):
 
 
 def set_state(node, state):
-    ok(node, "PUT", "/auth", {"state": state, "force": True})
+    """Waits until the leader has heard from all members."""
+    request = ("PUT", "/auth", {"state": state, "force": True})
+    wait_for(f"auth to be {state}", lambda: outcome(node, node.authorization, *request) == "ok")
 
 
 class Client:
@@ -49,19 +52,22 @@ class Client:
         self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, TIMEOUT,
                                                      (source, 0))
 
-    def open(self, method, path, body=None, headers=None):
-        """Returns the response without reading its body."""
+    def start(self, method, path, body=None, headers=None):
+        """Sends a request without waiting for the response."""
         headers = dict(headers or {})
         if self.authorization:
             headers["Authorization"] = self.authorization
         if isinstance(body, dict):
             body, headers["Content-Type"] = json.dumps(body), "application/json"
         self.connection.request(method, "/api/v1" + path, body, headers)
-        return self.connection.getresponse()
 
     def send(self, *request):
+        self.start(*request)
+        return self.receive()
+
+    def receive(self):
         """Returns the status and the body, which is parsed if it is JSON."""
-        self.response = self.open(*request)
+        self.response = self.connection.getresponse()
         body = self.response.read()
         is_json = self.response.getheader("Content-Type", "").startswith("application/json")
         return self.response.status, json.loads(body) if is_json and body else body
@@ -101,5 +107,35 @@ def service_key(node, user="app", **fields):
 def watch(node, authorization, query):
     """Yields the lines of a watch.  The last one is the error, also if the watch is refused."""
     with contextlib.closing(Client(node, authorization)) as client:
-        response = client.open("GET", "/watch?" + query, None, {"Accept": "application/x-ndjson"})
-        yield from map(json.loads, response)
+        client.start("GET", "/watch?" + query, None, {"Accept": "application/x-ndjson"})
+        yield from map(json.loads, client.connection.getresponse())
+
+
+class Load:
+    """Calls each function repeatedly on its own thread.  Leaving the block raises their errors."""
+
+    def __init__(self, functions):
+        self.rounds, self._stopped = [0] * len(functions), False
+        self._pool = ThreadPoolExecutor(len(functions))
+        self._futures = [self._pool.submit(self._repeat, *item) for item in enumerate(functions)]
+
+    def _repeat(self, index, function):
+        while not self._stopped:
+            function()
+            self.rounds[index] += 1
+
+    def wait(self, rounds=3):
+        """Waits until every function has run this many more times."""
+        wanted = [count + rounds for count in self.rounds]
+        wait_for("the load", lambda: all(
+            count >= goal or future.done()
+            for count, goal, future in zip(self.rounds, wanted, self._futures)))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, error_type, *_):
+        self._stopped = True
+        self._pool.shutdown(wait=False)
+        for future in self._futures if not error_type else []:
+            future.result(2 * TIMEOUT)

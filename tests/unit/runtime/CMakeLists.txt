@@ -7,3 +7,4 @@ kvs_test(runtime_test LABEL unit
 add_dependencies(runtime_test storage-memory transport-loopback)
 
 kvs_test(peer_authenticator_test LABEL unit SOURCES peer_authenticator_test.cpp LINK kvstore_runtime)
+kvs_test(authenticator_test LABEL unit SOURCES authenticator_test.cpp LINK kvstore_credentials)
