@@ -126,7 +126,8 @@ def as_root(node):
 
 def test_calls_match_etcd():
     with with_tls() as cluster, Etcd("--bcrypt-cost=4") as etcd:
-        differences = [row for row in zip(CALLS, results(cluster[0]), results(etcd)) if row[1] != row[2]]
+        rows = zip(CALLS, results(cluster[0]), results(etcd))
+        differences = [row for row in rows if row[1] != row[2]]
         assert not differences, "\n".join(map(repr, differences))
 
 
@@ -177,7 +178,8 @@ def test_python_client_and_gateway():
     with guarded(pki=Pki()) as node:  # this client sends its token only over TLS
         hashed = b"$2b$04$wRoEbWPz1OBkO46uqUVTZurqr7pYswnNK6bUTpx5iRCLB7pLSNsHC"  # of "a"
         node.root.auth.UserAdd(name="app", hashedPassword=base64.b64encode(hashed))
-        node.root.auth.UserGrantRole(user="app", role=node.user(may("read", "write", prefix="app/")).user)
+        role = node.user(may("read", "write", prefix="app/")).user
+        node.root.auth.UserGrantRole(user="app", role=role)
         with etcd3.client("127.0.0.1", node.root.grpc_port, str(node.root.tls / "ca.crt"),
                           timeout=TIMEOUT, user="app", password="a") as client:
             events, cancel = client.watch("app/a")
@@ -190,7 +192,8 @@ def test_python_client_and_gateway():
                 client.get("b")
 
         def post(path, body, token=None):
-            status, text = node.anonymous.request("POST", "/v3/" + path, body, token and {"Authorization": token})
+            headers = token and {"Authorization": token}
+            status, text = node.anonymous.request("POST", "/v3/" + path, body, headers)
             return status, json.loads(text)
         token = post("auth/authenticate", {"name": "app", "password": "a"})[1]["token"]
         equal(post("kv/range", {"key": "YXBwL2E="}, token)[1]["count"], "1")
@@ -218,13 +221,15 @@ def test_locks_and_elections_wait():
 
 def test_watches_outlive_their_session():
     with guarded(settings={"auth.session_ms": 3000}) as node:
-        def log_in():
-            return [("token", node.anonymous.auth.Authenticate(name="root", password=ROOT_PASSWORD).token)]
+        def log_in(metadata=None):
+            return node.anonymous.auth.Authenticate(name="root", password=ROOT_PASSWORD,
+                                                    metadata=metadata).token
 
         def has_expired():
-            return call(node.anonymous, "GET", "/auth", None, {"Authorization": session[0][1]})[0] == 401
+            return call(node.anonymous, "GET", "/auth", None, {"Authorization": token})[0] == 401
 
-        session = log_in()
+        token = log_in()
+        session = [("token", token)]
         with Stream(node.anonymous.watch.Watch, session) as stream:
             stream.send(create_request={"key": b"a"})
             assert not stream.receive().canceled
@@ -237,7 +242,7 @@ def test_watches_outlive_their_session():
             node.root.kv.Put(key=b"a")
             equal(len(stream.receive().events), 1)
             # A client sends its old token with the next login.
-            assert node.anonymous.auth.Authenticate(name="root", password=ROOT_PASSWORD, metadata=session).token
+            assert log_in(session)
             succeed(node.root, "POST", "/auth/logout")
             with fails("UNAVAILABLE", "etcdserver: invalid auth token"):
                 stream.receive()

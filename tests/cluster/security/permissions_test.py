@@ -46,7 +46,7 @@ def test_a_key_is_not_a_range():
             denied(reader, "POST", "/txn", {"then": [{"op": "range", **keys}]})
             denied(reader, "POST", "/txn", {"compares": [{"target": "version", "value": 1, **keys}],
                                             "then": [put("a")]})
-        for keys in ({"key": b"a", "range_end": b"\0"}, prefix(b"a"), {"key": b"\0", "range_end": b"\0"}):
+        for keys in (prefix(b"a"), *({"key": key, "range_end": b"\0"} for key in (b"a", b"\0"))):
             # This also fills the cache of counts, which all clients share.
             assert node.root.kv.Range(limit=1, **keys).more
             for options in ({}, {"limit": 1}, {"count_only": True}, {"serializable": True}):
@@ -171,7 +171,8 @@ def test_another_users_lease():
                 attempt()
         equal(node.state(), before)
         for client, is_listed in ((owner, True), (node.root, True), (other, False)):
-            equal(lease in [one["id"] for one in succeed(client, "GET", "/leases")["leases"]], is_listed)
+            leases = succeed(client, "GET", "/leases")["leases"]
+            equal(lease in [one["id"] for one in leases], is_listed)
             equal(lease in [one.ID for one in client.lease.LeaseLeases().leases], is_listed)
 
 
@@ -194,7 +195,8 @@ def test_another_users_request_id():
 def test_a_revoked_watch_ends_alone():
     with guarded() as node:
         user = node.user(may("read", key="a"), may("read", key="b"))
-        with Stream(user.watch.Watch) as stream, contextlib.closing(user.connect(user.http_port)) as http:
+        http = user.connect(user.http_port)
+        with Stream(user.watch.Watch) as stream, contextlib.closing(http):
             for key in (b"a", b"b"):
                 stream.send(create_request={"key": key})
                 assert not stream.receive().canceled
@@ -252,13 +254,14 @@ def test_anonymous_clients():
             equal((response.status, list(json.load(response)["error"])),
                   (401, ["code", "message", "retryable", "committed"]))
             assert response.headers["WWW-Authenticate"].startswith("Bearer")
-            equal([name for name in ("Revision", "Term") if "X-Kvstore-" + name in response.headers], [])
+            equal({"X-Kvstore-Revision", "X-Kvstore-Term"} & set(response.headers), set())
         for client, is_shown in ((node.anonymous, False), (node.root, True)):
             checks = succeed(client, "GET", "/health")["checks"].values()
             equal(any(check["message"] not in ("ok", "failed") for check in checks), is_shown)
         equal(call(node.anonymous, "GET", "/health?sync")[0], 401)
         deep = '{"user":' + "[" * 30_000 + "]" * 30_000 + "}"
-        equal(call(node.anonymous, "POST", "/auth/login", deep, {"Content-Type": "application/json"})[0], 400)
+        as_json = {"Content-Type": "application/json"}
+        equal(call(node.anonymous, "POST", "/auth/login", deep, as_json)[0], 400)
 
 
 def test_anonymous_bodies_take_half_of_a_limit():
@@ -269,8 +272,9 @@ def test_anonymous_bodies_take_half_of_a_limit():
             """Returns the first status after a header without its body."""
             http = connections.enter_context(contextlib.closing(node.root.connect(node.root.http_port)))
             http.connect()
-            http.sock.sendall(f"POST /api/v1{path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {size}\r\n"
-                              "Content-Type: application/json\r\nExpect: 100-continue\r\n\r\n".encode())
+            http.sock.sendall(f"POST /api/v1{path} HTTP/1.1\r\nHost: localhost\r\n"
+                              f"Content-Length: {size}\r\nContent-Type: application/json\r\n"
+                              "Expect: 100-continue\r\n\r\n".encode())
             return int(http.sock.recv(4096).split()[1])
 
         equal([announce("/batch", 4 * MIB) for _ in range(5)], [100, 100, 401, 401, 401])

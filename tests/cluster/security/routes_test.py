@@ -25,7 +25,8 @@ EVERYTHING = frozenset([*ACCESS, *CAPABILITIES, "read-all"])
 # Refusals may repeat the request, so no request names these.
 PLANTED = [b"k/planted-name", b"planted value", b"planted-user", b"planted label", b"k/planted-range"]
 GATEWAY = ROOT / "plugins/api-grpc/gateway"
-GATEWAY_ROUTES = dict(re.findall(r'\{"([\w/-]+)", "/([\w./]+)"\}', (GATEWAY / "routes.cpp").read_text()))
+GATEWAY_ROUTES = dict(
+    re.findall(r'\{"([\w/-]+)", "/([\w./]+)"\}', (GATEWAY / "routes.cpp").read_text()))
 
 
 class Scene:
@@ -75,7 +76,8 @@ class Scene:
         return self._node.user(may("read", key="k/granted")).user
 
     def service_key(self):
-        return succeed(self.root, "POST", "/auth/keys", {"user": "other", "label": "planted label"})["id"]
+        key = {"user": "other", "label": "planted label"}
+        return succeed(self.root, "POST", "/auth/keys", key)["id"]
 
     def pending_member(self):
         self.root.cluster.MemberAdd(peerURLs=["http://" + table.UNUSED_ADDRESS])
@@ -209,7 +211,8 @@ def gateway_sender(path, name):
         document = json.loads(line)
         if error := document.get("error"):
             error = error if isinstance(error, dict) else document
-            return kind_of_etcd_error(codes[error.get("grpc_code") or error["code"]], error["message"]), line
+            code = codes[error.get("grpc_code") or error["code"]]
+            return kind_of_etcd_error(code, error["message"]), line
         if name.endswith("/Watch"):
             return kind_of_message(json_format.ParseDict(document["result"], pb.WatchResponse())), line
         return "ok", line
