@@ -25,6 +25,7 @@ fuzz_part(fuzz_thrift
   SOURCES thrift_targets.cpp ${plugins}/transport-thrift/batch.cpp
     ${plugins}/transport-thrift/frame_transport.cpp ${plugins}/transport-thrift/incoming.cpp
     ${plugins}/transport-thrift/settings.cpp ${plugins}/transport-thrift/socket.cpp
+    ${plugins}/transport-thrift/tls_socket.cpp
   INCLUDE ${plugins}/transport-thrift
   LINK kvstore::sdk transport-thrift-wire ${KVS_THRIFT_LIBRARY} nlohmann_json::nlohmann_json)
 kvs_unchecked_enums(fuzz_thrift)

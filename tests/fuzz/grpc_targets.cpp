@@ -124,7 +124,8 @@ std::string run_session(decltype(grpc::make_http2_session) make_session, Bytes i
   grpc::Context context{host, nullptr, options, nullptr, &metrics};
   net::EventLoop loop(host, "fuzz");  // not started: converse() runs the scheduler
   const auto scheduler = std::make_shared<grpc::Scheduler>(&loop, &context);
-  auto session = make_session({&context, scheduler.get(), &router, "client:1", false, [] {}});
+  auto session =
+      make_session({&context, scheduler.get(), &router, "client:1", "", false, false, [] {}});
   std::string output = converse(session.get(), scheduler.get(), input);
   session.reset();
   scheduler->drain();

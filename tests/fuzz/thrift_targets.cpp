@@ -80,7 +80,7 @@ void run_thrift_connection(Bytes input) {
   send_all(client, input);
   ::shutdown(client, SHUT_WR);
   {
-    Incoming incoming(context, server, [](kvs_node_id peer) { KVS_ASSERT(peer == 9); });
+    Incoming incoming(context, server, [](kvs_node_id peer, bool) { KVS_ASSERT(peer == 9); });
     incoming.run();
     if (incoming.peer() == 0) KVS_ASSERT(heard.messages == 0 && heard.bytes == 0);
   }
