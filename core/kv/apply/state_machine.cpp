@@ -358,8 +358,14 @@ Status StateMachine::refresh_rules(View* view, auth::RulesPtr* known) const {
   const bool replacing = replacing_.load();
   if (*known == nullptr || (*known)->revision() < rules_revision()) *known = rules();
   if (!replacing) return Status();
+  // Loading all rules is slow, so look at their revision first.
+  Result<auth::Settings> settings = auth::Settings();
+  const Status read = view->get(kTableSystem, auth::kSettingsKey,
+                                [&](Bytes bytes) { settings = auth::decode_settings(bytes); });
+  if (!read.ok() && read.code() != Code::kNotFound) return read;
+  if (!settings || settings->revision <= (*known)->revision()) return settings.status();
   Result<auth::RulesPtr> stored = auth::Rules::load(view);
-  if (stored && (*stored)->revision() > (*known)->revision()) *known = *stored;
+  if (stored) *known = *stored;
   return stored.status();
 }
 
