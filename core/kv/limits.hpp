@@ -34,6 +34,9 @@ struct Limits {
   uint64_t leases_max = kLeasesMax;
   uint64_t lease_end_keys_max = kLeaseEndKeysMax;
   uint64_t lease_end_bytes_max = kLeaseEndBytesMax;
+  uint64_t namespaces_max = kNamespacesMax;
+  uint64_t namespace_scan_keys_max = kNamespaceScanKeysMax;
+  uint64_t namespace_scan_bytes_max = kNamespaceScanBytesMax;
 };
 
 }  // namespace kvstore::kv

@@ -308,8 +308,28 @@ inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
 // Leaves an equal number of revisions for later writes; see private_lease_id().
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
 
-using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
-                             LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision, auth::Change>;
+// Maximum number of namespaces, and the longest prefix of one.
+inline constexpr uint64_t kNamespacesMax = 1'000;
+inline constexpr uint64_t kNamespacePrefixBytesMax = 256;
+// A new namespace counts its existing keys, which delays all writes.  These limit the keys and the
+// bytes that it reads.  The parts of large values are not read.
+inline constexpr uint64_t kNamespaceScanKeysMax = 100'000;
+inline constexpr uint64_t kNamespaceScanBytesMax = 256 << 20;
+
+// Creates a namespace, replaces its quota, or removes it.  Needs kAuthLevel.  CONFLICT if a new one
+// would overlap another or exceed a limit above.  Unless it removes, the result has three
+// operations.  Their counts are: 1 if the namespace is new, its keys, and its bytes.
+struct NamespaceChange {
+  std::string prefix;
+  bool remove = false;
+  uint64_t keys_max = 0;   // 0: no limit
+  uint64_t bytes_max = 0;  // 0: no limit
+  bool operator==(const NamespaceChange&) const = default;
+};
+
+using Command =
+    std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact, LeaseGrant,
+                 LeaseEnd, RaiseLevel, BumpRevision, auth::Change, NamespaceChange>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

@@ -27,6 +27,10 @@ std::vector<Verb> Node::verbs() {
       {"lease.keepalive", Verb::kLeader, bind_front(&Leases::keepalive, &leases_)},
       {"lease.list", Verb::kLeader, bind_front(&Leases::list, &leases_)},
       {"lease.get", Verb::kLeader, bind_front(&Leases::get, &leases_)},
+      {"namespace.put", Verb::kLeader, bind_front(&NamespaceVerbs::put, &namespaces_)},
+      {"namespace.get", Verb::kLeader, bind_front(&NamespaceVerbs::get, &namespaces_)},
+      {"namespace.list", Verb::kLeader, bind_front(&NamespaceVerbs::list, &namespaces_)},
+      {"namespace.delete", Verb::kLeader, bind_front(&NamespaceVerbs::remove, &namespaces_)},
   };
 }
 

@@ -33,6 +33,7 @@
 #include "node/members/membership_manager.hpp"
 #include "node/members/peer_directory.hpp"
 #include "node/members/view_publisher.hpp"
+#include "node/namespaces/namespace_verbs.hpp"
 #include "node/raft_messages.hpp"
 #include "node/reads/reads.hpp"
 #include "node/requests/disk_reserve.hpp"
@@ -155,6 +156,7 @@ class Node {
   RaftMessages messages_{ctx_, reads_};
   LeaderCheck leader_check_{ctx_, reads_, forwarder_, held_};
   Leases leases_{ctx_, proposer_, leader_check_, forwarder_, held_};
+  NamespaceVerbs namespaces_{ctx_, proposer_, leader_check_, forwarder_, held_};
 
   ViewPublisher view_{ctx_, peers_};
   Dialer dialer_{ctx_, peers_};

@@ -12,6 +12,7 @@
 
 #include "base/status.hpp"
 #include "kv/apply/leases.hpp"
+#include "kv/records/namespace_records.hpp"
 #include "node/identity.hpp"
 #include "node/requests.hpp"
 #include "raft/event.hpp"
@@ -68,6 +69,8 @@ class StatePort {
   // never run if the node stops.
   virtual void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                                std::function<void(Result<kv::LeaseKeys>)> done) = 0;
+  // The same for all namespaces.
+  virtual void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) = 0;
 };
 
 enum class Lane : uint8_t { kControl = 0, kLog = 1, kClient = 2 };

@@ -74,9 +74,25 @@ void ApplyThread::apply(ApplyBatch batch) {
 void ApplyThread::sync() {
   syncer_.push(Sync{});
 }
+
+template <typename T, typename Function>
+void ApplyThread::post_read(Function read, std::function<void(Result<T>)> done) {
+  worker_.push(StateRead([this, read = std::move(read), done = std::move(done)] {
+    Result<std::unique_ptr<kv::View>> view = store_->open_view();
+    Result<T> result = view ? read(**view) : Result<T>(view.status());
+    const Status status = result.status();
+    done(std::move(result));
+    return is_fatal_state_error(status.code()) ? status : Status();
+  }));
+}
+
 void ApplyThread::read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                                   std::function<void(Result<kv::LeaseKeys>)> done) {
-  worker_.push(LeaseKeysRead{lease, after, limit, std::move(done)});
+  post_read([=](kv::View& view) { return kv::read_lease_keys(view, lease, after, limit); },
+            std::move(done));
+}
+void ApplyThread::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
+  post_read(&kv::read_namespaces, std::move(done));
 }
 void ApplyThread::install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
                           std::function<void(const AppliedReport&)> done) {
@@ -108,7 +124,7 @@ void ApplyThread::run(std::vector<Task>* tasks) {
     flush();
     if (!status.ok() || failed_) continue;
     auto* install = std::get_if<Install>(&task);
-    status = install != nullptr ? run_install(install) : run_read(std::get<LeaseKeysRead>(task));
+    status = install != nullptr ? run_install(install) : std::get<StateRead>(task)();
   }
   flush();
   if (!status.ok() && !failed_) {
@@ -191,16 +207,6 @@ Status ApplyThread::run_install(Install* install) {
   install->done(report());
   callbacks_.advanced(machine_->revision());
   return Status();
-}
-
-Status ApplyThread::run_read(const LeaseKeysRead& read) {
-  Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  Result<kv::LeaseKeys> keys = view
-                                   ? kv::read_lease_keys(**view, read.lease, read.after, read.limit)
-                                   : Result<kv::LeaseKeys>(view.status());
-  const Status status = keys.status();
-  read.done(std::move(keys));
-  return is_fatal_state_error(status.code()) ? status : Status();
 }
 
 AppliedReport ApplyThread::report() {

@@ -42,6 +42,7 @@ class ApplyThread : public StatePort {
   void sync() override;
   void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
+  void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) override;
   // Replaces the state. Ordered with apply(). On success, `done` runs on the apply thread.
   void install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
                std::function<void(const AppliedReport&)> done);
@@ -52,13 +53,9 @@ class ApplyThread : public StatePort {
     raft::SnapshotMeta meta;
     std::function<void(const AppliedReport&)> done;
   };
-  struct LeaseKeysRead {
-    uint64_t lease = 0;
-    std::string after;
-    uint64_t limit = 0;
-    std::function<void(Result<kv::LeaseKeys>)> done;
-  };
-  using Task = std::variant<ApplyBatch, Install, LeaseKeysRead>;
+  // Reads the state and reports the result. Returns an error if the node must stop.
+  using StateRead = std::function<Status()>;
+  using Task = std::variant<ApplyBatch, Install, StateRead>;
   struct Sync {};
 
   void run(std::vector<Task>* tasks);
@@ -66,7 +63,8 @@ class ApplyThread : public StatePort {
   Status apply_entries();
   Status apply_part(std::span<const kv::LogEntry> entries);
   Status run_install(Install* install);
-  Status run_read(const LeaseKeysRead& read);
+  template <typename T, typename Function>
+  void post_read(Function read, std::function<void(Result<T>)> done);
   AppliedReport report();
 
   plugin::StateStore* store_;

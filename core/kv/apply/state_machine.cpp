@@ -9,6 +9,7 @@
 #include "kv/apply/compactor.hpp"
 #include "kv/apply/lease_revoker.hpp"
 #include "kv/apply/leases.hpp"
+#include "kv/apply/namespaces.hpp"
 #include "kv/apply/requests.hpp"
 #include "kv/apply/txn_executor.hpp"
 #include "kv/apply/uploads.hpp"
@@ -62,7 +63,8 @@ struct StateMachine::Impl {
         batch(opened, limits.batch),
         uploads(limits.open_uploads_max),
         leases(limits.leases_max),
-        txns(&batch, &uploads, &leases, limits),
+        namespaces(&batch, limits),
+        txns(&batch, &uploads, &leases, &namespaces, limits),
         compactor(&batch, &uploads),
         lease_revoker(&batch, &leases, &txns, limits),
         requests(opened, limits.requests),
@@ -98,6 +100,7 @@ struct StateMachine::Impl {
   Batch batch;
   Uploads uploads;
   Leases leases;
+  Namespaces namespaces;
   TxnExecutor txns;
   Compactor compactor;
   LeaseRevoker lease_revoker;
@@ -122,6 +125,7 @@ Status StateMachine::Impl::load() {
   if (!machine) return machine.status();
   if (Status s = uploads.load(**view); !s.ok()) return s;
   if (Status s = leases.load(**view); !s.ok()) return s;
+  if (Status s = namespaces.load(**view); !s.ok()) return s;
   if (Status s = requests.load(**view); !s.ok()) return s;
   Result<auth::RulesPtr> loaded = auth::Rules::load(view->get());
   if (!loaded) return loaded.status();
@@ -263,8 +267,10 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
     bump_revision(bump->revision, &machine, result);
   } else if (auto* change = std::get_if<auth::Change>(&command)) {
     result->set_status(change_rules(*change));
+  } else if (auto* quota = std::get_if<NamespaceChange>(&command)) {
+    if (Status s = namespaces.run(*quota, result); !s.ok()) return s;
   } else {
-    static_assert(std::variant_size_v<Command> == 11);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 12);  // Checkpoint: nothing to do
   }
   return Status();
 }

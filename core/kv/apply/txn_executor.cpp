@@ -126,7 +126,20 @@ bool TxnExecutor::execute(const Txn& txn, const uint32_t* slots, CommandResult* 
   for (size_t i = 0; i < steps_.size(); i++) {
     if (!run_op(steps_[i], &result->ops[i])) return false;
   }
-  return true;
+  return namespaces_.empty() || charge_quotas();
+}
+
+// This must be the last step that can fail, because roll_back() does not restore the usage.
+bool TxnExecutor::charge_quotas() {
+  for (const Superseded& s : superseded_) {
+    const Slot* slot = s.slot != kNoSlot ? &batch_.slot(s.slot) : nullptr;
+    std::optional<uint64_t> before, after;
+    if (s.present) before = s.value_bytes;
+    if (slot != nullptr && slot->present) after = slot->record.value_bytes;
+    namespaces_.count(slot != nullptr ? slot->key : Bytes(s.key), before, after);
+  }
+  Status status = namespaces_.settle();
+  return status.ok() || reject(std::move(status));
 }
 
 // Evaluates the comparisons of all levels, and appends the operations that will run to steps_.

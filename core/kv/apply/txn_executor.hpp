@@ -8,6 +8,7 @@
 #include "base/function_ref.hpp"
 #include "kv/apply/batch.hpp"
 #include "kv/apply/leases.hpp"
+#include "kv/apply/namespaces.hpp"
 #include "kv/apply/uploads.hpp"
 #include "kv/limits.hpp"
 #include "kv/range.hpp"
@@ -21,8 +22,13 @@ namespace kvstore::kv {
 // drops its writes; store failures are returned and leave the batch unusable.
 class TxnExecutor {
  public:
-  TxnExecutor(Batch* batch, Uploads* uploads, Leases* leases, const Limits& limits)
-      : batch_(*batch), uploads_(*uploads), leases_(*leases), limits_(limits) {}
+  TxnExecutor(Batch* batch, Uploads* uploads, Leases* leases, Namespaces* namespaces,
+              const Limits& limits)
+      : batch_(*batch),
+        uploads_(*uploads),
+        leases_(*leases),
+        namespaces_(*namespaces),
+        limits_(limits) {}
 
   // Adds the keys that `txn` names to the batch and appends their slots' numbers to `slots`, in the
   // order of compares, then_ops, else_ops; kNoSlot for ranges.  A nested transaction contributes
@@ -79,6 +85,7 @@ class TxnExecutor {
   bool compare_present(const Compare& compare, const Record& record, bool* holds);
   bool compare_parts(Bytes value, const Record& record, int* order);
   bool check_uploads();
+  bool charge_quotas();
 
   bool run_op(const Step& step, OpResult* out);
   // Specialised for each kind of operation.  `slot` is kNoSlot for a range.
@@ -108,6 +115,7 @@ class TxnExecutor {
   Batch& batch_;
   Uploads& uploads_;
   Leases& leases_;
+  Namespaces& namespaces_;
   const Limits limits_;
   uint64_t revision_ = 0;  // of the changes
   bool changed_ = false;

@@ -28,7 +28,8 @@ enum : uint8_t {
   kWatchableCompact = 12,
   kRequestTxn = 13,  // with a request id
   kRulesChange = 14,
-  kWithCaller = 15  // followed by the caller and another kind
+  kWithCaller = 15,  // followed by the caller and another kind
+  kNamespaceChange = 16
 };
 
 constexpr uint32_t kKnownFlags =
@@ -143,6 +144,13 @@ struct Writer {
     e.u8(kBumpRevision);
     e.u64(bump.revision);
   }
+  void operator()(const NamespaceChange& change) {
+    e.u8(kNamespaceChange);
+    e.u8(change.remove ? 1 : 0);
+    e.bytes(change.prefix);
+    e.varint(change.keys_max);
+    e.varint(change.bytes_max);
+  }
   void operator()(const auth::Change& change) {
     e.u8(kRulesChange);
     e.varint(change.base_revision);
@@ -190,6 +198,11 @@ class CommandReader {
       lease.generation = in_.varint();
     }
     return end;
+  }
+  NamespaceChange namespace_change() {
+    const uint8_t remove = in_.u8();
+    if (remove > 1) in_.fail();
+    return {std::string(in_.bytes()), remove == 1, in_.varint(), in_.varint()};
   }
   auth::Change rules_change() {
     auth::Change change;
@@ -376,13 +389,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       out.command = std::move(txn);
       break;
     }
-    case kUploadPart: {
-      UploadPart& part = out.command.emplace<UploadPart>();
-      part.upload_id = d.u64();
-      part.part = d.u32();
-      part.bytes = d.bytes();
+    case kUploadPart:
+      out.command = UploadPart{d.u64(), d.u32(), std::string(d.bytes())};
       break;
-    }
     case kUploadAbort:
       out.command = UploadAbort{d.u64()};
       break;
@@ -407,6 +416,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kBumpRevision:
       out.command = BumpRevision{d.u64()};
+      break;
+    case kNamespaceChange:
+      out.command = reader.namespace_change();
       break;
     case kRulesChange:
       out.command = reader.rules_change();

@@ -30,6 +30,8 @@ class Arguments {
   std::optional<bool> boolean(const char* field);
   std::optional<uint64_t> number(const char* field);
   std::optional<std::vector<std::string>> texts(const char* field);
+  // Reads `field`, or decodes the same name with the suffix _base64.
+  std::optional<std::string> bytes(const std::string& field);
 
   // The name of a user or a role.
   std::string name(const char* field);
@@ -44,7 +46,6 @@ class Arguments {
  private:
   Arguments() = default;
   const nlohmann::json* take(const char* field, nlohmann::json::value_t type, const char* expected);
-  std::optional<std::string> bytes(const std::string& field);
 
   nlohmann::json json_;
   std::set<std::string> read_;

@@ -17,6 +17,8 @@ constexpr ErrorText kErrorTexts[] = {
     {"lease_exists", Code::kFailedPrecondition, "lease already exists"},
     {"key_not_found", Code::kInvalidArgument, "key not found"},
     {"txn_too_large", Code::kInvalidArgument, "request is too large"},
+    // The text of etcd's own quota would make clients look for a full disk.
+    {"quota_exceeded", Code::kResourceExhausted, "namespace quota exceeded"},
     {"not_a_member", Code::kNotFound, "member not found"},
     {"address_taken", Code::kFailedPrecondition, "Peer URLs already exists"},
     {"quorum_loss", Code::kUnavailable, "unhealthy cluster"},

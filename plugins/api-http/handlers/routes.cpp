@@ -17,6 +17,7 @@ Router all_routes() {
   add_metrics_routes(&router);
   add_admin_routes(&router);
   add_snapshot_routes(&router);
+  add_namespace_routes(&router);
   add_auth_routes(&router);
   add_openapi_routes(&router);
   return router;

@@ -19,6 +19,7 @@ void add_health_routes(Router* router);
 void add_metrics_routes(Router* router);
 void add_admin_routes(Router* router);
 void add_snapshot_routes(Router* router);
+void add_namespace_routes(Router* router);
 void add_auth_routes(Router* router);
 void add_openapi_routes(Router* router);
 

@@ -551,6 +551,11 @@ void SimNode::read_lease_keys(uint64_t lease, const std::string& after, uint64_t
   });
 }
 
+void SimNode::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
+  later(world_->between(10, disk_faults.apply_max_us),
+        [this, done] { done(kv::read_namespaces(*store_->open_view().value())); });
+}
+
 void SimNode::install(std::unique_ptr<node::StagedSnapshot> staged,
                       const raft::SnapshotMeta& meta) {
   apply_queue_.push_back(Install{std::move(static_cast<Staged*>(staged.get())->data), meta});

@@ -455,7 +455,8 @@ TEST_CASE("a batch does not keep old values that it moved into the history") {
     Batch batch(&m.store, {.kept_bytes_max = kept_bytes_max});
     Uploads uploads(kOpenUploadsMax);
     Leases leases(kLeasesMax);
-    TxnExecutor executor(&batch, &uploads, &leases, Limits());
+    Namespaces namespaces(&batch, Limits());
+    TxnExecutor executor(&batch, &uploads, &leases, &namespaces, Limits());
     batch.load({1, m.index, {}}, {.revision = 1}, wire::kVersionMax);
     const Txn change = txn({put("a", "2"), del("b"), get("c")});
     std::vector<uint32_t> slots;

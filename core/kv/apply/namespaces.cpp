@@ -1,0 +1,146 @@
+#include "kv/apply/namespaces.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "kv/range.hpp"
+
+namespace kvstore::kv {
+namespace {
+
+Status check_quota(Bytes prefix, const char* unit, uint64_t before, uint64_t after, uint64_t max) {
+  if (max == 0 || after <= max || after <= before) return Status();
+  return {Code::kNoSpace,
+          fmt::format("namespace '{}' would have {} {}, but its quota is {}: delete keys or raise "
+                      "the quota",
+                      prefix, after, unit, max),
+          Reason::kQuotaExceeded};
+}
+
+}  // namespace
+
+Status Namespaces::load(View& view) {
+  Result<std::vector<Namespace>> stored = read_namespaces(view);
+  if (!stored) return stored.status();
+  all_ = std::move(*stored);
+  return Status();
+}
+
+Status Namespaces::run(const NamespaceChange& change, CommandResult* result) {
+  auto at = std::ranges::lower_bound(all_, change.prefix, {}, &Namespace::prefix);
+  const bool exists = at != all_.end() && at->prefix == change.prefix;
+  Status refusal = validate_namespace_prefix(change.prefix);
+  Namespace created{change.prefix};
+  if (refusal.ok() && !exists) {
+    refusal = change.remove ? namespace_not_found(change.prefix) : check_new(at, change.prefix);
+    if (Status s = refusal.ok() ? measure(&created, &refusal) : Status(); !s.ok()) return s;
+  }
+  result->set_status(refusal);
+  if (!refusal.ok()) return Status();
+  result->succeeded = true;
+  if (change.remove) {
+    batch_.ops().push_back({WriteOp::Kind::kDelete, kTableSystem, namespace_key(at->prefix), {}});
+    all_.erase(at);
+    return Status();
+  }
+  if (!exists) at = all_.insert(at, std::move(created));
+  at->keys_max = change.keys_max;
+  at->bytes_max = change.bytes_max;
+  write(*at);
+  for (const uint64_t count : {uint64_t{exists ? 0u : 1u}, at->keys, at->bytes})
+    result->ops.emplace_back().count = count;
+  return Status();
+}
+
+// `at` is the first namespace whose prefix is above the new one.
+Status Namespaces::check_new(Position at, Bytes prefix) {
+  const Position other = at != all_.end() && at->prefix.starts_with(prefix) ? at : find(prefix);
+  if (other != all_.end()) {
+    return {Code::kConflict,
+            fmt::format("'{}' overlaps the namespace '{}': delete that one or use another prefix",
+                        prefix, other->prefix)};
+  }
+  if (all_.size() < limits_.namespaces_max) return Status();
+  return {Code::kConflict,
+          fmt::format("the limit of {} namespaces is reached: delete one", limits_.namespaces_max)};
+}
+
+Status Namespaces::measure(Namespace* space, Status* refusal) {
+  // Write the changes of earlier entries with their own mark, so that the view includes them.
+  if (Status s = batch_.flush(); !s.ok()) return s;
+  Result<View*> view = batch_.view();
+  if (!view) return view.status();
+  Status decoded;
+  uint64_t read_bytes = 0;
+  const auto fits = [&] {
+    return space->keys <= limits_.namespace_scan_keys_max &&
+           read_bytes <= limits_.namespace_scan_bytes_max;
+  };
+  const ScanOptions options{kTableUser, space->prefix, prefix_successor(space->prefix)};
+  const Status scanned = (*view)->scan(options, [&](Bytes key, Bytes stored) {
+    const Result<Record> record = decode_record_of(key, stored);
+    decoded = record.status();
+    if (!record) return false;
+    space->keys++;
+    space->bytes += key.size() + record->value_bytes;
+    read_bytes += key.size() + record->value.size();
+    return fits();
+  });
+  if (!fits()) {
+    *refusal = {Code::kConflict,
+                fmt::format("the prefix '{}' already has more than {} keys or {} bytes: create the "
+                            "namespace before its keys, or use longer prefixes",
+                            space->prefix, limits_.namespace_scan_keys_max,
+                            limits_.namespace_scan_bytes_max)};
+  }
+  return scanned.ok() ? decoded : scanned;
+}
+
+// Namespaces do not overlap, so only the last prefix at or below the key can contain it.
+Namespaces::Position Namespaces::find(Bytes key) {
+  const auto above = std::upper_bound(all_.begin(), all_.end(), key,
+                                      [](Bytes k, const Namespace& n) { return k < n.prefix; });
+  if (above == all_.begin() || !key.starts_with(std::prev(above)->prefix)) return all_.end();
+  return std::prev(above);
+}
+
+void Namespaces::count(Bytes key, std::optional<uint64_t> before, std::optional<uint64_t> after) {
+  if (before == after) return;
+  const Position space = find(key);
+  if (space == all_.end()) return;
+  auto usage = std::ranges::find(counted_, space, &Usage::of);
+  if (usage == counted_.end()) usage = counted_.insert(usage, {space, space->keys, space->bytes});
+  if (before) {
+    usage->keys--;
+    usage->bytes -= key.size() + *before;
+  }
+  if (after) {
+    usage->keys++;
+    usage->bytes += key.size() + *after;
+  }
+}
+
+Status Namespaces::settle() {
+  Status status;
+  for (const auto& [space, keys, bytes] : counted_) {
+    const Bytes prefix = space->prefix;
+    if (status.ok()) status = check_quota(prefix, "keys", space->keys, keys, space->keys_max);
+    if (status.ok()) status = check_quota(prefix, "bytes", space->bytes, bytes, space->bytes_max);
+  }
+  if (!status.ok()) counted_.clear();
+  for (const auto& [space, keys, bytes] : counted_) {
+    space->keys = keys;
+    space->bytes = bytes;
+    write(*space);
+  }
+  counted_.clear();
+  return status;
+}
+
+void Namespaces::write(const Namespace& space) {
+  batch_.ops().push_back(
+      {WriteOp::Kind::kPut, kTableSystem, namespace_key(space.prefix), encode_namespace(space)});
+}
+
+}  // namespace kvstore::kv
