@@ -81,6 +81,7 @@ void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
 
 // One function for each commands_*.cpp file.
 void add_audit_command(CLI::App& app, Options& options);
+void add_namespace_commands(CLI::App& app, Options& options);
 void add_key_commands(CLI::App& app, Options& options);
 void add_txn_command(CLI::App& app, Options& options);
 void add_import_command(CLI::App& app, Options& options);

@@ -166,6 +166,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_service_key_commands(app, options);
   add_cert_commands(app, options);
   add_bench_command(app, options);
+  add_namespace_commands(app, options);
   add_audit_command(app, options);
   add_completion_command(app, shell);
   try {

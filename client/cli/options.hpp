@@ -88,12 +88,14 @@ struct Options {
   std::chrono::milliseconds wait{0};      // lock: time to wait for the lock; 0: no limit
   bool keep_existing = false;             // import: do not overwrite existing keys
   uint64_t skip = 0;                      // import: number of leading entries to skip
-  std::string prefix;                     // delete: all keys with this prefix
+  std::string prefix;                     // delete: all keys with this prefix; namespace
   bool all = false;                       // list: as a stream; delete: every key
   uint64_t revision = 0;                  // compact; 0: the newest
   client::ReadOptions read;
   client::RequestId request;  // writes: the request id; empty: a random one
   bool request_ids = true;    // false: send no request id
+  uint64_t keys_max = 0;      // namespace put; 0: no limit
+  uint64_t bytes_max = 0;
   std::string node_id;
   std::string address;
   bool learner = false;

@@ -21,7 +21,16 @@ Result<Token> Client::token() {
 
 Result<std::string> Client::auth_json(const std::string& method, const std::string& path,
                                       std::string_view document) {
-  const std::string target = kApi + "/auth" + path;
+  return request_json(method, kApi + "/auth" + path, document);
+}
+
+Result<std::string> Client::namespaces_json(const std::string& method, const std::string& path,
+                                            std::string_view document) {
+  return request_json(method, kApi + "/namespaces" + path, document);
+}
+
+Result<std::string> Client::request_json(const std::string& method, const std::string& target,
+                                         std::string_view document) {
   const Call call = method == "GET" ? read_call(target) : write_call(method, target);
   auto response = document.empty() ? impl_->run(call) : impl_->run_text(call, document);
   if (!response) return response.error();

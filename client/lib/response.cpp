@@ -18,8 +18,8 @@ ErrorKind kind_of(int status, const std::string& code, bool retryable) {
     return ErrorKind::kConditionFailed;
   }
   constexpr std::string_view kNotFound[] = {
-      "not_found",      "not_a_member", "lease_not_found",      "user_not_found",
-      "role_not_found", "not_granted",  "service_key_not_found"};
+      "not_found",      "not_a_member", "lease_not_found",       "user_not_found",
+      "role_not_found", "not_granted",  "service_key_not_found", "namespace_not_found"};
   if (std::ranges::count(kNotFound, code) != 0) return ErrorKind::kNotFound;
   if (retryable) return ErrorKind::kNoLeader;
   return ErrorKind::kRefused;

@@ -78,6 +78,11 @@ API = {
     "POST /admin/snapshot": Row(MAINTAIN, verb="admin.snapshot"),
     "GET /admin/snapshot": Row(BACKUP),
 
+    "GET /namespaces": Row(ROOT, verb="namespace.list"),
+    "GET /namespaces/{prefix}": Row(ROOT, lambda s: {"path": s.namespace()}, "namespace.get"),
+    "PUT /namespaces/{prefix}": Row(ROOT, at("/namespaces/new", {"keys_max": 1}), "namespace.put"),
+    "DELETE /namespaces/{prefix}": Row(ROOT, lambda s: {"path": s.namespace()}, "namespace.delete"),
+
     "GET /auth": Row(USER, verb="auth.status"),
     "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),
     "POST /auth/login": Row(ANYONE, sends({"user": "root", "password": ROOT_PASSWORD}), "auth.login"),

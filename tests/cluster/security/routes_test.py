@@ -79,6 +79,11 @@ class Scene:
         key = {"user": "other", "label": "planted label"}
         return succeed(self.root, "POST", "/auth/keys", key)["id"]
 
+    def namespace(self):
+        """Returns the path of a namespace."""
+        succeed(self.root, "PUT", "/namespaces/planted-prefix", {})
+        return "/namespaces/planted-prefix"
+
     def pending_member(self):
         self.root.cluster.MemberAdd(peerURLs=["http://" + table.UNUSED_ADDRESS])
         return self._other_members()[0]

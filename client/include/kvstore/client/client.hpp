@@ -164,8 +164,14 @@ class Client {
   // `path` must be percent-encoded.  Methods other than GET are writes without a request id.
   Result<std::string> auth_json(const std::string& method, const std::string& path,
                                 std::string_view document = {});
+  // The same for /api/v1/namespaces + `path`, such as ("PUT", "/app%2F", R"({"keys_max":9})").
+  Result<std::string> namespaces_json(const std::string& method, const std::string& path,
+                                      std::string_view document = {});
 
  private:
+  Result<std::string> request_json(const std::string& method, const std::string& target,
+                                   std::string_view document);
+
   friend class AsyncClient;
   class Impl;
   // `shared` is common to the clients of a pool.
