@@ -136,3 +136,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its changed TLS files and still uses the old ones"
           action: "The node's log gives the reason. Repair the files before the node restarts."
+      - alert: KvstoreAuditLogIncomplete
+        expr: increase(kvstore_audit_lost_total[15m]) > 0 or kvstore_audit_failing == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost audit records or cannot write its audit file"
+          action: "The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file."

@@ -79,3 +79,22 @@ tests:
             exp_annotations:
               summary: b cannot load its changed TLS files and still uses the old ones
               action: The node's log gives the reason. Repair the files before the node restarts.
+  - name: audit records are lost, or the file cannot be written
+    interval: 1m
+    input_series:
+      - {series: 'kvstore_audit_lost_total{instance="a"}', values: '0x20 5x20'}
+      - {series: 'kvstore_audit_lost_total{instance="b"}', values: '5x40'}
+      - {series: 'kvstore_audit_failing{instance="b"}', values: '0x40'}
+      - {series: 'kvstore_audit_failing{instance="c"}', values: '0x20 1x20'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: KvstoreAuditLogIncomplete
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: a has lost audit records or cannot write its audit file
+              action: &audit The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file.
+          - exp_labels: {severity: critical, instance: c}
+            exp_annotations:
+              summary: c has lost audit records or cannot write its audit file
+              action: *audit
