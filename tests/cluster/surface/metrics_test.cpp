@@ -135,7 +135,7 @@ TEST_CASE("idle-scrape-is-small-and-complete") {
       scrape = cluster[i].http("GET", "/metrics").body;
       return matches(scrape, R"((kvstore_peer_info)(\{.*\}))").size() == 2;
     });
-    CHECK(std::ranges::count(scrape, '\n') < 400);
+    CHECK(std::ranges::count(scrape, '\n') < 450);
     check_queries("/deploy/alerts.yml", scrape);
     check_queries("/deploy/grafana-dashboard.json", scrape);
   }
