@@ -64,7 +64,12 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, const A
   r.json = plugin::to_slice(reason_json(reason));
   if (reason == Reason::kLeaseNotFound) ++frontend->engine().puts_without_lease();
   if (reason == Reason::kTooManyLeases) ++frontend->engine().puts_above_leases();
-  frontend->engine().gate().metrics().refused(outcome.code, reason);
+  Gate& gate = frontend->engine().gate();
+  gate.metrics().refused(outcome.code, reason);
+  // A node that has applied a new write is up to date, and must serve reads of it at once.
+  if (gate.catching_up() && outcome.committed == Committed::kYes && outcome.at.index.value != 0 &&
+      gate.parts().machine->applied_index() >= outcome.at.index.value)
+    gate.caught_up();
   audit.finish(r);
   done(user, &r);
 }
