@@ -6,6 +6,7 @@ response times are printed, not asserted.
 import itertools
 import select
 import statistics
+import sys
 import time
 from collections import Counter
 
@@ -31,6 +32,7 @@ def p99(client):
 
 
 def test_a_flood_of_wrong_passwords_costs_few_hashes():
+    sys.setswitchinterval(0.0001)  # otherwise the attacking thread delays the measuring one
     with secured(settings=DEFAULT_COST) as cluster:
         node = cluster[0]
         ok(node, "PUT", "/kv/app/a", b"1")
