@@ -38,6 +38,16 @@ Result<std::vector<Owned<T>>> parse_all(T* (*read)(BIO*, T**, pem_password_cb*, 
   return all;
 }
 
+// Removes a vector with a big-endian length from `input`, and returns as much of it as is present.
+std::string_view take_vector(std::string_view* input, size_t length_bytes) {
+  const std::string_view length = input->substr(0, length_bytes);
+  size_t size = 0;
+  for (const unsigned char byte : length) size = size << 8 | byte;
+  const std::string_view content = input->substr(length.size(), size);
+  input->remove_prefix(length.size() + content.size());
+  return content;
+}
+
 }  // namespace
 
 std::string take_error() {
@@ -86,6 +96,25 @@ Certificates from_der(std::string_view der) {
     }
   }
   return all;
+}
+
+const char* find_parsing_hazard(std::string_view message, bool is_tls_1_3) noexcept {
+  // OpenSSL computes square roots in the field of an explicit curve.  For a crafted field, this
+  // takes 0.25 s per certificate.  Explicit curves contain one of these two object identifiers, and
+  // RFC 5480 forbids them.
+  for (const char* field_type : {"\x2a\x86\x48\xce\x3d\x01\x01", "\x2a\x86\x48\xce\x3d\x01\x02"}) {
+    if (message.find(field_type) != message.npos) {
+      return "the chain has a key with explicit curve parameters: use a named curve";
+    }
+  }
+  if (is_tls_1_3) take_vector(&message, 1);  // the context of the request
+  std::string_view list = take_vector(&message, 3);
+  for (size_t count = 0; !list.empty(); ++count) {
+    if (count == kChainCertificatesMax) return kLongChainProblem;
+    take_vector(&list, 3);
+    if (is_tls_1_3) take_vector(&list, 2);  // the extensions
+  }
+  return nullptr;
 }
 
 std::string_view contents(BIO* bio) {

@@ -54,6 +54,13 @@ std::string to_der(const X509* certificate);
 // Parses concatenated certificates.  Returns none if one is malformed.
 Certificates from_der(std::string_view der);
 
+inline constexpr size_t kChainCertificatesMax = 10;
+inline constexpr char kLongChainProblem[] =
+    "the chain has more than 10 certificates: keep only the certificate and its issuers";
+// Examines the body of a TLS Certificate message without parsing a certificate.  Returns why the
+// chain would take too long to parse, or null.
+const char* find_parsing_hazard(std::string_view message, bool is_tls_1_3) noexcept;
+
 // Returns the contents of a memory BIO.
 std::string_view contents(BIO* bio);
 // Returns the subject in printable ASCII.

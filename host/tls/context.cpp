@@ -60,6 +60,10 @@ bool set_protocol(SSL_CTX* ssl, uint32_t flags) {
   SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA |
                                SSL_OP_IGNORE_UNEXPECTED_EOF);
+#ifdef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION
+  // Session::on_handshake_message() cannot examine a compressed chain.
+  SSL_CTX_set_options(ssl, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION);
+#endif
   SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
   SSL_CTX_set_read_ahead(ssl, 1);
   SSL_CTX_set_max_cert_list(ssl, kChainBytesMax);
@@ -138,6 +142,8 @@ Status Context::build(uint32_t role, Part* out) const {
 // Judges the certificate as the other nodes will.
 Status Context::check_own_certificate() {
   const Material& m = *material_;
+  if (m.chain.size() > kChainCertificatesMax)
+    return invalid(m.cert_path + ": " + kLongChainProblem);
   own_verdict_ = verify_chain(Side::kDialledPeer, m.chain);
   if (own_verdict_.ok() && policy_->config.mode(KVS_TLS_PEERS) != KVS_TLS_OFF) {
     own_verdict_ = verify_chain(Side::kAcceptedPeer, m.chain);

@@ -81,9 +81,13 @@ void Session::set_callbacks(SSL_CTX* context) {
         return result == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL;
       },
       nullptr);
-  SSL_CTX_set_msg_callback(context, [](int, int, int type, const void*, size_t, SSL* ssl, void*) {
-    if (type == SSL3_RT_HANDSHAKE || type == SSL3_RT_ALERT) ++session_of(ssl)->control_messages_;
-  });
+  SSL_CTX_set_msg_callback(
+      context, [](int is_sent, int, int type, const void* data, size_t size, SSL* ssl, void*) {
+        Session* const session = session_of(ssl);
+        if (type == SSL3_RT_HANDSHAKE || type == SSL3_RT_ALERT) ++session->control_messages_;
+        if (type != SSL3_RT_HANDSHAKE || is_sent != 0) return;
+        session->on_handshake_message({static_cast<char*>(const_cast<void*>(data)), size});
+      });
 }
 
 const BIO_METHOD* Session::bio_method() {
@@ -132,6 +136,20 @@ int Session::on_bio_read(char* room, size_t size, size_t* got) noexcept {
 int Session::on_bio_write(const char* data, size_t size) noexcept {
   if (output_.size() + size > kOutputBytesMax) return 0;
   return sdk::guard(nullptr, [&] { output_.append(data, size); }) == KVS_OK ? 1 : 0;
+}
+
+// OpenSSL parses all certificates of a stranger before it calls on_verify(), and no callback can
+// refuse them earlier.  An unacceptable message is therefore overwritten in OpenSSL's input buffer,
+// which makes the handshake fail at the first length.
+void Session::on_handshake_message(std::span<char> message) noexcept {
+  if (message.size() < SSL3_HM_HEADER_LENGTH || message[0] != SSL3_MT_CERTIFICATE) return;
+  const std::span<char> body = message.subspan(SSL3_HM_HEADER_LENGTH);
+  const char* const hazard =
+      find_parsing_hazard({body.data(), body.size()}, SSL_version(ssl_.get()) == TLS1_3_VERSION);
+  if (hazard == nullptr) return;
+  std::fill(body.begin(), body.end(), '\xff');
+  verdict_.error = X509_V_ERR_CERT_REJECTED;
+  sdk::guard(nullptr, [&] { verdict_.problem = hazard; });
 }
 
 int Session::on_verify(X509_STORE_CTX* check) noexcept {

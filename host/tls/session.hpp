@@ -47,6 +47,7 @@ class Session {
   static const BIO_METHOD* bio_method();
   int on_bio_read(char* room, size_t size, size_t* got) noexcept;
   int on_bio_write(const char* data, size_t size) noexcept;
+  void on_handshake_message(std::span<char> message) noexcept;
   int on_verify(X509_STORE_CTX* check) noexcept;
 
   bool admit();

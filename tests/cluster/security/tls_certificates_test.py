@@ -5,6 +5,7 @@ running node.
 """
 import re
 import ssl
+import subprocess
 import warnings
 
 import grpc
@@ -59,6 +60,33 @@ def test_bad_certificates_are_refused():
         equal(node.metric('kvstore_tls_handshakes_total{result="refused"'), 7 * 4)
         large = pki.user("app", names=[f"host{i}.example.com" for i in range(1300)])
         check_alert(node, large, "ILLEGAL_PARAMETER")
+
+
+def explicit_curve_certificate(folder):
+    """Returns a certificate whose key contains the parameters of its curve instead of a name."""
+    return subprocess.run(
+        ["openssl", "req", "-x509", "-subj", "/CN=explicit", "-noenc", "-keyout", folder / "unused",
+         "-newkey", "ec", "-pkeyopt", "group:P-256", "-pkeyopt", "ec_param_enc:explicit"],
+        capture_output=True, check=True).stdout
+
+
+def test_chains_that_are_slow_to_parse_are_refused():
+    """The additional certificates are not needed for the verification, but must not be parsed."""
+    with tls_node({"tls.peers": "required"}) as (node, pki):
+        raft_port, unrelated = int(node.raft_address.split(":")[1]), Pki().ca.pem()
+        for extra, expected in ((unrelated * 9, None), (unrelated * 10, "DECODE_ERROR"),
+                                (explicit_curve_certificate(pki.dir), "DECODE_ERROR")):
+            folder = pki.client(pki.node_certificate("node2"))
+            write(folder / "client.crt", (folder / "client.crt").read_bytes() + extra)
+            check_alert(node, folder, expected)
+            if expected:
+                equal(alert(raft_port, context_for(folder)), expected)
+        wait_for("the count", lambda: node.metric(
+            'kvstore_tls_handshakes_total{result="refused"') == 2 * 5)
+
+        own = node.tls_dir / "node.crt"
+        write(own, own.read_bytes() + unrelated * 10)
+        wait_for("the refusal", lambda: "node.crt: the chain has more than 10" in node.log())
 
 
 def test_certificate_is_required_or_ignored():
