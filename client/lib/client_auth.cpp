@@ -31,7 +31,11 @@ Result<std::string> Client::namespaces_json(const std::string& method, const std
 
 Result<std::string> Client::request_json(const std::string& method, const std::string& target,
                                          std::string_view document) {
-  const Call call = method == "GET" ? read_call(target) : write_call(method, target);
+  Call call = method == "GET" ? read_call(target) : write_call(method, target);
+  // POST creates sessions and service keys.
+  const Json fields = Json::parse(document, nullptr, false);
+  call.request.has_secret = method == "POST" || !get_string(fields, "password").empty() ||
+                            !get_string(fields, "password_hash").empty();
   auto response = document.empty() ? impl_->run(call) : impl_->run_text(call, document);
   if (!response) return response.error();
   if (!Json::parse(response->http.body, nullptr, false).is_object()) {

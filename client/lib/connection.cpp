@@ -72,7 +72,8 @@ std::optional<std::string> Connection::connect(Deadline deadline, CancelState* c
 
 std::optional<std::string> Connection::open(const sdk::SocketAddress& address, Deadline deadline,
                                             CancelState* cancel) {
-  if (shared_.credentials && !endpoint_.tls && !is_loopback(address.get())) return kClearTextError;
+  is_private_ = endpoint_.tls || is_loopback(address.get());
+  if (shared_.credentials && !is_private_) return kClearTextError;
   try {
     socket_ = std::make_unique<Poco::Net::StreamSocket>();
     socket_->connect(Poco::Net::SocketAddress(address.get(), address.bytes),
@@ -122,6 +123,7 @@ Exchange Connection::close_after(Exchange failure) {
 }
 
 Exchange Connection::exchange(const HttpRequest& request, Deadline deadline) {
+  if (request.has_secret && !is_private_) return {ExchangeEnd::kUnusable, {}, kClearTextError};
   Credentials* const credentials = shared_.credentials.get();
   if (credentials == nullptr || request.target.starts_with(kLoginPath)) {
     return transmit(request, "", deadline);

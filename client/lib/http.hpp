@@ -37,6 +37,7 @@ struct HttpRequest {
   std::string target;  // path and query, percent-encoded
   Headers headers;
   const ValueSource* body = nullptr;  // borrowed; null: no body
+  bool has_secret = false;            // the body or the response contains a credential
   // If set, receives the body of a 200 response.  Other bodies go to HttpResponse::body.
   ValueSink sink;
   // Called before `sink` with the body size, if the response declares it.
@@ -62,10 +63,10 @@ struct HttpResponse {
 inline constexpr uint64_t kResponseBytesMax = uint64_t{256} << 20;
 
 enum class ExchangeEnd {
-  kResponded,     // a complete response was received
-  kNotConnected,  // the server never saw the request
-  kUnusable,  // as above, and a retry will not help: the server refused the client's certificate
-  kTimedOut,  // sent, and the deadline passed before the response was complete
+  kResponded,       // a complete response was received
+  kNotConnected,    // the server never saw the request
+  kUnusable,        // as above, and a retry will not help: a refused certificate, or clear text
+  kTimedOut,        // sent, and the deadline passed before the response was complete
   kConnectionLost,  // sent, and the connection failed before the response was complete
   kTooLarge,        // the response is larger than kResponseBytesMax
   kSourceFailed,    // HttpRequest::body could not be read; the server has no complete request
@@ -143,6 +144,7 @@ class Connection {
   sdk::HostAddresses addresses_;
   std::unique_ptr<Poco::Net::StreamSocket> socket_;  // null: not connected
   std::unique_ptr<TlsStream> tls_;                   // null: not encrypted
+  bool is_private_ = false;                          // encrypted, or to a loopback address
 };
 
 // Creates the connections of one protocol.

@@ -62,8 +62,10 @@ Result<SslContext> load_context(const TlsOptions& options) {
   } else if (SSL_CTX_load_verify_file(context, options.ca_file.c_str()) != 1) {
     return file_failure(options.ca_file, "not a CA certificate in PEM format");
   }
-  if (!options.crl_file.empty()) {
-    X509_STORE* store = SSL_CTX_get_cert_store(context);
+  // As on the server, a trusted CA may be an intermediate one.
+  X509_STORE* store = SSL_CTX_get_cert_store(context);
+  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+  if (!options.crl_file.empty() && !options.awaits_crl) {
     X509_LOOKUP* lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
     if (lookup == nullptr) throw std::bad_alloc();
     if (X509_load_crl_file(lookup, options.crl_file.c_str(), X509_FILETYPE_PEM) <= 0) {
@@ -124,7 +126,8 @@ TlsOptions TlsOptions::of_directory(const std::string& directory) {
     out.cert_file = path("client.crt");
     out.key_file = path("client.key");
   }
-  if (exists("crl.pem")) out.crl_file = path("crl.pem");
+  out.crl_file = path("crl.pem");
+  out.awaits_crl = !exists("crl.pem");
   return out;
 }
 
@@ -189,6 +192,10 @@ Result<std::shared_ptr<TlsContext>> TlsContext::create(const TlsOptions& options
 
 std::optional<Error> TlsContext::load() {
   auto stamps = stamps_of(options_);
+  if (options_.awaits_crl && ::access(options_.crl_file.c_str(), F_OK) == 0) {
+    options_.awaits_crl = false;
+    file_stamps_.clear();
+  }
   if (context_ && stamps == file_stamps_) return std::nullopt;
   const auto context = load_context(options_);
   if (!context) return context.error();

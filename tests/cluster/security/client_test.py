@@ -18,7 +18,7 @@ import threading
 
 from accounts import FAST_HASH
 from harness import BUILD, MIB, TIMEOUT, Cluster, Program, equal, wait_for
-from pki import Pki
+from pki import Certificate, Pki, write
 
 PROTOCOLS = ("http", "grpc")
 CLEAN = {name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")}
@@ -230,6 +230,47 @@ def test_credentials_never_travel_in_clear_text():
             for command in ("get k", "bench"):
                 client.fails(command, 3, "in clear text")
     assert "secret" not in Client("a:1", "--user", "app:secret")("get k", 2)
+
+
+def test_new_passwords_and_keys_never_travel_in_clear_text():
+    seen = []
+    port = fake_server(lambda request: seen.append(request.path) or (200, {}))
+    # This address reaches the local server, but is not a loopback address.
+    remote, local = Client(f"0.0.0.0:{port}"), Client(f"127.0.0.1:{port}")
+    commands = ("user add app --new-password-file -", "user passwd app --new-password-file -",
+                "user add app --password-hash-file -", "key create app")
+    for command in commands:
+        assert "in clear text" in remote(command, 3, input="secret\n")
+    equal(seen, [])
+    remote("user add app --no-password")
+    for command in commands:
+        local(command, input="secret\n")
+    equal(len(seen), 1 + len(commands))
+
+
+def test_an_intermediate_ca_can_be_trusted():
+    pki = Pki()
+    trusted, sibling = (Certificate(name, pki.ca) for name in ("trusted", "sibling"))
+    write((folder := pki.client()) / "ca.crt", trusted.pem())
+    for issuer, code in ((trusted, 0), (sibling, 3)):
+        port = fake_server(lambda _: (200, {}), pki.node("node1", issuer=issuer))
+        Client(f"127.0.0.1:{port}", "--tls", folder)("put k v", code)
+
+
+def test_a_running_client_follows_the_first_revocation():
+    pki, tokens = Pki(), []
+    stolen, folder = pki.node("node1"), pki.client()
+
+    def respond(request):
+        tokens.append(request.headers["Authorization"])
+        write(folder / "crl.pem", pki.crl(stolen / "node.crt"))
+        request.close_connection = True
+        return 503, {"error": {"code": "busy", "message": "", "retryable": True, "committed": "no"}}
+
+    client = Client(f"127.0.0.1:{fake_server(respond, stolen)}", "--tls", folder,
+                    KVSTORE_TOKEN="secret")
+    client.fails("get k", 3, "certificate revoked")
+    equal(tokens, ["Bearer secret"])
 
 
 def test_bench_renews_its_session():

@@ -15,13 +15,14 @@ struct Transport;
 
 // PEM files for https:// servers.  A new connection reads them again if they have changed.
 struct TlsOptions {
-  // Returns ca.crt of `directory`, and client.crt, client.key and crl.pem if they exist.
+  // Returns ca.crt and crl.pem of `directory`, and client.crt and client.key if they exist.
   static TlsOptions of_directory(const std::string& directory);
 
   std::string ca_file{};    // the CAs to trust; empty: those of the system
   std::string cert_file{};  // the client's certificate and its issuers; empty: none
   std::string key_file{};   // its private key, unencrypted
   std::string crl_file{};   // one revocation list for each CA; empty: none
+  bool awaits_crl = false;  // crl_file does not exist yet, and applies as soon as it does
 
   bool empty() const { return ca_file.empty() && cert_file.empty() && crl_file.empty(); }
 };
