@@ -306,8 +306,17 @@ Status Rules::check_range(const User& user, uint8_t access, const Range& range) 
 }
 
 Status Rules::check_txn(const User& user, const Txn& txn) const {
+  const auto is_txn = [](const Op& op) { return op.kind == Op::Kind::kTxn; };
+  const bool is_flat =
+      std::ranges::none_of(txn.then_ops, is_txn) && std::ranges::none_of(txn.else_ops, is_txn);
+  return check_level(user, txn, is_flat);
+}
+
+// With nesting, the values of all named keys count against a limit.  Its error would reveal the
+// size of a key that is only compared.
+Status Rules::check_level(const User& user, const Txn& txn, bool is_flat) const {
   for (const Compare& compare : txn.compares) {
-    if (always_holds(compare)) continue;
+    if (is_flat && always_holds(compare)) continue;
     if (Status s = check_range(user, kRead, compare.range); !s.ok()) return s;
   }
   for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
@@ -316,7 +325,8 @@ Status Rules::check_txn(const User& user, const Txn& txn) const {
       if (i != 0 && describes_put((*ops)[i - 1], op)) continue;
       Status status;
       if (op.kind == Op::Kind::kTxn) {
-        for (const Txn& nested : op.nested) status = status.ok() ? check_txn(user, nested) : status;
+        for (const Txn& nested : op.nested)
+          status = status.ok() ? check_level(user, nested, is_flat) : status;
       } else {
         status = check_range(user, op.kind == Op::Kind::kGet ? kRead : kWrite, op.range);
         if (status.ok() && (op.flags & kOpPrev) != 0) status = check_range(user, kRead, op.range);

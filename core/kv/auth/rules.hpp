@@ -74,6 +74,7 @@ class Rules {
   // Checks all comparisons and both branches, at every level.  Leases are not checked.
   // Two reads need no permission: a keys-only get directly after the put of its key, and a
   // comparison of one key's mod_revision for inequality with a number that no revision reaches.
+  // The second exception does not apply if the transaction has nested ones.
   Status check_txn(const User& user, const Txn& txn) const;
   // Checks that the user may use a lease that `owner` granted.  Owner 0 stands for everyone.
   Status check_lease(const User& user, uint64_t id, uint64_t owner) const;
@@ -85,6 +86,7 @@ class Rules {
   Status erase(Bytes key);
   // Builds the indexes, and checks what must hold across records.
   Status finish();
+  Status check_level(const User& user, const Txn& txn, bool is_flat) const;
   // Returns the interval of the user's roles that contains `key` and extends furthest, or null.
   const KeyInterval* find_interval(const User& user, uint8_t access, Bytes key) const;
 

@@ -380,9 +380,12 @@ bool names_own_role(const Rules& rules, const User& user, Arguments* arguments) 
   return role != nullptr && std::ranges::count(user.roles, role->number) != 0;
 }
 
+// A range without keys passes every check.  The lowest key is "\0".
 bool may_grant_range(const Rules& rules, const User& user, Arguments* arguments) {
   const kv::Range range = arguments->range();
-  return !kv::KeyInterval(range).empty() && rules.check_range(user, kv::auth::kGrant, range).ok();
+  const kv::KeyInterval keys(range);
+  return keys.contains(std::max(Bytes(keys.lower), Bytes("\0", 1))) &&
+         rules.check_range(user, kv::auth::kGrant, range).ok();
 }
 
 bool concerns_own_keys(const Rules&, const User& user, Arguments* arguments) {
