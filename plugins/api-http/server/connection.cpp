@@ -460,6 +460,8 @@ void Connection::refuse(const ApiError& error) {
 void Connection::respond(Response response) {
   Call& call = *call_;
   const Service::Admission& admission = call.admission;
+  // A refused client must not keep its slot by delaying its body or by not reading the response.
+  if (response.status >= 400) call.admission.permit.release();
   owner_->service->bound_response(call.request, &call.admission, &response);
   set_send_timeout(!admission.response && admission.route->route_class != RouteClass::kProbe);
   call.describe_response(config(), /*may_keep_alive=*/!stopping_ && !response.close);
