@@ -1,6 +1,7 @@
 #include "runtime/auth/auth_verbs.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
@@ -86,6 +87,7 @@ struct AuthVerbs::Job {
   bool secure = false;
   std::string password_hash = {};
   bool members_checked = false;
+  bool counted = false;  // by count_change()
 
   std::string source() const { return std::to_string(verdict.caller.user); }
 };
@@ -186,12 +188,30 @@ void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool tu
   if (Status s = turns_on ? check_turning_on(rules, force) : Status(); !s.ok())
     return finish(job, s);
   if (!result->change) return finish(job, Status(), std::move(result->json));
+  const bool is_limited = rules.mode() == kv::auth::Mode::kOn && !rules.is_root(**user);
+  if (is_limited && !std::exchange(job->counted, true)) {
+    if (Status s = count_change(**user); !s.ok()) return finish(job, s);
+  }
   propose_change(gate_, std::move(*result->change), caller, control.deadline_ms,
                  control.may_forward, [this, job, json = std::move(result->json)](Status status) {
                    const bool in_time = gate_->parts().clock->now_ms() < job->control->deadline_ms;
                    if (status.reason() == Reason::kRulesChanged && in_time) return begin(job);
                    finish(job, status, json);
                  });
+}
+
+Status AuthVerbs::count_change(const kv::auth::User& user) {
+  const uint64_t now_ms = gate_->parts().clock->now_ms();
+  std::lock_guard lock(mutex_);
+  std::erase_if(refilled_ms_, [now_ms](const auto& entry) { return entry.second <= now_ms; });
+  uint64_t& refilled_ms = refilled_ms_.try_emplace(user.number, now_ms).first->second;
+  if (refilled_ms + kUserChangeIntervalMs > now_ms + kUserChangesBurst * kUserChangeIntervalMs) {
+    return {Code::kBusy,
+            fmt::format("user '{}' changes the access rules too often: try again in {} ms",
+                        user.name, kUserChangeIntervalMs)};
+  }
+  refilled_ms += kUserChangeIntervalMs;
+  return Status();
 }
 
 Status AuthVerbs::check_turning_on(const kv::auth::Rules& rules, bool force) const {

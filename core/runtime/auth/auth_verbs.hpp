@@ -5,7 +5,9 @@
 // `kvs-auth`.
 #pragma once
 
+#include <map>
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "node/auth/verbs.hpp"
@@ -27,6 +29,10 @@ class AuthVerbs {
  public:
   static constexpr uint64_t kRunningMax = 1'024;
   static constexpr uint64_t kUserRunningMax = 256;
+  // The changes of a user other than root: a burst, and then one per interval.  Each change makes
+  // all concurrent ones start again, so a user could otherwise prevent its own revocation.
+  static constexpr uint64_t kUserChangesBurst = 32;
+  static constexpr uint64_t kUserChangeIntervalMs = 500;
 
   AuthVerbs(Gate* gate, bool peers_tls_required)
       : gate_(gate), peers_tls_required_(peers_tls_required) {}
@@ -44,12 +50,16 @@ class AuthVerbs {
   void step(const JobPtr& job);
   void check_members(const JobPtr& job);
   void execute(const JobPtr& job, const kv::auth::Rules& rules, bool turns_on, bool force);
+  Status count_change(const kv::auth::User& user);
   Status check_turning_on(const kv::auth::Rules& rules, bool force) const;
   void finish(const JobPtr& job, const Status& status, std::string json = {});
 
   Gate* const gate_;
   const bool peers_tls_required_;
   SharedBudget running_{kRunningMax, kUserRunningMax};
+  std::mutex mutex_;
+  // By user: when the whole burst is available again.  Guarded by the mutex.
+  std::map<uint64_t, uint64_t> refilled_ms_;
 };
 
 }  // namespace kvstore::node::runtime
