@@ -135,6 +135,9 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
     verdict->via = who.via;
     verdict->pending = access.login;
   }
+  // The response to a probe shows if its credential is valid, so a guess must be audited.
+  if (access.probe && enforces(rules) && call.credential.len != 0)
+    verdict->would_refuse = who.status;
   if (!refuses && !observes) return;
   Status refusal = !who.status.ok()      ? who.status
                    : who.user != nullptr ? authorize(rules, *who.user, access)
@@ -164,7 +167,7 @@ Status Gate::check_fresh(const kv::auth::Rules& rules) const {
 
 void Gate::count(const Verdict& verdict) const {
   metrics_.refused(verdict.status.code(), verdict.status.reason());
-  metrics_.would_refuse(verdict.would_refuse);
+  if (!verdict.would_refuse.ok() && !enforces()) metrics_.would_refuse(verdict.would_refuse);
 }
 
 Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const {

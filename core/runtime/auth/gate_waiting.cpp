@@ -115,6 +115,7 @@ void Gate::finish(const WaitingPtr& w) {
   if (code != Code::kOk && w->barrier == Code::kClosed) {
     verdict.status = {Code::kClosed, "the node is shutting down"};
   } else if (is_refusal && verdict.pending && w->barrier != Code::kOk) {
+    verdict.would_refuse = verdict.status;
     verdict.status = {Code::kUnreachable,
                       "this node cannot confirm that its access rules are current; by them, " +
                           verdict.status.message()};

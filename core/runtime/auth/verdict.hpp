@@ -38,7 +38,8 @@ struct Verdict {
   kv::auth::Caller caller;
   std::string user;      // empty: anonymous
   const char* via = "";  // "session", "key", "password" or "certificate"
-  Status would_refuse;   // in Mode::kObserve
+  // A refusal that is only audited: in Mode::kObserve, of a probe, or without a quorum.
+  Status would_refuse;
 
   bool pending = false;   // a read barrier or a hash may change this verdict
   bool deferred = false;  // the engine function has already returned

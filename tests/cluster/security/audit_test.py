@@ -137,6 +137,24 @@ def test_users_and_refusals():
         equal(len(search(node.audit, "--denied", "--user=app").stdout.splitlines()), 7)
 
 
+def test_wrong_passwords_that_cause_no_refusal():
+    """Each response still shows that the password is wrong."""
+    with audited(2) as cluster:
+        node = cluster[0]
+        add_users(node)
+        cluster.use(authorization=ROOT)
+        call(node, "PUT", "auth", {"state": "on", "force": True})
+        guesser = node.using(authorization=basic("app", "guess"))
+        call(guesser, "GET", "health")
+        call(node.using(authorization=None), "GET", "health")
+        cluster[1].kill()
+        call(guesser, "GET", "kv/a?timeout=2s", status=503)
+        equal(node.metric("kvstore_auth_would_refuse_total") or 0, 0)
+        wait_for("the lines", lambda: len(records(node.audit)) >= 8)
+        equal([summary(line) for line in records(node.audit)[6:]],
+              ["health ok unauthenticated", "read unreachable unauthenticated"])
+
+
 def test_flood_does_not_displace_changes():
     with audited(when_full="refuse", file_bytes_max=MIB, files_max=2) as cluster:
         node = cluster[0]
