@@ -405,6 +405,40 @@ def test_users_roles_and_keys_are_managed():
         equal(client_of(node, "http", *tls)("get a/k"), "v\n")
 
 
+def test_a_password_hash_is_imported():
+    hashed = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"  # of "U*U"
+    with secured() as (node, root, tls):
+        def user(name, password):
+            return client_of(node, "http", *tls, "--user", name, KVSTORE_PASSWORD=password)
+
+        (file := node.tls / "hash").write_text(hashed + "\n")
+        root(f"user add bob --role app --password-hash-file {file}")
+        user("bob", "U*U")("put app/k v")
+        user("bob", hashed)("get app/k", 6)
+        root("user passwd app --password-hash-file -", input=hashed)
+        equal(user("app", "U*U")("get app/k"), "v\n")
+        user("app", "pass word")("get app/k", 6)
+        message = root("user passwd app --password-hash-file -", 5, input="not-a-hash")
+        assert "bcrypt" in message and "not-a-hash" not in message, message
+        root.fails(f"user passwd app --password-hash-file {file}.none", 2, "hash.none")
+        for other in ("--no-password", f"--new-password-file {file}"):
+            root.fails(f"user passwd app --password-hash-file {file} {other}", 2, "excludes")
+        user("app", "U*U")("get app/k")
+
+
+def test_auth_on_needs_force_without_tls_between_nodes():
+    with Cluster(2, settings=FAST_HASH) as cluster:
+        anonymous = client_of(cluster.leader(), "http")
+        root = client_of(cluster.leader(), "http", "--user", "root", KVSTORE_PASSWORD="secret")
+        anonymous("role add root")
+        anonymous("user add root --role root --new-password-file -", input="secret")
+        root.fails("auth on", 5, "tls.peers")
+        anonymous("put k v")
+        equal(root("auth on --force"), "OK auth on\n")
+        anonymous("get k", 6)
+        equal(root("get k"), "v\n")
+
+
 def test_the_password_prompt_has_no_echo():
     requests = []
 
