@@ -96,6 +96,7 @@ struct Result {
   bool succeeded = false;  // of txn(): the comparisons held
   uint64_t count = 0;      // of txn(): the keys that its operations matched
   Item item{};             // of txn(): the last item that it read
+  std::string json{};      // of control()
 };
 
 // Use it only on the loop's thread.  Each callback runs exactly once, later, on that thread.
@@ -114,9 +115,16 @@ class Engine {
 
   void txn(kvs_call call, const kvs_txn& txn, Callback callback) {
     Pending* pending = begin(call, std::move(callback));
-    const auto on_done = [](void* p, const kvs_result* r) noexcept { complete(p, r, nullptr); };
     kvs_error err = sdk::make_error();
     const kvs_status status = table->txn(table->ctx, &call, &txn, on_done, pending, &err);
+    if (status != KVS_OK) finish(pending, {status, err.message, {table, nullptr}});
+  }
+
+  void control(kvs_call call, const char* verb, kvs_slice json, Callback callback) {
+    Pending* pending = begin(call, std::move(callback));
+    kvs_error err = sdk::make_error();
+    const kvs_status status =
+        table->control(table->ctx, &call, verb, &json, on_done, pending, &err);
     if (status != KVS_OK) finish(pending, {status, err.message, {table, nullptr}});
   }
 
@@ -154,12 +162,14 @@ class Engine {
     return new Pending{this, std::move(callback), asio::make_work_guard(loop)};
   }
 
+  static void on_done(void* user, const kvs_result* r) noexcept { complete(user, r, nullptr); }
   static void complete(void* user, const kvs_result* r, kvs_reader* reader) noexcept {
     auto* pending = static_cast<Pending*>(user);
     Result result{r->committed == KVS_COMMITTED_UNKNOWN ? KVS_E_INDETERMINATE : r->status,
                   std::string(sdk::view(r->message)),
                   {pending->engine->table, reader},
                   r->succeeded != 0};
+    result.json = sdk::view(r->json);
     for (uint32_t i = 0; i < r->op_count; ++i) {
       result.count += r->ops[i].count;
       if (r->ops[i].item_count > 0) result.item = copy_item(r->ops[i].items[0]);

@@ -2,6 +2,10 @@
 
 #include <span>
 
+#include <kvstore/sdk/text/base64.hpp>
+
+#include <nlohmann/json.hpp>
+
 #include "glob.hpp"
 
 namespace redis {
@@ -18,6 +22,8 @@ constexpr int64_t kPageKeysMax = 1000, kPageBytesMax = 64 << 10;
 // Tells the client whether the command may have had an effect, and whether to repeat it.
 std::string failure(kvs_status status, const std::string& message) {
   if (status == KVS_E_INDETERMINATE) return error("UNKNOWN the write may take effect: " + message);
+  if (status == KVS_E_UNAUTHENTICATED) return error("NOAUTH " + message);
+  if (status == KVS_E_DENIED) return error("NOPERM " + message);
   const bool is_transient = status == KVS_E_BUSY || status == KVS_E_TIMEOUT ||
                             status == KVS_E_UNREACHABLE || status == KVS_E_CANCELLED ||
                             status == KVS_E_CLOSED;
@@ -37,6 +43,13 @@ void check_pattern(std::string_view pattern) {
 kvs_range range_of(std::string_view key, uint32_t kind = KVS_RANGE_KEY) {
   if (key.empty() && kind != KVS_RANGE_KEY) return {.kind = KVS_RANGE_ALL};
   return {.key = sdk::slice(key), .kind = kind};
+}
+
+// Returns the first key after all keys with the prefix, or an empty string if there is none.
+std::string prefix_end(std::string prefix) {
+  prefix.erase(prefix.find_last_not_of('\xff') + 1);
+  if (!prefix.empty()) ++prefix.back();
+  return prefix;
 }
 
 // A key that does not exist has the revision 0.
@@ -89,6 +102,7 @@ void Session::dispatch(const std::string& name) {
       {"psubscribe", {1, SIZE_MAX, [](Session& s) { s.subscribe(true); }}},
       {"unsubscribe", {0, SIZE_MAX, [](Session& s) { s.unsubscribe(false); }}},
       {"punsubscribe", {0, SIZE_MAX, [](Session& s) { s.unsubscribe(true); }}},
+      {"auth", {1, 2, [](Session& s) { s.auth(); }}},
       {"ping", {0, 1, [](Session& s) { s.ping(); }}},
       {"echo", {1, 1, [](Session& s) { s.reply(bulk(s.args_[1])); }}},
       {"config", {1, SIZE_MAX, [](Session& s) { s.config(); }}},
@@ -97,7 +111,8 @@ void Session::dispatch(const std::string& name) {
   const auto found = kCommands.find(name);
   if (found == kCommands.end()) {
     std::string text = "'" + args_[0] + "', with args beginning with: ";
-    for (size_t i = 1; i <= count; ++i) text += "'" + args_[i] + "' ";
+    const size_t shown = name == "hello" ? 0 : count;  // HELLO can have a password
+    for (size_t i = 1; i <= shown; ++i) text += "'" + args_[i] + "' ";
     reply(error("ERR unknown command " + text.substr(0, 256)));
   } else if (count < found->second.arguments_min || count > found->second.arguments_max) {
     reply(error("ERR wrong number of arguments for '" + name + "' command"));
@@ -116,7 +131,9 @@ void Session::reply(const std::string& text) {
 
 kvs_call Session::call() const {
   return {.struct_size = sizeof(kvs_call),
-          .flags = is_loopback_ ? uint32_t{KVS_CALL_SECURE} : 0u,
+          .flags = is_secure_ ? uint32_t{KVS_CALL_SECURE} : 0u,
+          .principal = sdk::slice(principal_),
+          .credential = sdk::slice(credential_),
           .remote_address = sdk::slice(address_)};
 }
 
@@ -130,6 +147,31 @@ Engine::Callback Session::reply_with(Replier replier) {
     }
     advance();
   };
+}
+
+// Keeps the password instead of logging in, because Redis clients do not expect AUTH to expire.
+void Session::auth() {
+  const bool is_token = args_.size() == 2;
+  sdk::require(is_token || is_secure_, "a password needs an encrypted connection: use TLS");
+  const std::string credential =
+      is_token ? "Bearer " + args_[1] : "Basic " + sdk::base64_encode(args_[1] + ":" + args_[2]);
+  const auto on_done = [this, self = shared_from_this(), credential](const Result& result) {
+    const auto status = nlohmann::json::parse(result.json, nullptr, /*allow_exceptions=*/false);
+    if (result.status == KVS_OK && status.contains("user")) {
+      credential_ = credential;
+      user_ = "user:" + status["user"].get<std::string>();
+      reply(kOk);
+    } else if (result.status == KVS_OK || result.status == KVS_E_UNAUTHENTICATED) {
+      // While auth is off, the engine ignores a wrong credential.
+      reply(error("WRONGPASS invalid username-password pair or user is disabled."));
+    } else {
+      reply(failure(result.status, result.message));
+    }
+    advance();
+  };
+  kvs_call attempt = call();
+  attempt.credential = sdk::slice(credential);
+  shared_.engine.control(attempt, "auth.status", sdk::slice("{}"), on_done);
 }
 
 void Session::ping() {
@@ -207,7 +249,7 @@ void Session::del() {
 // Only one of several concurrent swaps of a key can succeed, so a node sends one at a time.
 void Session::incr() {
   incr_queued_ns_ = shared_.host.now_ns();
-  auto& queue = shared_.increments[args_[1]];
+  auto& queue = shared_.increments[{user_, args_[1]}];
   queue.push_back(shared_from_this());
   if (queue.size() == 1) try_incr({}, 1);
 }
@@ -235,10 +277,10 @@ void Session::try_incr(const Item& seen, int attempt) {
 }
 
 void Session::finish_incr(const std::string& text) {
-  auto& queue = shared_.increments[args_[1]];
+  auto& queue = shared_.increments[{user_, args_[1]}];
   queue.pop_front();
   if (queue.empty()) {
-    shared_.increments.erase(args_[1]);
+    shared_.increments.erase({user_, args_[1]});
   } else {
     shared_.engine.post([next = queue.front()] {
       const uint64_t waited_ns = next->shared_.host.now_ns() - next->incr_queued_ns_;
@@ -265,14 +307,17 @@ void Session::scan() {
       sdk::require(limit > 0, "syntax error");
     }
   }
-  sdk::require(cursor == 0u || shared_.cursors.contains(*cursor),
-               "invalid cursor: it has expired or is from another node; start again at 0");
-  const std::string prefix = glob_prefix(pattern);
-  const std::string from = cursor == 0u ? prefix : std::max(prefix, shared_.cursors[*cursor]);
-  const auto replier = [this, pattern, prefix, from, limit](const Result& result) {
-    Reader::Page page = result.reader.scan(range_of(from, KVS_RANGE_FROM), limit, kPageBytesMax);
-    const bool has_more = !page.next.empty() && page.next.starts_with(prefix);
-    if (has_more) shared_.cursors[++shared_.last_cursor] = page.next;
+  const auto saved = shared_.cursors.find(*cursor);
+  sdk::require(cursor == 0u || (saved != shared_.cursors.end() && saved->second.first == user_),
+               "invalid cursor: it has expired or is of another node or user; start again at 0");
+  const std::string prefix = glob_prefix(pattern), end = prefix_end(prefix);
+  const std::string from = cursor == 0u ? prefix : std::max(prefix, saved->second.second);
+  const auto replier = [this, pattern, from, end, limit](const Result& result) {
+    kvs_range range = range_of(from, end.empty() ? KVS_RANGE_FROM : KVS_RANGE_UNTIL);
+    range.end = sdk::slice(end);  // the user may have no permission beyond the prefix
+    Reader::Page page = result.reader.scan(range, limit, kPageBytesMax);
+    const bool has_more = !page.next.empty();
+    if (has_more) shared_.cursors[++shared_.last_cursor] = {user_, page.next};
     if (shared_.cursors.size() > kCursorsMax) shared_.cursors.erase(shared_.cursors.begin());
     std::erase_if(page.items, [&](const Item& item) { return !glob_matches(pattern, item.key); });
     std::string text = array(2) + bulk(std::to_string(has_more ? shared_.last_cursor : 0));
@@ -326,8 +371,12 @@ void Session::publish(bool is_pattern, const std::string& name, kvs_status statu
     }
   }
   if (status != KVS_OK) {  // close, because clients do not expect an error between messages
-    output_ += error(std::string("ERR the subscription has ended: ") +
-                     (status == KVS_E_BUSY ? "the client is too slow" : "changes are unavailable"));
+    const bool is_refused = status == KVS_E_UNAUTHENTICATED || status == KVS_E_DENIED;
+    const std::string ended = "the subscription has ended: ";
+    const char* reason =
+        status == KVS_E_BUSY ? "the client is too slow" : "changes are unavailable";
+    output_ += is_refused ? failure(status, ended + "no access to '" + name + "'")
+                          : error("ERR " + ended + reason);
     is_closing_ = true;
   }
   shared_from_this()->advance();

@@ -13,7 +13,6 @@ import resource
 import signal
 import socket
 import subprocess
-import tempfile
 import threading
 import time
 import unittest
@@ -147,11 +146,11 @@ class RealRedis(LikeRedis, unittest.TestCase):
 
 
 class Source(unittest.TestCase):
-    def test_at_most_1000_lines(self):
+    def test_at_most_1150_lines(self):
         folder = Path(__file__).resolve().parents[2] / "examples/api-redis"
         files = [path for path in folder.rglob("*") if path.suffix in (".cpp", ".hpp", ".h", ".txt")
                  and "build" not in path.relative_to(folder).parts]
-        self.assertIn(sum(path.read_text().count("\n") for path in files), range(1, 1001))
+        self.assertIn(sum(path.read_text().count("\n") for path in files), range(1, 1151))
 
 
 class OneNode(LikeRedis, unittest.TestCase):
@@ -273,14 +272,6 @@ class OneNode(LikeRedis, unittest.TestCase):
 
 
 class Lifecycle(unittest.TestCase):
-    def test_does_not_start_while_tls_is_required(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="kvs-redis."))
-        subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=n -keyout node.key -out node.crt".split(),
-                       cwd=folder, check=True, capture_output=True)
-        with self.assertRaisesRegex(AssertionError, "example.api-redis does not support TLS"):
-            start_cluster(self.addCleanup, 1, settings=[f"tls.dir={folder}", f"tls.ca_file={folder}/node.crt",
-                                                        "tls.peers=off"])
-
     def test_connection_limits(self):
         node, = start_cluster(self.addCleanup, 1, {"max_connections": 2})
 

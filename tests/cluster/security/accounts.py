@@ -1,6 +1,5 @@
 """Clusters with users, and HTTP requests as these users."""
 import contextlib
-import http.client
 import json
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -49,8 +48,8 @@ class Client:
 
     def __init__(self, node, authorization, source="127.0.0.1"):
         self.authorization = authorization
-        self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, TIMEOUT,
-                                                     (source, 0))
+        self.connection = node.connect(node.http_port)
+        self.connection.source_address = (source, 0)
 
     def start(self, method, path, body=None, headers=None):
         """Sends a request without waiting for the response."""

@@ -9,7 +9,7 @@ import subprocess
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from harness import BUILD, TIMEOUT, equal
+from harness import BUILD, TIMEOUT, equal, free_port
 from pki import SERVER, Pki, write
 
 
@@ -78,8 +78,10 @@ def test_wrong_certificates_are_refused():
 
 def test_plugin_without_tls_is_refused():
     pki = Pki()
-    plugin = next(BUILD.glob("tests/**/transport-loopback.so"))
-    done = run({"tls.dir": pki.node("node1"), "transport.plugin": plugin}, "--data-dir",
-               pki.dir / "data")
-    equal(done.returncode, 1)
-    assert 'does not support TLS, but tls.peers is "required"' in done.stderr, done.stderr
+    transport = next(BUILD.glob("tests/**/transport-loopback.so"))
+    api = {"plugin": BUILD / "tests/plugins/plain-api.so", "name": "plain", "listen": "127.0.0.1:1"}
+    for role, settings in (("peers", {"transport.plugin": transport}), ("clients", {"apis": [api]})):
+        done = run({"tls.dir": pki.node("node1")} | settings, "--data-dir", pki.dir / role,
+                   f"--bind-address=127.0.0.1:{free_port()}")
+        equal(done.returncode, 1)
+        assert f'does not support TLS, but tls.{role} is "required"' in done.stderr, done.stderr
