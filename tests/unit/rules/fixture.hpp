@@ -57,8 +57,12 @@ class RulesFixture {
 
   Result<kv::auth::RulesPtr> load() { return kv::auth::Rules::load(store.open_view()->get()); }
 
-  node::auth::VerbInputs inputs{1000, std::string(kv::auth::kSecretBytes, 's'), "", 0, "text",
-                                "sum"};
+  node::auth::VerbInputs inputs{.now_ms = 1000,
+                                .secret = std::string(kv::auth::kSecretBytes, 's'),
+                                .session_secret = std::string(kv::auth::kSecretBytes, 't'),
+                                .password_hash = "",
+                                .key_text = "text",
+                                .key_sha256 = "sum"};
   MemoryStore store;
 
  private:
