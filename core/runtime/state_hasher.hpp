@@ -4,6 +4,8 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
+#include <variant>
 
 #include "kv/read/state_hash.hpp"
 #include "runtime/fatal.hpp"
@@ -21,12 +23,16 @@ class StateHasher {
   void start(Report report, FatalFn fatal);
   void stop();
 
-  // Queues a view for hashing. If one is already queued, the new view is dropped and its hash is
-  // never reported.
+  // Queues a view for hashing. It replaces a queued view, whose hash is never reported: only the
+  // newest checkpoint can still have a client waiting for it.
   void add(std::unique_ptr<kv::View> view);
 
  private:
-  Worker<std::shared_ptr<kv::View>> worker_;
+  void hash_queued(const Report& report, const FatalFn& fatal);
+
+  std::mutex mutex_;
+  std::unique_ptr<kv::View> queued_;  // guarded by mutex_
+  Worker<std::monostate> worker_;     // a task means that a view is queued
   std::atomic<bool> stopping_{false};
 };
 
