@@ -33,7 +33,6 @@ class Worker {
 
   // Returns false after stop().
   bool push(Task task) { return queue_.push_unbounded(std::move(task)); }
-  size_t waiting() const { return queue_.size(); }
 
   void stop() {
     queue_.close();
