@@ -114,10 +114,12 @@ class Cluster:
 
     def __init__(self, nodes):
         self.nodes = range(nodes)
+        self.http_port, self.raft_port = HTTP_PORT, RAFT_PORT
         self.processes = []
 
     def __enter__(self):
-        for port in (base + node for base in (HTTP_PORT, RAFT_PORT) for node in self.nodes):
+        bases = self.http_port, self.raft_port
+        for port in (base + node for base in bases for node in self.nodes):
             with socket.socket() as probe:
                 if probe.connect_ex(("127.0.0.1", port)) == 0:
                     fail(f"port {port} is in use; set KVS_BENCH_HTTP_PORT and KVS_BENCH_RAFT_PORT")
@@ -172,7 +174,7 @@ class Cluster:
 
     def send(self, text, node=None):
         """Sends a request and returns the unread response.  Raises OSError unless it succeeded."""
-        port = HTTP_PORT + (self.leader if node is None else node)
+        port = self.http_port + (self.leader if node is None else node)
         with socket.create_connection(("127.0.0.1", port), timeout=120) as connection:
             connection.sendall(text)
             response = http.client.HTTPResponse(connection)
@@ -241,7 +243,7 @@ class Cluster:
             fail(f"the open file limit is too low for {connections} connections; raise ulimit -Hn")
         prepared = b"".join(b"%d\n%s" % (len(text), text) for text in requests)
         command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout", "30s", "-s",
-                   ROOT / "bench/replay.lua", f"http://127.0.0.1:{HTTP_PORT + self.leader}", "--",
+                   ROOT / "bench/replay.lua", f"http://127.0.0.1:{self.http_port + self.leader}", "--",
                    "/dev/stdin"]
 
         def run():
@@ -268,10 +270,10 @@ class Kvstore(Cluster):
         self.settings, self.root = settings, root
 
     def command(self, node):
-        members = ",".join(f"node{i}=127.0.0.1:{RAFT_PORT + i}" for i in self.nodes)
+        members = ",".join(f"node{i}=127.0.0.1:{self.raft_port + i}" for i in self.nodes)
         return [f"{self.root}/build/bin/kvstore-server", "--node-id", f"node{node}",
-                "--data-dir", f"{self.dir}/node{node}", "--http-port", str(HTTP_PORT + node),
-                "--bind-address", f"127.0.0.1:{RAFT_PORT + node}", "--initial-members", members,
+                "--data-dir", f"{self.dir}/node{node}", "--http-port", str(self.http_port + node),
+                "--bind-address", f"127.0.0.1:{self.raft_port + node}", "--initial-members", members,
                 *(f"--set={setting}" for setting in self.settings)]
 
     def status(self, node):

@@ -30,6 +30,6 @@ def test_sets_up_a_secured_cluster():
             output = Path(folder, "output").read_text()
             print(output)
         assert shell.returncode == 0
-        for expected in (r"hello", r"no write permission.*\n(.*\n)?exit code 7", r"exit code 6",
+        for expected in (r"aGVsbG8=", r"no write permission.*\n(.*\n)?exit code 7", r"exit code 6",
                          r" root .* auth\.key\.create ", r" app .* denied .*other/key"):
             assert re.search(expected, output), expected
