@@ -1,6 +1,7 @@
 #include "node/identity.hpp"
 
 #include <algorithm>
+#include <cstdio>
 
 #include <fmt/format.h>
 
@@ -100,6 +101,23 @@ Status validate_handshake(const Identity& self, const Membership& membership,
                         remote.name)};
   }
   return Status();
+}
+
+Status explain_refusal(const Identity& self, const Membership& membership, raft::NodeId dialed,
+                       const Status& why) {
+  unsigned remote_max = 0;
+  if (std::sscanf(why.message().c_str(),
+                  "handshake: the peer has feature levels %*u..%*u, this node has %*u..%9u",
+                  &remote_max) != 1) {
+    return why;
+  }
+  const MemberInfo* member = membership.find(dialed);
+  std::string name = member != nullptr ? member->name : "";
+  for (const Admission& admission : membership.admissions()) {
+    if (provisional_id(admission.address) == dialed) name = admission.name;
+  }
+  const Status versions = check_versions(name, remote_max, self.name, self.version_min);
+  return name.empty() || versions.ok() ? why : versions;
 }
 
 wire::Handshake make_handshake(const Identity& self, const Membership& membership) {

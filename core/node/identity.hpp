@@ -57,4 +57,9 @@ bool claims_us(const Identity& self, const wire::Handshake& remote);
 
 wire::Handshake make_handshake(const Identity& self, const Membership& membership);
 
+// A version that is too old refuses a handshake in wire::decode_handshake(), before it knows any
+// names. Returns such a refusal with the names and the remedy, and any other one unchanged.
+Status explain_refusal(const Identity& self, const Membership& membership, raft::NodeId dialed,
+                       const Status& why);
+
 }  // namespace kvstore::node

@@ -87,7 +87,9 @@ void Dialer::set_probes(std::vector<std::string> addresses) {
 
 void Dialer::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   if (why.code() == Code::kBusy) return;  // the peer is starting; the next attempt will succeed
-  peers_.on_rejected(dialed, why, by_peer);
+  const Status explained =
+      by_peer ? explain_refusal(ctx_.identity(), ctx_.membership(), dialed, why) : why;
+  peers_.on_rejected(dialed, explained, by_peer);
   // A member that looks for the others may find another cluster.
   if (!by_peer || (is_provisional(dialed) && ctx_.membership().find(ctx_.identity().id) != nullptr))
     return;

@@ -20,7 +20,7 @@ REFUSED = 'kvstore_peer_handshakes_refused_total{reason="%s"}'
 FAILED_HANDSHAKES = 'kvstore_tls_handshakes_total{result="refused",resumed="false",role="peers"}'
 RAW = {"Accept": "application/octet-stream"}
 UNTRUSTED = "is not signed by a trusted CA"
-TLS_RECORD, UNAUTHENTICATED, BUSY = b"\x16", -4, -20
+TLS_RECORD, INCOMPATIBLE, UNAUTHENTICATED, BUSY = b"\x16", -3, -4, -20
 
 
 def raft_endpoint(node):
@@ -211,6 +211,28 @@ def test_optional_falls_back_only_if_the_peer_has_no_tls():
             assert b"\0" in first_bytes(listener, 4, lambda connection: connection.recv(4096))
         with socket.create_connection(raft_endpoint(node), TIMEOUT) as plain:
             equal(hello(plain, after_tls=True), BUSY)
+
+
+def test_refusal_by_the_previous_version_names_the_node():
+    """The reply is that of a server with feature level 5."""
+    text = b"handshake: the peer has feature levels 6..6, this node has 3..5"
+    with Cluster(settings=FAST) as cluster:
+        node, peer = cluster[0], cluster.make_node()
+        wait_for("level 6", lambda: node.http("PUT", "/api/v1/auth/roles/app", {})[0] < 300)
+        with socket.create_server(raft_endpoint(peer)) as listener:
+            listener.settimeout(TIMEOUT)
+            node.http("POST", "/api/v1/cluster/nodes?timeout=100ms",
+                      {"node_id": peer.name, "address": peer.raft_address})
+
+            def is_named():
+                with listener.accept()[0] as connection:
+                    connection.recv(4096)
+                    send_hello(connection, True,
+                               struct.pack(">bhibhI", 8, 1, INCOMPATIBLE, 11, 2, len(text)) + text)
+                    connection.recv(4096)
+                return "at most 5: install a newer version on 'node2'" in str(node.status())
+
+            wait_for("the name", is_named)
 
 
 def test_revoked_member_is_disconnected():
