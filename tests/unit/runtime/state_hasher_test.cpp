@@ -18,7 +18,7 @@ TEST_CASE("the newest checkpoint replaces one that waits to be hashed") {
   StateHasher hasher;
   hasher.start(
       [&](const kv::StateHash& hash) {
-        reported.push_unbounded(hash.index);
+        reported.push_unbounded(uint64_t{hash.index});
         resume.acquire();
       },
       [](const Status&) {});
