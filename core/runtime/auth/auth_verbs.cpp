@@ -43,6 +43,19 @@ Status check_member_list(const std::string& status_json) {
           Reason::kNoContact};
 }
 
+// A stolen service key must not yield a credential that outlives it.  Root's key can create users
+// anyway.
+Status check_service_key(const kv::auth::Rules& rules, const kv::auth::Caller& caller, Bytes verb) {
+  const kv::auth::User* user = rules.user(caller.user);
+  const bool makes_credential = verb == "auth.key.create" || verb == "auth.user.put";
+  if (rules.mode() != kv::auth::Mode::kOn || caller.service_key == 0 || !makes_credential ||
+      (user != nullptr && rules.is_root(*user)))
+    return Status();
+  return {Code::kDenied,
+          "a service key cannot create keys or set a password: use a password or a certificate, or "
+          "ask root"};
+}
+
 }  // namespace
 
 Result<std::string> login_credential(const std::string& json) {
@@ -125,6 +138,8 @@ void AuthVerbs::step(const JobPtr& job) {
   const Status allowed =
       gate_->recheck(*rules, &job->verdict, {.arguments = &control.json, .action = control.verb});
   if (!allowed.ok()) return finish(job, allowed);
+  if (Status s = check_service_key(*rules, job->verdict.caller, control.verb); !s.ok())
+    return finish(job, s);
 
   const std::optional<std::string> password = auth::new_password(control.verb, control.json);
   if (password && !job->secure) {

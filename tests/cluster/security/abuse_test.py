@@ -9,7 +9,7 @@ import socket
 import grpc
 
 from guarded import call, guarded, may, succeed
-from harness import MIB, TIMEOUT, equal, wait_for
+from harness import MIB, TIMEOUT, basic, equal, wait_for
 
 
 def test_a_size_limit_reveals_no_forbidden_key():
@@ -80,3 +80,13 @@ def test_refused_requests_hold_no_slot():
             refused = [announce("GET /api/v1/auth"), announce("PUT /api/v1/auth", "text/plain")]
             equal([int(sock.recv(4096).split()[1]) for sock in refused], [400, 415])
         succeed(node.root, "PUT", "/auth/roles/new", {})
+
+
+def test_a_service_key_creates_no_other_credential():
+    with guarded() as node:
+        thief = node.user(password="old")
+        owner = thief.using(authorization=basic(thief.user, "old"))
+        for request in (("POST", "/auth/keys", {"label": "more"}),
+                        ("PUT", f"/auth/users/{thief.user}", {"password": "new"})):
+            equal(call(thief, *request)[0], 403)
+            succeed(owner, *request)
