@@ -226,7 +226,9 @@ class Report {
       io_.err << "records with omitted or hashed keys that may match too: "
               << search_->uncertain_count() << '\n';
     }
-    if (!has_match_) io_.err << "no record matches\n";
+    if (!has_match_)
+      io_.err
+          << "no record matches; writes and reads are recorded only if audit.events lists them\n";
     return has_match_ ? kExitDone : kExitNotFound;
   }
 

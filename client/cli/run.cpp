@@ -21,7 +21,7 @@ bool reader_has_ended(const Io& io) {
 // The server's message cannot name the flags of this program.
 const char* advice_for(const std::string& code) {
   if (code == "unauthenticated") {
-    return "Pass --user, --token-file, or --tls with a directory that has a user's certificate.\n";
+    return "Pass --user, --token-file, or --tls with the certificate of an existing user.\n";
   }
   if (code == "invalid_token") return "Run 'auth login' again, or use another service key.\n";
   if (code == "permission_denied") return "'auth status' shows the current user and its roles.\n";

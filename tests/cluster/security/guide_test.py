@@ -31,5 +31,6 @@ def test_sets_up_a_secured_cluster():
             print(output)
         assert shell.returncode == 0
         for expected in (r"aGVsbG8=", r"no write permission.*\n(.*\n)?exit code 7", r"exit code 6",
-                         r" root .* auth\.key\.create ", r" app .* denied .*other/key"):
+                         r" app .* txn ok .*app/greeting", r" root .* auth\.key\.create ",
+                         r" app .* denied .*other/key"):
             assert re.search(expected, output), expected
