@@ -170,7 +170,8 @@ class Producers {
         {"user_not_found", KVS_E_NOT_FOUND},     {"role_not_found", KVS_E_NOT_FOUND},
         {"not_granted", KVS_E_NOT_FOUND},        {"service_key_not_found", KVS_E_NOT_FOUND},
         {"user_exists", KVS_E_CONFLICT},         {"role_exists", KVS_E_CONFLICT},
-        {"root_required", KVS_E_CONFLICT},       {"rules_changed", KVS_E_CONFLICT}};
+        {"root_required", KVS_E_CONFLICT},       {"rules_changed", KVS_E_CONFLICT},
+        {"quota_exceeded", KVS_E_NO_SPACE},      {"namespace_not_found", KVS_E_NOT_FOUND}};
     for (const auto& [code, status] : rows) {
       Scripted answer = failure(status);
       answer.json = std::string(R"({"code":")") + code + "\"}";
