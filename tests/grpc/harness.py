@@ -258,7 +258,9 @@ class Server(Endpoints):
         self.wait_exit()
 
     def pause(self):
+        """Returns when all threads have stopped."""
         self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         self.paused = True
 
     def resume(self):

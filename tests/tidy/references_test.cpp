@@ -156,11 +156,26 @@ TEST_CASE("cited documents exist") {
   }
 }
 
+// Adds TOPIC-CASE for each function test_CASE() in a file TOPIC_test.py.
+void add_python_cases(const SourceFile& file, std::set<std::string>* known) {
+  const std::string name = fs::path(file.path).filename();
+  if (!name.ends_with("_test.py")) return;
+  const std::string_view before = "\ndef test_";
+  for (size_t at = 0; (at = file.text.find(before, at)) != std::string::npos;) {
+    at += before.size();
+    std::string found =
+        name.substr(0, name.rfind("test.py")) + file.text.substr(at, file.text.find('(', at) - at);
+    std::ranges::replace(found, '_', '-');
+    known->insert(found);
+  }
+}
+
 TEST_CASE("cited cases exist") {
   // Storage cases, threads and scripts have names of the same form as cluster cases.
   std::set<std::string> known;
   for (const SourceFile& file : tree()) {
     known.insert(fs::path(file.path).filename());
+    add_python_cases(file, &known);
     if (!is_code(file.path) || !has_citations(file)) continue;
     // In a cluster test, the scratch directory is often named after the case.
     const char* before = file.path.starts_with("tests/cluster/") ? "TEST_CASE(\"" : "\"";

@@ -84,7 +84,7 @@ Result<Role> named_role(VerbCall* call) {
 Result<Document> store_user(User user, VerbCall* call) {
   std::erase_if(user.roles, [&](uint64_t number) { return call->rules.role(number) == nullptr; });
   std::ranges::sort(user.roles);
-  user.roles.erase(std::ranges::unique(user.roles).begin(), user.roles.end());
+  user.roles.erase(std::unique(user.roles.begin(), user.roles.end()), user.roles.end());
   if (user.roles.size() > kv::auth::kUserRolesMax)
     return above_limit("a user", kv::auth::kUserRolesMax, "roles");
   call->put(user);
