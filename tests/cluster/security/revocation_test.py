@@ -111,10 +111,13 @@ def test_with_a_snapshot_install_and_a_restart():
         behind = cluster.followers()[0]
         behind.stop()
         revoke()
+        index = insist(cluster, "GET", "/cluster/status")["commit_index"]
         for node in cluster.running():
             node.restart()
+        # A new leader keeps its log for a while, in case a member needs it.
         for node in cluster.running():
-            wait_for("a snapshot", lambda: outcome(node, ROOT, "POST", "/admin/snapshot") == "ok")
+            wait_for("the compaction", lambda: send(
+                node, ROOT, "POST", "/admin/snapshot")[1].get("first_index", 0) >= index)
         behind.restart()
         wait_for("the install", lambda: behind.metric("kvstore_snapshots_installed_total"))
 
