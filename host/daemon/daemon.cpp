@@ -188,8 +188,9 @@ void reload(const std::vector<std::string>& arguments, const Config& running, Lo
     if (key.starts_with("encryption.")) continue;
     if (key != "log_level" && key != "log_file") restart += (restart.empty() ? "" : ", ") + key;
   }
-  KVS_LOG(kInfo, "config", "SIGHUP: reloaded log_level, log_file and all key files; {}",
-          restart.empty() ? "no other key has changed" : "changes that need a restart: " + restart);
+  KVS_LOG(
+      kInfo, "config", "SIGHUP: reloaded log_level and log_file; {}",
+      restart.empty() ? "no change needs a restart" : "changes that need a restart: " + restart);
 }
 
 // Handles signals until one of them stops the node.
