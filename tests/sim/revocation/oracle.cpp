@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "kv/records/lease_records.hpp"
+
 namespace kvstore::sim::revocation {
 namespace {
 
@@ -37,6 +39,17 @@ bool agree(const kv::auth::Rules& rules, const Policy& policy) {
     }
   }
   return true;
+}
+
+// Returns true for a transaction whose lease has ended and is only in the branch that did not run.
+bool skipped_ended_lease(SimNode& node, const kv::Command& command,
+                         const kv::CommandResult& result) {
+  const auto* txn = std::get_if<kv::Txn>(&command);
+  if (txn == nullptr || result.succeeded) return false;
+  return !node.store()
+              .share()
+              ->tables.at(kv::kTableSystem)
+              .contains(kv::lease_key(txn->then_ops[0].lease));
 }
 
 }  // namespace
@@ -123,7 +136,7 @@ bool Oracle::uses_foreign_lease(const kv::DecodedCommand& decoded) const {
   return txn != nullptr && is_foreign(decoded.caller, txn->then_ops[0].lease);
 }
 
-std::string Oracle::judge(const kv::DecodedCommand& decoded,
+std::string Oracle::judge(SimNode& node, const kv::DecodedCommand& decoded,
                           const kv::CommandResult& result) const {
   const bool refused = result.code == Code::kDenied || result.code == Code::kUnauthenticated;
   if (refused && (result.revision != store_revision_ || !result.ops.empty()))
@@ -131,8 +144,11 @@ std::string Oracle::judge(const kv::DecodedCommand& decoded,
   if (!permits(decoded)) return refused ? "" : "was not refused, although the rules forbid it";
   if (!policies_.back().on) return refused ? "was refused while auth was not on" : "";
   // The lease may have ended.  The command then fails anyway, or is the retry of an earlier one.
-  if (uses_foreign_lease(decoded))
-    return result.code != Code::kOk || result.replayed ? "" : "used the lease of another user";
+  if (uses_foreign_lease(decoded)) {
+    const bool harmless = result.code != Code::kOk || result.replayed ||
+                          skipped_ended_lease(node, decoded.command, result);
+    return harmless ? "" : "used the lease of another user";
+  }
   if (refused) return "was refused, although the rules allow it";
   const bool is_txn = std::holds_alternative<kv::Txn>(decoded.command);
   return is_txn && result.code == Code::kConflict ? "collided with another user's request id" : "";
@@ -154,7 +170,7 @@ std::string Oracle::record(const kv::DecodedCommand& decoded, const kv::CommandR
   return "";
 }
 
-void Oracle::on_applied(Checker& checker, SimNode&, const raft::Entry& entry,
+void Oracle::on_applied(Checker& checker, SimNode& node, const raft::Entry& entry,
                         const kv::CommandResult& result) {
   // The first node to apply an entry is judged.  deterministic_state() compares the others with it.
   if (entry.id.index.value != revision_at_.size()) return;
@@ -162,7 +178,7 @@ void Oracle::on_applied(Checker& checker, SimNode&, const raft::Entry& entry,
     const kv::DecodedCommand decoded = kv::decode_command(entry.data.view()).value();
     if (!permits(decoded)) checker.coverage().count(Fault::kRefusedAtApply);
     if (result.replayed) checker.coverage().count(Fault::kRequestReplayed);
-    const std::string wrong = judge(decoded, result) + record(decoded, result);
+    const std::string wrong = judge(node, decoded, result) + record(decoded, result);
     if (!wrong.empty()) {
       checker.violated(
           name(), fmt::format("entry {} of user {} {}: {} {}", entry.id.index.value,

@@ -71,7 +71,8 @@ class Oracle final : public Invariant {
   bool is_foreign(const kv::auth::Caller& caller, uint64_t lease) const;
   bool uses_foreign_lease(const kv::DecodedCommand& decoded) const;
   // These return a description of the violation, or "".
-  std::string judge(const kv::DecodedCommand& decoded, const kv::CommandResult& result) const;
+  std::string judge(SimNode& node, const kv::DecodedCommand& decoded,
+                    const kv::CommandResult& result) const;
   std::string record(const kv::DecodedCommand& decoded, const kv::CommandResult& result);
 
   std::vector<Policy> policies_{1};         // by revision of the rules
