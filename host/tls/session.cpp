@@ -138,7 +138,7 @@ int Session::on_bio_write(const char* data, size_t size) noexcept {
   return sdk::guard(nullptr, [&] { output_.append(data, size); }) == KVS_OK ? 1 : 0;
 }
 
-// OpenSSL parses all certificates of a stranger before it calls on_verify(), and no callback can
+// OpenSSL parses all received certificates before it calls on_verify(), and no callback can
 // refuse them earlier.  An unacceptable message is therefore overwritten in OpenSSL's input buffer,
 // which makes the handshake fail at the first length.
 void Session::on_handshake_message(std::span<char> message) noexcept {

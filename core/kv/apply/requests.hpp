@@ -28,7 +28,7 @@ inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 // therefore recorded, and requests at or below it are rejected.
 //
 // While auth is on, results are stored under the user.  Otherwise they are stored under the
-// request's principal, whoever sent it, because a retry may then lose or gain its user.  A user's
+// request's principal, for any sender, because a retry may then lose or gain its user.  A user's
 // request is looked up in both places, so that a retry is recognised after the mode has changed.
 //
 // Results are stored in arrival order, so they are added at one end of a key range and removed at

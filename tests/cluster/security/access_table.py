@@ -1,4 +1,4 @@
-"""Who may use each HTTP route and each gRPC method.  routes_test.py checks every row.
+"""The access rule of each HTTP route and gRPC method.  routes_test.py checks every row.
 
 A row has the least that a client needs, a function that returns a valid request, and the verb that
 the request runs.  The function receives the Scene of routes_test.py.  Permissions on keys are for
