@@ -42,7 +42,7 @@ Result<std::vector<Owned<T>>> parse_all(T* (*read)(BIO*, T**, pem_password_cb*, 
 std::string_view take_vector(std::string_view* input, size_t length_bytes) {
   const std::string_view length = input->substr(0, length_bytes);
   size_t size = 0;
-  for (const unsigned char byte : length) size = size << 8 | byte;
+  for (const char byte : length) size = size << 8 | static_cast<unsigned char>(byte);
   const std::string_view content = input->substr(length.size(), size);
   input->remove_prefix(length.size() + content.size());
   return content;
