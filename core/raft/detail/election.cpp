@@ -21,14 +21,20 @@ void RaftNode::Impl::campaign() {
 
 void RaftNode::Impl::start_election(bool forced) {
   become_candidate();
+  election_forced_ = forced;
   // This node's vote is counted once it is durable (see LogPersisted).  The requests are held until
   // then, because they also claim a log length.
   request_votes(MessageType::kVote, term_, forced);
 }
 
+bool RaftNode::Impl::has_responded(NodeId voter) const {
+  return std::any_of(votes_.begin(), votes_.end(),
+                     [voter](const auto& vote) { return vote.first == voter; });
+}
+
 void RaftNode::Impl::request_votes(MessageType type, Term term, bool forced) {
   for (const Member& member : configuration().members) {
-    if (!member.voter || member.id == options_.id) continue;
+    if (!member.voter || member.id == options_.id || has_responded(member.id)) continue;
     Message request = make(type, member.id);
     request.term = term;
     request.log = log_.last();
@@ -41,8 +47,7 @@ void RaftNode::Impl::count_vote(NodeId from, bool granted) {
   if (!configuration().is_voter(from)) return;
   // A peer that lost acknowledged entries may vote for a candidate that lacks them.
   if (is_reverted(from)) return;
-  auto voted = [from](const auto& vote) { return vote.first == from; };
-  if (std::any_of(votes_.begin(), votes_.end(), voted)) return;
+  if (has_responded(from)) return;
   votes_.emplace_back(from, granted);
   const auto grants = static_cast<size_t>(
       std::count_if(votes_.begin(), votes_.end(), [](const auto& vote) { return vote.second; }));

@@ -85,6 +85,7 @@ struct RaftNode::Impl {
   void handle(Campaign&);
   void campaign();
   void start_election(bool forced);
+  bool has_responded(NodeId voter) const;
   void request_votes(MessageType type, Term term, bool forced);
   void count_vote(NodeId from, bool granted);
   bool sticks_to_leader(const Message& message) const;
@@ -278,6 +279,7 @@ struct RaftNode::Impl {
   // Candidate.
   std::vector<std::pair<NodeId, bool>> votes_;
   bool own_vote_counted_ = false;
+  bool election_forced_ = false;  // the leader requested this election
 
   // Leader.
   std::vector<Progress> peers_;
