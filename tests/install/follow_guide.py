@@ -20,7 +20,7 @@ tutorial = guide.split("\n## ")[1]
 
 
 def blocks(language):
-    return re.findall(rf"```{language}\n(.*?)```", tutorial, re.S)
+    return re.findall(rf"```{language}\b[^\n]*\n(.*?)```", tutorial, re.S)
 
 
 def with_free_ports(commands):
