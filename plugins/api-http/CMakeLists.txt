@@ -21,6 +21,19 @@ const std::size_t kOpenapiFragmentCount = sizeof kOpenapiFragments / sizeof kOpe
 }  // namespace kvstore::http
 " @ONLY)
 
+# The console's files are a separate library, so that a change to one does not compile the plugin.
+set(ui ${CMAKE_CURRENT_SOURCE_DIR}/ui)
+file(GLOB_RECURSE ui_files CONFIGURE_DEPENDS RELATIVE ${ui} ${ui}/*)
+list(FILTER ui_files EXCLUDE REGEX "(^|/)([.#]|README[.]md$)|~$")
+list(TRANSFORM ui_files PREPEND ${ui}/ OUTPUT_VARIABLE ui_paths)
+set(embed ${CMAKE_CURRENT_SOURCE_DIR}/console/embed.cmake)
+add_custom_command(OUTPUT embedded.cpp DEPENDS ${embed} ${ui_paths} VERBATIM
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -DFOLDER=${ui} "-DFILES=${ui_files}" -P ${embed})
+add_library(api_http_ui STATIC ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)
+target_include_directories(api_http_ui PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+set_target_properties(api_http_ui PROPERTIES
+  CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+
 # Everything but the ABI table, so that unit tests can link it.
 add_library(api_http STATIC
   api_error.cpp context.cpp engine.cpp exchange.cpp instance.cpp options.cpp params.cpp
@@ -33,11 +46,12 @@ add_library(api_http STATIC
   handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/auth.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
+  console/files.cpp handlers/console.cpp
   server/call.cpp server/call_exchange.cpp server/connection.cpp
   server/response_text.cpp server/server.cpp server/source_reader.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(api_http PUBLIC kvstore_net kvstore::sdk nlohmann_json::nlohmann_json Poco::Net
-  Poco::Foundation)
+  Poco::Foundation PRIVATE api_http_ui)
 set_target_properties(api_http PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(api_http PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)

@@ -28,8 +28,9 @@ void Instance::start() {
   engine_ = std::move(engine);
   service_ = std::move(service);
   server_ = std::move(server);
-  const std::string scheme = tls_.is_off() ? "http" : "https";
-  host_.log(KVS_LEVEL_INFO, "listening on " + scheme + "://" + server_->bound_address());
+  const std::string url = (tls_.is_off() ? "http://" : "https://") + server_->bound_address();
+  host_.log(KVS_LEVEL_INFO, "listening on " + url);
+  if (config_.ui) host_.log(KVS_LEVEL_INFO, "the web console is at " + url + "/ui/");
 }
 
 void Instance::stop() {

@@ -1,6 +1,7 @@
 #include "options.hpp"
 
 #include <algorithm>
+#include <filesystem>
 
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/options.hpp>
@@ -68,7 +69,10 @@ const char kConfigSchema[] = R"json({
       "description": "Origins of web pages that may use this API, such as https://console.example.com. Other origins receive 403."},
     "allowed_hosts": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^[^/:]+$", "maxLength": 300},
-      "description": "Host names, without a port, that clients may use for this server. Other names receive 421. IP addresses and localhost are always allowed. An empty list allows all names, unless the server listens on a loopback address."}
+      "description": "Host names, without a port, that clients may use for this server. Other names receive 421. IP addresses and localhost are always allowed. An empty list allows all names, unless the server listens on a loopback address."},
+    "ui": {"type": "boolean", "default": true, "description": "Serve the web console at /ui/."},
+    "ui_dir": {"type": "string", "default": "",
+      "description": "Directory from which to serve the web console instead of the embedded files, for development. Every client can read its files."}
   }
 })json";
 
@@ -101,6 +105,14 @@ Config parse_config(const kvs_slice& config_json) {
   for (const std::string& origin : c.allowed_origins) net::check_origin(origin);
   c.allowed_hosts = options.strings("allowed_hosts");
   for (const std::string& host : c.allowed_hosts) net::check_host(host);
+  c.ui = options.boolean("ui", true);
+  c.ui_dir = options.string("ui_dir", "");
+  std::error_code ignored;
+  if (!c.ui_dir.empty() && !std::filesystem::is_regular_file(c.ui_dir + "/index.html", ignored)) {
+    throw sdk::Error(KVS_E_INVALID, "/ui_dir: '" + c.ui_dir +
+                                        "' has no file index.html: use the folder "
+                                        "plugins/api-http/ui of the source tree");
+  }
   options.reject_unknown();
   // Data and waiting requests together must leave connections for health and metrics.
   c.max_waiting_requests =

@@ -38,6 +38,8 @@ struct Config {
   uint64_t watch_heartbeat_ms;
   std::vector<std::string> allowed_origins;
   std::vector<std::string> allowed_hosts;
+  bool ui;
+  std::string ui_dir;  // empty: the embedded files
 };
 
 // Throws sdk::Error(KVS_E_INVALID) naming the option.

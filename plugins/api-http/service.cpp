@@ -58,6 +58,12 @@ void check_encoding(const Request& request) {
   throw error;
 }
 
+Router served_routes(const Config& config) {
+  Router router = all_routes();
+  if (config.ui) add_console_routes(&router);
+  return router;
+}
+
 struct Limit {
   ConcurrencyLimit* slots = nullptr;  // null: unlimited
   const char* option = "";
@@ -87,7 +93,7 @@ Service::Service(std::shared_ptr<Engine> engine, const Config& config,
                  std::string_view instance_name, std::string node_name, bool on_loopback)
     : context_{std::move(engine), config},
       node_name_(std::move(node_name)),
-      router_(all_routes()),
+      router_(served_routes(config)),
       web_access_(config.allowed_origins, config.allowed_hosts, on_loopback),
       metrics_(context_.host(), router_, instance_name),
       connections_(context_.host(), "kvstore_http_connections",

@@ -23,6 +23,10 @@ void add_namespace_routes(Router* router);
 void add_auth_routes(Router* router);
 void add_openapi_routes(Router* router);
 
+// Returns the routes that the OpenAPI document describes.
 Router all_routes();
+
+// These routes are not part of the API, and exist only with the option `ui`.
+void add_console_routes(Router* router);
 
 }  // namespace kvstore::http
