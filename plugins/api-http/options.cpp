@@ -63,7 +63,7 @@ const char kConfigSchema[] = R"json({
       "default": 75000,
       "description": "Time after which an idle connection is closed. The default exceeds the 60 s idle timeout of common load balancers, so that they do not send requests on closed connections."},
     "watch_heartbeat_ms": {"type": "integer", "minimum": 10, "maximum": 600000, "default": 15000,
-      "description": "Interval between heartbeats on an idle watch."},
+      "description": "Default interval between heartbeats on an idle watch."},
     "allowed_origins": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^https?://[^/]+$", "maxLength": 300},
       "description": "Origins of web pages that may use this API, such as https://console.example.com. Other origins receive 403."},

@@ -11,9 +11,15 @@ kvs_discover_tests(grpc PROGRAM grpc_test
   ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
   PROPERTIES LABELS grpc TIMEOUT 300 RESOURCE_LOCK grpc SKIP_RETURN_CODE 77)
 
-# The security tests use the same harness.
+# These folders use the same harness.
 add_executable(security_test IMPORTED)
 set_target_properties(security_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/cluster/security/run)
 kvs_discover_tests(security PROGRAM security_test
   ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
   PROPERTIES LABELS security TIMEOUT 300 RESOURCE_LOCK grpc SKIP_RETURN_CODE 77)
+
+add_executable(routes_test IMPORTED)
+set_target_properties(routes_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/routes/run)
+kvs_discover_tests(routes PROGRAM routes_test
+  ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
+  PROPERTIES LABELS routes TIMEOUT 300 RESOURCE_LOCK grpc)

@@ -1,4 +1,5 @@
-// GET /api/v1/kv: one page of items as a JSON document. See kv_stream.cpp for NDJSON.
+// GET /api/v1/kv: one page of items as a JSON document. See kv_stream.cpp for NDJSON, and
+// kv_browse.cpp for groups and searches.
 #include "handlers/kv_list.hpp"
 
 #include <algorithm>
@@ -19,6 +20,50 @@ constexpr uint64_t kDefaultScanNs = 30'000'000'000;
 // Number of keys counted between deadline checks.
 constexpr uint64_t kCountStep = 10000;
 
+// Returns the parameter "separator" or "contains", or an empty string if it is absent.
+std::string parse_pattern(const Context& context, const Params& params, const std::string& name,
+                          bool lines) {
+  const std::string* pattern = params.text(name);
+  if (pattern == nullptr) return {};
+  const std::string subject = "parameter \"" + name + "\" ";
+  if (pattern->empty() || pattern->size() > context.config.max_key_bytes) {
+    throw bad_request(subject + "has " + std::to_string(pattern->size()) + " bytes: use 1 to " +
+                      std::to_string(context.config.max_key_bytes) + " (max_key_bytes)");
+  }
+  if (lines || params.boolean("count_only", false)) {
+    throw bad_request(subject + "cannot be combined with " +
+                      (lines ? "Accept: application/x-ndjson" : "count_only") +
+                      ": read the pages with \"cursor\" instead");
+  }
+  return *pattern;
+}
+
+void parse_browsing(const Context& context, const Params& params, bool lines, ListPlan* plan) {
+  plan->separator = parse_pattern(context, params, "separator", lines);
+  plan->contains = parse_pattern(context, params, "contains", lines);
+  if (!plan->separator.empty() && !plan->contains.empty()) {
+    throw bad_request("parameter \"separator\" cannot be combined with \"contains\"");
+  }
+  if (const std::string* prefix = params.text("prefix")) plan->prefix_bytes = prefix->size();
+  if (const std::string* in = params.text("in")) {
+    if (plan->contains.empty()) throw bad_request("parameter \"in\" requires \"contains\"");
+    if (*in != "keys" && *in != "values") {
+      throw bad_request("parameter \"in\" must be keys or values");
+    }
+    plan->in_values = *in == "values";
+  }
+}
+
+// Shrinks plan->rest to the keys after the cursor. Returns false if the cursor is invalid.
+bool apply_cursor(const std::string& cursor, ListPlan* plan) {
+  const auto last = decode_cursor(plan->range, cursor);
+  if (!last) return false;
+  const std::string_view group = plan->group_of(*last);
+  if (!group.empty()) return plan->rest.continue_after_prefix(group);
+  plan->rest.continue_after(*last);
+  return true;
+}
+
 ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
   ListPlan plan;
   plan.range = parse_range(context, params);
@@ -31,26 +76,20 @@ ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
   if (limit && (*limit == 0 || (*limit > limit_max && !lines))) {
     throw bad_request("parameter \"limit\" must be 1.." + std::to_string(limit_max));
   }
-  if (const std::string* cursor = params.text("cursor")) {
-    const auto last_key = decode_cursor(plan.range, *cursor);
-    if (!last_key) {
-      throw ApiError(400, "invalid_cursor",
-                     "parameter \"cursor\" does not belong to this range and direction");
-    }
-    plan.rest.continue_after(*last_key);
+  parse_browsing(context, params, lines, &plan);
+  const std::string* cursor = params.text("cursor");
+  if (cursor != nullptr && !apply_cursor(*cursor, &plan)) {
+    throw ApiError(400, "invalid_cursor",
+                   "parameter \"cursor\" does not belong to this range and direction");
   }
   return plan;
-}
-
-void check_deadline(const Context& context, uint64_t deadline_ns) {
-  if (context.host().now_ns() <= deadline_ns) return;
-  throw error_from_status(KVS_E_TIMEOUT, "the scan took longer than the request's timeout");
 }
 
 // Scans until it finds an item or the range ends: an empty page would look like the end of the
 // list.
 Response page_response(const Context& context, ListPlan plan, const Reader& reader,
                        uint64_t deadline_ns) {
+  if (plan.browses()) return browse_response(context, std::move(plan), reader, deadline_ns);
   Response response;
   std::string& out = response.body;
   std::string last_key;
@@ -67,16 +106,8 @@ Response page_response(const Context& context, ListPlan plan, const Reader& read
     more = reader.scan(&plan.rest, plan.keys_only, plan.limit, kPageBytes, take);
     if (more && count == 0) check_deadline(context, deadline_ns);
   }
-  out.append("],\"count\":");
-  append_number(count, &out);
-  out.append(",\"more\":").append(more ? "true" : "false");
-  if (more) {
-    out.append(",\"cursor\":");
-    append_json_string(encode_cursor(plan.range, last_key), &out);
-  }
-  out.append(",\"revision\":");
-  append_number(reader.revision(), &out);
-  out.append("}\n");
+  out.push_back(']');
+  append_page_end(reader.revision(), count, more ? encode_cursor(plan.range, last_key) : "", &out);
   return response;
 }
 
@@ -105,8 +136,9 @@ Response count_response(const Context& context, ListPlan plan, const Reader& rea
 }
 
 void handle_kv_list(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"prefix", "start", "end", "limit", "cursor", "keys_only",
-                                      "count_only", "reverse", KVS_HTTP_READ_PARAMS});
+  const Params params(request.query,
+                      {"prefix", "start", "end", "limit", "cursor", "keys_only", "count_only",
+                       "reverse", "separator", "contains", "in", KVS_HTTP_READ_PARAMS});
   const bool lines = request.accepts(kLines);
   const bool count_only = params.boolean("count_only", false);
   kvs_call call = make_call(context, request, params);
@@ -132,6 +164,25 @@ void handle_kv_list(Context& context, const Request& request, const ExchangePtr&
 }
 
 }  // namespace
+
+void check_deadline(const Context& context, uint64_t deadline_ns) {
+  if (context.host().now_ns() <= deadline_ns) return;
+  throw error_from_status(KVS_E_TIMEOUT, "the scan took longer than the request's timeout");
+}
+
+void append_page_end(uint64_t revision, uint64_t count, const std::string& cursor,
+                     std::string* out) {
+  out->append(",\"count\":");
+  append_number(count, out);
+  out->append(",\"more\":").append(cursor.empty() ? "false" : "true");
+  if (!cursor.empty()) {
+    out->append(",\"cursor\":");
+    append_json_string(cursor, out);
+  }
+  out->append(",\"revision\":");
+  append_number(revision, out);
+  out->append("}\n");
+}
 
 void add_kv_list_routes(Router* router) {
   Route list{Method::kGet, "/api/v1/kv", RouteClass::kData, "kv_list", handle_kv_list};

@@ -14,11 +14,32 @@ struct ListPlan {
   KeyRange rest;       // the part of `range` after the cursor
   uint64_t limit = 0;  // 0: all
   bool keys_only = false;
+  std::string separator;    // empty: no groups
+  size_t prefix_bytes = 0;  // the length of the parameter "prefix"
+  std::string contains;     // empty: no search
+  bool in_values = false;   // search the values instead of the keys
+
+  bool browses() const { return !separator.empty() || !contains.empty(); }
+  // Returns the key up to and including the first separator after the prefix. Returns an empty
+  // string if the key is in no group.
+  std::string_view group_of(std::string_view key) const;
 };
 
 // Total size of the keys and values in one page. This is 4 MiB in base64.
 inline constexpr uint64_t kPageBytes = 3 << 20;
 inline constexpr std::string_view kLines = "application/x-ndjson";
+
+// Throws ApiError(503) if the deadline has passed.
+void check_deadline(const Context& context, uint64_t deadline_ns);
+
+// Appends the members that follow the items of a page, and closes the document. `cursor` is empty
+// if no items remain.
+void append_page_end(uint64_t revision, uint64_t count, const std::string& cursor,
+                     std::string* out);
+
+// Returns one page of a plan that browses().
+Response browse_response(const Context& context, ListPlan plan, const Reader& reader,
+                         uint64_t deadline_ns);
 
 // Streams the items of one revision, one JSON object per line. Includes large values and uses
 // bounded memory. `search_ns` limits the time spent searching for each next item.

@@ -12,6 +12,8 @@ namespace {
 constexpr std::string_view kLines = "application/x-ndjson";
 constexpr std::string_view kEventStream = "text/event-stream";
 constexpr uint64_t kWaitMaxMs = 600'000;
+constexpr uint64_t kHeartbeatMinMs = 100;
+constexpr uint64_t kHeartbeatMaxMs = 600'000;
 
 // The watched key or range.
 struct Target {
@@ -74,13 +76,18 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
   WatchPlan plan;
   plan.from_revision = parse_from(request, params);
   plan.with_prev = params.boolean("prev", false);
-  plan.heartbeat_ms = context.config.watch_heartbeat_ms;
+  const auto heartbeat = params.duration_ms("heartbeat");
+  if (heartbeat && (*heartbeat < kHeartbeatMinMs || *heartbeat > kHeartbeatMaxMs)) {
+    throw bad_request("parameter \"heartbeat\" must be a duration from 100ms to 10m");
+  }
+  plan.heartbeat_ms = heartbeat.value_or(context.config.watch_heartbeat_ms);
   if (const auto wait = params.duration_ms("wait")) {
     if (*wait == 0 || *wait > kWaitMaxMs) {
       throw bad_request("parameter \"wait\" must be a duration from 1ms to 10m");
     }
-    if (params.text("progress") != nullptr) {
-      throw bad_request("parameter \"wait\" cannot be combined with \"progress\"");
+    for (const std::string name : {"progress", "heartbeat"}) {
+      if (params.text(name) == nullptr) continue;
+      throw bad_request("parameter \"wait\" cannot be combined with \"" + name + "\"");
     }
     plan.wait_ms = *wait;
     plan.format = WatchFormat::kDocument;
@@ -147,7 +154,7 @@ struct WatchStart {
 
 void handle_watch(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"key", "prefix", "start", "end", "from_revision", "prev",
-                                      "progress", "wait"});
+                                      "progress", "heartbeat", "wait"});
   const kvs_call call = make_call(context, request, params);
   const WatchStart start{context,
                          exchange,

@@ -55,13 +55,19 @@ void append_number(uint64_t n, std::string* out) {
 }
 
 void append_key(std::string_view key, std::string* out) {
-  if (sdk::is_utf8(key)) {
-    out->append("\"key\":");
-    append_json_string(key, out);
+  append_bytes_member("key", key, out);
+}
+
+void append_bytes_member(std::string_view name, std::string_view bytes, std::string* out) {
+  out->push_back('"');
+  out->append(name);
+  if (sdk::is_utf8(bytes)) {
+    out->append("\":");
+    append_json_string(bytes, out);
     return;
   }
-  out->append("\"key_base64\":\"");
-  sdk::base64_append(key, out);
+  out->append("_base64\":\"");
+  sdk::base64_append(bytes, out);
   out->push_back('"');
 }
 

@@ -16,6 +16,9 @@ void append_number(uint64_t n, std::string* out);
 // Appends `"key":"..."`, or `"key_base64":"..."` when the bytes are not UTF-8.
 void append_key(std::string_view key, std::string* out);
 
+// Like append_key(), for a member with another name.
+void append_bytes_member(std::string_view name, std::string_view bytes, std::string* out);
+
 // Returns `text` with invalid UTF-8 replaced by U+FFFD. Use it for messages of unknown origin.
 std::string to_utf8(std::string_view text);
 

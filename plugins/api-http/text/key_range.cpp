@@ -54,6 +54,13 @@ void KeyRange::continue_after(std::string_view last) {
   }
 }
 
+bool KeyRange::continue_after_prefix(std::string_view prefix) {
+  const KeyRange skipped = of_prefix(prefix);
+  if (!reverse && !skipped.upper) return false;
+  continue_from(reverse ? skipped.lower : *skipped.upper);
+  return !upper || lower < *upper;
+}
+
 void KeyRange::continue_from(std::string_view cursor) {
   if (reverse) {
     upper = cursor;

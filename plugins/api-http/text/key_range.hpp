@@ -20,6 +20,9 @@ struct KeyRange {
 
   // Shrinks the range to the keys that follow `last` in scan order.
   void continue_after(std::string_view last);
+  // Shrinks the range to the keys that follow all keys with this prefix in scan order. Returns
+  // false if there can be none. The range must not be scanned after that.
+  bool continue_after_prefix(std::string_view prefix);
   // Shrinks the range to the keys not yet scanned. `cursor` comes from kvs_engine.scan.
   void continue_from(std::string_view cursor);
 
