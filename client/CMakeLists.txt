@@ -39,9 +39,11 @@ target_link_libraries(kvstore_client_bench PUBLIC kvstore_client_grpc kvstore::s
 kvs_warnings(kvstore_client_bench)
 kvs_precompile(kvstore_client_bench std)
 
+add_subdirectory(backup)
+
 # The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
-  cli/commands_audit.cpp cli/commands_namespace.cpp
+  cli/commands_audit.cpp cli/commands_backup.cpp cli/commands_namespace.cpp
   cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp
   cli/auth_request.cpp cli/commands_auth.cpp cli/commands_role.cpp cli/commands_user.cpp cli/credentials.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
@@ -54,7 +56,7 @@ target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VER
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
-target_link_libraries(kvstore_client_cli PRIVATE kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
+target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

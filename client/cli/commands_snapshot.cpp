@@ -12,11 +12,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "command.hpp"
+#include "commands_backup.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
 #include "exit_code.hpp"
-#include "host/secret_file.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "seal/sealed_file.hpp"
@@ -68,14 +67,6 @@ Json document_of(const SnapshotFileReader& reader) {
 std::string summary_of(const SnapshotFileReader& reader) {
   return "revision " + std::to_string(reader.header()->revision) + ", " +
          std::to_string(reader.keys()) + " keys, " + format_bytes(reader.bytes());
-}
-
-// Returns null without --key-file.
-Result<seal::KeyPtr> read_snapshot_key(const Options& options) {
-  if (options.key_file.empty()) return seal::KeyPtr();
-  const Result<host::Secret> text = host::read_secret_file(options.key_file);
-  if (!text) return text.status();
-  return seal::Key::parse(text->view(), options.key_file);
 }
 
 // Decrypts a whole file and feeds it to `reader`.  Also passes the stored bytes to `sink`, if set.
@@ -254,7 +245,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (to_file && !options.force && fs::exists(options.file, status)) {
     return fail_locally(options, io, options.file + " already exists; use --force to replace it");
   }
-  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   Download download(io, options.file, *key);
   if (Failure failed = download.open()) return fail_locally(options, io, *failed);
@@ -277,7 +268,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_snapshot_status(const Options& options, client::Client&, Io& io) {
-  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
@@ -312,7 +303,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Failure failed = check_data_dir(dir, options.force)) {
     return fail_locally(options, io, *failed);
   }
-  const Result<seal::KeyPtr> key = read_snapshot_key(options);
+  const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.

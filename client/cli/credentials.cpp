@@ -29,7 +29,8 @@ std::string variable(const char* name) {
 // Returns true for the commands that send no request.
 bool is_local(const std::string& command) {
   return command.starts_with("cert ") || command == "audit" || command == "snapshot status" ||
-         command == "snapshot restore";
+         command == "snapshot restore" ||
+         (command.starts_with("backup ") && command != "backup run");
 }
 
 // Returns the secret from the flag's file, from $NAME_FILE or from $NAME; "" if none is set.

@@ -160,6 +160,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_lock_command(app, options);
   add_cluster_commands(app, options);
   add_snapshot_commands(app, options);
+  add_backup_commands(app, options);
   add_auth_commands(app, options);
   add_user_commands(app, options);
   add_role_commands(app, options);

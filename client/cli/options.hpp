@@ -57,6 +57,18 @@ struct CertOptions {
   bool new_key = false;
 };
 
+struct BackupOptions {
+  std::string destination;
+  std::string keep;  // empty: run does not prune
+  bool dry_run = false;
+  // Options of run.
+  std::string name = "default";
+  std::string metrics_address;  // empty: none
+  std::chrono::milliseconds base = std::chrono::hours(6);
+  std::chrono::milliseconds base_min = std::chrono::minutes(5);
+  std::chrono::milliseconds changes = std::chrono::seconds(10);
+};
+
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
@@ -74,7 +86,7 @@ struct Options {
   std::string data_dir;                  // snapshot restore: the first node's data directory
   std::optional<uint64_t> revision_gap;  // snapshot restore; unset: the default
   bool keep_revisions = false;           // snapshot restore
-  std::string key_file;                  // snapshot; empty: the file is not encrypted
+  std::string key_file;                  // snapshot, backup; empty: no encryption
   bool raw = false;
   std::string output;
   client::ListOptions list;
@@ -102,6 +114,7 @@ struct Options {
   bool force = false;
   AuthOptions auth;
   CertOptions cert;
+  BackupOptions backup;
   // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;
   bool preload = false;

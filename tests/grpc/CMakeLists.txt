@@ -23,3 +23,9 @@ set_target_properties(routes_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DI
 kvs_discover_tests(routes PROGRAM routes_test
   ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
   PROPERTIES LABELS routes TIMEOUT 300 RESOURCE_LOCK grpc)
+
+add_executable(backup_test IMPORTED)
+set_target_properties(backup_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/backup/run)
+kvs_discover_tests(backup PROGRAM backup_test
+  ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
+  PROPERTIES LABELS backup TIMEOUT 300 RESOURCE_LOCK grpc)

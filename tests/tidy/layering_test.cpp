@@ -55,6 +55,7 @@ const Rule kRules[] = {
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
     {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
+    {"client/backup/", "", {"base", "seal", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
     {"client/",
      "client/cli/",
      {},

@@ -1,0 +1,8 @@
+find_package(ZLIB REQUIRED)
+
+kvs_library(kvstore_client_backup
+  SOURCES catalog.cpp change_file.cpp destination.cpp directory.cpp rclone.cpp retention.cpp scratch_file.cpp store.cpp
+  LINK kvstore_base kvstore_seal)
+target_include_directories(kvstore_client_backup PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/..)
+target_link_libraries(kvstore_client_backup PRIVATE kvstore::sdk OpenSSL::Crypto ZLIB::ZLIB)
+kvs_optimise_lightly(kvstore_client_backup)

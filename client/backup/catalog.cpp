@@ -1,0 +1,221 @@
+#include "backup/catalog.hpp"
+
+#include <algorithm>
+#include <ctime>
+#include <map>
+#include <tuple>
+
+#include <kvstore/sdk/text/ascii.hpp>
+
+#include <fmt/format.h>
+
+namespace kvstore::backup {
+namespace {
+
+constexpr const char* kNameTime = "%Y%m%dT%H%M%S";
+
+std::string format_time(uint64_t ms, const char* format) {
+  const auto seconds = static_cast<std::time_t>(ms / 1000);
+  std::tm utc{};
+  char text[64] = "";
+  if (::gmtime_r(&seconds, &utc) != nullptr) std::strftime(text, sizeof text, format, &utc);
+  return fmt::format("{}.{:03}Z", text, ms % 1000);
+}
+
+// The fields of "REVISION[-REVISION]-TIME...".  Those of a malformed name are arbitrary.
+struct NameFields {
+  uint64_t first = 0, second = 0, time_ms = 0;
+};
+
+NameFields parse_fields(Bytes name) {
+  const auto number = [](Bytes text) { return sdk::parse_number<uint64_t>(text).value_or(0); };
+  const size_t dash = name.find('-'), last_dash = name.rfind('-');
+  NameFields fields{number(name.substr(0, dash)),
+                    number(name.substr(dash + 1, last_dash - dash - 1))};
+  const std::string time(name.substr(last_dash + 1));
+  std::tm utc{};
+  const char* rest = ::strptime(time.c_str(), kNameTime, &utc);
+  if (rest != nullptr && *rest == '.') {
+    fields.time_ms =
+        static_cast<uint64_t>(::timegm(&utc)) * 1000 + number(Bytes(rest).substr(1, 3));
+  }
+  return fields;
+}
+
+// A name is accepted only if formatting its fields gives the same name.
+bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
+  const NameFields fields = parse_fields(name);
+  const auto add = [&](const auto& file, auto* files) {
+    const std::string own = file.name();
+    if (name == own) {
+      files->push_back(file);
+    } else if (name.starts_with(own + ".") && name.ends_with(kPartSuffix)) {
+      catalog->parts.push_back({std::string(name), fields.time_ms});
+    } else {
+      return false;
+    }
+    return true;
+  };
+  const auto [first, second, time_ms] = fields;
+  return add(BaseFile{first, time_ms, bytes}, &catalog->bases) ||
+         (first <= second && (add(ChangeFile{first, second, time_ms, bytes}, &catalog->changes) ||
+                              add(VerifiedFile{first, second, time_ms}, &catalog->verified)));
+}
+
+void sort_files(Catalog* catalog) {
+  std::ranges::sort(catalog->bases, {},
+                    [](const BaseFile& f) { return std::tuple(f.revision, f.time_ms); });
+  std::ranges::sort(catalog->changes, {},
+                    [](const ChangeFile& f) { return std::tuple(f.first, ~f.last, f.time_ms); });
+  std::ranges::sort(catalog->verified, {}, [](const VerifiedFile& f) {
+    return std::tuple(f.base_revision, f.base_time_ms, f.last);
+  });
+}
+
+Status no_base(const Catalog& catalog) {
+  return {Code::kNotFound, fmt::format("there is no base snapshot of cluster {}: wait until "
+                                       "'backup run' has written one",
+                                       catalog.cluster)};
+}
+
+// `is_after` is true for the periods that begin after the wanted state.
+Status not_restorable(const Catalog& catalog, const std::string& wanted,
+                      FunctionRef<bool(const Period&)> is_after) {
+  const std::vector<Period> periods = catalog.periods();
+  if (periods.empty()) return no_base(catalog);
+  const auto next = std::ranges::find_if(periods, is_after);
+  std::string nearest;
+  if (next != periods.begin()) {
+    const Period& before = *std::prev(next);
+    nearest = fmt::format("{} (revision {})", time_text(before.last_time_ms), before.last_revision);
+  }
+  if (next != periods.end()) {
+    nearest += fmt::format("{}{} (revision {})", nearest.empty() ? "" : " or ",
+                           time_text(next->first_time_ms), next->first_revision);
+  }
+  return {Code::kNotFound,
+          fmt::format("the backup does not contain {}: the nearest is {}", wanted, nearest)};
+}
+
+// Removes the files after the first one for which `is_enough` is true.
+void cut_chain(Chain* chain, FunctionRef<bool(const ChangeFile&)> is_enough) {
+  const auto last = std::ranges::find_if(chain->changes, is_enough);
+  if (last != chain->changes.end()) chain->changes.erase(std::next(last), chain->changes.end());
+}
+
+}  // namespace
+
+std::string time_text(uint64_t ms) {
+  return format_time(ms, "%Y-%m-%dT%H:%M:%S");
+}
+
+bool is_cluster_id(Bytes text) {
+  return text.size() == 36 && std::ranges::count(text, '-') == 4 &&
+         text.find_first_not_of("0123456789abcdef-") == Bytes::npos;
+}
+
+std::string BaseFile::name() const {
+  return fmt::format("{:012}-{}.snapshot", revision, format_time(time_ms, kNameTime));
+}
+
+std::string ChangeFile::name() const {
+  return fmt::format("{:012}-{:012}-{}.changes", first, last, format_time(time_ms, kNameTime));
+}
+
+std::string VerifiedFile::name() const {
+  return fmt::format("{:012}-{:012}-{}.verified", base_revision, last,
+                     format_time(base_time_ms, kNameTime));
+}
+
+uint64_t Chain::last_revision() const {
+  return changes.empty() ? base.revision : changes.back().last;
+}
+
+uint64_t Chain::last_time_ms() const {
+  return changes.empty() ? base.time_ms : std::max(base.time_ms, changes.back().time_ms);
+}
+
+Chain Catalog::chain_of(const BaseFile& base) const {
+  Chain chain{base, {}};
+  for (const ChangeFile& file : changes) {
+    if (file.last <= chain.last_revision()) continue;
+    if (file.first > chain.last_revision() + 1) break;
+    chain.changes.push_back(file);
+  }
+  return chain;
+}
+
+std::vector<Period> Catalog::periods() const {
+  std::vector<Period> out;
+  for (const BaseFile& base : bases) {
+    if (!out.empty() && base.revision <= out.back().last_revision) {
+      out.back().last_time_ms = std::max(out.back().last_time_ms, base.time_ms);
+      continue;
+    }
+    const Chain chain = chain_of(base);
+    out.push_back({base.revision, chain.last_revision(), base.time_ms, chain.last_time_ms()});
+  }
+  return out;
+}
+
+Result<Chain> Catalog::newest_chain() const {
+  if (bases.empty()) return no_base(*this);
+  return chain_of(bases.back());
+}
+
+Result<Chain> Catalog::chain_to_revision(uint64_t revision) const {
+  const auto base = std::find_if(bases.rbegin(), bases.rend(),
+                                 [&](const BaseFile& file) { return file.revision <= revision; });
+  if (base != bases.rend()) {
+    if (base->revision == revision) return Chain{*base, {}};
+    Chain chain = chain_of(*base);
+    cut_chain(&chain, [&](const ChangeFile& file) { return file.last >= revision; });
+    if (chain.last_revision() >= revision) return chain;
+  }
+  return not_restorable(*this, fmt::format("revision {}", revision),
+                        [&](const Period& period) { return period.first_revision > revision; });
+}
+
+Result<Chain> Catalog::chain_to_time(uint64_t time_ms) const {
+  const auto base = std::find_if(bases.rbegin(), bases.rend(),
+                                 [&](const BaseFile& file) { return file.time_ms <= time_ms; });
+  if (base != bases.rend()) {
+    Chain chain = chain_of(*base);
+    // The next file may begin in the millisecond in which one ends.
+    cut_chain(&chain, [&](const ChangeFile& file) { return file.time_ms > time_ms; });
+    // A later base proves that nothing changed between the end of the chain and that base.
+    const bool is_continued =
+        base != bases.rbegin() && std::prev(base)->revision <= chain.last_revision();
+    if (chain.last_time_ms() >= time_ms || is_continued) return chain;
+  }
+  return not_restorable(*this, time_text(time_ms),
+                        [&](const Period& period) { return period.first_time_ms > time_ms; });
+}
+
+Catalog Contents::of(const std::string& cluster) const {
+  const auto found = std::ranges::find(clusters, cluster, &Catalog::cluster);
+  return found != clusters.end() ? *found : Catalog{cluster, {}, {}, {}, {}};
+}
+
+Contents classify(const std::vector<StoredFile>& files) {
+  Contents contents;
+  std::map<std::string, Catalog> catalogs;
+  for (const auto& [path, bytes] : files) {
+    const size_t slash = path.find('/');
+    const std::string folder = path.substr(0, slash);
+    if (is_cluster_id(folder) &&
+        add_file(Bytes(path).substr(slash + 1), bytes, &catalogs[folder])) {
+      catalogs[folder].cluster = folder;
+    } else {
+      contents.foreign.push_back(path);
+    }
+  }
+  for (auto& [id, catalog] : catalogs) {
+    sort_files(&catalog);
+    if (!catalog.cluster.empty()) contents.clusters.push_back(std::move(catalog));
+  }
+  std::ranges::sort(contents.foreign);
+  return contents;
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,106 @@
+// The backups in a destination, as far as the names of the files tell.  README.md has the names.
+//
+// Times are Unix times in milliseconds, by the clocks of the servers.  The code is pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "backup/destination.hpp"
+
+namespace kvstore::backup {
+
+// Formats a time as "2026-03-01T12:00:00.000Z".
+std::string time_text(uint64_t ms);
+
+bool is_cluster_id(Bytes text);
+
+// A snapshot file, as `snapshot save` writes it.  Both numbers are those of its header.
+struct BaseFile {
+  uint64_t revision = 0;
+  uint64_t time_ms = 0;
+  uint64_t bytes = 0;
+
+  std::string name() const;
+};
+
+// All changes of the revisions first..last.  Some of these revisions may have none.
+struct ChangeFile {
+  uint64_t first = 0;
+  uint64_t last = 0;
+  uint64_t time_ms = 0;  // no later revision has an earlier time, so the file is complete up to it
+  uint64_t bytes = 0;
+
+  std::string name() const;
+};
+
+// A marker: the base and its changes up to the revision `last` were verified.
+struct VerifiedFile {
+  uint64_t base_revision = 0;
+  uint64_t last = 0;
+  uint64_t base_time_ms = 0;
+
+  std::string name() const;
+};
+
+// A file that is being written, or that a crash left behind.
+struct PartFile {
+  std::string name;
+  uint64_t time_ms = 0;  // of the file that it was to become
+};
+
+// A base and change files that continue it without a gap.  A file may begin at or before the last
+// revision of its predecessor.  read_chain() skips these revisions.
+struct Chain {
+  BaseFile base;
+  std::vector<ChangeFile> changes;
+
+  uint64_t last_revision() const;
+  uint64_t last_time_ms() const;
+};
+
+// A period in which every revision and every moment can be restored.
+struct Period {
+  uint64_t first_revision = 0, last_revision = 0;
+  uint64_t first_time_ms = 0, last_time_ms = 0;
+};
+
+// The files of one cluster.
+struct Catalog {
+  std::string cluster;                 // its id, which is the name of its folder
+  std::vector<BaseFile> bases;         // by revision, then by time
+  std::vector<ChangeFile> changes;     // by first revision; of equal ones, the longest is first
+  std::vector<VerifiedFile> verified;  // by base, then by last revision
+  std::vector<PartFile> parts;
+
+  template <typename File>
+  std::string path_of(const File& file) const {
+    return cluster + "/" + file.name();
+  }
+
+  // The longest chain that begins with `base`.
+  Chain chain_of(const BaseFile& base) const;
+  // Oldest first.  There is a gap between any two of them.
+  std::vector<Period> periods() const;
+
+  // These return the files that restore a state, beginning with the newest possible base.  The
+  // chain may contain later changes.  NOT_FOUND names the nearest periods that can be restored.
+  Result<Chain> newest_chain() const;
+  Result<Chain> chain_to_revision(uint64_t revision) const;
+  // The state consists of the changes before the first one whose time is above `time_ms`.
+  Result<Chain> chain_to_time(uint64_t time_ms) const;
+};
+
+struct Contents {
+  std::vector<Catalog> clusters;     // by id
+  std::vector<std::string> foreign;  // the paths of all other files; they are never read or removed
+
+  // Returns the catalog of a cluster, which is empty if the cluster has no files.
+  Catalog of(const std::string& cluster) const;
+};
+
+Contents classify(const std::vector<StoredFile>& files);
+
+}  // namespace kvstore::backup

@@ -1,0 +1,73 @@
+// Writes and reads change files.  README.md has the format.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "backup/catalog.hpp"
+#include "seal/cipher.hpp"
+
+namespace kvstore::backup {
+
+// The option that errors about a missing or wrong key name.
+inline constexpr const char* kKeyOption = "--key-file";
+
+// The bytes are borrowed.  A delete has only the first six fields.
+struct Change {
+  bool is_delete = false;
+  bool expired = false;  // a delete because a lease or a TTL ended
+  uint64_t revision = 0;
+  uint64_t time_ms = 0;  // on the leader; if it recorded none, the time of arrival at the agent
+  Bytes user = {};       // empty: unknown
+  Bytes key = {};
+  Bytes value = {};  // the whole value, whatever its size
+  uint64_t create_revision = 0;
+  uint64_t version = 0;
+  uint64_t lease = 0;   // 0: none
+  uint64_t ttl_ms = 0;  // of the lease, where 0 means that it had already ended; else of the key
+  bool operator==(const Change&) const = default;
+};
+
+using ChangeSink = FunctionRef<Status(const Change& change)>;
+
+// Compresses and encrypts a change file into a scratch file.
+// Lifecycle: add() each change in order, then finish().  After an error, discard the writer.
+class ChangeWriter {
+ public:
+  // `key` may be null.
+  ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first, seal::KeyPtr key);
+  ~ChangeWriter();
+
+  Status add(const Change& change);
+  // `last` and `time_ms` are those of ChangeFile.
+  Result<ChangeFile> finish(uint64_t last, uint64_t time_ms);
+
+  uint64_t changes() const;
+  const ScratchFile& file() const;
+
+ private:
+  struct State;
+  const std::unique_ptr<State> state_;
+};
+
+// Reads the stored bytes of a change file in pieces of any size.  Buffers one change.
+//
+// The hash is at the end, so the delivered changes are valid only if finish() succeeds.
+// Lifecycle: feed() each piece, then finish().  After an error, discard the reader.
+// Errors: those of the sink; those of seal::FileReader; UNSUPPORTED for a newer format; CORRUPT,
+// also if the content does not match `cluster` and `expected`.  Messages do not name the file.
+class ChangeReader {
+ public:
+  ChangeReader(std::string cluster, const ChangeFile& expected, seal::KeyPtr key);
+  ~ChangeReader();
+
+  Status feed(Bytes piece, ChangeSink sink);
+  Status finish(ChangeSink sink);
+
+ private:
+  struct State;
+  const std::unique_ptr<State> state_;
+};
+
+}  // namespace kvstore::backup

@@ -1,0 +1,45 @@
+#include "backup/destination.hpp"
+
+#include <random>
+
+#include <fmt/format.h>
+
+#include "backup/directory.hpp"
+#include "backup/rclone.hpp"
+
+namespace kvstore::backup {
+
+Result<std::unique_ptr<Destination>> Destination::open(const std::string& text) {
+  if (text.starts_with(kRclonePrefix) && text.find(':', kRclonePrefix.size()) != text.npos) {
+    return {std::make_unique<Rclone>(text.substr(kRclonePrefix.size()))};
+  }
+  // "s3://bucket" must not become a local directory.
+  const size_t colon = text.find(':');
+  if (text.empty() || colon < text.find('/')) {
+    return invalid(fmt::format("invalid destination '{}': use a directory or rclone:REMOTE:PATH",
+                               colon == text.npos ? text : text.substr(0, colon + 1) + "..."));
+  }
+  return {std::make_unique<Directory>(text)};
+}
+
+Status Destination::put(const std::string& path, const ScratchFile& file) {
+  // Two agents may write the same file at the same time.
+  const std::string part = fmt::format("{}.{:08x}{}", path, std::random_device()(), kPartSuffix);
+  const Status differs = corrupt(
+      fmt::format("{}/{} differs from the data that was written: check the storage", name_, part));
+  uint64_t offset = 0;
+  const auto compare = [&](Bytes piece) {
+    const bool is_equal = file.matches(offset, piece);
+    offset += piece.size();
+    return is_equal ? Status() : differs;
+  };
+  Status status = write(part, file);
+  if (status.ok()) status = read(part, compare);
+  if (status.ok() && offset != file.bytes()) status = differs;
+  if (status.ok()) status = rename(part, path);
+  // If this fails too, pruning removes the file later.
+  if (!status.ok()) static_cast<void>(remove({part}));
+  return status;
+}
+
+}  // namespace kvstore::backup

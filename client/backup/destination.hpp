@@ -1,0 +1,59 @@
+// The place where backups are stored: a directory, or a remote of rclone.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "backup/scratch_file.hpp"
+
+namespace kvstore::backup {
+
+// The end of the name of a file that put() has not completed.
+inline constexpr Bytes kPartSuffix = ".part";
+
+struct StoredFile {
+  std::string path;
+  uint64_t bytes = 0;
+};
+
+// Paths are relative to the destination, and have the form FOLDER/NAME.  Errors name the file.
+// All functions are [any-thread].
+class Destination {
+ public:
+  // `text` is a directory or "rclone:REMOTE:PATH".  Does no I/O.  INVALID for any other URL.
+  static Result<std::unique_ptr<Destination>> open(const std::string& text);
+  virtual ~Destination() = default;
+
+  // The destination for messages, without the parameters of an rclone remote, which may be secret.
+  const std::string& name() const { return name_; }
+
+  // Returns the files at the top and one folder below it, in any order.  A destination that does
+  // not exist yet has none.
+  virtual Result<std::vector<StoredFile>> list() = 0;
+  virtual Status read(const std::string& path, ByteSink sink) = 0;
+  // Stores the file under a temporary name, reads it back, compares it and renames it.  A file with
+  // the name `path` is therefore complete and durable.  Replaces an existing file.
+  Status put(const std::string& path, const ScratchFile& file);
+  // Succeeds for files that do not exist.
+  virtual Status remove(const std::vector<std::string>& paths) = 0;
+
+  // Makes running and later transfers fail with CANCELLED.
+  void cancel() { cancelled_ = true; }
+
+ protected:
+  explicit Destination(std::string name) : name_(std::move(name)) {}
+  const std::atomic<bool>& cancelled() const { return cancelled_; }
+
+ private:
+  // Both make their effect durable.  write() creates the folder if necessary.
+  virtual Status write(const std::string& path, const ScratchFile& file) = 0;
+  virtual Status rename(const std::string& from, const std::string& to) = 0;
+
+  const std::string name_;
+  std::atomic<bool> cancelled_{false};
+};
+
+}  // namespace kvstore::backup

@@ -1,0 +1,90 @@
+#include "backup/directory.hpp"
+
+#include <cerrno>
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "backup/catalog.hpp"
+
+namespace kvstore::backup {
+namespace {
+
+namespace fs = std::filesystem;
+
+Status sync_folder(const fs::path& folder) {
+  const Descriptor fd(::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC));
+  return fd.get() < 0 || ::fsync(fd.get()) != 0 ? file_error(folder) : Status();
+}
+
+Status make_folders(const fs::path& folder) {
+  if (folder.empty() || ::access(folder.c_str(), F_OK) == 0) return Status();
+  if (Status s = make_folders(folder.parent_path()); !s.ok()) return s;
+  if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return file_error(folder);
+  return sync_folder(folder.parent_path());
+}
+
+}  // namespace
+
+Result<std::vector<StoredFile>> Directory::list() {
+  std::vector<StoredFile> files;
+  if (Status s = list_folder("", &files); !s.ok()) return s;
+  return files;
+}
+
+Status Directory::list_folder(const std::string& folder, std::vector<StoredFile>* out) {
+  std::error_code error;
+  for (fs::directory_iterator it(root_ / folder, error), end; !error && it != end;
+       it.increment(error)) {
+    const std::string path = fs::path(folder) / it->path().filename();
+    std::error_code gone;  // renamed or pruned since it was listed
+    if (folder.empty() && it->is_directory(gone)) {
+      // Other folders, such as lost+found, may be unreadable.
+      if (Status s = list_folder(path, out); !s.ok() && is_cluster_id(path)) return s;
+    } else if (const uint64_t bytes = it->file_size(gone); !gone) {
+      out->push_back({path, bytes});
+    }
+  }
+  errno = error.value();
+  return errno == 0 || errno == ENOENT ? Status() : file_error(root_ / folder);
+}
+
+Status Directory::copy(int fd, const std::string& name, ByteSink sink) {
+  return read_all(
+      fd, name, [&](Bytes piece) { return cancelled() ? Status(Code::kCancelled) : sink(piece); });
+}
+
+Status Directory::read(const std::string& path, ByteSink sink) {
+  const fs::path full = root_ / path;
+  const Descriptor fd(::open(full.c_str(), O_RDONLY | O_CLOEXEC));
+  return fd.get() < 0 ? file_error(full) : copy(fd.get(), full, sink);
+}
+
+Status Directory::write(const std::string& path, const ScratchFile& file) {
+  const fs::path full = root_ / path;
+  if (Status s = make_folders(full.parent_path()); !s.ok()) return s;
+  const Descriptor fd(::open(full.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (fd.get() < 0) return file_error(full);
+  const auto append = [&](Bytes piece) { return write_all(fd.get(), full, piece); };
+  if (Status s = copy(file.fd(), "temporary file", append); !s.ok()) return s;
+  if (::fsync(fd.get()) != 0) return file_error(full);
+  // The comparison must read the storage, not the cache.
+  ::posix_fadvise(fd.get(), 0, 0, POSIX_FADV_DONTNEED);
+  return Status();
+}
+
+Status Directory::rename(const std::string& from, const std::string& to) {
+  const fs::path full = root_ / to;
+  if (::rename((root_ / from).c_str(), full.c_str()) != 0) return file_error(full);
+  return sync_folder(full.parent_path());
+}
+
+Status Directory::remove(const std::vector<std::string>& paths) {
+  for (const std::string& path : paths) {
+    if (::unlink((root_ / path).c_str()) != 0 && errno != ENOENT) return file_error(root_ / path);
+  }
+  return Status();
+}
+
+}  // namespace kvstore::backup

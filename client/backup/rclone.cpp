@@ -1,0 +1,189 @@
+#include "backup/rclone.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+
+#include <kvstore/sdk/text/ascii.hpp>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+namespace kvstore::backup {
+namespace {
+
+constexpr int kCancelCheckMs = 100;
+constexpr size_t kErrorBytesMax = 2048;
+// Exit codes of rclone.
+constexpr int kFolderNotFound = 3, kFileNotFound = 4;
+
+constexpr auto kIgnoreOutput = [](Bytes) { return Status(); };
+
+// Removes the parameters from "REMOTE,NAME=VALUE,...:PATH".
+std::string without_parameters(const std::string& remote) {
+  const size_t comma = remote.find(',');
+  if (comma > remote.find(':', 1)) return remote;
+  return remote.substr(0, comma) + remote.substr(remote.rfind(':'));
+}
+
+struct Pipe {
+  Descriptor read, write;
+
+  bool open() {
+    int ends[2];
+    if (::pipe2(ends, O_CLOEXEC) != 0) return false;
+    read = Descriptor(ends[0]);
+    write = Descriptor(ends[1]);
+    return true;
+  }
+};
+
+// The child has its own process group, so that Ctrl-C does not end the last upload.
+Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, int in, int out, int err) {
+  std::string program = "rclone";
+  std::vector<char*> pointers{program.data()};
+  for (std::string& argument : arguments) pointers.push_back(argument.data());
+  pointers.push_back(nullptr);
+  posix_spawn_file_actions_t actions;
+  ::posix_spawn_file_actions_init(&actions);
+  if (in >= 0) {
+    ::posix_spawn_file_actions_adddup2(&actions, in, STDIN_FILENO);
+  } else {
+    ::posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+  }
+  ::posix_spawn_file_actions_adddup2(&actions, out, STDOUT_FILENO);
+  ::posix_spawn_file_actions_adddup2(&actions, err, STDERR_FILENO);
+  ::posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+  posix_spawnattr_t attributes;
+  sigset_t none;
+  ::sigemptyset(&none);
+  ::posix_spawnattr_init(&attributes);
+  ::posix_spawnattr_setsigmask(&attributes, &none);
+  ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
+  pid_t pid = 0;
+  const int error = ::posix_spawnp(&pid, "rclone", &actions, &attributes, pointers.data(), environ);
+  ::posix_spawnattr_destroy(&attributes);
+  ::posix_spawn_file_actions_destroy(&actions);
+  if (error == 0) return pid;
+  errno = error;
+  return Status(Code::kIo,
+                file_error("cannot run rclone").message() + ": install the package rclone");
+}
+
+// Reads both pipes until they end.  Keeps the end of the error output.
+Status read_pipes(int out, int err, const std::atomic<bool>& cancelled, ByteSink output,
+                  std::string* errors) {
+  pollfd pipes[] = {{out, POLLIN, 0}, {err, POLLIN, 0}};
+  std::string buffer(kPieceBytes, '\0');
+  while (pipes[0].fd >= 0 || pipes[1].fd >= 0) {
+    if (cancelled) return Status(Code::kCancelled);
+    if (::poll(pipes, 2, kCancelCheckMs) <= 0) continue;
+    for (pollfd& pipe : pipes) {
+      if (pipe.revents == 0) continue;
+      const ssize_t count = ::read(pipe.fd, buffer.data(), buffer.size());
+      if (count < 0) return file_error("the output of rclone");
+      const Bytes piece(buffer.data(), static_cast<size_t>(count));
+      if (piece.empty()) {
+        pipe.fd = -1;
+      } else if (pipe.fd == err) {
+        errors->append(piece);
+        errors->erase(0, errors->size() - std::min(errors->size(), kErrorBytesMax));
+      } else if (Status s = output(piece); !s.ok()) {
+        return s;
+      }
+    }
+  }
+  return Status();
+}
+
+std::string last_line(std::string text) {
+  while (text.ends_with('\n')) text.pop_back();
+  return text.substr(text.rfind('\n') + 1);
+}
+
+}  // namespace
+
+Rclone::Rclone(const std::string& remote)
+    : Destination(std::string(kRclonePrefix) + without_parameters(remote)),
+      root_(remote.ends_with(':') || remote.ends_with('/') ? remote : remote + "/") {}
+
+Status Rclone::run(const std::string& subject, std::vector<std::string> arguments,
+                   const ScratchFile* input, ByteSink output) {
+  // The callers repeat failed operations.  rclone still repeats single requests.
+  arguments.insert(arguments.begin() + 1, {"--retries=1", "--ask-password=false", "--log-format="});
+  Pipe out, err;
+  if (!out.open() || !err.open()) return file_error("a pipe for rclone");
+  if (input != nullptr) ::lseek(input->fd(), 0, SEEK_SET);
+  const Result<pid_t> pid = spawn_rclone(arguments, input != nullptr ? input->fd() : -1,
+                                         out.write.get(), err.write.get());
+  if (!pid) return pid.status();
+  out.write = Descriptor();
+  err.write = Descriptor();
+  std::string errors;
+  const Status status = read_pipes(out.read.get(), err.read.get(), cancelled(), output, &errors);
+  if (!status.ok()) ::kill(-*pid, SIGKILL);
+  int result = -1;
+  while (::waitpid(*pid, &result, 0) < 0 && errno == EINTR) continue;
+  if (!status.ok() || result == 0) return status;
+  const int code = WIFEXITED(result) ? WEXITSTATUS(result) : 128 + WTERMSIG(result);
+  return {code == kFolderNotFound || code == kFileNotFound ? Code::kNotFound : Code::kIo,
+          fmt::format("{}/{}: rclone {} exited with {}: {}", name(), subject, arguments.front(),
+                      code, last_line(errors))};
+}
+
+Result<std::vector<StoredFile>> Rclone::list() {
+  std::string text;
+  const auto append = [&](Bytes piece) {
+    text += piece;
+    return Status();
+  };
+  const Status status = run(
+      "", {"lsf", "-R", "--max-depth=2", "--files-only", "--format=sp", "--", root_}, {}, append);
+  // A listing that fails after some lines is incomplete.
+  if (!status.ok() && (status.code() != Code::kNotFound || !text.empty())) return status;
+  std::vector<StoredFile> files;
+  for (Bytes rest = text; !rest.empty();) {
+    const Bytes line = rest.substr(0, rest.find('\n'));  // "SIZE;PATH"
+    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+    const size_t separator = line.find(';');
+    files.push_back({std::string(line.substr(separator + 1)),
+                     sdk::parse_number<uint64_t>(line.substr(0, separator)).value_or(0)});
+  }
+  return files;
+}
+
+Status Rclone::read(const std::string& path, ByteSink sink) {
+  bool is_empty = true;
+  const auto forward = [&](Bytes piece) {
+    is_empty = false;
+    return sink(piece);
+  };
+  const Status status = run(path, {"cat", "--", root_ + path}, {}, forward);
+  // Object stores treat a missing file as an empty folder.
+  if (!status.ok() || !is_empty) return status;
+  return {Code::kNotFound, fmt::format("{}/{} is empty or does not exist", name(), path)};
+}
+
+Status Rclone::write(const std::string& path, const ScratchFile& file) {
+  return run(path, {"rcat", fmt::format("--size={}", file.bytes()), "--", root_ + path}, &file,
+             kIgnoreOutput);
+}
+
+Status Rclone::rename(const std::string& from, const std::string& to) {
+  return run(to, {"moveto", "--ignore-times", "--", root_ + from, root_ + to}, {}, kIgnoreOutput);
+}
+
+Status Rclone::remove(const std::vector<std::string>& paths) {
+  if (paths.empty()) return Status();
+  Result<ScratchFile> names = ScratchFile::create();
+  if (!names) return names.status();
+  if (Status s = names->append(fmt::format("{}\n", fmt::join(paths, "\n"))); !s.ok()) return s;
+  return run("", {"delete", "--files-from-raw=-", "--no-traverse", "--", root_}, &*names,
+             kIgnoreOutput);
+}
+
+}  // namespace kvstore::backup

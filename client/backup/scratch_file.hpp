@@ -1,0 +1,58 @@
+// Temporary files, in which backup files are completed before they are stored.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "base/bytes.hpp"
+#include "base/function_ref.hpp"
+#include "base/status.hpp"
+
+namespace kvstore::backup {
+
+// The size of the buffers for reading and compressing.
+inline constexpr size_t kPieceBytes = 256 << 10;
+
+// Receives the next bytes of a file.  An error stops the caller, which returns it.
+using ByteSink = FunctionRef<Status(Bytes piece)>;
+
+// Owns a file descriptor, unless it is negative.
+class Descriptor {
+ public:
+  explicit Descriptor(int fd = -1) : fd_(fd) {}
+  Descriptor(Descriptor&& other) noexcept;
+  Descriptor& operator=(Descriptor&& other) noexcept;
+  ~Descriptor();
+  int get() const { return fd_; }
+
+ private:
+  int fd_;
+};
+
+// Returns the error in errno: NOT_FOUND, NO_SPACE or IO.  The message starts with `name`.
+Status file_error(const std::string& name);
+Status write_all(int fd, const std::string& name, Bytes bytes);
+// Reads a regular file from its beginning.
+Status read_all(int fd, const std::string& name, ByteSink sink);
+
+// A file in $TMPDIR that has no name, so that a crash leaves nothing behind.
+class ScratchFile {
+ public:
+  static Result<ScratchFile> create();
+
+  Status append(Bytes bytes);
+  // Returns true if the file has exactly these bytes at `offset`.
+  bool matches(uint64_t offset, Bytes bytes) const;
+  uint64_t bytes() const { return bytes_; }
+  int fd() const { return fd_.get(); }
+
+ private:
+  ScratchFile(Descriptor fd, std::string name) : fd_(std::move(fd)), name_(std::move(name)) {}
+
+  Descriptor fd_;
+  std::string name_;  // for messages
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace kvstore::backup

@@ -1,0 +1,24 @@
+// Reads the backups in a destination, and marks them as verified.
+#pragma once
+
+#include "backup/catalog.hpp"
+#include "backup/change_file.hpp"
+#include "backup/destination.hpp"
+
+namespace kvstore::backup {
+
+Result<Contents> read_contents(Destination& destination);
+
+// Reads and checks one file.  Errors are those of ChangeReader, and name the file.  The delivered
+// changes are valid only if the call succeeds.
+Status read_changes(Destination& destination, const Catalog& catalog, const ChangeFile& file,
+                    const seal::KeyPtr& key, ChangeSink sink);
+
+// Like read_changes(), for all files of a chain.  Delivers each change after the base exactly once.
+Status read_chain(Destination& destination, const Catalog& catalog, const Chain& chain,
+                  const seal::KeyPtr& key, ChangeSink sink);
+
+// Records that the chain was verified.  Pruning keeps the newest verified chain.
+Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain);
+
+}  // namespace kvstore::backup

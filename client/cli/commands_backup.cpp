@@ -1,0 +1,229 @@
+// backup run, list, prune.
+#include "commands_backup.hpp"
+
+#include <fmt/format.h>
+
+#include "backup/retention.hpp"
+#include "display.hpp"
+#include "exit_code.hpp"
+#include "host/secret_file.hpp"
+#include "json_out.hpp"
+#include "progress.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+constexpr size_t kForeignFilesShown = 5;
+
+template <typename File>
+std::string count_and_size(const std::vector<File>& files, const char* noun) {
+  uint64_t bytes = 0;
+  for (const File& file : files) bytes += file.bytes;
+  return fmt::format("{} {}{} ({})", files.size(), noun, files.size() == 1 ? "" : "s",
+                     format_bytes(bytes));
+}
+
+// Returns the last revision that was verified together with `base`, or 0.
+uint64_t verified_revision(const backup::Catalog& catalog, const backup::BaseFile& base) {
+  uint64_t last = 0;
+  for (const backup::VerifiedFile& marker : catalog.verified) {
+    if (marker.base_revision == base.revision && marker.base_time_ms == base.time_ms)
+      last = marker.last;
+  }
+  return last;
+}
+
+Json catalog_document(const backup::Catalog& catalog) {
+  Json out = {{"cluster_id", catalog.cluster},
+              {"periods", Json::array()},
+              {"bases", Json::array()},
+              {"changes", Json::array()}};
+  for (const backup::Period& period : catalog.periods()) {
+    out["periods"].push_back({{"first_revision", period.first_revision},
+                              {"last_revision", period.last_revision},
+                              {"first_time_ms", period.first_time_ms},
+                              {"last_time_ms", period.last_time_ms}});
+  }
+  for (const backup::BaseFile& base : catalog.bases) {
+    out["bases"].push_back({{"path", catalog.path_of(base)},
+                            {"revision", base.revision},
+                            {"time_ms", base.time_ms},
+                            {"bytes", base.bytes},
+                            {"verified_revision", verified_revision(catalog, base)}});
+  }
+  for (const backup::ChangeFile& file : catalog.changes) {
+    out["changes"].push_back({{"path", catalog.path_of(file)},
+                              {"first_revision", file.first},
+                              {"last_revision", file.last},
+                              {"time_ms", file.time_ms},
+                              {"bytes", file.bytes}});
+  }
+  return out;
+}
+
+void print_catalog(const backup::Catalog& catalog, Io& io) {
+  io.out << paint({"Cluster " + catalog.cluster, Colour::kStrong}, io.colours) << ": "
+         << count_and_size(catalog.bases, "base") << ", "
+         << count_and_size(catalog.changes, "change file") << "\n\n";
+  if (catalog.bases.empty()) {
+    io.out << "Nothing can be restored, because there is no base.\n";
+    return;
+  }
+  io.out << "Every moment of these periods can be restored:\n";
+  Table periods({"FROM", "UNTIL", "REVISIONS"});
+  for (const backup::Period& period : catalog.periods()) {
+    periods.add({{backup::time_text(period.first_time_ms)},
+                 {backup::time_text(period.last_time_ms)},
+                 {fmt::format("{}..{}", period.first_revision, period.last_revision)}});
+  }
+  periods.print(io.out, io.colours);
+  io.out << '\n';
+  Table bases({"BASE", "REVISION", "SIZE", "VERIFIED"});
+  for (const backup::BaseFile& base : catalog.bases) {
+    const uint64_t verified = verified_revision(catalog, base);
+    bases.add({{backup::time_text(base.time_ms)},
+               {std::to_string(base.revision)},
+               {format_bytes(base.bytes)},
+               verified == 0 ? Cell{"no"}
+                             : Cell{fmt::format("up to revision {}", verified), Colour::kGood}});
+  }
+  bases.print(io.out, io.colours);
+}
+
+void print_contents(const backup::Contents& contents, Io& io) {
+  for (const backup::Catalog& catalog : contents.clusters) {
+    if (&catalog != contents.clusters.data()) io.out << '\n';
+    print_catalog(catalog, io);
+  }
+  const size_t count = contents.foreign.size();
+  if (count != 0) io.out << "\nThese files are not part of a backup, and are ignored:\n";
+  for (size_t i = 0; i < std::min(count, kForeignFilesShown); ++i)
+    io.out << escape(contents.foreign[i]) << '\n';
+  if (count > kForeignFilesShown) io.out << "and " << count - kForeignFilesShown << " more\n";
+}
+
+// Lists the destination, and keeps only --cluster if it is given.
+Result<backup::Contents> read_backups(const Options& options, backup::Destination& destination) {
+  Result<backup::Contents> contents = backup::read_contents(destination);
+  if (!contents) return contents;
+  std::erase_if(contents->clusters, [&](const backup::Catalog& catalog) {
+    return !options.cluster.empty() && catalog.cluster != options.cluster;
+  });
+  if (!contents->clusters.empty()) return contents;
+  return Status(
+      Code::kNotFound,
+      fmt::format("{} has no backups{}: name the destination of 'backup run'", destination.name(),
+                  options.cluster.empty() ? "" : " of cluster " + options.cluster));
+}
+
+int run_backup_list(const Options& options, client::Client&, Io& io) {
+  const auto destination = backup::Destination::open(options.backup.destination);
+  if (!destination) return fail_locally(options, io, destination.status().message());
+  const Result<backup::Contents> contents = read_backups(options, **destination);
+  if (contents.status().code() == Code::kNotFound) {
+    return fail(options, io,
+                {client::ErrorKind::kNotFound, "not_found", contents.status().message()});
+  }
+  if (!contents) return fail_locally(options, io, contents.status().message());
+  if (options.format == Format::kJson) {
+    Json clusters = Json::array();
+    for (const backup::Catalog& catalog : contents->clusters)
+      clusters.push_back(catalog_document(catalog));
+    print_json({{"clusters", std::move(clusters)}, {"foreign", contents->foreign}}, io.out);
+  } else {
+    print_contents(*contents, io);
+  }
+  return kExitDone;
+}
+
+int run_backup_prune(const Options& options, client::Client&, Io& io) {
+  const Result<BackupSource> source = open_backup(options);
+  if (!source) return fail_locally(options, io, source.status().message());
+  const auto files =
+      backup::obsolete_files(source->catalog, *backup::parse_retention(options.backup.keep));
+  const bool dry_run = options.backup.dry_run;
+  if (Status s = dry_run ? Status() : backup::remove_files(*source->destination, files); !s.ok())
+    return fail_locally(options, io, s.message());
+  if (options.format == Format::kJson) {
+    Json paths = Json::array();
+    for (const backup::StoredFile& file : files) paths.push_back(file.path);
+    print_json({{"removed", !dry_run}, {"files", std::move(paths)}}, io.out);
+    return kExitDone;
+  }
+  for (size_t i = 0; dry_run && i < files.size(); ++i) io.out << escape(files[i].path) << '\n';
+  io.out << (dry_run ? "Would remove " : "OK removed ") << count_and_size(files, "file") << '\n';
+  return kExitDone;
+}
+
+void add_backup_destination(CLI::App& command, const char* name, Options& options) {
+  command
+      .add_option(name, options.backup.destination,
+                  "Location of the backups: a directory, or rclone:REMOTE:PATH")
+      ->envname("KVSTORE_BACKUP")
+      ->required()
+      ->check([](const std::string& text) {
+        return backup::Destination::open(text).status().message();
+      })
+      ->type_name("PATH");
+}
+
+CLI::Option* add_backup_keep(CLI::App& command, Options& options) {
+  return command
+      .add_option("--keep", options.backup.keep,
+                  "Remove the files that none of these rules keeps, as in "
+                  "last=8,hours=48,daily=7,weekly=5,monthly=12")
+      ->envname("KVSTORE_BACKUP_KEEP")
+      ->check(
+          [](const std::string& text) { return backup::parse_retention(text).status().message(); })
+      ->type_name("RULES");
+}
+
+}  // namespace
+
+void add_backup_source(CLI::App& command, Options& options) {
+  add_backup_destination(command, "--from", options);
+}
+
+void add_backup_key(CLI::App& command, Options& options) {
+  command
+      .add_option("--key-file", options.key_file,
+                  "The backups are encrypted with the key in this file; create one with openssl "
+                  "rand -base64 32")
+      ->envname("KVSTORE_BACKUP_KEY_FILE")
+      ->check([](const std::string& name) { return name.empty() ? "the file name is empty" : ""; })
+      ->type_name("FILE");
+}
+
+Result<seal::KeyPtr> read_key_file(const Options& options) {
+  if (options.key_file.empty()) return seal::KeyPtr();
+  const Result<host::Secret> text = host::read_secret_file(options.key_file);
+  if (!text) return text.status();
+  return seal::Key::parse(text->view(), options.key_file);
+}
+
+Result<BackupSource> open_backup(const Options& options) {
+  auto destination = backup::Destination::open(options.backup.destination);
+  if (!destination) return destination.status();
+  Result<backup::Contents> contents = read_backups(options, **destination);
+  if (!contents) return contents.status();
+  if (contents->clusters.size() > 1) {
+    return invalid(fmt::format(
+        "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
+        (*destination)->name(), contents->clusters.size()));
+  }
+  return BackupSource{std::move(*destination), std::move(contents->clusters.front())};
+}
+
+void add_backup_commands(CLI::App& app, Options& options) {
+  CLI::App& group = add_group(app, "backup", "Back up a cluster continuously");
+  add_backup_source(add_command(group, options, "list", run_backup_list,
+                                "Show the moments that can be restored (offline)"),
+                    options);
+  CLI::App& prune =
+      add_command(group, options, "prune", run_backup_prune, "Remove old backups (offline)");
+  add_backup_source(prune, options);
+  add_backup_keep(prune, options)->required();
+  prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
+}
+
+}  // namespace kvstore::cli
