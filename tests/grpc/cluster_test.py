@@ -7,6 +7,8 @@ import json
 import shutil
 import subprocess
 
+import grpc
+
 from harness import (BUILD, MIB, TIMEOUT, Cluster, Etcd, Receiver, equal, fails, free_port, pb,
                      wait_for)
 from protocol import make_channel, make_stub, messages
@@ -89,8 +91,12 @@ def test_member_joins_moves_and_leaves():
 
         leader.etcdctl("member", "update", added, peer_url("127.0.0.1:1"))
         wait_for("the mistake to be reverted", lambda: members(leader)[added] == started(new))
-        new.etcdctl("member", "remove", added)
-        assert added not in members(leader)
+        # The leader may disconnect the removed member before its response has arrived there.
+        try:
+            new.cluster.MemberRemove(ID=int(added, 16))
+        except grpc.RpcError as error:
+            equal(error.details(), "etcdserver: request timed out")
+        wait_for("the removal", lambda: added not in members(leader))
 
 
 def test_invalid_member_changes():

@@ -35,7 +35,7 @@ _reserved_ports = []
 
 
 def free_port():
-    """Returns a port outside the ephemeral range that no other Python test will choose."""
+    """Returns a port outside the ephemeral range that no other test will choose."""
     while True:
         port = random.SystemRandom().randrange(12_000, 31_000)
         with socket.socket() as probe, contextlib.suppress(OSError):
