@@ -5,6 +5,7 @@
 #include <random>
 
 #include <Poco/Exception.h>
+#include <Poco/Net/DatagramSocket.h>
 #include <Poco/Net/HTTPClientSession.h>
 #include <Poco/Net/HTTPRequest.h>
 #include <Poco/Net/HTTPResponse.h>
@@ -77,14 +78,16 @@ bool poll_until(milliseconds limit, const std::function<bool()>& done) {
 
 uint16_t free_port() {
   static std::mt19937 random(std::random_device{}());
-  static std::set<uint16_t> taken;
+  // The UDP port of the same number reserves it against all other tests, also while a node is down.
+  static std::vector<Poco::Net::DatagramSocket> reservations;
   std::uniform_int_distribution<int> any(12'000, 31'000);
   while (true) {
     const auto port = static_cast<uint16_t>(any(random));
-    if (taken.count(port) != 0) continue;
     try {
-      const Poco::Net::ServerSocket probe(Poco::Net::SocketAddress("127.0.0.1", port));
-      taken.insert(port);
+      const Poco::Net::SocketAddress address("127.0.0.1", port);
+      const Poco::Net::ServerSocket probe(address);
+      reservations.emplace_back(address, /*reuseAddress=*/false);
+      ::fcntl(reservations.back().impl()->sockfd(), F_SETFD, FD_CLOEXEC);
       return port;
     } catch (const Poco::Exception&) {
       // The port is in use.
