@@ -1,7 +1,7 @@
 set(prefix ${CMAKE_CURRENT_BINARY_DIR}/prefix)
 add_test(NAME install.prefix COMMAND ${CMAKE_COMMAND} -DBUILD=${CMAKE_BINARY_DIR} -DPREFIX=${prefix}
   -P ${CMAKE_CURRENT_SOURCE_DIR}/install.cmake)
-set_tests_properties(install.prefix PROPERTIES LABELS conformance FIXTURES_SETUP installed)
+set_tests_properties(install.prefix PROPERTIES LABELS conformance FIXTURES_SETUP installed COST 300)
 
 # kvs_install_test(NAME SCRIPT [-DVARIABLE=VALUE ...]): the entry install.NAME runs a script of this
 # folder on the installed tree.
@@ -77,7 +77,7 @@ set_tests_properties(install.guide PROPERTIES ${cluster} FIXTURES_REQUIRED insta
 
 if(KVS_CLANG AND KVS_CLANGXX AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=${KVS_CLANG} -DCXX=${KVS_CLANGXX})
-  set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang PROCESSORS 2 TIMEOUT 1200)
+  set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang COST 200 TIMEOUT 1800)
   foreach(plugins_and_folder "clang;." "gcc;mixed")
     list(POP_FRONT plugins_and_folder plugins folder)
     set(name install.clang-host-with-${plugins}-plugins)

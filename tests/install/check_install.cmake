@@ -20,7 +20,7 @@ run(protoc -I${PREFIX}/share/kvstore/proto -o ${WORK}/descriptors kvstore.proto 
 
 run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/client -B ${WORK}/client
   -DCMAKE_PREFIX_PATH=${PREFIX} -DCMAKE_CXX_FLAGS=${CXX_FLAGS})
-run(${CMAKE_COMMAND} --build ${WORK}/client)
+build(${WORK}/client)
 run(${WORK}/client/program)
 expect("^unreachable unreachable\n$")
 file(REMOVE_RECURSE ${WORK})

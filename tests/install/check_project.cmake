@@ -10,7 +10,7 @@ run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${SOURCE} -B ${WORK} --no-warn-unused-cl
   -DCMAKE_PREFIX_PATH=${PREFIX} -DKVS_SANITIZE=${SANITIZE}
   -DCMAKE_C_COMPILER=${CC} -DCMAKE_C_FLAGS=${FLAGS} -DCMAKE_C_COMPILER_LAUNCHER=${LAUNCHER}
   -DCMAKE_CXX_COMPILER=${CXX} -DCMAKE_CXX_FLAGS=${FLAGS} -DCMAKE_CXX_COMPILER_LAUNCHER=${LAUNCHER})
-run(${CMAKE_COMMAND} --build ${WORK} --parallel 1)
+build(${WORK} --parallel 1)
 
 file(GLOB plugin ${WORK}/*.so)
 run(${PREFIX}/bin/kvstore-server --plugin-dir ${WORK} --list-plugins)

@@ -8,7 +8,7 @@ include(${CMAKE_CURRENT_LIST_DIR}/run.cmake)
 run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${SOURCE} -B ${WORK} -DCMAKE_BUILD_TYPE=None
   -DCMAKE_C_COMPILER=${CC} -DCMAKE_CXX_COMPILER=${CXX}
   -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=0)
-run(${CMAKE_COMMAND} --build ${WORK} --parallel 2
+build(${WORK} --parallel 2
   --target kvstore-server log-file storage-leveldb storage-sqlite transport-thrift api-http)
 file(COPY ${WORK}/bin/kvstore-server DESTINATION ${WORK}/mixed/bin)
 file(CREATE_LINK ${PREFIX}/lib ${WORK}/mixed/lib SYMBOLIC)

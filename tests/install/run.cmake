@@ -7,6 +7,11 @@ function(run)
   set(output "${out}" PARENT_SCOPE)
 endfunction()
 
+# build(DIRECTORY [ARGUMENT...]): compiles at a low priority, so that running clusters are not delayed.
+function(build)
+  run(nice ${CMAKE_COMMAND} --build ${ARGN})
+endfunction()
+
 # expect(REGEX): checks the output of the last command.
 function(expect text)
   if(NOT output MATCHES "${text}")
