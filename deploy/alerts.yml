@@ -1,4 +1,5 @@
 # Alert rules for Prometheus.  Every metric is explained in host/METRICS.md.
+# The package kvstore-server installs the runbook below /usr/share/doc/kvstore-server.
 groups:
   - name: kvstore
     rules:
@@ -9,6 +10,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
           action: "Check which members are down or partitioned. A majority of the voters must be able to reach each other."
+          runbook: docs/operations.md#kvstorenoleader
       - alert: KvstoreAllDown
         expr: absent(kvstore_raft_has_leader)
         for: 1m
@@ -16,6 +18,7 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape any kvstore node"
           action: "Check the machines and the network, then each node's log."
+          runbook: docs/operations.md#kvstorealldown
       - alert: KvstoreNodeDown
         expr: up == 0 and last_over_time(kvstore_raft_has_leader[1d])
         for: 1m
@@ -23,12 +26,14 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           action: "Start the node. If it shut itself down, its log gives the reason."
+          runbook: docs/operations.md#kvstorenodedown
       - alert: KvstoreLeaderUnstable
         expr: increase(kvstore_raft_leader_changes_total[15m]) > 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} saw leadership change {{ $value }} times in 15 minutes"
           action: "Check log write latency and CPU load on the members. A slow disk can cause leader changes."
+          runbook: docs/operations.md#kvstoreleaderunstable
       - alert: KvstorePeerDown
         expr: (kvstore_peer_active == 0 and on (instance) kvstore_raft_is_leader == 1) + on (instance, peer) group_left (node_id) kvstore_peer_info
         for: 1m
@@ -36,12 +41,14 @@ groups:
         annotations:
           summary: "{{ $labels.node_id }} ({{ $labels.peer }}) is not responding to the leader {{ $labels.instance }}"
           action: "Find the member with kvstore-client cluster-status. Start it, or remove it permanently."
+          runbook: docs/operations.md#kvstorepeerdown
       - alert: KvstoreMemberReverted
         expr: kvstore_cluster_reverted_members > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} detected a member that was restored from an old disk image; it does not count toward a quorum"
           action: "Find the member with kvstore-client cluster-status. Remove it, empty its data directory and add it again; never restore a member from a disk snapshot."
+          runbook: docs/operations.md#kvstorememberreverted
       - alert: KvstorePeerLags
         expr: (kvstore_peer_lag_entries > 10000) * on (instance, peer) group_left (node_id) kvstore_peer_info
         for: 5m
@@ -49,6 +56,7 @@ groups:
         annotations:
           summary: "{{ $labels.node_id }} ({{ $labels.peer }}) is {{ $value }} log entries behind the leader"
           action: "Compare its disk and network with those of the other members. If it falls behind the retained log, it will need a snapshot."
+          runbook: docs/operations.md#kvstorepeerlags
       - alert: KvstoreApplyLags
         expr: kvstore_raft_commit_index - kvstore_raft_applied_index > 10000
         for: 2m
@@ -56,6 +64,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} committed entries waiting to be applied"
           action: "Its state engine or disk is too slow for the write load."
+          runbook: docs/operations.md#kvstoreapplylags
       - alert: KvstoreLogWriteSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(kvstore_plugin_call_seconds_bucket{interface="log",call="write"}[5m]))) > 0.25
         for: 5m
@@ -63,6 +72,7 @@ groups:
         annotations:
           summary: "1% of log writes on {{ $labels.instance }} take longer than {{ $value }} s"
           action: "The disk is busy or failing; every write waits for it."
+          runbook: docs/operations.md#kvstorelogwriteslow
       - alert: KvstoreDiskSpaceLow
         expr: kvstore_disk_space_low == 1
         for: 1m
@@ -70,6 +80,7 @@ groups:
         annotations:
           summary: "free disk space on {{ $labels.instance }} or one of its followers is below limits.disk_reserve_bytes: writes get 507"
           action: "Free up disk space. Deletes and reads still work."
+          runbook: docs/operations.md#kvstorediskspacelow
       - alert: KvstoreQueueNearlyFull
         expr: kvstore_engine_proposals / kvstore_engine_proposals_limit > 0.8 or kvstore_engine_proposal_bytes / kvstore_engine_proposal_bytes_limit > 0.8 or kvstore_engine_reads_waiting / kvstore_engine_reads_waiting_limit > 0.8 or kvstore_http_requests_open / kvstore_http_requests_open_limit > 0.8 or kvstore_http_connections / kvstore_http_connections_limit > 0.8
         for: 1m
@@ -77,6 +88,7 @@ groups:
         annotations:
           summary: "a queue on {{ $labels.instance }} is at {{ $value | humanizePercentage }}: clients will get 429"
           action: "Send fewer or larger requests, or use faster disks."
+          runbook: docs/operations.md#kvstorequeuenearlyfull
       - alert: KvstoreLeasesNearlyFull
         expr: (kvstore_leases + kvstore_ttl_keys) / kvstore_leases_limit > 0.8
         for: 5m
@@ -84,6 +96,7 @@ groups:
         annotations:
           summary: "leases and keys with a TTL on {{ $labels.instance }} are at {{ $value | humanizePercentage }} of their limit; at the limit, grants and puts with a TTL get 429"
           action: "Look for a client that leaks leases, or attach many keys to one lease instead of using per-key TTLs."
+          runbook: docs/operations.md#kvstoreleasesnearlyfull
       - alert: KvstoreServerErrors
         expr: sum by (instance) (rate(kvstore_http_requests_total{code=~"5..",route!~"health|readyz"}[5m])) / sum by (instance) (rate(kvstore_http_requests_total[5m])) > 0.05
         for: 5m
@@ -91,18 +104,21 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
           action: "Check the error codes in the dashboard: 503 no leader, 504 unknown outcome, 507 no space."
+          runbook: docs/operations.md#kvstoreservererrors
       - alert: KvstoreStateDiverged
         expr: kvstore_state_divergences_total > 0
         labels: {severity: critical}
         annotations:
           summary: "a comparison on {{ $labels.instance }} found members with different states"
           action: "GET /api/v1/admin/hash lists the members. Rebuild the one that differs."
+          runbook: docs/operations.md#kvstorestatediverged
       - alert: KvstorePluginBug
         expr: kvstore_plugin_bugs_total > 0
         labels: {severity: warning}
         annotations:
           summary: "plugin {{ $labels.plugin }} on {{ $labels.instance }} violated its interface contract"
           action: "Find the PLUGIN_BUG line in the log and report it to the plugin's author."
+          runbook: docs/operations.md#kvstorepluginbug
       - alert: KvstoreFileDescriptors
         expr: process_open_fds{job=~".*kvstore.*"} / process_max_fds{job=~".*kvstore.*"} > 0.85
         for: 5m
@@ -110,24 +126,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open"
           action: "Raise LimitNOFILE, or lower max_connections of the API plugin."
+          runbook: docs/operations.md#kvstorefiledescriptors
       - alert: KvstoreLogLinesDropped
         expr: increase(kvstore_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not write {{ $value }} log lines in 15 minutes"
           action: "Check that its stderr is being read and that the disk holding log_file has free space."
+          runbook: docs/operations.md#kvstoreloglinesdropped
       - alert: KvstoreCertificateExpiresSoon
         expr: kvstore_tls_certificate_not_after_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 30 days"
           action: "Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart."
+          runbook: docs/operations.md#kvstorecertificateexpiressoon
       - alert: KvstoreCertificateExpiresVerySoon
         expr: kvstore_tls_certificate_not_after_seconds - time() < 7 * 86400
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 7 days; its connections will then fail"
           action: "Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart."
+          runbook: docs/operations.md#kvstorecertificateexpiresverysoon
       # A single failure is normal while the key and the certificate are being replaced.
       - alert: KvstoreCertificateReloadFails
         expr: increase(kvstore_tls_reloads_total{result="failed"}[15m]) > 0
@@ -136,9 +156,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its changed TLS files and still uses the old ones"
           action: "The node's log gives the reason. Repair the files before the node restarts."
+          runbook: docs/operations.md#kvstorecertificatereloadfails
       - alert: KvstoreAuditLogIncomplete
         expr: increase(kvstore_audit_lost_total[15m]) > 0 or kvstore_audit_failing == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has lost audit records or cannot write its audit file"
           action: "The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file."
+          runbook: docs/operations.md#kvstoreauditlogincomplete

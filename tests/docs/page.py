@@ -89,7 +89,7 @@ class Shell:
 
 
 def run_text(name, text):
-    """Runs the blocks of a Markdown text, and raises AssertionError at the first failure."""
+    """Runs the blocks of a Markdown text, and returns their output.  Fails at the first error."""
     steps = []
     for block in blocks_of(text):
         if block.words[:1] == ["bash"]:
@@ -104,6 +104,7 @@ def run_text(name, text):
         try:
             for block, shown in steps:
                 shell.run(block, shown)
+            return "".join(shell.output(block) for block, _ in steps)
         except AssertionError:
             shell.show_logs()
             raise

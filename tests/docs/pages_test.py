@@ -9,5 +9,29 @@ def test_data_model():
     run_page("docs/data-model.md")
 
 
+def test_from_consul():
+    run_page("docs/from-consul.md")
+
+
+def test_from_etcd():
+    run_page("docs/from-etcd.md")
+
+
+def test_operations():
+    run_page("docs/operations.md")
+
+
+def test_readme():
+    run_page("README.md")
+
+
+def test_sizing():
+    run_page("docs/sizing.md")
+
+
+def test_troubleshooting():
+    run_page("docs/troubleshooting.md")
+
+
 def test_security():
     run_page("docs/security.md")

@@ -12,7 +12,8 @@ if(KVS_SHELLCHECK)
   add_test(NAME tidy.scripts
     COMMAND ${KVS_SHELLCHECK} -x scripts/install-deps scripts/build scripts/test scripts/run-cluster scripts/soak
             scripts/fuzz scripts/common.sh .ci/run tests/tidy/check-format tests/cluster/proxy/through-nginx bench/common.sh bench/idle-watchers
-            bench/load-generator bench/request-ids bench/ttl-lateness tests/docs/shell.sh tests/docs/bin/kvstore-client
+            bench/load-generator bench/request-ids bench/ttl-lateness
+            tests/docs/shell.sh tests/docs/provoke.sh tests/docs/bin/kvstore-client
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   set_tests_properties(tidy.scripts PROPERTIES LABELS tidy TIMEOUT 120)
 endif()

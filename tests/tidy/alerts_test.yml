@@ -24,6 +24,7 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape b
               action: Start the node. If it shut itself down, its log gives the reason.
+              runbook: docs/operations.md#kvstorenodedown
       - eval_time: 5m
         alertname: KvstorePeerDown
         exp_alerts:
@@ -31,6 +32,7 @@ tests:
             exp_annotations:
               summary: node2 (0b) is not responding to the leader a
               action: Find the member with kvstore-client cluster-status. Start it, or remove it permanently.
+              runbook: docs/operations.md#kvstorepeerdown
       - {eval_time: 5m, alertname: KvstoreAllDown, exp_alerts: []}
   - name: all nodes are dead
     interval: 15s
@@ -45,6 +47,7 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape any kvstore node
               action: Check the machines and the network, then each node's log.
+              runbook: docs/operations.md#kvstorealldown
   - name: certificates have 6, 29 and 31 days left; one reload fails once, and one keeps failing
     interval: 1m
     input_series:
@@ -61,10 +64,12 @@ tests:
             exp_annotations:
               summary: node.crt on a expires in less than 30 days
               action: &renew Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart.
+              runbook: docs/operations.md#kvstorecertificateexpiressoon
           - exp_labels: {severity: warning, instance: b, file: ca.crt}
             exp_annotations:
               summary: ca.crt on b expires in less than 30 days
               action: *renew
+              runbook: docs/operations.md#kvstorecertificateexpiressoon
       - eval_time: 30m
         alertname: KvstoreCertificateExpiresVerySoon
         exp_alerts:
@@ -72,6 +77,7 @@ tests:
             exp_annotations:
               summary: node.crt on a expires in less than 7 days; its connections will then fail
               action: *renew
+              runbook: docs/operations.md#kvstorecertificateexpiresverysoon
       - eval_time: 30m
         alertname: KvstoreCertificateReloadFails
         exp_alerts:
@@ -79,6 +85,7 @@ tests:
             exp_annotations:
               summary: b cannot load its changed TLS files and still uses the old ones
               action: The node's log gives the reason. Repair the files before the node restarts.
+              runbook: docs/operations.md#kvstorecertificatereloadfails
   - name: audit records are lost, or the file cannot be written
     interval: 1m
     input_series:
@@ -94,7 +101,9 @@ tests:
             exp_annotations:
               summary: a has lost audit records or cannot write its audit file
               action: &audit The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file.
+              runbook: docs/operations.md#kvstoreauditlogincomplete
           - exp_labels: {severity: critical, instance: c}
             exp_annotations:
               summary: c has lost audit records or cannot write its audit file
               action: *audit
+              runbook: docs/operations.md#kvstoreauditlogincomplete
