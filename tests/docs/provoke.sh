@@ -4,7 +4,11 @@ client() { kvstore-client "$@" || true; }
 server() { timeout "$KVS_PATIENCE" kvstore-server --set log_level=error "$@" || true; }
 request() { curl "http://127.0.0.1:8081$1" "${@:2}" || true; }
 # Waits for a message, and prints it.
-await() { retry prints "$@" && prints "$@"; }
+await() {
+  retry save_output "$@"
+  cat output
+}
+save_output() { prints "$@" >output; }
 health() { kvstore-client --server "127.0.0.1:808$1" health; }
 
 client get a
@@ -40,7 +44,7 @@ client --server https://127.0.0.1:8081 get a
 (umask 077 && openssl rand -base64 32 >right.key && openssl rand -base64 32 >wrong.key)
 start_node 2 --bootstrap --set encryption.key=file:right.key
 wait_ready 2
-await 'belongs to cluster' kvstore-client member add node2 127.0.0.1:7002 --timeout 500ms
+await "'node2' belongs to cluster" kvstore-client member add node2 127.0.0.1:7002 --timeout 500ms
 stop_node 2
 stop_node 1
 server --node-id node9 --data-dir d2 --set encryption.key=file:right.key
@@ -74,7 +78,7 @@ await 'is bound to another node' cat node1.log
 stop_node 3
 rm -r d3
 mv d3.kept d3
-retry kvstore-client member remove node3
+retry prints 'node3 removed|not a member' kvstore-client member remove node3
 start_node 3
 await 'was removed from the cluster' health 3
 
