@@ -53,8 +53,8 @@ constexpr Flag kFlags[] = {
 
 constexpr Flag kBootstrap = {
     "--bootstrap", "KVSTORE_BOOTSTRAP", nullptr, nullptr,
-    "Create a new single-node cluster. If 'kvstore-client snapshot restore' placed a snapshot in "
-    "the data directory, start from that snapshot"};
+    "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
+    "data directory, start from it"};
 constexpr Flag kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG", nullptr, nullptr,
                                "Check configuration and plugins, then exit"};
 constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr, nullptr,

@@ -7,7 +7,7 @@ kvs_library(kvstore_kv
     records/history.cpp records/lease_records.cpp records/record.cpp records/system_records.cpp
     records/namespace_records.cpp records/version_links.cpp
     apply/access_check.cpp apply/batch.cpp apply/compactor.cpp apply/empty_ranges.cpp apply/lease_revoker.cpp apply/leases.cpp
-    apply/namespaces.cpp apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
+    apply/namespaces.cpp apply/replayer.cpp apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
     read/reader.cpp read/state_hash.cpp read/versions.cpp
     watch/change_reader.cpp watch/watch_hub.cpp watch/watch_index.cpp
   LINK kvstore_base)

@@ -21,7 +21,8 @@ struct BatchLimits {
 // kTxnHistoryBytesMax.
 inline constexpr uint64_t kTxnReadBytesMax = 16 << 20;
 
-// All limits except `batch` affect results and must be equal on all nodes.  Only tests change them.
+// All limits except `batch` affect results and must be equal on all nodes.  Only tests and the
+// Replayer change them.
 struct Limits {
   BatchLimits batch;
   RequestLimits requests;
@@ -37,6 +38,7 @@ struct Limits {
   uint64_t namespaces_max = kNamespacesMax;
   uint64_t namespace_scan_keys_max = kNamespaceScanKeysMax;
   uint64_t namespace_scan_bytes_max = kNamespaceScanBytesMax;
+  bool enforces_policies = true;  // false: access rules and quotas reject nothing
 };
 
 }  // namespace kvstore::kv

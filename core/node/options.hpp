@@ -21,6 +21,9 @@ struct Options {
   std::vector<std::string> peers;  // addresses to ask for admission
   bool bootstrap = false;          // see Bootstrap
   std::vector<ListedNode> initial_members;
+  // Set if the data directory holds a backup.  The node then creates no empty cluster.  It calls
+  // this once instead, with the first configuration, and expects to be restarted.  May block.
+  std::function<Status(const raft::Configuration&)> restore_cluster;
   MembershipPolicy membership;
   // Describes a certificate that expires very soon, or returns "". Not set without TLS.
   std::function<std::string()> certificate_problem;

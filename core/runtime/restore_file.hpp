@@ -1,26 +1,31 @@
 // Creates a new cluster from the snapshot file wire::kRestoreFileName in the data directory.
 //
 // These steps become durable in order:
-// 0. `kvstore-client snapshot restore` writes restore.json, then the snapshot file. A starting node
-//    never sees a partial file.
+// 0. kvstore-client writes restore.changes if there are any, then restore.json, then the snapshot
+//    file. A starting node never sees a partial file, and refuses an incomplete set.
 // 1. The empty stores are created. After a crash, the next start reuses them.
-// 2. One atomic commit replaces the state with the file's contents, a single-node configuration and
-//    the new revision.
-// 3. The log is reset to start after the file's last entry.
+// 2. One atomic commit replaces the state with the file's contents, the first configuration and
+//    the new revision. If there are changes, they are replayed before the revision is raised.
+// 3. The log is reset to start after the state's last entry.
 // 4. The hard state is set to the file's term, with no vote.
 // 5. node.json is written with the file's fingerprint. The cluster now exists. The next start is an
 //    ordinary one, and recognizes that the file has been used.
-// 6. The snapshot file is deleted, then restore.json.
+// 6. The snapshot file is deleted, then the other files.
 //
-// A crash after step 2, 3 or 4 leaves the state exactly at the file's position, with no node.json.
-// The next start recognizes this and repeats the restore with a new id. Nothing of the earlier
-// attempt survives: step 2 replaces the whole state, step 3 the log and step 4 the vote.
+// After a crash before step 5, the next start repeats the restore with a new cluster id. Nothing of
+// the earlier attempt survives: step 2 replaces the whole state, step 3 the log and step 4 the
+// vote.
+//
+// With initial_members, a node first runs as an empty one. If it may create the cluster (see
+// Bootstrap), it writes restore.voters and starts again at step 2. If it joins a cluster instead,
+// it continues with step 6.
 #pragma once
 
 #include <optional>
 #include <string>
 
 #include "base/status.hpp"
+#include "node/membership.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
 #include "raft/types.hpp"
@@ -40,7 +45,21 @@ struct RestoreFile {
   // refer to revisions that the old cluster created after the snapshot. If it equals the file's
   // revision, the state is restored unchanged.
   uint64_t revision = 0;
+  // The changes to replay before the revision is raised.
+  struct Changes {
+    std::string path;
+    uint32_t checksum = 0;
+    uint64_t last_revision = 0;
+  };
+  std::optional<Changes> changes;
+  bool drops_users = false;  // omit the access rules; for `backup verify --restore`
+  std::optional<raft::Configuration> voters;  // from save_restore_voters()
 };
+
+// Returns true if there is a file to restore, and save_restore_voters() has not been called.
+bool awaits_restore_voters(const std::string& data_dir);
+// Durably records that this node creates the cluster, with this first configuration.
+Status save_restore_voters(const std::string& data_dir, const raft::Configuration& voters);
 
 // Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
 // null on the first start. The file must be encrypted with `key`, or be unencrypted if that is
@@ -63,9 +82,16 @@ Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,
                      const raft::Configuration& configuration);
 // Steps 3 and 4.
-Status restore_log(const RestoreFile& file, plugin::LogStore* log);
+Status restore_log(plugin::StateStore* state, plugin::LogStore* log);
+
+// Steps 2 to 6. `identity` is the future content of node.json, and gets the new cluster's id.
+// `self` is the only voter, unless file.voters is set.
+Status restore_cluster(const std::string& data_dir, const RestoreFile& file, const MemberInfo& self,
+                       IdentityFile* identity, plugin::LogStore* log, plugin::StateStore* state);
 
 // Step 6. Succeeds if the files are already deleted.
 Status remove_restore_file(const std::string& data_dir);
+// Step 6 for a node that has joined a cluster without using the file. Logs the outcome.
+void discard_restore_file(const std::string& data_dir);
 
 }  // namespace kvstore::node::runtime

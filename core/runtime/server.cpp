@@ -5,7 +5,6 @@
 #include <thread>
 
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
 #include "base/node_names.hpp"
@@ -21,6 +20,7 @@
 #include "runtime/holdings_file.hpp"
 #include "runtime/identity_file.hpp"
 #include "runtime/log_thread.hpp"
+#include "runtime/node_info.hpp"
 #include "runtime/node_metrics.hpp"
 #include "runtime/raft_thread.hpp"
 #include "runtime/recovery.hpp"
@@ -88,14 +88,13 @@ struct Server::Impl : ObserverPort {
   Status open_stores();
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
   Status finish_first_start();
-  Status restore_cluster();
+  void defer_restore();
   void build_workers();
   Status build_node();
   void start_threads();
   Status start_apis();
   void fatal(const Status& why);
   void wait_until(uint64_t limit_ms, const std::function<bool()>& done);
-  std::string node_info_json() const;
 
   void on_view(const NodeView& view) override {
     name_node(identity.id.value, identity.name);
@@ -104,6 +103,10 @@ struct Server::Impl : ObserverPort {
     engine->publish(std::make_shared<const NodeView>(view));
     host.set_identity(view.identity, view.membership);
     if (options.on_voters) options.on_voters(view.voters);
+    if (restart_options && !view.voters.empty()) {
+      restart_options.reset();
+      discard_restore_file(options.data_dir);
+    }
   }
   void on_local_reads(const LocalReads& reads) override { engine->publish(reads); }
   Status save_identity(const Identity& joined) override {
@@ -125,7 +128,8 @@ struct Server::Impl : ObserverPort {
   bool fresh = false;
   IdentityFile file;
   Identity identity;
-  std::optional<RestoreFile> restore;  // the file to create a new cluster from
+  std::optional<RestoreFile> restore;            // the file to create a new cluster from
+  std::optional<ServerOptions> restart_options;  // set while a restore is deferred
 
   KeyringFile keys;
   StorageDirectory log_dir, state_dir;
@@ -192,10 +196,14 @@ Status Server::Impl::load_identity() {
   fresh = !found->has_value();
   const IdentityFile* known = fresh ? nullptr : &**found;
   if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
-  Result<std::optional<RestoreFile>> to_restore = find_restore_file(
-      options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
-  if (!to_restore) return to_restore.status();
-  restore = std::move(*to_restore);
+  if (!options.node.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
+    defer_restore();
+  } else {
+    Result<std::optional<RestoreFile>> to_restore = find_restore_file(
+        options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
+    if (!to_restore) return to_restore.status();
+    restore = std::move(*to_restore);
+  }
   if (fresh) {
     file.id = make_node_id();
     file.name = options.name;
@@ -276,27 +284,27 @@ Status Server::Impl::open_stores() {
 
 // The node creates or joins a cluster later, see Bootstrap.
 Status Server::Impl::finish_first_start() {
+  if (restore) {
+    const MemberInfo self{identity.id, identity.name, identity.raft_address};
+    Status s = restore_cluster(options.data_dir, *restore, self, &file, &log_store, &state_store);
+    identity.cluster = file.cluster;
+    restore.reset();
+    return s;
+  }
   if (!fresh) return Status();
-  if (restore) return restore_cluster();
   if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
   if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
-// See restore_file.hpp for the order of the steps.
-Status Server::Impl::restore_cluster() {
-  if (Status s = check_restorable(*restore, log_store, &state_store); !s.ok()) return s;
-  identity.cluster = file.cluster = make_cluster_id();
-  const raft::Configuration alone =
-      Membership::bootstrap({identity.id, identity.name, identity.raft_address});
-  if (Status s = restore_state(*restore, &state_store, alone); !s.ok()) return s;
-  if (Status s = restore_log(*restore, &log_store); !s.ok()) return s;
-  file.restored_file = restore->fingerprint;
-  if (Status s = write_identity(options.data_dir, file); !s.ok()) return s;
-  KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}",
-          cluster_id_text(identity.cluster), cluster_id_text(restore->header.cluster));
-  restore.reset();
-  return remove_restore_file(options.data_dir);
+// Makes the node restore the backup if it creates the cluster. See restore_file.hpp.
+void Server::Impl::defer_restore() {
+  restart_options = options;
+  options.node.restore_cluster = [this](const raft::Configuration& voters) {
+    Status saved = save_restore_voters(options.data_dir, voters);
+    if (saved.ok()) options.on_restart_needed();
+    return saved;
+  };
 }
 
 // Creates the parts that do the node's I/O. start_threads() starts them.
@@ -368,7 +376,7 @@ Status Server::Impl::build_node() {
 
   Start start;
   start.options = options.node;
-  start.options.node_info_json = node_info_json();
+  start.options.node_info_json = node_info_json(options);
   start.identity = identity;
   start.restored = std::move(*restored);
   start.restored.holdings = read_holdings(options.data_dir);
@@ -446,22 +454,6 @@ Status Server::Impl::start_apis() {
   }
   raft_thread.post([this, addresses = api_addresses] { node->set_api_addresses(addresses); });
   return Status();
-}
-
-std::string Server::Impl::node_info_json() const {
-  nlohmann::ordered_json info;
-  info["version"] = options.version;
-  auto plugins = nlohmann::ordered_json::array();
-  auto add = [&](const std::string& role, const PluginUse& use) {
-    plugins.push_back(
-        {{"role", role}, {"id", use.id}, {"version", use.version}, {"path", use.path}});
-  };
-  add("log", options.log);
-  add("state", options.state);
-  add("transport", options.transport);
-  for (const ApiUse& api : options.apis) add("api", api.plugin);
-  info["plugins"] = std::move(plugins);
-  return info.dump();
 }
 
 void Server::Impl::fatal(const Status& why) {
@@ -563,6 +555,12 @@ Server::~Server() {
 
 Status Server::start() {
   return impl_->start();
+}
+
+Status Server::restart() {
+  stop();
+  impl_ = std::make_unique<Impl>(std::move(impl_->restart_options.value()));
+  return start();
 }
 
 void Server::stop() {

@@ -74,6 +74,9 @@ struct ServerOptions {
   AuditLog* audit = nullptr;  // null: off; must outlive the server
   // Called on a fatal error. The program should call stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
+  // Called on the raft thread if the node must now create its cluster from a backup. The program
+  // must then call restart(). Required with node.initial_members.
+  std::function<void()> on_restart_needed;
 };
 
 class Server {
@@ -84,6 +87,9 @@ class Server {
   // Starts the node and begins serving clients. On failure, describes the problem and leaves the
   // directory unchanged.
   Status start();
+  // Stops the node, restores the backup and starts again. Call it only after on_restart_needed, on
+  // the thread of start().
+  Status restart();
   void stop();
   // Applies a change of the master key, see KeyringFile::update(). Call it on the thread of
   // start(), after that has succeeded.

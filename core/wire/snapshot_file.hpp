@@ -52,8 +52,17 @@ inline constexpr size_t kSnapshotFileHeaderBytesMax = 1 << 20;
 // otherwise empty data directory.
 inline constexpr const char* kRestoreFileName = "restore.snapshot";
 // The restore plan, in the same directory: {"file": snapshot fingerprint, "revision": initial
-// revision}.  Without this file the revision is raised by kRevisionGap.
+// revision}.  Without this file the revision is raised by kRevisionGap.  If changes must be
+// replayed, it also has "changes": {"checksum": CRC-32C of their plaintext, "last": revision}.
+// With "drop_users": true, the access rules are not restored.
 inline constexpr const char* kRestorePlanName = "restore.json";
+// The changes to replay (replay_file.hpp).  They are encrypted with the snapshot file's key.
+inline constexpr const char* kRestoreChangesName = "restore.changes";
+// Returns true for these three names, and for their temporary names, which end with ".tmp".
+inline bool is_restore_file(std::string_view name) {
+  if (name.ends_with(".tmp")) name.remove_suffix(4);
+  return name == kRestoreFileName || name == kRestorePlanName || name == kRestoreChangesName;
+}
 // Larger than the number of revisions that a cluster creates between a backup and its loss.
 // Clients may have seen those revisions, so the new cluster must not reuse them.
 inline constexpr uint64_t kRevisionGap = 1'000'000'000;

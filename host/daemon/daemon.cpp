@@ -241,7 +241,16 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
 
+  std::function<void()> restart;
+  options.on_restart_needed = [&] { boost::asio::post(loop, [&] { restart(); }); };
   node::runtime::Server server(std::move(options));
+  restart = [&] {
+    const Status restarted = server.restart();
+    if (restarted.ok()) return;
+    failed = true;
+    report_error(restarted.message(), 1);
+    loop.stop();
+  };
   wait_for_signals(&signals, &loop, [&] { reload(&server); });
   if (Status s = server.start(); !s.ok()) {
     stop_with_timeout(&server);

@@ -124,6 +124,7 @@ void Namespaces::count(Bytes key, std::optional<uint64_t> before, std::optional<
 Status Namespaces::settle() {
   Status status;
   for (const auto& [space, keys, bytes] : counted_) {
+    if (!limits_.enforces_policies) break;
     const Bytes prefix = space->prefix;
     if (status.ok()) status = check_quota(prefix, "keys", space->keys, keys, space->keys_max);
     if (status.ok()) status = check_quota(prefix, "bytes", space->bytes, bytes, space->bytes_max);

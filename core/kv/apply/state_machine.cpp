@@ -59,6 +59,7 @@ struct StateMachine::Impl {
   Impl(StateMachine* machine, Store* opened, uint32_t level_max, const Limits& limits)
       : owner(*machine),
         feature_level_max(level_max),
+        checks_access(limits.enforces_policies),
         store(opened),
         batch(opened, limits.batch),
         uploads(limits.open_uploads_max),
@@ -96,6 +97,7 @@ struct StateMachine::Impl {
 
   StateMachine& owner;
   const uint32_t feature_level_max;
+  const bool checks_access;
   Store* store;
   Batch batch;
   Uploads uploads;
@@ -281,7 +283,7 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   const Requests::Sender sender{decoded.caller.user, rules->mode() == auth::Mode::kOn};
   // Check first: neither a stored result nor another error may disclose anything.
   Status refusal;
-  if (sender.auth_on) {
+  if (sender.auth_on && checks_access) {
     if (Status s = access.run(*rules, decoded, &refusal); !s.ok()) return s;
   }
   if (!refusal.ok()) {

@@ -29,6 +29,7 @@ Formation::Formation(Context& ctx, const PeerDirectory& peers, Dialer& dialer, V
 }
 
 void Formation::tick(uint64_t now_ms) {
+  if (restores_) return;
   no_cluster_.clear();
   if (!ctx_.is_empty() || ctx_.raft().leader()) {
     cluster_heard_ms_ = now_ms;
@@ -45,7 +46,10 @@ void Formation::tick(uint64_t now_ms) {
   }
   Bootstrap::Decision decision = bootstrap_.decide(ctx_.identity(), peers_.contacts(), now_ms);
   for (raft::NodeId contact : decision.ask_again) dialer_.redial(contact);
-  if (!decision.voters.empty()) return create_cluster(decision.voters);
+  if (!decision.voters.empty()) {
+    return ctx_.options().restore_cluster ? restore_cluster(decision.voters)
+                                          : create_cluster(decision.voters);
+  }
   no_cluster_ = std::move(decision.waiting);
   if (!no_cluster_.empty()) return;
   no_cluster_ = "this node does not belong to a cluster";
@@ -93,8 +97,15 @@ void Formation::create_cluster(const std::vector<MemberInfo>& voters) {
           cluster_id_text(ctx_.identity().cluster), names);
 }
 
+void Formation::restore_cluster(const std::vector<MemberInfo>& voters) {
+  restores_ = true;
+  no_cluster_ = "creating the cluster from a backup";
+  const Status requested = ctx_.options().restore_cluster(Membership::bootstrap(voters));
+  if (!requested.ok()) on_fatal_(requested);
+}
+
 bool Formation::accept_cluster(const wire::ClusterId& cluster) {
-  if (cluster == wire::ClusterId{}) return false;
+  if (cluster == wire::ClusterId{} || restores_) return false;
   return ctx_.identity().joined() ? cluster == ctx_.identity().cluster : adopt(cluster);
 }
 

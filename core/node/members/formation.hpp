@@ -34,6 +34,7 @@ class Formation {
  private:
   bool adopt(const wire::ClusterId& cluster);
   void create_cluster(const std::vector<MemberInfo>& voters);
+  void restore_cluster(const std::vector<MemberInfo>& voters);
 
   Context& ctx_;
   const PeerDirectory& peers_;
@@ -45,6 +46,7 @@ class Formation {
   Bootstrap bootstrap_;
   uint64_t cluster_heard_ms_ = 0;  // when an empty node last had a leader or joined a cluster
   std::string no_cluster_;
+  bool restores_ = false;  // Options::restore_cluster was called
 };
 
 }  // namespace kvstore::node

@@ -6,3 +6,4 @@ kvs_test(kv_test LABEL unit
   LINK kvstore_kv)
 
 kvs_test(kv_access_test LABEL unit SOURCES access_test.cpp LINK kvstore_kv)
+kvs_test(kv_replay_test LABEL unit SOURCES replay_test.cpp LINK kvstore_kv kvstore_wire)

@@ -206,11 +206,11 @@ TEST_CASE("the next start recovers from a crash between any two steps") {
     const kvs_log_id base{file.header.last.term.value, file.header.last.index.value};
     if (steps >= 1) REQUIRE(restore_state(file, &stores.state, first).ok());
     if (steps >= 2) REQUIRE(stores.log.reset(base).ok());
-    if (steps >= 3) REQUIRE(restore_log(file, &stores.log).ok());
+    if (steps >= 3) REQUIRE(restore_log(&stores.state, &stores.log).ok());
 
     REQUIRE(check_restorable(file, stores.log, &stores.state).ok());
     REQUIRE(restore_state(file, &stores.state, second).ok());
-    REQUIRE(restore_log(file, &stores.log).ok());
+    REQUIRE(restore_log(&stores.state, &stores.log).ok());
     auto restored = recover(&stores.log, &stores.state, 1 << 20);
     REQUIRE(restored.ok());
     CHECK((restored->applied == file.header.last));

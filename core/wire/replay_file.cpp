@@ -1,0 +1,63 @@
+#include "wire/replay_file.hpp"
+
+#include "base/codec.hpp"
+#include "base/crc32c.hpp"
+#include "wire/snapshot_stream.hpp"
+
+namespace kvstore::wire {
+namespace {
+
+constexpr uint8_t kReplayPart = 1, kReplayChange = 2;
+constexpr size_t kReplaySizeBytes = 4;
+
+void append_replay_record(std::string* out, Bytes head, Bytes rest) {
+  Encoder e(out);
+  e.u32(static_cast<uint32_t>(head.size() + rest.size()));
+  e.raw(head);
+  e.raw(rest);
+}
+
+}  // namespace
+
+void append_replay_part(std::string* out, Bytes part) {
+  append_replay_record(out, std::string(1, static_cast<char>(kReplayPart)), part);
+}
+
+void append_replay_change(std::string* out, const kv::PastChange& change) {
+  std::string head;
+  Encoder e(&head);
+  e.u8(kReplayChange);
+  e.varint(change.revision);
+  e.bytes(change.key);
+  for (uint64_t number : {change.version, change.create_revision, change.lease, change.ttl_ms})
+    e.varint(number);
+  append_replay_record(out, head, change.value);
+}
+
+Status ReplayFileReader::feed(Bytes piece) {
+  checksum_ = crc32c(checksum_, piece);
+  buffer_.append(piece);
+  Bytes rest = buffer_;
+  while (rest.size() >= kReplaySizeBytes) {
+    const size_t bytes = Decoder(rest).u32();
+    if (bytes > kSnapshotPairBytesMax) return corrupt("a record is too large");
+    if (rest.size() < kReplaySizeBytes + bytes) break;
+    if (Status s = take(rest.substr(kReplaySizeBytes, bytes)); !s.ok()) return s;
+    rest.remove_prefix(kReplaySizeBytes + bytes);
+  }
+  buffer_.erase(0, buffer_.size() - rest.size());
+  return Status();
+}
+
+Status ReplayFileReader::take(Bytes record) {
+  Decoder d(record);
+  const uint8_t kind = d.u8();
+  if (kind == kReplayPart) return replayer_->add_part(d.raw(d.remaining()));
+  // The elements of a braced list are evaluated in order.
+  const kv::PastChange change{d.varint(), d.bytes(),  d.varint(),          d.varint(),
+                              d.varint(), d.varint(), d.raw(d.remaining())};
+  if (kind != kReplayChange || !d.ok()) return corrupt("a record is malformed");
+  return replayer_->add(change);
+}
+
+}  // namespace kvstore::wire
