@@ -20,6 +20,10 @@ void print_json_line(const client::Change& change, Io& io) {
     add_key(line, change.item.key);
   }
   if (change.prev) line["prev"] = item_document(*change.prev, true);
+  if (change.time_ms != 0) line["time_ms"] = change.time_ms;
+  if (!change.user.empty()) line["user"] = change.user;
+  if (change.user_id != 0) line["user_id"] = change.user_id;
+  if (change.expired) line["expired"] = true;
   if (change.more) line["more"] = true;
   io.out << line.dump(-1, ' ', false, Json::error_handler_t::replace) << '\n';
 }
@@ -29,10 +33,26 @@ std::string shown(const client::Item& item) {
   return shorten(item.value, kValueColumns);
 }
 
-void print_text_line(const client::Change& change, Io& io) {
+// Has milliseconds, so that a restore can stop between two changes of the same second.
+std::string change_time_text(uint64_t time_ms) {
+  if (time_ms == 0) return "(no time)";
+  std::string text = utc_text(static_cast<std::time_t>(time_ms / 1000));
+  return text.insert(text.size() - 1, "." + std::to_string(1000 + time_ms % 1000).substr(1));
+}
+
+std::string author_text(const client::Change& change) {
+  if (change.expired) return "(expired)";
+  if (!change.user.empty()) return escape(change.user);
+  if (change.user_id != 0) return "(deleted user " + std::to_string(change.user_id) + ")";
+  return "-";
+}
+
+void print_text_line(const client::Change& change, bool with_origin, Io& io) {
   const Colour colour = is_put(change) ? Colour::kGood : Colour::kBad;
-  io.out << change.revision << "  "
-         << paint({is_put(change) ? "put   " : "delete", colour}, io.colours) << "  "
+  io.out << change.revision << "  ";
+  if (with_origin)
+    io.out << change_time_text(change.time_ms) << "  " << author_text(change) << "  ";
+  io.out << paint({is_put(change) ? "put   " : "delete", colour}, io.colours) << "  "
          << paint({escape(change.item.key), Colour::kStrong}, io.colours);
   if (is_put(change)) io.out << "  " << shown(change.item);
   if (change.prev) io.out << "  (was " << shown(*change.prev) << ")";
@@ -47,7 +67,7 @@ int run_watch(const Options& options, client::Client& client, Io& io) {
     if (options.format == Format::kJson) {
       print_json_line(change, io);
     } else {
-      print_text_line(change, io);
+      print_text_line(change, watch.with_origin, io);
     }
     // Flush, so that the reader of a pipe sees each change immediately.
     io.out.flush();
@@ -73,6 +93,8 @@ void add_watch_command(CLI::App& app, Options& options) {
       ->type_name("N")
       ->capture_default_str();
   command.add_flag("--prev", watch.with_prev, "Also print the previous value");
+  command.add_flag("--origin", watch.with_origin,
+                   "Also print the time and the user of each change");
   command.add_option("--count", options.count, "Exit after N changes; 0: no limit")
       ->check(check_whole_number)
       ->type_name("N")

@@ -77,6 +77,8 @@ std::string parse_target(const HttpRequest& request, Document* fields) {
     const std::string_view name = take_until('=', &query);
     add_parameter(name, take_until('&', &query), fields);
   }
+  if (fields->contains("origin"))
+    throw std::invalid_argument("a gRPC watch has no times and users: use --protocol http");
   for (const Route& route : kRoutes) {
     if (route.http_method != request.method) continue;
     if (route.path == path) return route.method;

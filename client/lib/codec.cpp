@@ -96,6 +96,10 @@ std::optional<Change> read_change(const Json& line) {
   change.kind = get_string(line, "type") == "put" ? ChangeKind::kPut : ChangeKind::kDelete;
   change.revision = get_number(line, "revision");
   change.more = get_bool(line, "more");
+  change.time_ms = get_number(line, "time_ms");
+  change.user = get_string(line, "user");
+  change.user_id = get_number(line, "user_id");
+  change.expired = get_bool(line, "expired");
   if (change.revision == 0) return std::nullopt;
   if (change.kind == ChangeKind::kPut) {
     auto item = item_of(line);

@@ -64,6 +64,7 @@ std::string Watcher::target() const {
                               : "key=" + percent_encode(options_.key);
   if (lines_.next() != 0) out += "&from_revision=" + std::to_string(lines_.next());
   if (options_.with_prev) out += "&prev=true";
+  if (options_.with_origin) out += "&origin=true";
   return out;
 }
 

@@ -1,6 +1,7 @@
 // The state machine's data model: items, transactions and their results, as plain values.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <iterator>
 #include <optional>
@@ -34,11 +35,21 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 6;
+inline constexpr uint32_t kFeatureLevelMax = 7;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
 inline constexpr uint32_t kAuthLevel = 6;
+// The feature level from which each change records its Origin.
+inline constexpr uint32_t kOriginLevel = 7;
+
+// The time and the author of a change.  It is only information: no outcome may depend on it.
+struct Origin {
+  uint64_t time_ms = 0;  // Unix time on the leader; may decrease between revisions; 0: unknown
+  uint64_t user = 0;     // auth::User::number; 0: none
+  bool expired = false;  // the leader ended the key's lease or TTL
+  bool operator==(const Origin&) const = default;
+};
 
 // The largest value stored in one piece and the size of a large value's parts (the last may be
 // smaller).
@@ -275,6 +286,10 @@ struct LeaseRef {
 // remaining keys accepts no new ones.  Missing leases are skipped; NOT_FOUND if all are missing.
 struct LeaseEnd {
   std::vector<LeaseRef> leases;
+  // Returns true if the leader ends the leases automatically.  A revocation names no generation.
+  bool is_expiry() const {
+    return std::ranges::none_of(leases, [](const LeaseRef& l) { return l.generation == 0; });
+  }
   bool operator==(const LeaseEnd&) const = default;
 };
 

@@ -9,7 +9,8 @@ namespace kvstore::node::runtime {
 namespace {
 
 Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const EngineLimits& limits) {
-  constexpr uint32_t kKnown = KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED;
+  constexpr uint32_t kKnown =
+      KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED | KVS_WATCH_ORIGIN;
   if ((o.flags & ~kKnown) != 0) return unknown_flags("kvs_watch_options.flags", o.flags, kKnown);
   Result<kv::Range> range = range_from_abi(o.range, limits);
   if (!range) return range.status();
@@ -19,6 +20,7 @@ Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const Engi
   out.from_revision = o.from_revision;
   out.with_prev = (o.flags & KVS_WATCH_PREV) != 0;
   out.with_progress = (o.flags & KVS_WATCH_PROGRESS) != 0;
+  out.with_origin = (o.flags & KVS_WATCH_ORIGIN) != 0;
   out.credit = o.credit;
   return out;
 }

@@ -12,6 +12,21 @@
 #include "runtime/engine.hpp"
 #include "runtime/engine_convert.hpp"
 
+namespace {
+
+// The name borrows from `rules`.
+kvs_origin origin_to_abi(const kvstore::kv::Origin& origin, const kvstore::kv::auth::Rules& rules) {
+  kvs_origin out{};
+  out.struct_size = sizeof out;
+  out.flags = origin.expired ? uint32_t{KVS_ORIGIN_EXPIRED} : 0u;
+  out.time_ms = origin.time_ms;
+  out.user_id = origin.user;
+  if (const auto* user = rules.user(origin.user)) out.user = kvstore::plugin::to_slice(user->name);
+  return out;
+}
+
+}  // namespace
+
 struct kvs_watch final : kvstore::kv::WatchListener {
   kvstore::node::runtime::WatchService* service = nullptr;
   kvs_watch_fn fn = nullptr;
@@ -41,8 +56,14 @@ void kvs_watch::on_changes(std::span<const kvstore::kv::ChangeView> changes, uin
   if (!service->may_deliver(this, changes.front().revision, changes.back().revision)) return;
   std::vector<kvs_item>& items = service->items_;
   std::vector<kvs_event>& events = service->events_;
+  std::vector<kvs_origin>& origins = service->origins_;
+  // The rules are at least as new as the changes, so a missing user has been deleted.
+  const kvstore::kv::auth::RulesPtr rules =
+      options.with_origin ? service->machine_->rules() : nullptr;
   items.clear();
   items.reserve(changes.size());  // the events point into it
+  origins.clear();
+  if (options.with_origin) origins.reserve(changes.size());  // likewise
   events.clear();
   for (const ChangeView& change : changes) {
     kvs_event event{};
@@ -54,6 +75,8 @@ void kvs_watch::on_changes(std::span<const kvstore::kv::ChangeView> changes, uin
       items.push_back(kvstore::node::runtime::item_to_abi(*change.prev));
       event.prev = &items.back();
     }
+    if (options.with_origin)
+      event.origin = &origins.emplace_back(origin_to_abi(change.origin, *rules));
     events.push_back(event);
   }
   service->call(this, kvstore::Code::kOk, events, revision);

@@ -125,6 +125,7 @@ class WatchService {
   bool held_ = false;  // no changes are read until the node has caught up
   uint64_t progress_due_ms_ = 0;
   std::vector<kvs_item> items_;
+  std::vector<kvs_origin> origins_;
   std::vector<kvs_event> events_;
 };
 

@@ -25,6 +25,7 @@ void run_command(Bytes input) {
   if (!decoded) return assert_says_why(decoded.status());
   std::string again = kv::encode_command(decoded->command, decoded->caller);
   kv::stamp_time(&again, decoded->leader_time_ms);
+  kv::stamp_unix_time(&again, decoded->unix_time_ms);
   KVS_ASSERT(again == input);
   if (const auto* txn = std::get_if<kv::Txn>(&decoded->command)) {
     if (Status s = kv::validate_txn(*txn); !s.ok()) assert_says_why(s);
@@ -134,6 +135,8 @@ void seed_command(Seeds* out) {
     out->push_back(kv::encode_command(command));
     kv::stamp_time(&out->back(), time++);
   }
+  for (const kv::Command& command : sample_commands())
+    kv::stamp_unix_time(&out->emplace_back(kv::encode_command(command)), time++);
   out->push_back(kv::encode_command(test::sample_rules(kv::auth::Mode::kOn)));
   for (const uint64_t user : {test::kRootUser, test::kAlice}) {
     for (const kv::Command& command : sample_commands())
@@ -344,6 +347,8 @@ void seed_system_record(Seeds* out) {
   change.key = "key";
   change.before = "the version before";
   change.has_after = change.deleted = true;
+  out->push_back("\5" + kv::encode_change(change));
+  change.origin = {1'800'000'000'000, 300, true};
   out->push_back("\5" + kv::encode_change(change));
   out->push_back("\6" + kv::encode_lease({5000, 300, true}));
   out->push_back("\6" + kv::encode_lease({5000, 300, false, 300}));

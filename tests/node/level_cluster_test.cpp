@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "kv/types.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "sim_testing.hpp"
 
 namespace kvstore::sim::level_cluster_test {
@@ -36,6 +37,56 @@ WritePtr ask_for_newest(SimCluster& cluster, size_t via) {
   WritePtr call = cluster.propose(via, kv::RaiseLevel{wire::kVersionMax});
   cluster.wait(call);
   return call;
+}
+
+// Returns the Unix time that a node has recorded for a successful write.
+uint64_t time_of(SimCluster& cluster, size_t i, const WritePtr& write) {
+  REQUIRE(cluster.wait(write) == Code::kOk);
+  const uint64_t revision = write->outcome->result.revision;
+  REQUIRE(cluster.run_until([&] { return cluster[i].store_revision() >= revision; }));
+  std::vector<uint64_t> times;
+  kv::ChangeOptions options;
+  options.range.kind = kv::Range::Kind::kAll;
+  const auto take = [&](const kv::ChangeView& change) {
+    times.push_back(change.origin.time_ms);
+    return false;
+  };
+  REQUIRE(kv::read_changes(*cluster[i].store().open_view().value(), {revision, 0}, options, take));
+  return times.at(0);
+}
+
+TEST_CASE("changes have no time until the last member supports it") {
+  SimCluster cluster(7);
+  while (cluster.size() < 3)
+    cluster[cluster.add_node()].config.options.feature_level_max = kv::kOriginLevel - 1;
+  REQUIRE(cluster.form(3));
+  for (size_t i = 0; i < 3; ++i) {
+    for (size_t via = 0; via < 3; ++via)
+      CHECK(time_of(cluster, via, cluster.put(via, "a", "1")) == 0);
+    upgrade(cluster, i);
+    cluster.run_for(5 * kSecond);
+  }
+  CHECK(time_of(cluster, 0, cluster.put(1, "a", "2")) != 0);
+  cluster.run_for(kSecond);
+  CHECK(cluster.states_agree());
+}
+
+TEST_CASE("a leader with a wrong clock affects only the times of its own changes") {
+  constexpr int64_t kYearsMs = int64_t{30} * 365 * 86'400'000;
+  for (const int64_t wrong_ms : {kYearsMs, -kYearsMs}) {
+    SimCluster cluster(8);
+    REQUIRE(cluster.form(3));
+    const size_t leader = cluster.leader().value(), other = (leader + 1) % 3;
+    const uint64_t start_ms = time_of(cluster, other, cluster.put(other, "a", "1"));
+    const auto write_offset_ms = [&] {
+      return static_cast<int64_t>(time_of(cluster, other, cluster.put(other, "a", "2")) - start_ms);
+    };
+    cluster[leader].wall_offset_ms = wrong_ms;
+    CHECK(std::abs(write_offset_ms() - wrong_ms) < 60'000);
+    cluster.crash(leader);
+    cluster.run_for(10 * kSecond);
+    CHECK(std::abs(write_offset_ms()) < 60'000);
+  }
 }
 
 TEST_CASE("a new cluster has the newest feature level from its first command on") {
@@ -81,7 +132,7 @@ void read_revision(SimNode& node, std::vector<uint64_t>* revisions) {
   node.read(std::move(read));
 }
 
-TEST_CASE("requests that wait for the first leader never see revision 0") {
+TEST_CASE("requests that wait for the first leader never see revision 0, and have a time") {
   for (uint64_t seed = 1; seed <= 50; ++seed) {
     CAPTURE(seed);
     std::vector<uint64_t> revisions;
@@ -90,7 +141,9 @@ TEST_CASE("requests that wait for the first leader never see revision 0") {
     const size_t reads = 4 * cluster[0].config.options.revision_waiters_max;
     for (size_t i = 0; i < reads; ++i) read_revision(cluster[i % 2], &revisions);
     for (const WritePtr& write : {cluster.put(0, "a", "1"), cluster.put(1, "b", "1")}) {
-      if (cluster.wait(write) == Code::kOk) CHECK(write->outcome->result.revision >= 2);
+      if (cluster.wait(write) != Code::kOk) continue;
+      CHECK(write->outcome->result.revision >= 2);
+      CHECK(time_of(cluster, 0, write) != 0);
     }
     REQUIRE(cluster.run_until([&] { return revisions.size() == reads; }));
     CHECK(std::ranges::min(revisions) >= 1);
@@ -119,7 +172,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
     REQUIRE(refused->outcome.has_value());
     CHECK(toString(refused->outcome->code) == toString(Code::kUnsupported));
     CHECK(refused->outcome->message ==
-          "this request needs feature level 6, and the cluster has level 3: upgrade n3");
+          "this request needs feature level 7, and the cluster has level 3: upgrade n3");
   }
   upgrade(cluster, 2);
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));

@@ -1,7 +1,5 @@
 #include "kv/apply/access_check.hpp"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 
 #include "kv/commands/txn_tree.hpp"
@@ -11,10 +9,9 @@ namespace {
 
 // Returns true for the commands that a leader proposes automatically.  They need no user.
 bool is_housekeeping(const Command& command) {
-  // A client's compaction is watchable, and its revocation names no generation.
+  // A client's compaction is watchable.
   if (const auto* compact = std::get_if<Compact>(&command)) return !compact->watchable;
-  if (const auto* end = std::get_if<LeaseEnd>(&command))
-    return std::ranges::none_of(end->leases, [](const LeaseRef& l) { return l.generation == 0; });
+  if (const auto* end = std::get_if<LeaseEnd>(&command)) return end->is_expiry();
   return std::holds_alternative<SweepUploads>(command) ||
          std::holds_alternative<Checkpoint>(command) || std::holds_alternative<RaiseLevel>(command);
 }

@@ -53,6 +53,11 @@ void bump_revision(uint64_t revision, MachineRecord* machine, CommandResult* res
   result->succeeded = true;
 }
 
+Origin origin_of(const DecodedCommand& decoded) {
+  const auto* end = std::get_if<LeaseEnd>(&decoded.command);
+  return {decoded.unix_time_ms, decoded.caller.user, end != nullptr && end->is_expiry()};
+}
+
 }  // namespace
 
 struct StateMachine::Impl {
@@ -248,6 +253,7 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
   Planned& p = planned[i];
   MachineRecord& machine = batch.machine();
   Command& command = p.decoded.command;
+  txns.set_origin(batch.feature_level() >= kOriginLevel ? origin_of(p.decoded) : Origin());
   if (auto* txn = std::get_if<Txn>(&command)) {
     if (Status s = run_txn(*txn, sender, p.first_slot, result); !s.ok()) return s;
   } else if (auto* part = std::get_if<UploadPart>(&command)) {

@@ -433,6 +433,7 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   change.key = slot != nullptr ? slot->key : Bytes(s->key);
   std::string& before = s->from_slot ? slot->stored : s->record;
   change.before = before;
+  change.origin = origin_;
   change.has_after = slot != nullptr && slot->present;
   if (!s->present && !change.has_after) return;  // created and deleted in this transaction
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);

@@ -35,6 +35,8 @@ class TxnExecutor {
   // its own slots in place of one for its operation.
   static void plan(const Txn& txn, Batch* batch, std::vector<uint32_t>* slots);
 
+  // Sets the origin that the following changes record.
+  void set_origin(const Origin& origin) { origin_ = origin; }
   // `slots` is the output of plan() for this transaction.  Returns an error only if the store
   // failed.  Other outcomes are in *result.
   Status run(const Txn& txn, const uint32_t* slots, CommandResult* result);
@@ -118,6 +120,7 @@ class TxnExecutor {
   Namespaces& namespaces_;
   const Limits limits_;
   uint64_t revision_ = 0;  // of the changes
+  Origin origin_;
   bool changed_ = false;
   uint64_t result_bytes_ = 0;
   uint64_t visits_ = 0;

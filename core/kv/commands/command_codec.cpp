@@ -11,6 +11,8 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kCommandFormat = 1;
+// The same as kCommandFormat, followed by the Unix time.  Stamping it then moves no other bytes.
+constexpr uint8_t kTimedCommandFormat = 2;
 constexpr size_t kTimeOffset = 1;
 constexpr size_t kKindOffset = 9;
 enum : uint8_t {
@@ -286,9 +288,21 @@ uint8_t take_kind(Decoder* d, auth::Caller* caller) {
   return kind;
 }
 
+bool is_known_format(uint8_t format) {
+  return format == kCommandFormat || format == kTimedCommandFormat;
+}
+
+bool is_txn_kind(uint8_t kind) {
+  return kind == kTxn || kind == kRequestTxn || kind == kRevisionRequestTxn;
+}
+
+bool changes_keys(uint8_t kind) {
+  return is_txn_kind(kind) || kind == kLeaseEnd;
+}
+
 // Returns the kind of an encoded command, or 0 if it is malformed.  Moves *d to the payload.
 uint8_t peek_kind(Decoder* d) {
-  if (d->u8() != kCommandFormat) return 0;
+  if (!is_known_format(d->u8())) return 0;
   d->u64();  // time
   auth::Caller ignored;
   const uint8_t kind = take_kind(d, &ignored);
@@ -340,6 +354,15 @@ void stamp_time(std::string* encoded, uint64_t leader_time_ms) {
   std::memcpy(encoded->data() + kTimeOffset, &leader_time_ms, sizeof leader_time_ms);
 }
 
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms) {
+  Decoder d(*encoded);
+  if (!changes_keys(peek_kind(&d))) return;
+  if (encoded->front() == kTimedCommandFormat)
+    encoded->resize(encoded->size() - sizeof unix_time_ms);
+  encoded->front() = static_cast<char>(unix_time_ms != 0 ? kTimedCommandFormat : kCommandFormat);
+  if (unix_time_ms != 0) Encoder(encoded).u64(unix_time_ms);
+}
+
 bool has_caller(Bytes encoded) {
   return encoded.size() > kKindOffset && encoded[kKindOffset] == kWithCaller;
 }
@@ -351,13 +374,17 @@ bool is_rules_change(Bytes encoded) {
 
 bool is_txn(Bytes encoded) {
   Decoder d(encoded);
-  const uint8_t kind = peek_kind(&d);
-  return kind == kTxn || kind == kRequestTxn || kind == kRevisionRequestTxn;
+  return is_txn_kind(peek_kind(&d));
 }
 
 uint64_t watchable_compaction(Bytes encoded) {
   Decoder d(encoded);
   return peek_kind(&d) == kWatchableCompact ? d.u64() : 0;
+}
+
+uint32_t raised_level(Bytes encoded) {
+  Decoder d(encoded);
+  return peek_kind(&d) == kRaiseLevel ? d.u32() : 0;
 }
 
 bool is_checkpoint(Bytes encoded) {
@@ -369,7 +396,7 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
   Decoder d(bytes);
   uint8_t format = d.u8();
   if (!d.ok()) return Status(Code::kCorrupt, "command: empty");
-  if (format != kCommandFormat)
+  if (!is_known_format(format))
     return Status(Code::kUnsupported, fmt::format("command: format {} is unknown", format));
   DecodedCommand out;
   out.leader_time_ms = d.u64();
@@ -428,6 +455,10 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
   }
   if (!reader.unknown().empty())
     return Status(Code::kUnsupported, fmt::format("command: {} is unknown", reader.unknown()));
+  if (format == kTimedCommandFormat) {
+    out.unix_time_ms = d.u64();
+    if (out.unix_time_ms == 0 || !changes_keys(kind)) d.fail();
+  }
   if (!d.ok()) return Status(Code::kCorrupt, "command: malformed or truncated");
   if (!d.done()) return Status(Code::kCorrupt, "command: trailing bytes");
   return out;

@@ -14,13 +14,17 @@ namespace kvstore::kv {
 std::string encode_command(const Command& command, const auth::Caller& caller = {});
 // Encodes only the kind and payload, which stay the same when a command is proposed again.
 std::string encode_txn(const Txn& txn);
-// Sets the leader's time in an encoded command, before it is proposed.
+// Sets the leader's log time in an encoded command, before it is proposed.
 void stamp_time(std::string* encoded, uint64_t leader_time_ms);
+// Sets the leader's Unix time in an encoded command that can change keys, and ignores other
+// commands.  This adds 8 bytes and needs kOriginLevel.  A time of 0 removes an earlier one.
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms);
 
 struct DecodedCommand {
   uint64_t leader_time_ms = 0;
   Command command;
   auth::Caller caller;
+  uint64_t unix_time_ms = 0;  // 0: not stamped
 };
 // CORRUPT for malformed bytes, UNSUPPORTED for a format or kind of a newer version (a node must
 // stop there, never skip it).
@@ -33,6 +37,8 @@ bool is_rules_change(Bytes encoded);
 bool is_txn(Bytes encoded);
 // Returns the revision of a watchable Compact, or 0 for any other command.
 uint64_t watchable_compaction(Bytes encoded);
+// Returns the level of a RaiseLevel, or 0 for any other command.
+uint32_t raised_level(Bytes encoded);
 
 // A caller's encoding, which requests between nodes also use.
 void put_caller(Encoder* e, const auth::Caller& caller);

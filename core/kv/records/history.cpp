@@ -16,9 +16,11 @@ constexpr size_t kEndBytes = 2;
 constexpr size_t kRevisionBytes = sizeof(uint64_t);
 
 constexpr uint8_t kChangeFormat = 2;
+constexpr uint8_t kOriginChangeFormat = 3;
 constexpr uint8_t kHasAfter = 1;
 constexpr uint8_t kDeleted = 2;
 constexpr uint8_t kPartsKept = 4;
+constexpr uint8_t kExpired = 8;
 constexpr uint64_t kPairsOverheadBytes = 64;
 
 }  // namespace
@@ -100,13 +102,19 @@ Result<ChangePosition> parse_change_key(Bytes bytes) {
 }
 
 std::string encode_change(const Change& change) {
-  constexpr size_t kHeadBytes = 8;
+  constexpr size_t kHeadBytes = 24;
+  const bool has_origin = change.origin != Origin();
   std::string out;
   out.reserve(kHeadBytes + change.key.size() + change.before.size());
   Encoder e(&out);
-  e.u8(kChangeFormat);
+  e.u8(has_origin ? kOriginChangeFormat : kChangeFormat);
   e.u8(static_cast<uint8_t>((change.has_after ? kHasAfter : 0) | (change.deleted ? kDeleted : 0) |
-                            (change.parts_kept ? kPartsKept : 0)));
+                            (change.parts_kept ? kPartsKept : 0) |
+                            (change.origin.expired ? kExpired : 0)));
+  if (has_origin) {
+    e.varint(change.origin.time_ms);
+    e.varint(change.origin.user);
+  }
   e.bytes(change.key);
   e.raw(change.before);
   return out;
@@ -114,9 +122,16 @@ std::string encode_change(const Change& change) {
 
 Result<Change> decode_change(Bytes bytes) {
   Decoder d(bytes);
-  if (d.u8() != kChangeFormat) return corrupt("change: unknown format");
-  const uint8_t flags = d.u8();
+  const uint8_t format = d.u8();
+  if (format != kChangeFormat && format != kOriginChangeFormat)
+    return corrupt("change: unknown format");
+  uint8_t flags = d.u8();
   Change change;
+  if (format == kOriginChangeFormat) {
+    change.origin = {d.varint(), d.varint(), (flags & kExpired) != 0};
+    flags = static_cast<uint8_t>(flags & ~kExpired);
+    if (change.origin == Origin()) d.fail();
+  }
   change.has_after = (flags & kHasAfter) != 0;
   change.deleted = (flags & kDeleted) != 0;
   change.parts_kept = (flags & kPartsKept) != 0;

@@ -53,6 +53,7 @@ struct Change {
   bool deleted = false;
   // The new version took over the parts of the previous one, so they outlive this change.
   bool parts_kept = false;
+  Origin origin = {};  // empty below kOriginLevel
 };
 std::string encode_change(const Change& change);
 Result<Change> decode_change(Bytes bytes);

@@ -17,6 +17,7 @@ struct Found {
   std::string key;
   std::string before;  // only if the caller wants the previous version
   bool has_after = false;
+  Origin origin;
 };
 
 class ChangeWalk {
@@ -66,7 +67,8 @@ class ChangeWalk {
     std::optional<Found> found;
     if (wanted) {
       found = Found{at_, std::string(change->key),
-                    std::string(options_.with_prev ? change->before : Bytes()), change->has_after};
+                    std::string(options_.with_prev ? change->before : Bytes()), change->has_after,
+                    change->origin};
     }
     const bool same = held_ && held_->position.revision == at_.revision;
     if (held_ && (wanted || !same)) {
@@ -80,7 +82,10 @@ class ChangeWalk {
   Status deliver(bool more_of_revision) {
     const Found change = std::move(*held_);
     held_.reset();
-    const Change stored{change.key, change.before, change.has_after};
+    const Change stored{.key = change.key,
+                        .before = change.before,
+                        .has_after = change.has_after,
+                        .origin = change.origin};
     bool taken = true;
     Status s = loader_.load(change.position, stored, options_.with_prev, [&](ChangeView view) {
       view.more_of_revision = more_of_revision;
@@ -127,6 +132,7 @@ Status ChangeLoader::load(ChangePosition at, const Change& change, bool with_pre
   ChangeView out;
   out.kind = change.has_after ? ChangeView::Kind::kPut : ChangeView::Kind::kDelete;
   out.revision = at.revision;
+  out.origin = change.origin;
   out.now.key = change.key;
   out.now.mod_revision = at.revision;
   ItemView prev;

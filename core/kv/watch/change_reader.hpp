@@ -22,6 +22,7 @@ struct ChangeView {
   bool more_of_revision = false;
   ItemView now;                    // for a delete: only the key and the revision
   const ItemView* prev = nullptr;  // the previous item; null if not requested or there was none
+  Origin origin;
 };
 // Return false to stop.
 using ChangeSink = std::function<bool(const ChangeView&)>;

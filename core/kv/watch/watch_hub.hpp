@@ -32,7 +32,8 @@ struct WatchOptions {
   uint64_t from_revision = 1;
   bool with_prev = false;
   bool with_progress = false;
-  uint64_t credit = 0;  // batches that may be delivered before the first credit()
+  bool with_origin = false;  // for the listener; the hub always delivers it
+  uint64_t credit = 0;       // batches that may be delivered before the first credit()
 };
 
 class WatchListener {

@@ -27,6 +27,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   reserve_.throttle_copies(&proposals, &deferred);
   for (ProposalPtr& proposal : deferred) forwarder_.retry_later(std::move(proposal));
   const uint64_t time_ms = log_time_ms();
+  const uint64_t unix_time_ms = stamps_unix_time() ? ctx_.ports().clock->wall_ms() : 0;
   KVS_ASSERT(ctx_.output().proposals.empty());
   // Keep the commands, so that a rejected one can be sent to the next leader. Sharing avoids a
   // copy.
@@ -36,6 +37,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   uint64_t event_bytes = 0;
   for (size_t i = 0; i < proposals.size(); ++i) {
     kv::stamp_time(&proposals[i]->command, time_ms);
+    kv::stamp_unix_time(&proposals[i]->command, unix_time_ms);
     commands.emplace_back(std::move(proposals[i]->command));
     event.proposals.push_back({i, commands.back()});
     event_bytes += commands.back().size();
@@ -47,10 +49,13 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   for (const raft::ProposeResult& result : std::exchange(ctx_.output().proposals, {})) {
     ProposalPtr proposal = std::move(proposals[result.token]);
     if (result.code == Code::kOk) {
+      if (unix_time_ms == 0 && kv::raised_level(commands[result.token].view()) >= kv::kOriginLevel)
+        raised_in_ = ctx_.raft().term();
       table_.add(result.id, std::move(proposal));
     } else if (proposal->may_forward &&
                (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
       proposal->command = commands[result.token].view();
+      kv::stamp_unix_time(&proposal->command, 0);  // the next leader may be an older version
       forwarder_.retry_later(std::move(proposal));
     } else if (result.code == Code::kBusy && !ctx_.raft().transferring()) {
       proposal->fail(Code::kBusy, "too many writes are waiting to be committed and applied",
@@ -59,6 +64,13 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
       proposal->fail(Code::kNotLeader, "this node is not the leader", Committed::kNo);
     }
   }
+}
+
+// Older versions stop at the raise, so they never apply a command that follows it in the log. The
+// first writes of a new cluster therefore need not wait until the raise is applied.
+bool Proposer::stamps_unix_time() const {
+  return ctx_.applied().feature_level >= kv::kOriginLevel ||
+         (ctx_.leads() && raised_in_ == ctx_.raft().term());
 }
 
 void Proposer::propose(ProposalPtr proposal) {

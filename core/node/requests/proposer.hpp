@@ -46,6 +46,7 @@ class Proposer {
  private:
   void propose_as(const kv::auth::Caller& caller, const kv::Command& command, uint64_t deadline_ms,
                   std::function<void(ProposalOutcome&&)> done);
+  bool stamps_unix_time() const;
 
   Context& ctx_;
   const LevelCheck& level_;
@@ -55,6 +56,7 @@ class Proposer {
 
   ProposalTable table_;
   LogClock log_clock_;
+  raft::Term raised_in_;  // the term in which this node appended the raise to kv::kOriginLevel
 };
 
 }  // namespace kvstore::node

@@ -76,6 +76,7 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
   WatchPlan plan;
   plan.from_revision = parse_from(request, params);
   plan.with_prev = params.boolean("prev", false);
+  plan.with_origin = params.boolean("origin", false);
   const auto heartbeat = params.duration_ms("heartbeat");
   if (heartbeat && (*heartbeat < kHeartbeatMinMs || *heartbeat > kHeartbeatMaxMs)) {
     throw bad_request("parameter \"heartbeat\" must be a duration from 100ms to 10m");
@@ -85,7 +86,7 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
     if (*wait == 0 || *wait > kWaitMaxMs) {
       throw bad_request("parameter \"wait\" must be a duration from 1ms to 10m");
     }
-    for (const std::string name : {"progress", "heartbeat"}) {
+    for (const std::string name : {"origin", "progress", "heartbeat"}) {
       if (params.text(name) == nullptr) continue;
       throw bad_request("parameter \"wait\" cannot be combined with \"" + name + "\"");
     }
@@ -154,7 +155,7 @@ struct WatchStart {
 
 void handle_watch(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"key", "prefix", "start", "end", "from_revision", "prev",
-                                      "progress", "heartbeat", "wait"});
+                                      "origin", "progress", "heartbeat", "wait"});
   const kvs_call call = make_call(context, request, params);
   const WatchStart start{context,
                          exchange,

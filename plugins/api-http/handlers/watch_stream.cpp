@@ -43,6 +43,7 @@ std::unique_ptr<WatchStream> WatchStream::open(std::shared_ptr<Engine> engine, c
   kvs_watch_options options{};
   options.struct_size = sizeof options;
   options.flags = KVS_WATCH_PROGRESS | (plan.with_prev ? uint32_t{KVS_WATCH_PREV} : 0u);
+  if (plan.with_origin) options.flags |= KVS_WATCH_ORIGIN;
   options.range = plan.range;
   options.from_revision = plan.from_revision;
   options.credit = 1;

@@ -17,6 +17,7 @@ struct WatchPlan {
   kvs_range range{};  // borrowed during open()
   uint64_t from_revision = 1;
   bool with_prev = false;
+  bool with_origin = false;
   bool with_progress = false;
   WatchFormat format = WatchFormat::kEvents;
   uint64_t heartbeat_ms = 0;

@@ -13,6 +13,22 @@ std::string_view type_of(const kvs_event& event) {
   return event.kind == KVS_EVENT_PUT ? "put" : "delete";
 }
 
+void append_origin(const kvs_origin& origin, std::string* out) {
+  if (origin.time_ms != 0) {
+    out->append(",\"time_ms\":");
+    append_number(origin.time_ms, out);
+  }
+  if (origin.user.len != 0) {
+    out->append(",\"user\":");
+    append_json_string(to_utf8(sdk::view(origin.user)), out);
+  }
+  if (origin.user_id != 0) {
+    out->append(",\"user_id\":");
+    append_number(origin.user_id, out);
+  }
+  if ((origin.flags & KVS_ORIGIN_EXPIRED) != 0) out->append(",\"expired\":true");
+}
+
 void append_document(const kvs_event& event, std::string* out) {
   out->append("{\"type\":\"").append(type_of(event)).append("\",\"revision\":");
   append_number(event.revision, out);
@@ -26,6 +42,7 @@ void append_document(const kvs_event& event, std::string* out) {
     out->append(",\"prev\":");
     append_item(*event.prev, true, out);
   }
+  if (event.origin != nullptr) append_origin(*event.origin, out);
   if ((event.flags & KVS_EVENT_MORE) != 0) out->append(",\"more\":true");
   out->push_back('}');
 }

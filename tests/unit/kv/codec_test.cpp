@@ -6,6 +6,7 @@
 
 #include <functional>
 
+#include "kv/records/history.hpp"
 #include "kv/records/lease_records.hpp"
 #include "kv_testing.hpp"
 
@@ -70,6 +71,7 @@ std::vector<std::string> sample_commands() {
         Command(identified_txn()), Command(revision_txn())})
     out.push_back(encode_command(command));
   out.push_back(encode_command(auth::Change{3, {{"k", "v"}}, {"d"}}, {1, 2, 3, 4}));
+  stamp_unix_time(&out.emplace_back(encode_command(sample_txn())), 1'800'000'000'000);
   return out;
 }
 
@@ -94,6 +96,7 @@ std::string reencode_command(Bytes bytes) {
   if (!decoded) return "";
   std::string again = encode_command(decoded->command, decoded->caller);
   stamp_time(&again, decoded->leader_time_ms);
+  stamp_unix_time(&again, decoded->unix_time_ms);
   return again;
 }
 
@@ -112,6 +115,37 @@ TEST_CASE("commands survive their encoding") {
     CHECK(decoded->leader_time_ms == 0);
     CHECK(decoded->command == command);
   }
+}
+
+TEST_CASE("only commands that change keys get a Unix time, which can be replaced and removed") {
+  for (const Command& command :
+       {Command(sample_txn()), Command(revision_txn()), Command(LeaseEnd{{{3, 7}}})}) {
+    const std::string plain = encode_command(command, {.user = 5});
+    std::string encoded = plain;
+    for (const uint64_t time_ms : {UINT64_MAX, uint64_t{1}}) {
+      stamp_unix_time(&encoded, time_ms);
+      CHECK(encoded.size() == plain.size() + 8);
+      CHECK(decode_command(encoded).value().unix_time_ms == time_ms);
+      CHECK(decode_command(encoded).value().command == command);
+      CHECK(has_caller(encoded));
+      CHECK(is_txn(encoded) == is_txn(plain));
+    }
+    stamp_unix_time(&encoded, 0);
+    CHECK(encoded == plain);
+  }
+  std::string other = encode_command(Checkpoint{});
+  stamp_unix_time(&other, 1);
+  CHECK(other == encode_command(Checkpoint{}));
+}
+
+TEST_CASE("a change has the previous format unless it has an origin") {
+  Change change{.key = "k", .before = "v", .deleted = true};
+  CHECK(encode_change(change) == "\2\2\1kv");
+  change.origin = {300, 5, true};
+  CHECK(encode_change(change) == "\3\x0a\xac\2\5\1kv");
+  CHECK((decode_change("\3\x0a\xac\2\5\1kv").value().origin == change.origin));
+  CHECK_FALSE(decode_change("\2\x0a\1kv"));
+  CHECK_FALSE(decode_change(Bytes("\3\2\0\0\1kv", 7)));
 }
 
 TEST_CASE("the leader's time is stamped without touching the rest") {
@@ -228,7 +262,7 @@ TEST_CASE("a newer version's command is UNSUPPORTED, not CORRUPT") {
     CHECK(s.code() == Code::kUnsupported);
     return s.message();
   };
-  CHECK(refusal(0, 2) == "command: format 2 is unknown");
+  CHECK(refusal(0, 3) == "command: format 3 is unknown");
   CHECK(refusal(9, 99) == "command: kind 99 is unknown");
   CHECK(refusal(12, 5) == "command: operation kind 5 is unknown");
   CHECK(refusal(13, 0x40) == "command: operation flags 64 is unknown");

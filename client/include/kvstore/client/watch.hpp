@@ -18,6 +18,8 @@ struct WatchOptions {
   // the watch waits for it.
   uint64_t from_revision = 0;
   bool with_prev = false;  // also deliver the previous item
+  bool with_origin =
+      false;  // also deliver the time and the user; needs a server with feature level 7
   // How long to keep reconnecting after data was last received, at least 1 ms.  The first
   // connection uses ClientOptions::timeout instead.
   std::chrono::milliseconds reconnect_timeout{60'000};
@@ -36,6 +38,12 @@ struct Change {
   Item item;                 // only the key for a delete; values above 1 MiB are omitted
   std::optional<Item> prev;  // with_prev: the item before the change, if there was one
   bool more = false;         // further changes of the same revision follow
+
+  // These are set with with_origin, except for changes from before feature level 7.
+  uint64_t time_ms = 0;  // Unix time on the leader; may decrease between revisions; 0: unknown
+  std::string user;      // empty: no known user, or the user has been deleted
+  uint64_t user_id = 0;  // never reused; 0: no known user
+  bool expired = false;  // the key was deleted because its lease or TTL ended
 };
 
 // Receives one change.  Return false to end the watch.
