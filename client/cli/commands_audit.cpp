@@ -12,13 +12,13 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <openssl/evp.h>
 
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "kv/range.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::cli {
 namespace audit {
@@ -66,12 +66,6 @@ struct Source {
 
 // ---- selecting
 
-std::string sha256_hex(const std::string& bytes) {
-  std::array<unsigned char, 32> sum{};
-  EVP_Digest(bytes.data(), bytes.size(), sum.data(), nullptr, EVP_sha256(), nullptr);
-  return fmt::format("{:02x}", fmt::join(sum, ""));
-}
-
 std::optional<std::string> key_field(const Json& object, const std::string& name) {
   if (object.contains(name)) return text(object, name);
   if (!object.contains(name + "_base64")) return std::nullopt;
@@ -99,7 +93,9 @@ std::optional<kv::KeyInterval> interval_of(const Json& object) {
 class KeySearch {
  public:
   explicit KeySearch(const kv::Range& range)
-      : keys_(range), is_key_(range.kind == kv::Range::Kind::kKey), hash_(sha256_hex(range.key)) {}
+      : keys_(range),
+        is_key_(range.kind == kv::Range::Kind::kKey),
+        hash_(seal::sha256_hex(range.key)) {}
 
   bool matches(const Json& record) {
     is_uncertain_ = record.contains("omitted") || record.contains("cut");

@@ -6,7 +6,8 @@
 
 #include <fmt/core.h>
 #include <openssl/err.h>
-#include <openssl/sha.h>
+
+#include "seal/sha256.hpp"
 
 namespace kvstore::host::tls {
 namespace {
@@ -65,18 +66,10 @@ Status parse_into(Result<T> (*parse)(std::string_view, const std::string&), std:
   return parsed.status();
 }
 
-std::string sha256(std::string_view text) {
-  std::string hash(SHA256_DIGEST_LENGTH, '\0');
-  if (EVP_Digest(text.data(), text.size(), reinterpret_cast<unsigned char*>(hash.data()), nullptr,
-                 EVP_sha256(), nullptr) != 1) {
-    throw std::bad_alloc();
-  }
-  return hash;
-}
-
 }  // namespace
 
 std::string Files::digest() const {
+  using seal::sha256;
   std::string all = sha256(key->view());
   for (const File* file : {&ca, &cert, &client_ca, &crl}) {
     all += sha256(file->path) + sha256(file->text);

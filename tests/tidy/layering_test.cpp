@@ -50,7 +50,7 @@ const Rule kRules[] = {
      {}},
     {"core/plugin/", "", {"base", "seal", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     // The TLS service implements a function table, as a plugin does.
-    {"host/tls/", "", {"base", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
+    {"host/tls/", "", {"base", "seal", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},

@@ -439,10 +439,18 @@ bool is_rules_verb(Bytes verb) {
   return find_rules_verb(verb) != nullptr;
 }
 
-Status check_verb(const Rules& rules, const User& user, Bytes verb, const std::string& json) {
+Status check_verb(const Rules& rules, const User& user, Bytes verb, const std::string& json,
+                  bool by_service_key) {
   if (Status s = rules.check(user, kv::auth::need_of(verb), verb); !s.ok()) return s;
   const RulesVerb* found = find_rules_verb(verb);
   if (found == nullptr || rules.is_root(user)) return Status();
+  // A stolen service key must not yield a credential that outlives it.  Root's key can create users
+  // anyway.
+  if (by_service_key && (verb == "auth.key.create" || verb == "auth.user.put")) {
+    return {Code::kDenied,
+            "a service key cannot create keys or set a password: use a password or a certificate, "
+            "or ask root"};
+  }
   Arguments arguments(json);
   if (found->allows != nullptr && found->allows(rules, user, &arguments)) return Status();
   return {Code::kDenied,

@@ -34,7 +34,7 @@ bool is_rules_verb(Bytes verb);
 // Returns DENIED unless `user` may run a verb with these arguments.  Accepts every verb of
 // VERBS.md.  It does not check the owners of leases.
 Status check_verb(const kv::auth::Rules& rules, const kv::auth::User& user, Bytes verb,
-                  const std::string& json);
+                  const std::string& json, bool by_service_key = false);
 
 // Returns the password that the verb sets, if it sets a valid one.
 std::optional<std::string> new_password(Bytes verb, const std::string& json);

@@ -1,19 +1,16 @@
 #include "runtime/audit/fields.hpp"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
-#include <openssl/evp.h>
 
-#include "base/assert.hpp"
 #include "kv/auth/records.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::node::runtime::audit {
 namespace {
@@ -73,10 +70,7 @@ void add_quoted(Bytes text, std::string* out) {
 void add_key(Bytes name, Bytes key, bool hash, std::string* out) {
   out->append(",\"").append(name);
   if (hash) {
-    std::array<unsigned char, 32> sum{};
-    const int done = EVP_Digest(key.data(), key.size(), sum.data(), nullptr, EVP_sha256(), nullptr);
-    KVS_ASSERT(done == 1);
-    out->append(fmt::format("_sha256\":\"{:02x}\"", fmt::join(sum, "")));
+    out->append("_sha256\":\"").append(seal::sha256_hex(key)).push_back('"');
     return;
   }
   const Bytes shown = key.substr(0, kKeyBytesMax);

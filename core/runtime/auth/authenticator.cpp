@@ -13,6 +13,7 @@
 #include "plugin/slice.hpp"
 #include "runtime/auth/passwords.hpp"
 #include "runtime/auth/tokens.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -140,7 +141,7 @@ Identified Authenticator::identify_key(const kv::auth::Rules& rules, Bytes key,
   const kv::auth::ServiceKey* record = rules.service_key(*id);
   if (record == nullptr)
     return unidentified("the service key was deleted", Reason::kInvalidToken, true);
-  if (!secrets_equal(record->sha256, sha256(key))) return foreign_token();
+  if (!secrets_equal(record->sha256, seal::sha256(key))) return foreign_token();
   *expires_ms = record->expires_ms;
   return identify_caller(rules, {.user = record->user, .service_key = *id}, "key");
 }

@@ -21,12 +21,13 @@ std::array<SharedBudget, 3> queue_budgets(uint64_t all, uint64_t source) {
   return {{{all, source}, {all, source}, {all, source}}};
 }
 
-Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user, const Access& access) {
+Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user,
+                 const kv::auth::Caller& caller, const Access& access) {
   if (access.txn != nullptr) return rules.check_txn(user, *access.txn);
   if (access.range != nullptr) return rules.check_range(user, kv::auth::kRead, *access.range);
   if (access.key != nullptr) return rules.check_key(user, kv::auth::kRead, *access.key);
   if (access.arguments != nullptr)
-    return auth::check_verb(rules, user, access.action, *access.arguments);
+    return auth::check_verb(rules, user, access.action, *access.arguments, caller.service_key != 0);
   return rules.check(user, access.need, access.action);
 }
 
@@ -140,7 +141,7 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
     verdict->would_refuse = who.status;
   if (!refuses && !observes) return;
   Status refusal = !who.status.ok()      ? who.status
-                   : who.user != nullptr ? authorize(rules, *who.user, access)
+                   : who.user != nullptr ? authorize(rules, *who.user, who.caller, access)
                                          : rules.authenticate({}).status();
   if (refusal.ok()) return;
   if (!refuses) {
@@ -175,7 +176,7 @@ Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Acces
   if (rules.mode() == kv::auth::Mode::kOff) return Status();
   if (rules.mode() == kv::auth::Mode::kObserve && !verdict->would_refuse.ok()) return Status();
   const Result<const kv::auth::User*> user = rules.authenticate(verdict->caller);
-  Status refusal = user ? authorize(rules, **user, access) : user.status();
+  Status refusal = user ? authorize(rules, **user, verdict->caller, access) : user.status();
   if (rules.mode() == kv::auth::Mode::kOn) {
     metrics_.refused(refusal.code(), refusal.reason());
     return refusal;

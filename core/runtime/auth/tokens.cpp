@@ -73,14 +73,6 @@ std::string secure_random(size_t bytes) {
   return out;
 }
 
-std::string sha256(Bytes data) {
-  std::string out(kDigestBytes, '\0');
-  const int result =
-      EVP_Digest(data.data(), data.size(), output_bytes(&out), nullptr, EVP_sha256(), nullptr);
-  KVS_ASSERT(result == 1);
-  return out;
-}
-
 std::string hmac_sha256(Bytes key, Bytes data) {
   std::string out(kDigestBytes, '\0');
   const unsigned char* result = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),

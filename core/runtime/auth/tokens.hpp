@@ -14,7 +14,6 @@ inline constexpr Bytes kServiceKeyPrefix = "kvk1_";
 
 // Returns bytes from a secure random source.
 std::string secure_random(size_t bytes);
-std::string sha256(Bytes data);
 std::string hmac_sha256(Bytes key, Bytes data);
 // Compares in a time that depends only on the sizes.
 bool secrets_equal(Bytes a, Bytes b);

@@ -90,3 +90,12 @@ def test_a_service_key_creates_no_other_credential():
                         ("PUT", f"/auth/users/{thief.user}", {"password": "new"})):
             equal(call(thief, *request)[0], 403)
             succeed(owner, *request)
+
+
+def test_observe_reports_a_service_key_that_creates_a_credential():
+    with guarded() as node:
+        program = node.user()
+        succeed(node.root, "PUT", "/auth", {"state": "observe"})
+        succeed(program, "POST", "/auth/keys", {})
+        succeed(program, "PUT", f"/auth/users/{program.user}", {"password": "new"})
+        equal(node.root.metric('kvstore_auth_would_refuse_total{reason="permission_denied"}'), 2)

@@ -16,6 +16,7 @@
 #include "runtime/auth/passwords.hpp"
 #include "runtime/auth/shared_budget.hpp"
 #include "runtime/auth/tokens.hpp"
+#include "seal/sha256.hpp"
 #include "support/sample_rules.hpp"
 
 namespace kvstore::node::runtime {
@@ -114,7 +115,7 @@ TEST_CASE_FIXTURE(Users, "a cached token expires, and is revoked") {
   const std::string token = make_session_token({kAlice, 1, now_ms + 10}, kSecret, "cluster");
   const std::string key = make_service_key(9, kSecret);
   CHECK(identify(key).may_become_valid);
-  put(kv::auth::ServiceKey{9, kAlice, sha256(key), now_ms + 20, ""});
+  put(kv::auth::ServiceKey{9, kAlice, seal::sha256(key), now_ms + 20, ""});
   for (const std::string& text : {token, token, "bearer  " + token, "Bearer " + key, key})
     CHECK(identify(text).caller.user == kAlice);
   CHECK(identify(key).caller == kv::auth::Caller{kAlice, 0, 9, rules->revision()});
