@@ -12,6 +12,7 @@ std::vector<Verb> Node::verbs() {
       {"health", Verb::kAlways, bind_front(&Health::check, &health_)},
       {"cluster.status", Verb::kLocal, bind_front(&StatusReport::cluster_status, &status_)},
       {"cluster.members", Verb::kLeader, bind_front(&StatusReport::cluster_members, &status_)},
+      {kMemberHealthVerb, Verb::kPeer, bind_front(&Health::check, &health_)},
       {"cluster.add", Verb::kLeader, bind_front(&MemberChanges::add, &changes_)},
       {"cluster.remove", Verb::kLeader, bind_front(&MemberChanges::remove, &changes_)},
       {"cluster.moved", Verb::kLeader, bind_front(&MemberChanges::moved, &changes_)},
@@ -22,6 +23,8 @@ std::vector<Verb> Node::verbs() {
        bind_front(&HistoryCompactor::bump_revision, &history_)},
       {"admin.hash", Verb::kLeader, bind_front(&HashComparer::compare, &hashes_)},
       {kHashAtVerb, Verb::kPeer, bind_front(&HashComparer::hash_at, &hashes_)},
+      // The access check before this handler is the verb's only purpose.
+      {"auth.ticket", Verb::kLocal, [](ControlPtr call) { call->finish(Code::kOk, {}, "{}"); }},
       {"lease.grant", Verb::kLeader, bind_front(&Leases::grant, &leases_)},
       {"lease.revoke", Verb::kLeader, bind_front(&Leases::revoke, &leases_)},
       {"lease.keepalive", Verb::kLeader, bind_front(&Leases::keepalive, &leases_)},

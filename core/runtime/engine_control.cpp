@@ -15,9 +15,10 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr Bytes kReadingVerbs[] = {
-    "health",        "cluster.status", "cluster.members", "admin.hash",    "lease.get",
-    "lease.list",    "auth.status",    "auth.login",      "auth.user.get", "auth.user.list",
-    "auth.role.get", "auth.role.list", "auth.key.list",   "namespace.get", "namespace.list"};
+    "health",        "cluster.status", "cluster.members", "admin.hash",
+    "lease.get",     "lease.list",     "auth.status",     "auth.login",
+    "auth.user.get", "auth.user.list", "auth.role.get",   "auth.role.list",
+    "auth.key.list", "namespace.get",  "namespace.list",  "auth.ticket"};
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {

@@ -46,7 +46,8 @@ add_library(api_http STATIC
   handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/auth.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
-  console/files.cpp handlers/console.cpp
+  console/files.cpp handlers/console.cpp tickets.cpp
+  stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp
   server/call.cpp server/call_exchange.cpp server/connection.cpp
   server/response_text.cpp server/server.cpp server/source_reader.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

@@ -8,6 +8,8 @@
 #include "exchange.hpp"
 #include "options.hpp"
 #include "params.hpp"
+#include "stats/sampler.hpp"
+#include "tickets.hpp"
 
 namespace kvstore::http {
 
@@ -15,6 +17,8 @@ namespace kvstore::http {
 struct Context {
   std::shared_ptr<Engine> engine;
   const Config& config;
+  const StatsSampler& stats;
+  Tickets tickets{};
   std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
 
   const sdk::Host& host() const { return engine->host(); }

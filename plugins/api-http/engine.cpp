@@ -157,6 +157,15 @@ std::string Engine::metrics(const kvs_call& call) const {
   throw error;
 }
 
+std::string Engine::own_metrics() const {
+  std::string text;
+  kvs_error err = sdk::make_error();
+  const kvs_status status =
+      table_->metrics(table_->ctx, nullptr, sdk::append_to_string, &text, &err);
+  if (status != KVS_OK) throw error_from_status(status, err.message);
+  return text;
+}
+
 kvs_call Engine::mark(kvs_call call) {
   if (!t_ends_calls) return call;
   call.flags |= KVS_CALL_MORE;

@@ -150,6 +150,8 @@ class Engine : public std::enable_shared_from_this<Engine> {
   Snapshot snapshot_open(const kvs_call& call);
   // Throws ApiError.
   std::string metrics(const kvs_call& call) const;
+  // Like metrics(), for the plugin itself.
+  std::string own_metrics() const;
 
   // Called by an event loop at the end of each round. After the first call, the engine defers this
   // thread's calls until the next end_calls(), so that a whole round wakes the engine only once.

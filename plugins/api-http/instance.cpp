@@ -20,12 +20,14 @@ void Instance::start() {
   std::lock_guard lock(mutex_);
   if (server_ != nullptr) return;
   auto engine = std::make_shared<Engine>(engine_table_, host_);
-  auto service =
-      std::make_unique<Service>(engine, config_, name_, node_name_, net::is_loopback(listen_));
+  auto stats = std::make_unique<StatsSampler>(*engine);
+  auto service = std::make_unique<Service>(engine, config_, *stats, name_, node_name_,
+                                           net::is_loopback(listen_));
   auto server = std::make_unique<Server>(service.get(), listen_, &tls_);
   service->learn_cluster_id();
   server->start();
   engine_ = std::move(engine);
+  stats_ = std::move(stats);
   service_ = std::move(service);
   server_ = std::move(server);
   const std::string url = (tls_.is_off() ? "http://" : "https://") + server_->bound_address();
@@ -42,6 +44,7 @@ void Instance::stop() {
   if (server == nullptr) return;
   server->stop();
   server.reset();
+  stats_.reset();
   if (engine_->shut()) {
     service_.reset();
   } else {

@@ -38,6 +38,7 @@ class Instance {
 
   mutable std::mutex mutex_;  // guards the pointers against bound_address()
   std::shared_ptr<Engine> engine_;
+  std::unique_ptr<StatsSampler> stats_;
   std::unique_ptr<Service> service_;
   std::unique_ptr<Server> server_;
 };

@@ -14,7 +14,8 @@ constexpr const char* kOtherErrors = "other";
 
 // Returns the label of the route's latency histogram, or null if the route is not timed.
 const char* latency_kind(const Route& route) {
-  if (route.route_class == RouteClass::kWaiting) return "administration";
+  // A login waits for a password hash, which says nothing about the speed of writes.
+  if (route.route_class == RouteClass::kWaiting || route.name == "login") return "administration";
   if (route.route_class != RouteClass::kData) return nullptr;
   return route.method == Method::kGet || route.method == Method::kHead ? "read" : "write";
 }
@@ -26,14 +27,19 @@ RequestMetrics::RequestMetrics(const sdk::Host& host, const Router& router,
     : metrics_(host.metrics()) {
   if (metrics_ == nullptr) return;
   instance_ = net::label_value(instance_name);
+  background_.labels = route_labels(kBackgroundRoute);
   add_route(nullptr, kNoRoute);
   for (const Route& route : router.routes()) add_route(&route, route.name);
+}
+
+std::string RequestMetrics::route_labels(std::string_view name) const {
+  return "api=\"" + instance_ + "\",route=\"" + std::string(name) + "\"";
 }
 
 void RequestMetrics::add_route(const Route* route, std::string_view name) {
   Series& series = by_name_[name];
   by_route_[route] = &series;
-  series.labels = "api=\"" + instance_ + "\",route=\"" + std::string(name) + "\"";
+  series.labels = route_labels(name);
   const char* kind = route != nullptr ? latency_kind(*route) : nullptr;
   if (kind == nullptr) return;
   const std::string labels = "api=\"" + instance_ + "\",kind=\"" + kind + "\"";
@@ -82,6 +88,12 @@ void RequestMetrics::count(const Route* route, int http_status, const std::strin
   metrics_->add(metrics_->ctx, requests_of(series, http_status), 1);
   if (!series.seconds) return;
   metrics_->observe(metrics_->ctx, *series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
+}
+
+void RequestMetrics::count_background(int http_status, const std::string& error_code) {
+  if (metrics_ == nullptr) return;
+  if (!error_code.empty()) count_error(error_code);
+  metrics_->add(metrics_->ctx, requests_of(background_, http_status), 1);
 }
 
 }  // namespace kvstore::http

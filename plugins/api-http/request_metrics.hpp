@@ -16,6 +16,9 @@
 
 namespace kvstore::http {
 
+// The label `route` of the requests that a client has marked as polling.
+inline constexpr std::string_view kBackgroundRoute = "background";
+
 // Exports these metrics:
 // - kvstore_http_requests_total{api,route,code="200"}
 // - kvstore_http_request_seconds{api,kind}: from the end of the request header to the last byte of
@@ -30,6 +33,8 @@ class RequestMetrics {
   // Records a response. `route` is null if no route matched. `error_code` is empty on success.
   void count(const Route* route, int http_status, const std::string& error_code,
              uint64_t elapsed_ns);
+  // Like count(), for kBackgroundRoute. The request is not timed.
+  void count_background(int http_status, const std::string& error_code);
 
  private:
   static constexpr int kStatusMin = 200, kStatusMax = 599;
@@ -38,6 +43,7 @@ class RequestMetrics {
     std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
     std::optional<uint64_t> seconds;  // shared by the routes of one kind; empty: not timed
   };
+  std::string route_labels(std::string_view name) const;
   void add_route(const Route* route, std::string_view name);
   void count_error(const std::string& code);
   uint64_t requests_of(Series& series, int http_status);
@@ -45,6 +51,7 @@ class RequestMetrics {
   const kvs_metrics* metrics_;
   std::map<std::string_view, Series> by_name_;
   std::map<const Route*, Series*> by_route_;
+  Series background_;
   std::string instance_;                    // escaped for use in a label
   std::map<std::string, uint64_t> errors_;  // by code
   std::mutex mutex_;                        // guards errors_ and the creation of series

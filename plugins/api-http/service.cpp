@@ -89,9 +89,9 @@ class Service::StatusQuery final : public Exchange {
   void read_body(UniqueFunction<void(const BodyPiece&)>) override {}
 };
 
-Service::Service(std::shared_ptr<Engine> engine, const Config& config,
+Service::Service(std::shared_ptr<Engine> engine, const Config& config, const StatsSampler& stats,
                  std::string_view instance_name, std::string node_name, bool on_loopback)
-    : context_{std::move(engine), config},
+    : context_{std::move(engine), config, stats},
       node_name_(std::move(node_name)),
       router_(served_routes(config)),
       web_access_(config.allowed_origins, config.allowed_hosts, on_loopback),
@@ -111,6 +111,8 @@ Service::Service(std::shared_ptr<Engine> engine, const Config& config,
 Service::Admission Service::admit(Request* request) {
   Admission admission;
   admission.started_ns = host().now_ns();
+  admission.is_background =
+      request->method == Method::kGet && request->header("X-Kvstore-Background") == "true";
   const Router::Match match = router_.match(request->method, request->path);
   admission.fields = web_access_.response_fields(request->method, *request->headers, match.allow);
   try {
@@ -222,6 +224,7 @@ void Service::handle(const Admission& admission, const Request& request,
 }
 
 void Service::count(const Admission& admission, int http_status, const std::string& error_code) {
+  if (admission.is_background) return metrics_.count_background(http_status, error_code);
   metrics_.count(admission.route, http_status, error_code, host().now_ns() - admission.started_ns);
 }
 

@@ -31,8 +31,8 @@ namespace kvstore::http {
 class Service {
  public:
   // on_loopback: the server listens on the loopback interface only.
-  Service(std::shared_ptr<Engine> engine, const Config& config, std::string_view instance_name,
-          std::string node_name, bool on_loopback);
+  Service(std::shared_ptr<Engine> engine, const Config& config, const StatsSampler& stats,
+          std::string_view instance_name, std::string node_name, bool on_loopback);
 
   struct Admission {
     const Route* route = nullptr;  // NULL: unknown path or method
@@ -40,6 +40,7 @@ class Service {
     std::optional<Response> response;  // if set, send it instead of calling the handler
     std::string fields;                // headers for any response, each "Name: value\r\n"
     uint64_t started_ns = 0;
+    bool is_background = false;  // it has X-Kvstore-Background
     // Set if a limit is more than half used. Clients without a user cannot fill the other half by
     // sending their bodies slowly.
     bool awaits_user = false;

@@ -2,6 +2,7 @@
 // Method: the parts run on a PartFixture, without a Node.
 #include "node/status/status_report.hpp"
 #include "part_testing.hpp"
+#include "wire/peer_codec.hpp"
 
 namespace kvstore::node::status_test {
 namespace {
@@ -12,6 +13,9 @@ struct StatusFixture : PartFixture {
   Formation formation{ctx, peers, dialer, view, {}, nullptr};
   ForeignClaim claim{ctx};
   Health health{ctx, peers, formation, claim, reserve};
+  MembershipManager manager;
+  MemberChanges changes{ctx, peers, dialer, manager, forwarder};
+  StatusReport status{ctx, peers, changes, reserve, health, forwarder};
 
   nlohmann::json health_status() {
     health.check(call());
@@ -37,15 +41,45 @@ TEST_CASE_FIXTURE(StatusFixture, "Health: a full disk degrades a node and a shut
 TEST_CASE_FIXTURE(StatusFixture, "StatusReport: a follower falls back to its own member list") {
   follow();
   peers.set_connected(kN2, true);
-  MembershipManager manager;
-  MemberChanges changes(ctx, peers, dialer, manager, forwarder);
-  StatusReport status(ctx, peers, changes, reserve, health, forwarder);
   status.cluster_status(call());
   CHECK(ends.controls.empty());
   forwarder.expire(advance(500), "");
   nlohmann::json result = response();
   CHECK(result["source"] == "local");
   CHECK(result["members"].size() == 2);
+}
+
+TEST_CASE_FIXTURE(StatusFixture, "StatusReport: the leader explains a member that stays silent") {
+  lead();
+  peers.set_connected(kN2, true);
+  for (int i = 0; i < 100; ++i) ctx.step(raft::Tick{});
+  for (const uint64_t silent_ms : {4'999u, 5'000u}) {
+    peers.on_heard(kN2, advance(10'000) - silent_ms);
+    status.cluster_status(call());
+    nlohmann::json member = response()["members"][1];
+    CHECK(member["healthy"] == false);
+    CHECK(member["silent_ms"] == silent_ms);
+    CHECK(member.contains("problem") == (silent_ms == 5'000));
+  }
+}
+
+TEST_CASE_FIXTURE(StatusFixture, "StatusReport: a member without a usable response is unknown") {
+  lead();
+  status.cluster_status(call(R"({"health":true,"local":true})"));
+  CHECK(outcome().code == Code::kInvalid);
+  const std::pair<Code, const char*> responses[] = {{Code::kNotLeader, ""},  // an older version
+                                                    {Code::kOk, "[]"},
+                                                    {Code::kOk, R"({"status":"ok","checks":1})"}};
+  for (const auto& [code, text] : responses) {
+    status.cluster_status(call(R"({"health":true})"));
+    const uint64_t number = wire::decode_control_request(ports.sent.back())->request;
+    forwarder.on_response(
+        kN2, Result<wire::ControlResponse>(wire::ControlResponse{number, code, "", text}));
+    forwarder.expire(advance(500), "");
+    nlohmann::json members = response()["members"];
+    CHECK(members[0]["health"]["status"] == "ok");
+    CHECK(members[1]["health"]["status"] == "unknown");
+  }
 }
 
 }  // namespace

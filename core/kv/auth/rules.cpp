@@ -20,6 +20,7 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"admin.compact", Need::kMaintain},
     {"admin.bump-revision", Need::kMaintain},
     {"admin.snapshot", Need::kMaintain},
+    {"auth.ticket", Need::kBackup},
     // These also check the owner of the lease.
     {"lease.grant", Need::kUser},
     {"lease.keepalive", Need::kUser},

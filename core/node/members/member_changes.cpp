@@ -265,7 +265,12 @@ Obstacle MemberChanges::obstacle_of(const std::string& name) const {
   const Dialed* dialed = peers_.dialed(id);
   const bool found = dialed != nullptr && dialed->found;  // it will join shortly
   if (found || (peer != nullptr && peer->connected)) return {};
-  if (dialed == nullptr || dialed->refused.ok()) return {no_answer(name, address), false};
+  if (dialed == nullptr || dialed->refused.ok()) {
+    if (member == nullptr) return {no_answer(name, address), false};
+    return {fmt::format("no kvstore node responds at {}: start '{}' there, or check the network",
+                        address, name),
+            false};
+  }
   // NOT_FOUND is temporary: the handshake may have happened before this node knew of the admission.
   return {dialed->refused.message(), dialed->refused.code() != Code::kNotFound};
 }

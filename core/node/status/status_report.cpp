@@ -18,8 +18,10 @@ namespace {
 using nlohmann::json;
 using nlohmann::ordered_json;
 
-// How long a follower waits for the leader's member list before it responds with its own.
+// How long a node waits for the leader's member list and for the health of the members.
 constexpr uint64_t kProgressTimeoutMs = 500;
+// A connected member is reported as a problem after this long without a message.
+constexpr uint64_t kSilentMemberMs = 5'000;
 
 const char* state_name(raft::PeerStatus::State state) {
   switch (state) {
@@ -71,36 +73,81 @@ ordered_json parse_members(const std::string& text) {
   return valid ? members : nullptr;
 }
 
+// Returns the status and the failed checks from a member's response to kMemberHealthVerb.
+ordered_json health_summary(const std::string& response) {
+  ordered_json health = ordered_json::parse(response, nullptr, /*allow_exceptions=*/false);
+  ordered_json out{{"status", "unknown"}, {"checks", ordered_json::object()}};
+  if (!health.is_object() || !health["status"].is_string() || !health["checks"].is_object())
+    return out;
+  out["status"] = health["status"];
+  for (auto& [name, check] : health["checks"].items()) {
+    if (check.is_object() && check["ok"] == false) out["checks"][name] = check;
+  }
+  return out;
+}
+
 }  // namespace
+
+// One call of cluster.status, and the responses of other nodes. A failed request leaves its
+// response empty.
+struct StatusReport::Inquiry {
+  ControlPtr control;
+  size_t outstanding = 1;  // includes cluster_status(), because a request may complete at once
+  std::string leaders_members;
+  std::map<std::string, std::string> health;  // by id_text()
+};
 
 void StatusReport::cluster_status(ControlPtr control) {
   JsonFields args(control->json);
   const bool local = args.boolean("local", false);
+  const bool with_health = args.boolean("health", false);
   if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
-  raft::NodeId leader = ctx_.raft().leader();
-  const PeerInfo* peer = peers_.find(leader);
-  if (local || !leader || peer == nullptr || !peer->connected) {
-    control->finish(Code::kOk, {}, status_json(""));
-    return;
+  if (local && with_health)
+    return control->fail(invalid_argument("'health' asks other nodes: omit 'local'"));
+  const auto inquiry = std::make_shared<Inquiry>();
+  inquiry->control = std::move(control);
+  const raft::NodeId leader = ctx_.raft().leader();
+  if (!local && leader && peers_.is_connected(leader))
+    forwarder_.forward(make_request(inquiry, "cluster.members", &inquiry->leaders_members));
+  if (with_health) {
+    for (const MemberInfo& member : ctx_.membership().members()) {
+      ControlPtr ask =
+          make_request(inquiry, kMemberHealthVerb, &inquiry->health[id_text(member.id)]);
+      ask->may_forward = false;  // an older member responds with NOT_LEADER
+      if (member.id == ctx_.identity().id) {
+        health_.check(std::move(ask));
+      } else {
+        forwarder_.ask_member(member.id, std::move(ask));
+      }
+    }
   }
-  uint64_t now_ms = ctx_.now_ms();
+  count_response(inquiry.get());
+}
+
+// `response` must point into the inquiry.
+ControlPtr StatusReport::make_request(const InquiryPtr& inquiry, const char* verb,
+                                      std::string* response) const {
   auto ask = std::make_unique<Control>();
-  ask->verb = "cluster.members";
+  ask->verb = verb;
   ask->from_node = true;
-  ask->deadline_ms = std::min(control->deadline_ms, now_ms + kProgressTimeoutMs);
-  auto shared = std::make_shared<ControlPtr>(std::move(control));
-  ask->done = Completion<ControlOutcome>([this, shared](ControlOutcome&& outcome) {
-    (*shared)->finish(Code::kOk, {}, status_json(outcome.json));
+  ask->deadline_ms = std::min(inquiry->control->deadline_ms, ctx_.now_ms() + kProgressTimeoutMs);
+  ask->done = Completion<ControlOutcome>([this, inquiry, response](ControlOutcome&& outcome) {
+    *response = std::move(outcome.json);
+    count_response(inquiry.get());
   });
-  forwarder_.forward(std::move(ask));
+  ++inquiry->outstanding;
+  return ask;
+}
+
+void StatusReport::count_response(Inquiry* inquiry) const {
+  if (--inquiry->outstanding == 0) inquiry->control->finish(Code::kOk, {}, status_json(*inquiry));
 }
 
 void StatusReport::cluster_members(ControlPtr control) const {
   control->finish(Code::kOk, {}, text_of(members_json()));
 }
 
-// `leaders_members` is the leader's response to cluster.members, or empty if there is none.
-std::string StatusReport::status_json(const std::string& leaders_members) const {
+std::string StatusReport::status_json(const Inquiry& inquiry) const {
   ordered_json out;
   out["cluster_name"] = ctx_.options().cluster_name;
   out["cluster_id"] = ctx_.identity().joined() ? cluster_id_text(ctx_.identity().cluster) : "";
@@ -139,7 +186,7 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
   out["compacted_revision"] = ctx_.applied().compacted_revision;
   out["db_bytes"] = state_bytes_;
   out["feature_level"] = ctx_.applied().feature_level;
-  ordered_json members = parse_members(leaders_members);
+  ordered_json members = parse_members(inquiry.leaders_members);
   const bool from_leader = ctx_.leads() || !members.is_null();
   if (members.is_null()) members = members_json();
   for (ordered_json& entry : members) {
@@ -154,11 +201,26 @@ std::string StatusReport::status_json(const std::string& leaders_members) const 
     peers_.each([&](const wire::Handshake& other) {
       describe({other.node}, other.plugins, other.version_max);
     });
+    if (const auto asked = inquiry.health.find(id); asked != inquiry.health.end())
+      entry["health"] = health_summary(asked->second);
   }
   out["members"] = std::move(members);
   out["source"] = from_leader ? "leader" : "local";
   if (const std::string why = health_.missing_leader().why; !why.empty()) out["problem"] = why;
   return text_of(out);
+}
+
+// A process that is suspended or overloaded keeps its connections open.
+void StatusReport::explain_silence(const MemberInfo& member, ordered_json* entry) const {
+  const PeerInfo* peer = peers_.find(member.id);
+  if (peer == nullptr || peer->heard_ms == 0) return;
+  const uint64_t silent_ms = ctx_.now_ms() - peer->heard_ms;
+  (*entry)["silent_ms"] = silent_ms;
+  if (entry->contains("problem") || silent_ms < kSilentMemberMs) return;
+  (*entry)["problem"] = fmt::format(
+      "'{}' is connected but does not respond: check whether its process is suspended or "
+      "overloaded, and whether it can reach the leader",
+      member.name);
 }
 
 // Returns the members and admissions known to this node. The leader adds their progress.
@@ -200,6 +262,7 @@ ordered_json StatusReport::members_json() const {
     }
     if (auto it = progress.find(m.id); it != progress.end()) entry.update(it->second);
     add_problem(&entry);
+    if (!entry.value("healthy", true)) explain_silence(m, &entry);
     members.push_back(std::move(entry));
   }
   for (const Admission& a : ctx_.membership().admissions()) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include <nlohmann/json_fwd.hpp>
@@ -15,6 +16,9 @@
 
 namespace kvstore::node {
 
+// Asks any member for its health checks.
+inline constexpr const char* kMemberHealthVerb = "cluster.health";
+
 class StatusReport {
  public:
   StatusReport(const Context& ctx, const PeerDirectory& peers, const MemberChanges& changes,
@@ -27,7 +31,7 @@ class StatusReport {
         forwarder_(forwarder) {}
 
   // The verb cluster.status. Unless `local` is set, a follower first asks the leader for the
-  // members' progress.
+  // members' progress. With `health`, this node also asks each member for its health checks.
   void cluster_status(ControlPtr control);
   // The verb cluster.members.
   void cluster_members(ControlPtr control) const;
@@ -35,7 +39,13 @@ class StatusReport {
   void set_state_bytes(uint64_t bytes) { state_bytes_ = bytes; }
 
  private:
-  std::string status_json(const std::string& leaders_members) const;
+  struct Inquiry;
+  using InquiryPtr = std::shared_ptr<Inquiry>;
+
+  ControlPtr make_request(const InquiryPtr& inquiry, const char* verb, std::string* response) const;
+  void count_response(Inquiry* inquiry) const;
+  std::string status_json(const Inquiry& inquiry) const;
+  void explain_silence(const MemberInfo& member, nlohmann::ordered_json* entry) const;
   nlohmann::ordered_json members_json() const;
 
   const Context& ctx_;

@@ -44,9 +44,10 @@ void pass_through(Context& context, const kvs_call& call, const ExchangePtr& exc
 }
 
 void handle_status(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {});
-  pass_through(context, make_call(context, request, params), exchange, "cluster.status",
-               json::object());
+  const Params params(request.query, {"health"});
+  json command = json::object();
+  if (params.boolean("health", false)) command["health"] = true;
+  pass_through(context, make_call(context, request, params), exchange, "cluster.status", command);
 }
 
 // Returns 200 if the node has the requested role, or 202 if the change is still in progress.

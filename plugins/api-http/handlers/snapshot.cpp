@@ -1,4 +1,5 @@
 // Snapshot routes. GET downloads the node's state as a file. POST takes a local snapshot.
+// A ticket authorizes one download.
 #include <utility>
 
 #include "handlers/kv_common.hpp"
@@ -38,13 +39,47 @@ class SnapshotSource final : public BodySource {
   std::string first_;
 };
 
+// The verb only checks and audits the caller. The ticket never reaches the engine or its logs.
+void handle_ticket(Context& context, const Request& request, const ExchangePtr& exchange) {
+  const Params params(request.query, {});
+  const kvs_call call = make_call(context, request, params);
+  context.engine->control(
+      exchange, call, "auth.ticket", "{}",
+      [&context, exchange, caller = StreamCall(call)](const kvs_result&) {
+        const std::string ticket = context.tickets.issue({caller.principal, caller.credential},
+                                                         context.host().now_ns() / kNsPerMs);
+        Response response;
+        response.body =
+            "{\"ticket\":\"" + ticket + "\",\"ttl_ms\":" + std::to_string(Tickets::kTtlMs) + "}\n";
+        response.set_header("Cache-Control", "no-store");
+        exchange->respond(std::move(response));
+      });
+}
+
+Tickets::Holder redeem_ticket(Context& context, const std::string& ticket) {
+  auto holder = context.tickets.redeem(ticket, context.host().now_ns() / kNsPerMs);
+  if (holder) return std::move(*holder);
+  ApiError error = error_from_status(
+      KVS_E_UNAUTHENTICATED,
+      "the ticket is used, expired or from another node: get a new one with POST /auth/ticket");
+  error.code = "invalid_token";
+  throw error;
+}
+
 // The reader's revision includes every write acknowledged before the request. The snapshot is taken
 // at that revision or a later one.
 void handle_download(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"consistency", "max_staleness", "min_revision"});
-  const kvs_call call = make_call(context, request, params);
+  const Params params(request.query, {"consistency", "max_staleness", "min_revision", "ticket"});
+  const kvs_read_options options = parse_read_options(params);
+  kvs_call call = make_call(context, request, params);
+  Tickets::Holder holder;
+  if (const std::string* ticket = params.text("ticket")) {
+    holder = redeem_ticket(context, *ticket);
+    call.principal = sdk::slice(holder.principal);
+    call.credential = sdk::slice(holder.credential);
+  }
   context.engine->read_open(
-      exchange, call, parse_read_options(params),
+      exchange, call, options,
       [&context, exchange, deadline_ns = call.deadline_ns,
        stream = StreamCall(call)](Reader reader) {
         Snapshot snapshot = context.engine->snapshot_open(stream.make(deadline_ns));
@@ -80,6 +115,8 @@ void add_snapshot_routes(Router* router) {
                handle_download});
   router->add({Method::kPost, "/api/v1/admin/snapshot", RouteClass::kWaiting, "snapshot_take",
                handle_take});
+  router->add(
+      {Method::kPost, "/api/v1/auth/ticket", RouteClass::kWaiting, "ticket", handle_ticket});
 }
 
 }  // namespace kvstore::http

@@ -45,6 +45,7 @@ PROBES = {
 }
 API = {
     "GET /openapi.json": Row(ANYONE),
+    "GET /stats": Row(USER),
     "GET /kv/{key}": Row(READ, at("/kv/k/planted-key")),
     "PUT /kv/{key}": Row(WRITE, at("/kv/k/w", "v")),
     "DELETE /kv/{key}": Row(WRITE, lambda s: {"path": "/kv/" + s.key().decode()}),
@@ -87,6 +88,7 @@ API = {
     "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),
     "POST /auth/login": Row(ANYONE, sends({"user": "root", "password": ROOT_PASSWORD}), "auth.login"),
     "POST /auth/logout": Row(USER, verb="auth.logout"),
+    "POST /auth/ticket": Row(BACKUP, verb="auth.ticket"),
     # Users may also read their own record and roles, and manage their own password and keys.
     "GET /auth/users": Row(ROOT, verb="auth.user.list"),
     "GET /auth/users/{name}": Row(ROOT, at("/auth/users/other"), "auth.user.get"),

@@ -75,8 +75,8 @@ TEST_CASE("the schema and the parser have the same options") {
   const nlohmann::json schema = nlohmann::json::parse(kConfigSchema);
   nlohmann::json all = nlohmann::json::object();
   for (const auto& [name, rule] : schema["properties"].items()) {
-    if (rule["type"] == "array") {
-      all[name] = nlohmann::json::array();
+    if (rule["type"] != "integer") {
+      all[name] = rule["default"];
       CHECK_THROWS_AS(config_of(nlohmann::json({{name, 1}}).dump()), sdk::Error);
       continue;
     }

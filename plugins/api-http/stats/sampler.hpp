@@ -1,0 +1,38 @@
+// Samples the host's metrics on the thread `http-stats`.
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "engine.hpp"
+#include "stats/history.hpp"
+
+namespace kvstore::http {
+
+// Lifecycle: the constructor starts the thread, and the destructor joins it. Destroy the sampler
+// before Engine::shut().
+// Concurrency: [any-thread].
+class StatsSampler {
+ public:
+  explicit StatsSampler(const Engine& engine);
+  ~StatsSampler();
+
+  // See StatsHistory::document(). It takes milliseconds, so do not call it on an event loop.
+  std::string document(uint64_t since_ms) const;
+
+ private:
+  uint64_t now_ms() const;
+  void run();
+
+  const Engine& engine_;
+  mutable std::mutex mutex_;  // guards history_ and stopping_
+  std::condition_variable stop_requested_;
+  StatsHistory history_;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace kvstore::http
