@@ -43,6 +43,10 @@ def run_cluster(folder, ports, *flags):
                    for line in lines[lines.index("Try, in another terminal:") + 1:-2]]
         equal(["Hello, World!" in text for text in outputs], [False, True, False, False, True])
         equal(json.loads(outputs[3])["value"], base64.b64encode(b"Hello, World!").decode())
+        assert any(line.startswith("Web console: http") for line in lines), lines
+        for line in lines:
+            if " key create " in line:
+                assert b"kvk1_" in subprocess.check_output(["bash", "-c", line], timeout=TIMEOUT)
         yield
     finally:
         script.process.terminate()
