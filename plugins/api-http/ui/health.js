@@ -1,0 +1,67 @@
+// Describes the health of the cluster in words.
+
+import { cluster } from "./session.js";
+import { t } from "./settings.js";
+
+const LAG_MAX = 10_000;
+
+export const isVoter = (member) => member.role === "voter";
+
+// Only the leader reports `healthy`.
+export const responds = (member) => member.healthy ?? member.health?.status !== "unknown";
+
+/** Returns how many more voters may fail. The result is negative without a quorum. */
+export function spareVoters(members) {
+  const voters = members.filter(isVoter);
+  return voters.filter(responds).length - Math.floor(voters.length / 2) - 1;
+}
+
+// `kind` selects the texts. `section` is an anchor in docs/operations.md.
+function problem(node, kind, message, section = kind, remedy = t.remedies[kind]) {
+  return { node, kind, message, section, remedy };
+}
+
+export function problemsOf(member) {
+  const { node_id: name, health, state } = member;
+  const problems = Object.entries(health?.checks ?? {})
+    .map(([kind, check]) => problem(name, kind, check.message));
+  const add = (kind, section) =>
+    problems.unshift(problem(name, kind, t.causes[kind], section, member.problem));
+  if (member.role === "pending") add("pending", "membership");
+  else if (state === "reverted") add("reverted", "replication");
+  else if (!responds(member)) add("silent", "replication");
+  else if (state === "snapshot" || member.lag > LAG_MAX) add("behind", "replication");
+  if (member.space_low && !health?.checks?.space) add("space", "space");
+  return problems;
+}
+
+/** Returns {tone, title, detail, problems}. */
+export function assess() {
+  const { status, error } = cluster;
+  const { members, node } = status;
+  if (error) {
+    const detail = error.code === "offline" ? t.offlineDetail : error.message;
+    return { tone: "bad", title: t.nodeOffline(node.node_id), detail, problems: [] };
+  }
+  const problems = members.flatMap(problemsOf);
+  if (!status.leader) {
+    // Without a leader, all members fail the same checks. The status has the reason once.
+    const own = problems.filter(({ kind }) => kind !== "leader" && kind !== "replication");
+    return { tone: "bad", title: t.noLeader, detail: status.problem, problems: own };
+  }
+  if (status.source !== "leader") {
+    return { tone: "warn", title: t.leaderSilent, detail: t.leaderSilentDetail, problems };
+  }
+  const healthy = members.filter((member) => member.healthy).length;
+  const detail = t.responding(healthy, members.length) + t.spare(spareVoters(members));
+  if (problems.length) return { tone: "warn", title: t.degraded, detail, problems };
+  return { tone: "good", title: t.healthy, detail, problems };
+}
+
+/** Returns the address of another member's console, or null if it is not known. */
+export function consoleUrl(member) {
+  const address = Object.entries(member.api_addresses ?? {}).find(([name]) => /http/.test(name));
+  if (!address || member.node_id === cluster.status.node.node_id) return null;
+  const host = member.address.replace(/:\d+$/, "");
+  return `${location.protocol}//${address[1].replace(/^(0\.0\.0\.0|\[::\])/, host)}/ui/`;
+}

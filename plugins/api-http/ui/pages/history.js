@@ -1,0 +1,136 @@
+// The retained versions of a key, with their differences. Also works for a deleted key.
+
+import { showName } from "../bytes.js";
+import { openDialog, toast } from "../dialog.js";
+import { h } from "../dom.js";
+import { dateTime, number, size } from "../format.js";
+import { mayKey } from "../session.js";
+import { t } from "../settings.js";
+import { expiryOf, oldestRevision, put, read, readBlob, watch } from "../store.js";
+import { action } from "../tasks.js";
+import { cached, diffView, formatsOf, valueView } from "../value.js";
+import { badge, button, empty, errorNotice, loading, segments } from "../widgets.js";
+import { download, keyHead } from "./key.js";
+
+const VERSIONS_MAX = 500;
+const KEPT_VALUE_BYTES_MAX = 16_384;
+
+/** Collects the changes of a key, newest first. Larger values are read when they are shown. */
+function liveHistory(key, signal) {
+  const state = { versions: [], current: undefined, oldest: 1, target: Infinity };
+  function add(change) {
+    if (change.revision === state.versions[0]?.revision) state.versions.shift();
+    const isKept = change.size <= KEPT_VALUE_BYTES_MAX || change.value === null;
+    state.versions.unshift({ ...change, value: isKept ? change.value : undefined });
+    state.versions.length = Math.min(state.versions.length, VERSIONS_MAX);
+    if (change.revision >= state.target) state.current = change.type === "put" ? change : null;
+  }
+  async function start(signal) {
+    const oldest = await oldestRevision(signal);
+    const { item, revision } = await read(key, null, signal);
+    const first = oldest > 1 && (await read(key, oldest, signal)).item;
+    Object.assign(state,
+      { versions: [], current: item, oldest, target: item?.mod_revision ?? revision });
+    if (first) add({ ...first, type: "put", revision: first.mod_revision });
+    return oldest;
+  }
+  state.watch = watch(signal, { key }, start, add);
+  state.isComplete = () => (state.watch.revision ?? -1) >= state.target;
+  state.readableAt = (version) => Math.max(version.revision, state.oldest);
+  return state;
+}
+
+// An existing key keeps its TTL or lease. A deleted key gets that of the old version.
+async function restore(state, version) {
+  const { current } = state;
+  const value = await readBlob(version, state.readableAt(version));
+  async function store(expiry) {
+    await put(version.key, version.value ?? value, current, expiry);
+    toast(t.restored(number(version.revision)));
+  }
+  await store(expiryOf(current ?? version)).catch((error) => {
+    if (error.code !== "lease_not_found") throw error;
+    const body = () => h("p", t.leaseEndedBody);
+    openDialog({ title: t.leaseEnded, body, confirm: t.restore, run: () => store({}) });
+  });
+}
+
+export function changeBadge({ type, expired, version }) {
+  if (type === "delete") return badge("bad", expired ? t.expired : t.deleted);
+  return version === 1 ? badge("good", t.created) : badge("info", t.updated);
+}
+
+function versionList(state, selected, select) {
+  const { versions, oldest } = state;
+  const end = versions.length === VERSIONS_MAX ? t.newestVersions(VERSIONS_MAX)
+    : oldest > 1 && t.historyBegins(number(oldest));
+  return h("div.card",
+    h("ol.versions", { "aria-label": t.history }, versions.map((version) =>
+      h("li", { key: version.revision }, h("button",
+        { "aria-pressed": version === selected, onclick: () => select(version) },
+        h("strong", t.revisionNamed(number(version.revision))), changeBadge(version),
+        h("span.muted", version.time_ms ? dateTime(version.time_ms) : t.timeUnknown),
+        h("span.muted", version.user ?? (version.type === "put" && size(version.size))))))),
+    end && h("p.note", end));
+}
+
+function contentView(version, previous, mode) {
+  const valueOf = (change) => (change?.type === "put" ? change.value : "");
+  const value = valueOf(version.type === "put" ? version : previous);
+  if (mode === "changes" && previous) {
+    return diffView(t.changes, valueOf(previous), valueOf(version));
+  }
+  return value === null ? h("p.note", t.largeValueBody) : valueView(value, formatsOf(value)[0]);
+}
+
+export function historyPage({ subject: key, query, signal }) {
+  const state = liveHistory(key, signal);
+  const task = action();
+  const contentOf = cached(contentView);
+  let revision = Number(query.revision);
+  let mode = "changes";
+
+  // Returns an action whose `versions` have their values once it has finished.
+  const withValues = cached((...versions) => {
+    const loader = action();
+    async function load(version) {
+      if (version?.type !== "put" || version.value !== undefined) return version;
+      return { ...version, ...(await read(key, state.readableAt(version), signal)).item };
+    }
+    loader.run(async () => (loader.versions = await Promise.all(versions.map(load))));
+    return loader;
+  });
+
+  function detailView(selected, before) {
+    const { versions: [version, previous] = [], error } = withValues(selected, before);
+    // The version to restore after a delete is the one before it.
+    const source = selected.type === "put" ? version : previous;
+    const isCurrent = source && source.revision === state.current?.mod_revision;
+    const run = (work) => () => task.run(work);
+    return h("section.card", { "aria-label": t.revisionNamed(number(selected.revision)) },
+      h("div.card-head",
+        segments(t.showAs, { changes: t.changes, value: t.value }, mode, (name) => (mode = name)),
+        source?.type === "put" && h("div.actions",
+          button(t.download, run(() => download(source, state.readableAt(source)))),
+          isCurrent ? badge("good", t.currentVersion) : mayKey("write", key) &&
+            button(selected.type === "put" ? t.restoreThis : t.restoreDeleted,
+              run(() => restore(state, source).then(() => (revision = Infinity))),
+              { class: "primary", symbol: "restore", busy: task.busy }))),
+      version ? contentOf(version, previous, mode) : errorNotice(error) ?? loading());
+  }
+
+  function body() {
+    const { versions } = state;
+    if (!state.isComplete()) return errorNotice(state.watch.error) ?? h("div.card", loading());
+    if (versions.length === 0) {
+      return h("div.card", empty("restore", t.noHistory, h("p", t.noHistoryBody)));
+    }
+    const index = Math.max(0, versions.findIndex((version) => version.revision === revision));
+    revision ||= versions[0].revision; // later changes must not move the selection
+    return h("div.history",
+      versionList(state, versions[index], (version) => (revision = version.revision)),
+      detailView(versions[index], versions[index + 1]));
+  }
+  const view = () => [keyHead(key, "history"), errorNotice(task.error), body()];
+  return { title: () => `${t.history} · ${showName(key)}`, view };
+}

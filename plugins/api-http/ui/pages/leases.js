@@ -1,0 +1,104 @@
+// The list of leases, and one lease with its keys.
+
+import { get, request } from "../api.js";
+import { bytesField } from "../bytes.js";
+import { openDialog, toast } from "../dialog.js";
+import { h } from "../dom.js";
+import { duration } from "../format.js";
+import { go, link } from "../routes.js";
+import { t } from "../settings.js";
+import { repeat } from "../tasks.js";
+import {
+  button, empty, errorNotice, facts, field, input, loading, nameLink, pageHead, pager, table,
+} from "../widgets.js";
+
+const PAGE_LEASES = 100;
+const pathOf = (id) => `/leases/${encodeURIComponent(id)}`;
+
+/** Polls one page of a list whose pages begin `after` an element. */
+function polledPages(path, query, signal) {
+  const state = { starts: [null], page: null };
+  state.load = async (signal) => {
+    const { starts } = state;
+    const page = await get(path, { ...query, after: starts.at(-1) }, { signal });
+    if (starts === state.starts) state.page = page;
+  };
+  state.turn = (starts) => Object.assign(state, { starts, page: null });
+  state.task = repeat(signal, 1000, state.load);
+  return state;
+}
+
+function remaining({ remaining_ms, ttl_ms }) {
+  const bar = h("progress", { max: ttl_ms, value: remaining_ms, "aria-hidden": true });
+  return h("span.remaining", bar, duration(remaining_ms));
+}
+
+function askToCreate() {
+  const entry = { ttl: "60s" };
+  const body = () => [h("p", t.leasesBody), field(t.ttlField, input(entry, "ttl"))];
+  const run = async () => go("leases", (await request("POST", "/leases", { json: entry })).id);
+  openDialog({ title: t.newLease, body, confirm: t.create, run });
+}
+
+function askToRevoke({ id, keys, more_keys }, isFirstPage) {
+  const count = t.keyCount(keys.length);
+  const body = () => h("p", t.revokeBody(more_keys || !isFirstPage ? t.moreThan(count) : count));
+  async function run() {
+    toast(t.deletedKeys((await request("DELETE", pathOf(id))).deleted));
+    go("leases");
+  }
+  openDialog({ title: t.revokeNamed(id), body, confirm: t.revoke, danger: true, run });
+}
+
+function leaseListPage(signal) {
+  const state = polledPages("/leases", { limit: PAGE_LEASES }, signal);
+  function body({ page, starts, turn, task }) {
+    if (!page) return task.error ? h("div.padded", errorNotice(task.error)) : loading();
+    const { leases, more } = page;
+    if (!leases.length && starts.length === 1) return empty("leases", t.noLeases, t.leasesBody);
+    const rows = leases.map((lease) => ({
+      key: lease.id,
+      cells: [nameLink(link("leases", lease.id), "leases", lease.id), duration(lease.ttl_ms),
+        remaining(lease)],
+    }));
+    return [
+      table(t.leases, [[t.leaseId, "wide"], ["TTL", "number"], [t.timeLeft, "number"]], rows),
+      pager(t.pageSummary(starts.length, leases.length, more), starts, more && leases.at(-1).id,
+        turn),
+    ];
+  }
+  const view = () => [
+    pageHead(t.leases, button(t.newLease, askToCreate, { class: "primary", symbol: "plus" })),
+    h("div.card", body(state)),
+  ];
+  return { title: () => t.leases, view };
+}
+
+function leasePage(id, signal) {
+  const state = polledPages(pathOf(id), {}, signal);
+  function body({ page, starts, turn, task }) {
+    if (task.error?.code === "lease_not_found") {
+      return h("div.card", empty("leases", t.leaseEnded, t.errors.lease_not_found));
+    }
+    if (!page) return errorNotice(task.error) ?? h("div.card", loading());
+    const keys = page.keys.map((entry) => bytesField(entry, "key"));
+    const rows = keys.map((key) => ({ key, cells: [nameLink(link("key", key), "file", key)] }));
+    return [
+      h("div.card", facts([["TTL", duration(page.ttl_ms)], [t.timeLeft, remaining(page)]])),
+      h("div.card", keys.length === 0 && starts.length === 1 ? empty("keys", t.noLeaseKeys) : [
+        table(t.keys, [[t.key]], rows),
+        pager(t.keyCount(keys.length), starts, page.more_keys && keys.at(-1), turn)]),
+    ];
+  }
+  const revoke = () => askToRevoke(state.page, state.starts.length === 1);
+  const view = () => [
+    h("nav.crumbs", { "aria-label": t.path }, h("a", { href: link("leases") }, t.leases)),
+    pageHead(t.leaseNamed(id), state.page && state.task.error?.code !== "lease_not_found" &&
+      button(t.revoke, revoke, { class: "danger", symbol: "trash" })),
+    body(state),
+  ];
+  return { title: () => t.leaseNamed(id), view };
+}
+
+export const leasesPage = ({ subject, signal }) =>
+  subject ? leasePage(subject, signal) : leaseListPage(signal);

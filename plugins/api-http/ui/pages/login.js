@@ -1,0 +1,43 @@
+// The form that replaces the page while the server requires a user.
+
+import { logIn, login } from "../api.js";
+import { focus, h } from "../dom.js";
+import { refreshUser, user } from "../session.js";
+import { t } from "../settings.js";
+import { action } from "../tasks.js";
+import { button, errorNotice, field, form, input, notice, segments } from "../widgets.js";
+
+const entry = { user: "", password: "", serviceKey: "" };
+const task = action();
+let method = "password";
+
+async function submit() {
+  const { user: name, password, serviceKey } = entry;
+  await logIn(method === "password" ? { user: name, password } : { serviceKey: serviceKey.trim() });
+  Object.assign(entry, { password: "", serviceKey: "" });
+  user.permissions = null;
+  await refreshUser();
+}
+
+function fields() {
+  const secret = { type: "password", required: true, autocomplete: "current-password" };
+  if (method !== "password") return field(t.serviceKey, input(entry, "serviceKey", secret));
+  return [
+    field(t.user, input(entry, "user",
+      { required: true, autocomplete: "username", created: focus })),
+    field(t.password, input(entry, "password", secret)),
+  ];
+}
+
+export function loginView(hasEdits) {
+  const methods = { password: t.withPassword, key: t.withServiceKey };
+  return h("main.login", { tabindex: -1 },
+    form({ class: "card stack" }, () => task.run(submit),
+      h("div", h("h1", t.logInTitle), h("p.muted", location.host)),
+      login.hasToken && notice("info", t.sessionEnded, hasEdits && t.editsKept),
+      segments(t.logInWith, methods, method, (value) => (method = value)),
+      fields(),
+      errorNotice(task.error),
+      button(t.logIn, null, { class: "primary", busy: task.busy }),
+      h("p.muted", t.tokenInMemory)));
+}

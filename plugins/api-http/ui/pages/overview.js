@@ -1,0 +1,112 @@
+// Health, key figures, members and the charts of this node.
+
+import { get } from "../api.js";
+import { showName, toText } from "../bytes.js";
+import { chart } from "../chart.js";
+import { h } from "../dom.js";
+import { ago, measure, milliseconds, number, size } from "../format.js";
+import { assess, consoleUrl } from "../health.js";
+import { icon } from "../icons.js";
+import { link } from "../routes.js";
+import { cluster, mayPrefix } from "../session.js";
+import { t } from "../settings.js";
+import { list } from "../store.js";
+import { repeat } from "../tasks.js";
+import { errorNotice, facts, segments } from "../widgets.js";
+import { memberTable } from "./members.js";
+
+const BACKUPS = "_kvstore/backup/";
+const BACKUP_AGE_MS_MAX = 300_000;
+const CHARTS = [
+  { id: "requests", names: ["writes_per_s", "reads_per_s", "errors_per_s"], format: measure },
+  { id: "writeLatency", names: ["put_p50_ms", "put_p99_ms", "log_write_p99_ms"],
+    format: milliseconds },
+  { id: "readLatency", names: ["get_p50_ms", "get_p99_ms"], format: milliseconds },
+  { id: "waitingWrites", names: ["waiting_writes"], format: measure, least: 4 },
+  { id: "replicationLag", names: ["lag_max"], format: measure, least: 4 },
+  { id: "openWatches", names: ["watches"], format: measure, least: 4 },
+  { id: "diskUsage", names: ["state_bytes", "log_bytes", "history_bytes"], format: size },
+  { id: "memory", names: ["memory_bytes"], format: size },
+  { id: "cpu", names: ["cpu_cores"], format: measure, least: 0.1 },
+];
+
+// Pads all series to the length of the period, so that the time axis does not stretch.
+function lastPeriod(stats, periodMs) {
+  const { step_ms, until_ms } = stats;
+  const length = Math.round(periodMs / step_ms);
+  const fit = (values) => Array.from({ length }, (_, i) => values.at(i - length) ?? null);
+  const series = Object.entries(stats.series).map(([name, values]) => [name, fit(values)]);
+  const times = Array.from({ length }, (_, i) => until_ms - (length - 1 - i) * step_ms);
+  return { ...stats, times, series: Object.fromEntries(series) };
+}
+
+function problemView({ node, kind, message, section, remedy }) {
+  const url = consoleUrl(cluster.status.members.find((member) => member.node_id === node) ?? {});
+  return h("li", { key: `${node} ${kind}` },
+    h("p", h("strong", node), " ", message),
+    h("p.muted", remedy, " ", t.seeDocs(h("code", `operations.md#${section}`)), " ",
+      url && h("a", { href: url }, t.openConsole(node))));
+}
+
+function backupView(item) {
+  let backup;
+  try {
+    backup = JSON.parse(toText(item.value));
+  } catch {
+    return null; // any user with write access can put something else here
+  }
+  const time = Math.max(backup?.base_time_ms ?? 0, backup?.changes_time_ms ?? 0);
+  const isOld = Date.now() - time > BACKUP_AGE_MS_MAX;
+  const title = `${showName(item.key.slice(BACKUPS.length))}: ${backup?.destination}`;
+  return h("a.backup", { href: link("key", item.key), class: isOld && "warn", title },
+    isOld && icon("warn"), time ? ago(time) : t.backupStarting);
+}
+
+function healthView(backups, stats) {
+  const { status } = cluster;
+  const { tone, title, detail, problems } = assess();
+  return h("section.card", { "aria-label": t.health },
+    h("div.verdict", { class: tone }, icon(tone), h("div", h("h1", title), h("p.muted", detail))),
+    problems.length > 0 && h("ul.problems", problems.map(problemView)),
+    facts([
+      [t.leader, status.leader?.node_id ?? t.none],
+      [t.term, number(status.term)],
+      [t.revision, number(status.revision)],
+      [t.dataSize, size(status.db_bytes)],
+      [t.freeSpace, size(stats.series.disk_free_bytes?.at(-1))],
+      [t.lastBackup, backups?.length === 0 ? t.noBackup : backups?.map(backupView) ?? "–"],
+    ]));
+}
+
+export function overviewPage({ signal }) {
+  const charts = CHARTS.map((spec) => chart(spec, signal));
+  let response = { step_ms: 5000, until_ms: Date.now(), series: {} };
+  let minutes, stats, backups;
+  function setPeriod(value) {
+    minutes = value;
+    stats = lastPeriod(response, minutes * 60_000);
+  }
+  setPeriod("15");
+
+  const statsTask = repeat(signal, 5000, async (signal) => {
+    response = await get("/stats", {}, { signal });
+    setPeriod(minutes);
+  });
+  repeat(signal, 5000, async (signal) => {
+    if (!mayPrefix("read", BACKUPS)) return;
+    backups = (await list({ prefix: BACKUPS, limit: 10, consistency: "stale" }, signal)).items;
+  });
+
+  const view = () => [
+    healthView(backups, stats),
+    h("div.section-head", h("h2", t.members),
+      h("a", { href: link("members") }, t.manageMembers)),
+    h("div.card", memberTable()),
+    h("div.section-head", h("h2", t.activityOn(cluster.status.node.node_id)),
+      segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },
+        minutes, setPeriod)),
+    !cluster.error && errorNotice(statsTask.error),
+    h("div.charts", charts.map((view) => view(stats))),
+  ];
+  return { title: () => t.overview, view };
+}

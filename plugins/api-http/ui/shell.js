@@ -1,0 +1,64 @@
+// The header that all pages share.
+
+import { login } from "./api.js";
+import { openDialog } from "./dialog.js";
+import { h } from "./dom.js";
+import { assess } from "./health.js";
+import { icon } from "./icons.js";
+import { link } from "./routes.js";
+import { cluster, user } from "./session.js";
+import { choose, setting, t, theme } from "./settings.js";
+import { button, checkbox, errorNotice, iconButton, notice } from "./widgets.js";
+
+export const SECTIONS = ["overview", "keys", "watch", "leases", "members"];
+
+function showShortcuts() {
+  const rows = [
+    ...SECTIONS.map((name) => [t[name], "g", name[0]]),
+    [t.search, "/"], [t.newKey, "n"], [t.edit, "e"], [t.save, "Ctrl", "Enter"], [t.shortcuts, "?"],
+  ];
+  const body = () => [
+    h("dl.shortcuts", rows.map(([label, ...keys]) =>
+      h("div", h("dt", label), h("dd", keys.map((key) => h("kbd", key)))))),
+    checkbox(t.useShortcuts, setting("shortcuts") !== "off",
+      (on) => choose("shortcuts", on ? "on" : "off")),
+  ];
+  openDialog({ title: t.shortcuts, body });
+}
+
+function tools() {
+  const other = t.locale === "en" ? ["zh", "中文"] : ["en", "English"];
+  const isDark = theme === "dark";
+  return h("div.tools",
+    !login.pending && user.name && h("span.user", { title: t.user }, user.name),
+    // The token exists only in memory, so loading the page again discards it.
+    !login.pending && login.hasToken && iconButton(t.logOut, "exit", () => location.reload()),
+    button(other[1], () => choose("language", other[0]), { class: "quiet", lang: other[0] }),
+    iconButton(isDark ? t.lightTheme : t.darkTheme, "theme",
+      () => choose("theme", isDark ? "light" : "dark")),
+    !login.pending && iconButton(t.shortcuts, "help", showShortcuts, { "data-shortcut": "?" }));
+}
+
+export function header(page) {
+  const status = login.pending ? null : cluster.status;
+  const health = status && assess();
+  const skip = () => document.querySelector("main").focus();
+  return h("header", h("div.bar",
+    button(t.skip, skip, { class: "skip" }),
+    h("a.brand", { href: link("overview") },
+      h("img", { src: "icon.svg", alt: "" }), h("span", status?.cluster_name ?? "kvstore")),
+    status && h("nav.sections", { "aria-label": t.sections }, SECTIONS.map((name) =>
+      h("a", { href: link(name), "aria-current": name === page.section ? "page" : null },
+        icon(name), t[name]))),
+    status && h("span.node", { class: health.tone, role: "status", title: health.title },
+      icon(health.tone), status.node.node_id, h("span.unseen", `: ${health.title}`)),
+    tools()));
+}
+
+/** Explains why a page may be out of date. The overview has its own explanation. */
+export function connectionNotice(section) {
+  const { status, error } = cluster;
+  if (!status) return errorNotice(error);
+  if (section === "overview" || (status.leader && !error)) return null;
+  return notice("warn", assess().title, " ", h("a", { href: link("overview") }, t.seeOverview));
+}
