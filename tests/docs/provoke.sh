@@ -58,7 +58,7 @@ server --node-id node2 --data-dir d2 --set encryption.key=file:right.key
 rm -r d1 d2
 
 # Members that are missing, unknown, wiped and removed.  Each step waits, so elections do no harm.
-KVSTORE_SET=raft.election_timeout_ms=700
+export KVSTORE_SET=raft.election_timeout_ms=700
 members=node1=127.0.0.1:7001,node2=127.0.0.1:7002,node3=127.0.0.1:7003
 start_node 1 --initial-members $members
 await 'node2 at .* does not respond' health 1
