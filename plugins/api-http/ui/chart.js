@@ -9,6 +9,10 @@ import { iconButton } from "./widgets.js";
 const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power);
 const style = (name) => getComputedStyle(document.documentElement).getPropertyValue(name);
 
+// A sample between two gaps has no line, so it is drawn as a point.
+const lonePoints = (values) =>
+  [...values.keys()].filter((i) => values[i] !== null && (values[i - 1] ?? values[i + 1]) == null);
+
 function plotOptions({ names, format, least = 1 }, onHover) {
   const axis = { stroke: () => style("--muted"), font: `11px ${style("--sans")}` };
   // Lines differ in more than their colour: the first is filled, and the third is dashed.
@@ -17,7 +21,7 @@ function plotOptions({ names, format, least = 1 }, onHover) {
     fill: index ? null : () => `${style("--line-0")}1a`,
     dash: index === 2 ? [4 * devicePixelRatio, 3 * devicePixelRatio] : [],
     width: 1.5,
-    points: { show: false },
+    points: { show: false, size: 4, filter: (plot, line) => lonePoints(plot.data[line]) },
   }));
   return {
     ms: 1,

@@ -22,7 +22,7 @@ export function openDialog(options) {
 function close(dialog) {
   if (current !== dialog) return;
   current = null;
-  dialog.element.close(); // returns the focus to the control that opened the dialog
+  document.querySelector("dialog")?.close(); // returns the focus to the opener
 }
 
 export function dialogView() {
@@ -39,7 +39,7 @@ export function dialogView() {
     close(dialog);
     if (!task.busy) dialog.cancelled?.();
   };
-  const created = (element) => (dialog.element = element).showModal();
+  const created = (element) => element.showModal();
   return h("dialog", { key: title, "aria-labelledby": "dialog-title", created, oncancel: cancel },
     form({ class: "stack" }, submit,
       h("h2", { id: "dialog-title" }, title),

@@ -28,9 +28,9 @@ export function problemsOf(member) {
   const add = (kind, section) =>
     problems.unshift(problem(name, kind, t.causes[kind], section, member.problem));
   if (member.role === "pending") add("pending", "membership");
-  else if (state === "reverted") add("reverted", "replication");
-  else if (!responds(member)) add("silent", "replication");
-  else if (state === "snapshot" || member.lag > LAG_MAX) add("behind", "replication");
+  else if (state === "reverted") add("reverted", "kvstorememberreverted");
+  else if (!responds(member)) add("silent", "kvstorepeerdown");
+  else if (state === "snapshot" || member.lag > LAG_MAX) add("behind", "kvstorepeerlags");
   if (member.space_low && !health?.checks?.space) add("space", "space");
   return problems;
 }

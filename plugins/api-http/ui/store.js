@@ -111,6 +111,7 @@ export function watch(signal, target, start, onChange, revision = null) {
   repeat(signal, 1000, (signal) => follow(signal).catch((error) => {
     if (error.code === "compacted") Object.assign(state, { revision: null, hasGap: true });
     Object.assign(state, { live: false, error: signal.aborted ? null : error });
+    throw error;
   }));
   return state;
 }

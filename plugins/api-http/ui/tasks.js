@@ -2,6 +2,8 @@
 
 import { redraw } from "./dom.js";
 
+const DENIED_PAUSE_MS = 30_000; // each denial is written to the audit log
+
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const visibilityChange = () => new Promise((resolve) => {
@@ -31,8 +33,8 @@ export function repeat(signal, pauseMs, step) {
   }
   queueMicrotask(async () => {
     while (!signal?.aborted) {
-      if (document.hidden) await visibilityChange();
-      else await run().then(() => sleep(pauseMs));
+      await (document.hidden ? visibilityChange() : run());
+      await sleep(task.error?.status === 403 ? DENIED_PAUSE_MS : pauseMs);
     }
   });
   return task;

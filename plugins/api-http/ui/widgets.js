@@ -133,7 +133,8 @@ export function expiry({ lease, ttl_ms }) {
 
 /** Replaces a list or watch that the user may not read. Links to what they may read. */
 export function readableRanges(page) {
-  const readable = (user.permissions ?? []).filter(({ access }) => access.includes("read"));
+  if (!user.permissions) return loading();
+  const readable = user.permissions.filter(({ access }) => access.includes("read"));
   const links = readable.map(({ key, prefix, start, end }) => {
     if (key) return nameLink(link("key", key), "file", key);
     if (prefix) return nameLink(link(page, prefix), "folder", prefix);

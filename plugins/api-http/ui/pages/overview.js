@@ -15,6 +15,7 @@ import { repeat } from "../tasks.js";
 import { errorNotice, facts, segments } from "../widgets.js";
 import { memberTable } from "./members.js";
 
+const HOUR_MS = 3_600_000;
 const BACKUPS = "_kvstore/backup/";
 const BACKUP_AGE_MS_MAX = 300_000;
 const CHARTS = [
@@ -30,12 +31,22 @@ const CHARTS = [
   { id: "cpu", names: ["cpu_cores"], format: measure, least: 0.1 },
 ];
 
-// Pads all series to the length of the period, so that the time axis does not stretch.
+const last = (values = [], length) =>
+  Array.from({ length }, (_, i) => values.at(i - length) ?? null);
+
+/** Appends the samples of a newer response. Missing samples are null. */
+function extend(stats, newer) {
+  const length = HOUR_MS / newer.step_ms;
+  const added = Math.min(length, Math.round((newer.until_ms - stats.until_ms) / newer.step_ms));
+  const series = Object.entries(newer.series).map(([name, values]) =>
+    [name, [...last(stats.series[name], length - Math.max(0, added)), ...last(values, added)]]);
+  return { ...newer, series: Object.fromEntries(series) };
+}
+
 function lastPeriod(stats, periodMs) {
-  const { step_ms, until_ms } = stats;
-  const length = Math.round(periodMs / step_ms);
-  const fit = (values) => Array.from({ length }, (_, i) => values.at(i - length) ?? null);
-  const series = Object.entries(stats.series).map(([name, values]) => [name, fit(values)]);
+  const [step_ms, until_ms] = [stats.step_ms, stats.until_ms || Date.now()];
+  const length = periodMs / step_ms;
+  const series = Object.entries(stats.series).map(([name, values]) => [name, last(values, length)]);
   const times = Array.from({ length }, (_, i) => until_ms - (length - 1 - i) * step_ms);
   return { ...stats, times, series: Object.fromEntries(series) };
 }
@@ -80,7 +91,7 @@ function healthView(backups, stats) {
 
 export function overviewPage({ signal }) {
   const charts = CHARTS.map((spec) => chart(spec, signal));
-  let response = { step_ms: 5000, until_ms: Date.now(), series: {} };
+  let response = { step_ms: 5000, until_ms: 0, series: {} };
   let minutes, stats, backups;
   function setPeriod(value) {
     minutes = value;
@@ -89,7 +100,7 @@ export function overviewPage({ signal }) {
   setPeriod("15");
 
   const statsTask = repeat(signal, 5000, async (signal) => {
-    response = await get("/stats", {}, { signal });
+    response = extend(response, await get("/stats", { since: response.until_ms }, { signal }));
     setPeriod(minutes);
   });
   repeat(signal, 5000, async (signal) => {
