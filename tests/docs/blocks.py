@@ -56,7 +56,8 @@ def _pattern(line, any_numbers):
             pattern += f"(?:{_NUMBER})"
         else:
             pattern += re.escape(part)
-    return rf"(?<!\w){pattern}(?!\w)"
+    not_inside_a_word = r"(?!(?<=\w)\w)"
+    return not_inside_a_word + pattern + not_inside_a_word
 
 
 def missing_line(shown, output):

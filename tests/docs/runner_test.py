@@ -26,6 +26,7 @@ def error_of(text):
 
 def test_accepts_correct_pages():
     text = ("<!-- run A=1 -->\n" + page("echo $A; echo a   b c d", shown="1\na b ... d") +
+            page("echo api=http", shown="api=") +
             page("echo id 0123abcd took 12.5 ms", shown="id ffff0000 took 3 ms", kind="sample") +
             page("echo no; false; echo yes", "fails", "no") +
             page("echo up; sleep 1000", "background", "up") + "<!-- run ctrl_c -->\n" +
