@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <chrono>
 #include <climits>
+#include <cstdlib>
 #include <cstring>
 #include <ctime>
 #include <mutex>
@@ -81,11 +82,25 @@ std::string logfmt_value(std::string_view text) {
 
 namespace {
 
-std::string format_line(LogLevel level, std::string_view module, const std::string& node,
-                        const std::string& message) {
+struct LogLine {
+  LogLevel level;
+  std::string text;  // begins with the field "ts"
+};
+
+LogLine format_line(LogLevel level, std::string_view module, const std::string& node,
+                    const std::string& message) {
   // Always quote the message, so that people and simple tools can find it easily.
-  return fmt::format("ts={} level={} module={} node={} msg={}\n", timestamp(), level_name(level),
-                     logfmt_value(module), node, in_quotes(message));
+  return {level, fmt::format("ts={} level={} module={} node={} msg={}\n", timestamp(),
+                             level_name(level), logfmt_value(module), node, in_quotes(message))};
+}
+
+// Replaces the time, which the journal records itself, with a priority.  See sd-daemon(3).
+std::string journal_text(const LogLine& line) {
+  const char* priority = line.level >= LogLevel::kError  ? "<3>"
+                         : line.level == LogLevel::kWarn ? "<4>"
+                         : line.level == LogLevel::kInfo ? "<6>"
+                                                         : "<7>";
+  return priority + line.text.substr(line.text.find(' ') + 1);
 }
 
 int open_file(const std::string& path) {
@@ -108,8 +123,8 @@ struct LogOutput::Writer {
   }
 
   void run();
-  void write_line(const std::string& line);
-  bool write_all(const std::string& text);
+  void write_line(const LogLine& line);
+  bool write_all(const LogLine& line);
   bool wait_writable();
   void report_dropped();
   void switch_target();
@@ -120,7 +135,8 @@ struct LogOutput::Writer {
   }
 
   const std::string node;
-  BoundedQueue<std::string> queue{kLogLinesMax, kLogBytesMax};
+  const bool has_journal = stderr_is_journal();
+  BoundedQueue<LogLine> queue{kLogLinesMax, kLogBytesMax};
   std::atomic<uint64_t> accepted{0};  // lines
   std::atomic<uint64_t> handled{0};   // lines written or dropped after they were accepted
   std::atomic<uint64_t> dropped{0};
@@ -135,9 +151,9 @@ struct LogOutput::Writer {
 };
 
 void LogOutput::Writer::run() {
-  std::vector<std::string> lines;
+  std::vector<LogLine> lines;
   while (queue.drain(&lines)) {
-    for (const std::string& line : lines) {
+    for (const LogLine& line : lines) {
       write_line(line);
       ++handled;
     }
@@ -145,7 +161,7 @@ void LogOutput::Writer::run() {
   }
 }
 
-void LogOutput::Writer::write_line(const std::string& line) {
+void LogOutput::Writer::write_line(const LogLine& line) {
   switch_target();
   check_file();
   if (dropped != dropped_reported) report_dropped();
@@ -164,8 +180,9 @@ void LogOutput::Writer::report_dropped() {
 }
 
 // Returns false if the line could not be written completely.
-bool LogOutput::Writer::write_all(const std::string& line) {
-  const std::string text = has_partial_line ? '\n' + line : line;
+bool LogOutput::Writer::write_all(const LogLine& line) {
+  std::string text = has_journal && target.path.empty() ? journal_text(line) : line.text;
+  if (has_partial_line) text = '\n' + text;
   size_t done = 0;
   while (done < text.size()) {
     if (!wait_writable()) return false;
@@ -218,6 +235,14 @@ void LogOutput::Writer::check_file() {
   has_partial_line = false;
 }
 
+// A child process inherits the variable even if its stderr is redirected, so compare the files.
+bool stderr_is_journal() {
+  const char* stream = std::getenv("JOURNAL_STREAM");
+  struct stat status {};
+  return stream != nullptr && ::fstat(STDERR_FILENO, &status) == 0 &&
+         stream == fmt::format("{}:{}", status.st_dev, status.st_ino);
+}
+
 uint64_t log_lines_dropped() {
   return g_dropped;
 }
@@ -265,9 +290,9 @@ bool LogOutput::enabled(LogLevel level, const char* module) {
 }
 
 void LogOutput::write(LogLevel level, const char* module, const std::string& line) {
-  std::string text = format_line(level, module, node_, line);
-  const size_t bytes = text.size();
-  if (writer_->queue.push(std::move(text), bytes)) {
+  LogLine formatted = format_line(level, module, node_, line);
+  const size_t bytes = formatted.text.size();
+  if (writer_->queue.push(std::move(formatted), bytes)) {
     ++writer_->accepted;
   } else {
     ++writer_->dropped;

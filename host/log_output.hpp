@@ -1,6 +1,8 @@
 // The daemon's log: one logfmt line per message, on stderr or in a file.
 //
 //   ts=2026-01-02T03:04:05.678Z level=info module=raft node=node1 msg="became leader term=3"
+//
+// In systemd's journal, a line has a priority instead of the field "ts".
 #pragma once
 
 #include <atomic>
@@ -56,6 +58,9 @@ class LogOutput final : public LogSink {
   std::atomic<const LogLevels*> levels_;
   const std::string node_;  // quoted if necessary
 };
+
+// Returns true if systemd has connected stderr to its journal.
+bool stderr_is_journal();
 
 // Returns the number of log lines that this process has dropped.
 uint64_t log_lines_dropped();

@@ -93,6 +93,10 @@ class Context {
 
   void set_applied(const AppliedReport& report);
   void set_membership(Membership membership) { membership_ = std::move(membership); }
+  void set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
+    options_.history = history;
+    options_.membership = membership;
+  }
   void set_installing(bool installing) { installing_ = installing; }
   void set_draining() { draining_ = true; }
   void set_failure(Status why) { failure_ = std::move(why); }
@@ -100,7 +104,7 @@ class Context {
  private:
   void limit_appends();
 
-  const Options options_;
+  Options options_;
   const Ports ports_;
   Identity identity_;
   raft::RaftNode raft_;

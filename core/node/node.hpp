@@ -108,6 +108,12 @@ class Node {
   // Sets the addresses of this node's front ends, once they are listening.
   void set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses);
 
+  // Replaces Options::history and Options::membership.
+  void set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
+    ctx_.set_policies(history, membership);
+    history_.on_limits_changed();
+  }
+
   // Performs the effects of all calls since the last flush().
   void flush();
 

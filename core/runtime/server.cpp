@@ -571,6 +571,20 @@ Status Server::update_keyring(const MasterKeys& master) {
   return impl_->keys.update(master);
 }
 
+void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
+  impl_->host.set_policy(membership);
+  impl_->raft_thread.post([impl = impl_.get(), history, membership] {
+    impl->node->set_policies(history, membership);
+    if (!impl->restart_options) return;
+    impl->restart_options->node.history = history;
+    impl->restart_options->node.membership = membership;
+  });
+}
+
+void Server::control(ControlPtr control) {
+  impl_->raft_thread.control(std::move(control));
+}
+
 const char* Server::stop_step() const noexcept {
   return impl_->stop_step.load();
 }

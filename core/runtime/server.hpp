@@ -18,6 +18,7 @@
 
 #include "base/status.hpp"
 #include "node/options.hpp"
+#include "node/requests.hpp"
 #include "runtime/auth/options.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/keyring_file.hpp"
@@ -94,6 +95,10 @@ class Server {
   // Applies a change of the master key, see KeyringFile::update(). Call it on the thread of
   // start(), after that has succeeded.
   Status update_keyring(const MasterKeys& master);
+  // Replaces Options::history and Options::membership. Call it after start() has succeeded.
+  void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
+  // Runs a verb on the raft thread, without an access check. Call it after start() has succeeded.
+  void control(ControlPtr control);
   // Returns a static string that names the current step of stop(). Thread-safe.
   const char* stop_step() const noexcept;
 

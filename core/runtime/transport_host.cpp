@@ -8,6 +8,11 @@
 
 namespace kvstore::node::runtime {
 
+void TransportHost::set_policy(const MembershipPolicy& policy) {
+  std::lock_guard lock(mutex_);
+  policy_ = policy;
+}
+
 void TransportHost::set_identity(const Identity& identity, const Membership& membership) {
   {
     std::lock_guard lock(mutex_);
@@ -136,11 +141,13 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
 Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) {
   Identity identity;
   Membership membership;
+  MembershipPolicy policy;
   Node* node = nullptr;
   {
     std::lock_guard lock(mutex_);
     identity = identity_;
     membership = membership_;
+    policy = policy_;
     node = node_;
   }
   // This comes first, because even a rejected handshake can affect the node: see claims_us().
@@ -153,7 +160,7 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   Status status = check_admitted_name(membership, dialed, *remote);
   if (status.ok()) {
     status = validate_handshake(identity, membership, *remote,
-                                is_provisional(dialed) ? raft::kNoNode : dialed, policy_);
+                                is_provisional(dialed) ? raft::kNoNode : dialed, policy);
   }
   if (node != nullptr && claims_us(identity, *remote)) {
     post_to_node([handshake_copy = *remote](Node& n) { n.on_foreign_handshake(handshake_copy); });

@@ -26,11 +26,12 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   // `policy` determines which non-members may connect.
   TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy,
                 PeerAuthenticator authenticator)
-      : policy_(std::move(policy)),
-        authenticator_(authenticator),
+      : authenticator_(authenticator),
         raft_thread_(raft_thread),
-        metrics_(metrics) {}
+        metrics_(metrics),
+        policy_(std::move(policy)) {}
 
+  void set_policy(const MembershipPolicy& policy);
   // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
   void set_identity(const Identity& identity, const Membership& membership);
   // Delivers events to `node` on the raft thread, and incoming snapshots to `on_stream`. This
@@ -56,13 +57,13 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
                                     const wire::Handshake& remote);
   void post_to_node(std::function<void(Node&)> event);
 
-  const MembershipPolicy policy_;
   const PeerAuthenticator authenticator_;
   RaftThread* raft_thread_;
   PeerMetrics* metrics_;
   plugin::Transport* transport_ = nullptr;
 
   mutable std::mutex mutex_;
+  MembershipPolicy policy_;
   Identity identity_;
   Membership membership_;
   Node* node_ = nullptr;

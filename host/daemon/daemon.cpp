@@ -1,5 +1,6 @@
 #include "host/daemon/daemon.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -25,6 +26,7 @@
 
 #include "base/log.hpp"
 #include "host/command_line.hpp"
+#include "host/daemon/notify.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/loader.hpp"
@@ -50,7 +52,8 @@ constexpr int kStderrMsMax = 1'000;
 int report_error(const std::string& message, int exit_code) {
   pollfd one{STDERR_FILENO, POLLOUT, 0};
   if (poll(&one, 1, kStderrMsMax) > 0) {
-    std::fprintf(stderr, "kvstore-server: %s\n", message.c_str());
+    std::fprintf(stderr, "%skvstore-server: %s\n", stderr_is_journal() ? "<3>" : "",
+                 message.c_str());
   }
   return exit_code;
 }
@@ -171,6 +174,11 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments)
       program_directory(), KVS_VERSION);
 }
 
+bool needs_restart(const std::string& key) {
+  return key != "log_level" && key != "log_file" && !key.starts_with("encryption.") &&
+         !key.starts_with("history.") && !key.starts_with("membership.");
+}
+
 // Reads the configuration again and applies the keys that need no restart.
 void reload(const std::vector<std::string>& arguments, const Config& running, LogOutput* log,
             KeySources* key_sources, node::runtime::Server* server) {
@@ -183,14 +191,18 @@ void reload(const std::vector<std::string>& arguments, const Config& running, Lo
   }
   log->set_levels(parse_log_levels(line->config.log_level).value());  // already validated
   reload_master_keys(line->config.encryption, key_sources, server);
+  server->set_policies(history_limits(line->config.history),
+                       membership_policy(line->config.membership));
   std::string restart;
   for (const std::string& key : changed_keys(running, line->config)) {
-    if (key.starts_with("encryption.")) continue;
-    if (key != "log_level" && key != "log_file") restart += (restart.empty() ? "" : ", ") + key;
+    if (needs_restart(key)) restart += (restart.empty() ? "" : ", ") + key;
   }
-  KVS_LOG(
-      kInfo, "config", "SIGHUP: reloaded log_level and log_file; {}",
-      restart.empty() ? "no change needs a restart" : "changes that need a restart: " + restart);
+  if (restart.empty()) {
+    KVS_LOG(kInfo, "config", "SIGHUP: reloaded the configuration; no change needs a restart");
+  } else {
+    KVS_LOG(kWarn, "config", "SIGHUP: reloaded the configuration; changes that need a restart: {}",
+            restart);
+  }
 }
 
 // Handles signals until one of them stops the node.
@@ -226,6 +238,51 @@ void connect_tls(tls::Service* tls, node::runtime::ServerOptions* options) {
   options->node.certificate_problem = [tls] { return tls->expiry_problem(std::time(nullptr)); };
 }
 
+// Reports the node's health to systemd, and resets systemd's watchdog.  Each report needs a
+// response from the raft thread, so the watchdog expires if that thread hangs.  A missing leader
+// does not make it expire, because a restart would not help.
+class HealthReporter {
+ public:
+  HealthReporter(const Notifier& notifier, boost::asio::io_context* loop)
+      : notifier_(notifier), loop_(loop), timer_(*loop) {
+    if (notifier.watchdog()) interval_ = std::min(interval_, *notifier.watchdog() / 4);
+  }
+
+  // Reports periodically while the loop runs.  The server must stop before this object is
+  // destroyed.
+  void start(node::runtime::Server* server) {
+    timer_.expires_after(interval_);
+    timer_.async_wait([this, server](const boost::system::error_code& error) {
+      if (!error) check(server);
+    });
+  }
+
+ private:
+  void check(node::runtime::Server* server) {
+    auto control = std::make_unique<node::Control>();
+    control->verb = "health";
+    control->done =
+        node::Completion<node::ControlOutcome>([this, server](node::ControlOutcome&& outcome) {
+          boost::asio::post(*loop_, [this, server, json = std::move(outcome.json)] {
+            // The result is empty if the raft thread has stopped.
+            if (!json.empty()) notifier_.send("WATCHDOG=1\n" + status_line(json));
+            start(server);
+          });
+        });
+    server->control(std::move(control));
+  }
+
+  const Notifier& notifier_;
+  boost::asio::io_context* const loop_;
+  boost::asio::steady_timer timer_;
+  std::chrono::microseconds interval_ = std::chrono::seconds(1);
+};
+
+Status start_server(node::runtime::Server* server, const Notifier& notifier) {
+  const StartExtender extender(notifier);
+  return server->start();
+}
+
 // Serves until a signal or a fatal error.
 int serve(node::runtime::ServerOptions options, tls::Service* tls,
           const std::function<void(node::runtime::Server*)>& reload) {
@@ -241,18 +298,26 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
 
+  const Notifier notifier;
+  HealthReporter reporter(notifier, &loop);
   std::function<void()> restart;
   options.on_restart_needed = [&] { boost::asio::post(loop, [&] { restart(); }); };
   node::runtime::Server server(std::move(options));
   restart = [&] {
+    const StartExtender extender(notifier);
+    notifier.send("STATUS=restoring a backup");
     const Status restarted = server.restart();
     if (restarted.ok()) return;
     failed = true;
     report_error(restarted.message(), 1);
     loop.stop();
   };
-  wait_for_signals(&signals, &loop, [&] { reload(&server); });
-  if (Status s = server.start(); !s.ok()) {
+  wait_for_signals(&signals, &loop, [&] {
+    notifier.send("RELOADING=1");
+    reload(&server);
+    notifier.send("READY=1");
+  });
+  if (Status s = start_server(&server, notifier); !s.ok()) {
     stop_with_timeout(&server);
     return report_error(s.message(), 1);
   }
@@ -260,9 +325,14 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
     KVS_LOG(kInfo, "server", "ready api={} address={} raft={}", name, address,
             server.raft_address());
   }
+  // Do not wait for a leader: the first node of a cluster would exceed the start timeout.
+  notifier.send("READY=1");
+  if (notifier.enabled()) reporter.start(&server);
   loop.run();
+  notifier.send("STOPPING=1\nSTATUS=stopping");
   stop_with_timeout(&server);
   KVS_LOG(kInfo, "server", "stopped");
+  notifier.send("STATUS=stopped");
   return failed ? 1 : 0;
 }
 

@@ -66,9 +66,7 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->node.sync_interval_ms = config.state_sync.interval_ms;
   out->node.sync_bytes = config.state_sync.bytes;
   out->node.snapshot_hold_ms = config.snapshot.hold_ms;
-  out->node.history = {config.history.keep_revisions, config.history.keep_ms,
-                       config.history.bytes_max};
-  if (config.history.keep == "until_compacted") out->node.history = node::kKeepUntilCompacted;
+  out->node.history = history_limits(config.history);
   out->snapshot_chunk_timeout_ms = static_cast<uint32_t>(config.snapshot.chunk_timeout_ms);
   limits.blobs_max = config.snapshot.downloads_max;
   limits.blob_idle_ms_max = config.snapshot.download_idle_ms;
@@ -137,6 +135,15 @@ void require_tls_support(const TlsConfig& tls, uint32_t role, PluginUse* use) {
 
 }  // namespace
 
+node::HistoryLimits history_limits(const HistoryConfig& config) {
+  if (config.keep == "until_compacted") return node::kKeepUntilCompacted;
+  return {config.keep_revisions, config.keep_ms, config.bytes_max};
+}
+
+node::MembershipPolicy membership_policy(const MembershipConfig& config) {
+  return {config.admit, config.replace_ms, config.remove_silent_ms};
+}
+
 node::runtime::AuditOptions make_audit_options(const Config& config) {
   using namespace node::runtime;
   static const std::map<std::string, uint8_t> kEvents = {{"auth", kAuditAuth},
@@ -174,8 +181,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
     const size_t equals = listed.find('=');
     out.node.initial_members.push_back({listed.substr(0, equals), listed.substr(equals + 1)});
   }
-  out.node.membership = {config.membership.admit, config.membership.replace_ms,
-                         config.membership.remove_silent_ms};
+  out.node.membership = membership_policy(config.membership);
   out.metrics = metrics->table();
   out.metrics_text = [metrics] { return metrics->expose(); };
   set_raft(config, &out);

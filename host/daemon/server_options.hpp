@@ -11,6 +11,9 @@
 
 namespace kvstore::host {
 
+node::HistoryLimits history_limits(const HistoryConfig& config);
+node::MembershipPolicy membership_policy(const MembershipConfig& config);
+
 node::runtime::AuditOptions make_audit_options(const Config& config);
 
 // Loads every configured plugin.  On failure, the one-line message names the plugin and the cause.

@@ -53,6 +53,15 @@ TEST_CASE("revisions within the count or age limit are kept") {
   CHECK(due(young, kStartMs + 639 * kSecondMs) == 0);
 }
 
+TEST_CASE("a raised age limit protects revisions that had exceeded the old one") {
+  HistoryRetention retention({1'000, 64 * kSecondMs, 1 << 30});
+  const uint64_t end_ms = write(retention, 1'000);
+  CHECK(due(retention, end_ms) == 0);
+  retention.set_limits({0, 6'400 * kSecondMs, 1 << 30});
+  CHECK(due(retention, end_ms) == 0);
+  CHECK(due(retention, end_ms + 6'400 * kSecondMs) == 1'000);
+}
+
 TEST_CASE("with zero retention only the newest state is kept") {
   HistoryRetention retention({0, 0, 1 << 30});
   const uint64_t end_ms = write(retention, 50);

@@ -21,6 +21,7 @@ class HistoryCompactor {
   // Proposes one command at a time: the next one waits until the previous one is applied locally.
   void maybe_compact();
   void on_applied();
+  void on_limits_changed() { retention_.set_limits(ctx_.options().history); }
   void on_state_replaced() { retention_.reset(ctx_.applied()); }
 
  private:

@@ -31,6 +31,12 @@ void HistoryRetention::reset(const kv::Progress& state) {
   on_applied(state);
 }
 
+void HistoryRetention::set_limits(const HistoryLimits& limits) {
+  // Revisions that were older than keep_ms may now be younger. The next mark dates them again.
+  if (limits.keep_ms > limits_.keep_ms) aged_revision_ = 0;
+  limits_ = limits;
+}
+
 void HistoryRetention::mark(uint64_t time_ms) {
   const uint64_t step_ms = limits_.keep_ms / kMarks;
   if (marks_.empty() ||

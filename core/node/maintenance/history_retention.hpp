@@ -34,6 +34,7 @@ class HistoryRetention {
   // Call after the state was replaced. Has the same effect as a restart.
   void reset(const kv::Progress& state);
 
+  void set_limits(const HistoryLimits& limits);
   // Used to lower the limit while a disk is nearly full.
   void set_bytes_max(uint64_t bytes) { limits_.bytes_max = bytes; }
   // Returns the compaction that the leader should propose, if any. `leader_time_ms` is the current
