@@ -21,3 +21,4 @@ add_custom_target(kvstore-http DEPENDS kvstore-server kvstore-client storage-lev
 add_custom_target(kvstore)
 add_dependencies(kvstore kvstore-http api-grpc kvstore-plugin-check)
 include(cmake/KvsInstall.cmake)
+include(cmake/KvsPackage.cmake)

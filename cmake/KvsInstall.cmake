@@ -1,13 +1,41 @@
 # `cmake --install`: the usual prefix layout.  The daemon finds its plugins in
 # ../lib/kvstore/plugins relative to its executable, so the tree can be moved as a whole.
+#
+# Each component becomes a Debian package, see KvsPackage.cmake.
+set(CMAKE_INSTALL_DOCDIR share/doc/kvstore-server)
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
-install(TARGETS kvstore-server kvstore-client RUNTIME DESTINATION bin)
+# kvs_install_output(FILE COMMAND...): installs what the command prints as FILE.
+function(kvs_install_output file)
+  install(CODE "
+    set(file \"\${CMAKE_INSTALL_PREFIX}/${file}\")
+    list(APPEND CMAKE_INSTALL_MANIFEST_FILES \"\${file}\")
+    string(PREPEND file \"\$ENV{DESTDIR}\")
+    cmake_path(GET file PARENT_PATH folder)
+    file(MAKE_DIRECTORY \"\${folder}\")
+    set(command [[${ARGN}]])
+    execute_process(COMMAND \${command} OUTPUT_FILE \"\${file}\" COMMAND_ERROR_IS_FATAL ANY)")
+endfunction()
+
+function(kvs_install_manual program)
+  kvs_install_output(share/man/man1/${program}.1 ${CMAKE_SOURCE_DIR}/deploy/man/make-page $<TARGET_FILE:${program}>)
+endfunction()
+
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME client)
+install(TARGETS kvstore-client RUNTIME DESTINATION bin)
+kvs_install_manual(kvstore-client)
+kvs_install_output(share/bash-completion/completions/kvstore-client $<TARGET_FILE:kvstore-client> completion bash)
+kvs_install_output(share/zsh/vendor-completions/_kvstore-client $<TARGET_FILE:kvstore-client> completion zsh)
+
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME server)
+install(TARGETS kvstore-server RUNTIME DESTINATION bin)
+kvs_install_manual(kvstore-server)
 install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-http api-grpc
   LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)
 install(DIRECTORY proto/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/proto FILES_MATCHING PATTERN *.proto)
+install(FILES deploy/alerts.yml deploy/grafana-dashboard.json DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore)
 # The unit finds kvstore-server in /usr/local/bin or /usr/bin.
 install(FILES deploy/kvstore-server.service DESTINATION lib/systemd/system)
 install(FILES deploy/kvstore.sysusers DESTINATION lib/sysusers.d RENAME kvstore.conf)
@@ -26,6 +54,7 @@ install(CODE "
   string(PREPEND KVS_DOCUMENTS \"\$ENV{DESTDIR}\")
   include([[${CMAKE_CURRENT_LIST_DIR}/KvsUnlinkDocuments.cmake]])")
 
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME dev)
 # For plugin authors: find_package(kvstore), target kvstore::sdk, kvs_add_plugin().
 install(DIRECTORY core/abi/include/kvstore core/sdk/include/kvstore DESTINATION include)
 # For programs that use a cluster: find_package(kvstore COMPONENTS client), target kvstore::client.
@@ -36,6 +65,7 @@ set_target_properties(kvstore_sdk PROPERTIES EXPORT_NAME sdk)
 install(TARGETS kvstore_abi kvstore_sdk EXPORT kvstoreTargets)
 set_target_properties(kvstore-plugin-check PROPERTIES EXPORT_NAME plugin-check)
 install(TARGETS kvstore-plugin-check EXPORT kvstoreTargets RUNTIME DESTINATION bin)
+kvs_install_manual(kvstore-plugin-check)
 install(FILES plugin-check/cmake/KvsCheckPlugin.cmake DESTINATION ${KVS_PACKAGE_DIR})
 install(EXPORT kvstoreTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
 set_target_properties(kvstore_client PROPERTIES EXPORT_NAME client)

@@ -22,3 +22,28 @@ build_dir() {
     printf '%s/build-%s\n' "$KVS_ROOT" "$1"
   fi
 }
+
+# Sets the time of all files in the packages and the image to the date of the changelog.
+set_source_date() {
+  : "${SOURCE_DATE_EPOCH:=$(dpkg-parsechangelog -l "$KVS_ROOT/deploy/debian/changelog" -S Timestamp)}"
+  export SOURCE_DATE_EPOCH
+}
+
+# bootstrap_debian DIR [mmdebstrap options]: creates a root file system of Debian 12 in DIR, with this
+# machine's mirrors and proxy. Needs root.
+bootstrap_debian() {
+  local dir=$1 attempt log sources options
+  shift
+  # shellcheck disable=SC2016
+  mapfile -t sources < <(apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' \
+    'Created-By: Packages' 'Origin: Debian' 'Component: main' | grep -E ' bookworm(-updates|-security)? ' | sort -u)
+  options=$(apt-config dump | grep -iE '^Acquire::(https?::|Check-)' || true)
+  for attempt in 1 2 3; do
+    rm -rf --one-file-system "$dir"
+    # In its own mount namespace, an interrupted mmdebstrap leaves nothing mounted.
+    log=$(unshare --mount mmdebstrap --mode=root --aptopt="$options"'
+      Acquire::Retries "5"; Acquire::Languages "none";' "$@" bookworm "$dir" "${sources[@]}" 2>&1 </dev/null) && return
+    complain "attempt $attempt of mmdebstrap failed: $(tail -n 20 <<<"$log")"
+  done
+  die 1 "cannot create the root file system; check that 'apt-get update' works"
+}

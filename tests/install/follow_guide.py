@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 prefix = Path(sys.argv[1])
-guide = (prefix / "share/doc/kvstore" / "docs/write-a-plugin.md").read_text()
+guide = (prefix / "share/doc/kvstore-server" / "docs/write-a-plugin.md").read_text()
 tutorial = guide.split("\n## ")[1]
 
 
@@ -49,7 +49,7 @@ def run(commands, folder):
     return status, text
 
 
-for document in (prefix / "share/doc/kvstore").rglob("*.md"):
+for document in (prefix / "share/doc/kvstore-server").rglob("*.md"):
     for target in re.findall(r"\]\(([^):#]+)[)#]", document.read_text()):
         assert (document.parent / target).exists(), f"{document} links to {target}"
 

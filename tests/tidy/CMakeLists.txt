@@ -14,6 +14,8 @@ if(KVS_SHELLCHECK)
             scripts/fuzz scripts/common.sh .ci/run tests/tidy/check-format tests/cluster/proxy/through-nginx bench/common.sh bench/idle-watchers
             bench/load-generator bench/request-ids bench/ttl-lateness
             tests/docs/shell.sh tests/docs/provoke.sh tests/docs/bin/kvstore-client
+            scripts/package scripts/build-image deploy/man/make-page deploy/debian/postinst deploy/debian/prerm
+            deploy/debian/postrm tests/package/prepare tests/package/bin/ssh tests/package/bin/scp
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   set_tests_properties(tidy.scripts PROPERTIES LABELS tidy TIMEOUT 120)
 endif()

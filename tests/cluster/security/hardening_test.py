@@ -19,9 +19,9 @@ def test_the_unit_is_valid_and_strict():
     with tempfile.TemporaryDirectory() as folder:
         unit = Path(folder, UNIT.name)
         unit.write_text(UNIT.read_text().replace("=kvstore-server ", f"={SERVER.absolute()} "))
-        done = run("systemd-analyze", "verify", unit, text=True)
+        done = run("systemd-analyze", "verify", "--man=no", unit, text=True)
         assert done.returncode == 0 and UNIT.name not in done.stderr, done
-    done = run("systemd-analyze", "security", "--offline=true", "--threshold=15", UNIT, text=True)
+    done = run("systemd-analyze", "security", "--offline=true", "--threshold=13", UNIT, text=True)
     print(re.search(r"Overall exposure level.*", done.stdout)[0])
     assert done.returncode == 0, done.stdout
 
