@@ -1,4 +1,4 @@
-# Alert rules for Prometheus.  Every metric is explained in host/METRICS.md.
+# Alert rules for Prometheus.  Every metric is explained in host/METRICS.md or docs/backup.md.
 # The package kvstore-server installs the runbook below /usr/share/doc/kvstore-server.
 groups:
   - name: kvstore
@@ -164,3 +164,38 @@ groups:
           summary: "{{ $labels.instance }} has lost audit records or cannot write its audit file"
           action: "The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file."
           runbook: docs/operations.md#kvstoreauditlogincomplete
+      # The remaining rules need the --metrics of kvstore-client backup run.
+      - alert: KvstoreBackupAgentDown
+        expr: max by (name) (last_over_time(kvstore_backup_active[7d])) unless max by (name) (kvstore_backup_active == 1)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "no agent is writing the backup {{ $labels.name }}"
+          action: "Read the agent's log with journalctl -u kvstore-backup, and start it again."
+      - alert: KvstoreBackupChangesOld
+        expr: time() - kvstore_backup_changes_timestamp_seconds > 300 + 2 * kvstore_backup_changes_interval_seconds and kvstore_backup_active == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the backup {{ $labels.name }} lacks the changes of more than 5 minutes"
+          action: "The log of the agent on {{ $labels.instance }} gives the reason. Check the destination and the space in its TMPDIR."
+      - alert: KvstoreBackupBaseOld
+        expr: time() - kvstore_backup_base_timestamp_seconds > 2 * kvstore_backup_base_interval_seconds and kvstore_backup_active == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup {{ $labels.name }} has had no base snapshot for two intervals"
+          action: "The log of the agent on {{ $labels.instance }} gives the reason. The destination and its TMPDIR each need space for a whole snapshot."
+      - alert: KvstoreBackupGap
+        expr: kvstore_backup_gaps_total > 0 unless kvstore_backup_gaps_total == kvstore_backup_gaps_total offset 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup {{ $labels.name }} has a new gap, whose moments cannot be restored"
+          action: "Check with kvstore-client backup list that a new period has begun. If changes were compacted, raise history.bytes_max and history.keep_ms."
+      - alert: KvstoreBackupHistoryShort
+        expr: kvstore_state_compacted_revision > kvstore_state_revision offset 5m and on () kvstore_backup_active
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps less than 5 minutes of history, so a short outage of the backup causes a gap"
+          action: "Raise history.bytes_max or history.keep_ms on all nodes."

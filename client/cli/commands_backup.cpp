@@ -1,10 +1,15 @@
 // backup run, list, prune.
 #include "commands_backup.hpp"
 
+#include <algorithm>
+#include <cctype>
+
 #include <fmt/format.h>
 
+#include "backup/agent/agent.hpp"
 #include "backup/retention.hpp"
 #include "display.hpp"
+#include "event_loop.hpp"
 #include "exit_code.hpp"
 #include "host/secret_file.hpp"
 #include "json_out.hpp"
@@ -155,6 +160,39 @@ int run_backup_prune(const Options& options, client::Client&, Io& io) {
   return kExitDone;
 }
 
+int run_backup_run(const Options& options, client::Client&, Io& io) {
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return fail_locally(options, io, key.status().message());
+  const BackupOptions& given = options.backup;
+  backup::AgentOptions agent{.client = options.client_options(),
+                             .destination = given.destination,
+                             .name = given.name,
+                             .key = *key,
+                             .retention = {},
+                             .metrics_address = given.metrics_address,
+                             .base_interval = given.base,
+                             .base_interval_min = given.base_min,
+                             .changes_interval = given.changes};
+  if (!given.keep.empty()) agent.retention = *backup::parse_retention(given.keep);
+  EventLoop signals;
+  const auto error = backup::run_agent(agent, io.err, [&](backup::Clock::time_point until) {
+    do {
+      const std::optional<siginfo_t> signal = signals.wait(until);
+      if (signal && signal->si_signo != SIGCHLD) return false;
+    } while (backup::Clock::now() < until);
+    return true;
+  });
+  return error ? fail(options, io, *error) : kExitDone;
+}
+
+std::string check_backup_name(const std::string& name) {
+  const auto is_allowed = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+  };
+  if (!name.empty() && name.size() <= 64 && std::ranges::all_of(name, is_allowed)) return "";
+  return "'" + name + "' is not a name of 1 to 64 letters, digits, '-', '_' and '.'";
+}
+
 void add_backup_destination(CLI::App& command, const char* name, Options& options) {
   command
       .add_option(name, options.backup.destination,
@@ -176,6 +214,33 @@ CLI::Option* add_backup_keep(CLI::App& command, Options& options) {
       ->check(
           [](const std::string& text) { return backup::parse_retention(text).status().message(); })
       ->type_name("RULES");
+}
+
+void add_backup_run_command(CLI::App& group, Options& options) {
+  CLI::App& run = add_command(group, options, "run", run_backup_run,
+                              "Store base snapshots and all changes between them, until stopped");
+  BackupOptions& given = options.backup;
+  add_backup_destination(run, "--to", options);
+  add_duration(run, "--base", given.base, 1s, 31 * 24h, "Time between base snapshots")
+      ->default_str("6h");
+  add_duration(run, "--base-min", given.base_min, 1s, 31 * 24h,
+               "Least time between a base and the extra base after a change of users, roles or "
+               "namespaces")
+      ->default_str("5m");
+  add_duration(run, "--changes", given.changes, 50ms, 1h,
+               "Time between change files; a disaster can lose the changes of this time")
+      ->default_str("10s");
+  add_backup_keep(run, options);
+  add_backup_key(run, options);
+  run.add_option("--name", given.name,
+                 "Name of the backup; further agents with this name wait as standbys")
+      ->check(check_backup_name)
+      ->default_str(given.name)
+      ->type_name("NAME");
+  run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
+      ->type_name("HOST:PORT");
+  run.callback(
+      [&options] { require(options.protocol == Protocol::kHttp, "backups need --protocol http"); });
 }
 
 }  // namespace
@@ -206,7 +271,10 @@ Result<BackupSource> open_backup(const Options& options) {
   if (!destination) return destination.status();
   Result<backup::Contents> contents = read_backups(options, **destination);
   if (!contents) return contents.status();
-  if (contents->clusters.size() > 1) {
+  std::ranges::sort(contents->clusters, std::greater(), [](const backup::Catalog& catalog) {
+    return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
+  });
+  if (contents->clusters.size() > 1 && options.command != "backup verify") {
     return invalid(fmt::format(
         "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
         (*destination)->name(), contents->clusters.size()));
@@ -216,6 +284,7 @@ Result<BackupSource> open_backup(const Options& options) {
 
 void add_backup_commands(CLI::App& app, Options& options) {
   CLI::App& group = add_group(app, "backup", "Back up a cluster continuously");
+  add_backup_run_command(group, options);
   add_backup_source(add_command(group, options, "list", run_backup_list,
                                 "Show the moments that can be restored (offline)"),
                     options);

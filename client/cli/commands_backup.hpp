@@ -22,6 +22,8 @@ struct BackupSource {
 };
 
 // Lists --from, and selects --cluster or else the only cluster.  NOT_FOUND if it has no backups.
+// Of several clusters, `backup verify` gets the one with the newest base, so that its timer
+// follows the agent to a restored cluster.
 Result<BackupSource> open_backup(const Options& options);
 
 }  // namespace kvstore::cli

@@ -31,8 +31,11 @@ def servers(cluster):
 
 def call(node, method, path, body=None):
     """Returns the document of a request below /api/v1.  Repeats it during an election."""
+    is_key_write = method != "GET" and path.startswith(("/kv", "/txn"))
+    headers = {"Idempotency-Key": os.urandom(16).hex()} if is_key_write else {}
+
     def attempt():
-        status, text = node.http(method, "/api/v1" + path, body)
+        status, text = node.http(method, "/api/v1" + path, body, headers)
         assert status < 300 or status in (421, 429, 503, 504), (method, path, status, text)
         return status < 300 and [json.loads(text)]
     return wait_for(f"{method} {path}", attempt)[0]
@@ -66,7 +69,8 @@ class Agent:
         Agent._count += 1
         self.cluster, self.destination, self.env = cluster, destination, env or {}
         self.command = [*wrapper, CLIENT, "backup", "run", *servers(cluster), "--to", destination,
-                        "--changes", changes, *flags]
+                        "--changes", changes, *flags,
+                        *([] if "--timeout" in flags else ["--timeout", f"{TIMEOUT}s"])]
         self.log_file, self.process = cluster.dir / f"agent{Agent._count}.log", None
 
     def start(self):

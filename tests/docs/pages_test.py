@@ -5,6 +5,10 @@ Method: runs the page's blocks with real programs.  README.md has the convention
 from page import run_page
 
 
+def test_backup():
+    run_page("docs/backup.md")
+
+
 def test_data_model():
     run_page("docs/data-model.md")
 

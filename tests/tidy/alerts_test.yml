@@ -1,4 +1,4 @@
-# Goal: alerts fire for dead nodes, by name, and not for removed ones; and for certificates.
+# Goal: alerts fire for dead nodes, by name, and not for removed ones; for certificates; and for backups.
 # Method: promtool evaluates deploy/alerts.yml over sample series.
 rule_files: [../../deploy/alerts.yml]
 evaluation_interval: 15s
@@ -107,3 +107,35 @@ tests:
               summary: c has lost audit records or cannot write its audit file
               action: *audit
               runbook: docs/operations.md#kvstoreauditlogincomplete
+  - name: one backup is healthy and has a standby, one is stuck, and one has lost its agent
+    interval: 1m
+    input_series:
+      - {series: 'kvstore_backup_active{name="good",instance="a"}', values: '1x90'}
+      - {series: 'kvstore_backup_active{name="good",instance="b"}', values: '0x90'}
+      - {series: 'kvstore_backup_active{name="stuck",instance="c"}', values: '1x90'}
+      - {series: 'kvstore_backup_active{name="lost",instance="d"}', values: '1x5 stale'}
+      - {series: 'kvstore_backup_changes_timestamp_seconds{name="good",instance="a"}', values: '0+60x90'}
+      - {series: 'kvstore_backup_changes_timestamp_seconds{name="good",instance="b"}', values: '0x90'}
+      - {series: 'kvstore_backup_changes_timestamp_seconds{name="stuck",instance="c"}', values: '0x90'}
+      - {series: 'kvstore_backup_changes_interval_seconds{name="good",instance="a"}', values: '10x90'}
+      - {series: 'kvstore_backup_changes_interval_seconds{name="good",instance="b"}', values: '10x90'}
+      - {series: 'kvstore_backup_changes_interval_seconds{name="stuck",instance="c"}', values: '10x90'}
+      - {series: 'kvstore_backup_base_timestamp_seconds{name="good",instance="a"}', values: '0x90'}
+      - {series: 'kvstore_backup_base_timestamp_seconds{name="stuck",instance="c"}', values: '0x90'}
+      - {series: 'kvstore_backup_base_interval_seconds{name="good",instance="a"}', values: '21600x90'}
+      - {series: 'kvstore_backup_base_interval_seconds{name="stuck",instance="c"}', values: '600x90'}
+      - {series: 'kvstore_backup_gaps_total{name="good",instance="a"}', values: '1x90'}
+      - {series: 'kvstore_backup_gaps_total{name="stuck",instance="c"}', values: '0x60 1x30'}
+      - {series: 'kvstore_state_revision{instance="long"}', values: '10000+100x90'}
+      - {series: 'kvstore_state_revision{instance="short"}', values: '10000+100x90'}
+      - {series: 'kvstore_state_compacted_revision{instance="long"}', values: '4000+100x90'}
+      - {series: 'kvstore_state_compacted_revision{instance="short"}', values: '9800+100x90'}
+    promql_expr_test:
+      - eval_time: 80m
+        expr: count by (alertname, name, instance) (ALERTS{alertname=~"KvstoreBackup.*",alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="KvstoreBackupAgentDown",name="lost"}', value: 1}
+          - {labels: '{alertname="KvstoreBackupChangesOld",name="stuck",instance="c"}', value: 1}
+          - {labels: '{alertname="KvstoreBackupBaseOld",name="stuck",instance="c"}', value: 1}
+          - {labels: '{alertname="KvstoreBackupGap",name="stuck",instance="c"}', value: 1}
+          - {labels: '{alertname="KvstoreBackupHistoryShort",instance="short"}', value: 1}

@@ -28,9 +28,13 @@ std::set<std::string> matches(const std::string& text, const char* pattern) {
   return found;
 }
 
+std::string metric_tables() {
+  return read("host/METRICS.md") + read("docs/backup.md");
+}
+
 // Name and type of every row.
 std::set<std::string> documented() {
-  const std::string table = read("host/METRICS.md");
+  const std::string table = metric_tables();
   std::set<std::string> names = matches(table, R"(\n\| `([a-z_]+)` \| (?:gauge|counter) \|)");
   for (const std::string& name : matches(table, R"(\n\| `([a-z_]+)` \| histogram \|)")) {
     for (const char* suffix : {"_bucket", "_sum", "_count"}) names.insert(name + suffix);
@@ -67,7 +71,7 @@ TEST_CASE("the dashboard is JSON and each panel has a query and a unique id") {
 }
 
 TEST_CASE("counters end in _total, nothing else does, and units are base units") {
-  const std::string table = read("host/METRICS.md");
+  const std::string table = metric_tables();
   for (const std::string& name : matches(table, R"(\n\| `([a-z_]+)` \| counter \|)"))
     CHECK(name.ends_with("_total"));
   for (const std::string& name : matches(table, R"(\n\| `([a-z_]+)` \| (?:gauge|histogram) \|)")) {

@@ -21,6 +21,7 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"admin.bump-revision", Need::kMaintain},
     {"admin.snapshot", Need::kMaintain},
     {"auth.ticket", Need::kBackup},
+    {"namespace.list", Need::kBackup},
     // These also check the owner of the lease.
     {"lease.grant", Need::kUser},
     {"lease.keepalive", Need::kUser},

@@ -214,10 +214,18 @@ Status Leases::check_owner(const Control& control, uint64_t id) const {
   return lease ? ctx_.applied().rules->check_lease(*user, id, lease->owner) : Status();
 }
 
+// Returns null if the caller may see every lease. A backup needs their TTLs, and a snapshot
+// contains them anyway.
+const kv::auth::User* Leases::restricted_reader(const Control& control) const {
+  const kv::auth::User* user = leader_.restricted_user(control);
+  if (user == nullptr) return nullptr;
+  return ctx_.applied().rules->check(*user, kv::auth::Need::kBackup, {}).ok() ? nullptr : user;
+}
+
 // Every user can get a lease without an owner, so it must show only keys that the user can read.
 Status Leases::check_readable(const Control& control, const LeaseClock::Lease& lease,
                               const kv::LeaseKeys& keys) const {
-  const kv::auth::User* user = leader_.restricted_user(control);
+  const kv::auth::User* user = restricted_reader(control);
   if (user == nullptr || lease.owner != 0) return Status();
   for (const std::string& key : keys.keys) {
     if (ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok()) continue;
@@ -246,7 +254,7 @@ void Leases::serve_list(ControlPtr control) {
     return reject(std::move(control),
                   invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));
   }
-  const kv::auth::User* user = leader_.restricted_user(*control);
+  const kv::auth::User* user = restricted_reader(*control);
   std::vector<LeaseClock::Lease> leases = user != nullptr
                                               ? clock_.list_for(user->number, after, limit + 1)
                                               : clock_.list(after, limit + 1);
@@ -263,7 +271,7 @@ void Leases::serve_get(ControlPtr control) {
   Status status = wanted ? after.status() : wanted.status();
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
-  if (status.ok()) status = check_owner(*control, id);
+  if (status.ok() && restricted_reader(*control) != nullptr) status = check_owner(*control, id);
   if (status.ok() && (!lease || lease->ends)) status = kv::lease_not_found(id);
   if (!status.ok()) return reject(std::move(control), status);
   const uint64_t number =
@@ -279,7 +287,8 @@ void Leases::serve_get(ControlPtr control) {
           }
           // The rules or the lease may have changed while the keys were read.
           Status allowed = leader_.check(*call);
-          if (allowed.ok()) allowed = check_owner(*call, lease->id);
+          if (allowed.ok() && restricted_reader(*call) != nullptr)
+            allowed = check_owner(*call, lease->id);
           if (allowed.ok()) allowed = check_readable(*call, *lease, *keys);
           if (!allowed.ok()) return call->fail(allowed);
           ordered_json out = to_json(*lease);

@@ -46,6 +46,7 @@ class Leases {
   void revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted);
   void confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr));
   Status check_owner(const Control& control, uint64_t id) const;
+  const kv::auth::User* restricted_reader(const Control& control) const;
   Status check_readable(const Control& control, const LeaseClock::Lease& lease,
                         const kv::LeaseKeys& keys) const;
   void serve_revoke(ControlPtr control);

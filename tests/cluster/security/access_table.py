@@ -14,6 +14,7 @@ USER = frozenset()
 READ, WRITE, GRANT, READ_ALL, MAINTAIN, MEMBERS, BACKUP, ROOT, LEASE_OWNER = (
     frozenset([name]) for name in
     "read write grant read-all maintain members backup root lease-owner".split())
+LEASE_READER = frozenset(["lease-reader"])  # the owner, or the capability "backup"
 
 
 class Row(NamedTuple):
@@ -58,7 +59,7 @@ API = {
 
     "POST /leases": Row(USER, sends({"ttl": "1h"}), "lease.grant"),
     "GET /leases": Row(USER, verb="lease.list"),
-    "GET /leases/{id}": Row(LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.get"),
+    "GET /leases/{id}": Row(LEASE_READER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.get"),
     "POST /leases/{id}/keepalive": Row(
         LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}/keepalive"}, "lease.keepalive"),
     "DELETE /leases/{id}": Row(
@@ -79,7 +80,7 @@ API = {
     "POST /admin/snapshot": Row(MAINTAIN, verb="admin.snapshot"),
     "GET /admin/snapshot": Row(BACKUP),
 
-    "GET /namespaces": Row(ROOT, verb="namespace.list"),
+    "GET /namespaces": Row(BACKUP, verb="namespace.list"),
     "GET /namespaces/{prefix}": Row(ROOT, lambda s: {"path": s.namespace()}, "namespace.get"),
     "PUT /namespaces/{prefix}": Row(ROOT, at("/namespaces/new", {"keys_max": 1}), "namespace.put"),
     "DELETE /namespaces/{prefix}": Row(ROOT, lambda s: {"path": s.namespace()}, "namespace.delete"),
@@ -149,7 +150,7 @@ GRPC = service(
     LeaseGrant=Row(USER, fields(TTL=3600)),
     LeaseRevoke=Row(LEASE_OWNER, lambda s: {"ID": s.lease()}),
     LeaseKeepAlive=Row(LEASE_OWNER, lambda s: {"ID": s.lease()}),
-    LeaseTimeToLive=Row(LEASE_OWNER, lambda s: {"ID": s.lease(), "keys": True}),
+    LeaseTimeToLive=Row(LEASE_READER, lambda s: {"ID": s.lease(), "keys": True}),
     LeaseLeases=Row(USER),
 ) | service(
     "v3lockpb.Lock",
@@ -216,7 +217,7 @@ GRPC = service(
     Watch=Row(READ, fields(range=KEYS, from_revision=2)),
     GrantLease=Row(USER, fields(ttl_ms=3_600_000)),
     KeepAlive=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
-    GetLease=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
+    GetLease=Row(LEASE_READER, lambda s: {"id": s.lease()}),
     RevokeLease=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
     ListLeases=Row(USER),
     ClusterStatus=Row(USER),

@@ -170,7 +170,9 @@ def test_another_users_lease():
             with etcd_denied():
                 attempt()
         equal(node.state(), before)
-        for client, is_listed in ((owner, True), (node.root, True), (other, False)):
+        backup = node.user(capabilities=["backup"])
+        equal(succeed(backup, "GET", f"/leases/{lease}")["ttl_ms"], 3_600_000)
+        for client, is_listed in ((owner, True), (node.root, True), (backup, True), (other, False)):
             leases = succeed(client, "GET", "/leases")["leases"]
             equal(lease in [one["id"] for one in leases], is_listed)
             equal(lease in [one.ID for one in client.lease.LeaseLeases().leases], is_listed)

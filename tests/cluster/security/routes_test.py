@@ -47,7 +47,7 @@ class Scene:
 
     def user(self, needs):
         """Returns a client that has exactly these permissions."""
-        if needs in (table.ROOT, table.LEASE_OWNER):
+        if needs in (table.ROOT, table.LEASE_OWNER, table.LEASE_READER):
             return self.root if needs == table.ROOT else self._owner
         if needs not in self._users:
             access = needs & set(ACCESS)
@@ -119,7 +119,7 @@ class Scene:
         if row.needs:
             attempts.append((self.user(table.USER), DENIED))
         for need in row.needs or ():
-            lacks = {"read", "read-all"} if need == "read" else {need}
+            lacks = {"read": {"read", "read-all"}, "lease-reader": {"backup"}}.get(need, {need})
             attempts.append((self.user(EVERYTHING - lacks), DENIED))
         before = self._node.state()
         for number, (client, expected) in enumerate(attempts):

@@ -18,3 +18,5 @@ kvs_test(client_bench_test LABEL unit
 
 kvs_test(client_text_test LABEL unit SOURCES text_test.cpp LINK kvstore_client kvstore::sdk)
 target_include_directories(client_text_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../../../client/lib)
+
+kvs_test(client_backup_test LABEL unit SOURCES backup_test.cpp LINK kvstore_client_backup)

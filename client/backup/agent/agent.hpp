@@ -1,0 +1,37 @@
+// The backup agent, which `kvstore-client backup run` runs.  README.md describes its threads.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <ostream>
+#include <string>
+
+#include <kvstore/client/client.hpp>
+
+#include "backup/retention.hpp"
+#include "seal/cipher.hpp"
+
+namespace kvstore::backup {
+
+using Clock = std::chrono::steady_clock;
+
+struct AgentOptions {
+  client::ClientOptions client;
+  std::string destination;  // must be valid for Destination::open()
+  std::string name;         // of the agents with one name, only one is active
+  seal::KeyPtr key;         // may be null
+  std::optional<Retention> retention;
+  std::string metrics_address;  // empty: none
+  std::chrono::milliseconds base_interval{}, base_interval_min{}, changes_interval{};
+};
+
+// Waits until the given time.  Returns false at once if the agent must stop.
+using AgentWait = std::function<bool(Clock::time_point until)>;
+
+// Runs until `wait` returns false, and then stores the remaining changes.  Returns early with an
+// error that repeating cannot fix, such as a missing permission.  Other errors are logged.
+std::optional<client::Error> run_agent(const AgentOptions& options, std::ostream& log,
+                                       const AgentWait& wait);
+
+}  // namespace kvstore::backup

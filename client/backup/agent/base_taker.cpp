@@ -1,0 +1,156 @@
+#include "backup/agent/base_taker.hpp"
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "backup/store.hpp"
+#include "seal/sealed_file.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::backup {
+namespace {
+
+// Returns a text that changes with the access rules and with the quotas of namespaces.
+client::Result<std::string> read_settings(client::Client& client) {
+  const auto auth = client.auth_json("GET", "");
+  if (!auth) return auth;
+  const auto namespaces = client.namespaces_json("GET", "");
+  if (!namespaces) return namespaces;
+  nlohmann::json settings = nlohmann::json::parse(*namespaces);
+  for (nlohmann::json& space : settings["namespaces"]) {
+    if (!space.is_object()) continue;
+    space.erase("keys");
+    space.erase("bytes");
+  }
+  return settings["namespaces"].dump() + nlohmann::json::parse(*auth)["rules_revision"].dump();
+}
+
+// Verifies and encrypts a snapshot on its way to a scratch file.
+struct BaseDownload {
+  BaseDownload(ScratchFile scratch, const seal::KeyPtr& key) : file(std::move(scratch)) {
+    if (key) encrypter.emplace(key);
+  }
+
+  Status feed(Bytes bytes) {
+    if (Status s = reader.feed(bytes); !s.ok()) return s;
+    return file.append(encrypter ? encrypter->feed(bytes) : bytes);
+  }
+
+  Status finish() {
+    if (Status s = reader.finish(); !s.ok() || !encrypter) return s;
+    return file.append(encrypter->finish());
+  }
+
+  ScratchFile file;
+  std::optional<seal::FileWriter> encrypter;
+  wire::SnapshotFileReader reader;
+};
+
+}  // namespace
+
+BaseTaker::~BaseTaker() {
+  session_.stop();
+  thread_.join();
+}
+
+void BaseTaker::run() {
+  const std::chrono::milliseconds tick = tick_of(session_.options);
+  for (size_t server = 0; !session_.is_stopped(); ++server) {
+    auto client = session_.connect(server);
+    if (!client) session_.monitor.log_failure("take a base", client.error());
+    while (client && step(*client) && session_.sleep(tick, /*wakes_at_gap=*/true)) continue;
+    session_.sleep(pause_ticks_ * tick);
+  }
+}
+
+bool BaseTaker::step(client::Client& client) {
+  // Pruning comes first, because the destination may be full.
+  if (Clock::now() >= next_check_) check_catalog();
+  const client::Result<std::string> settings = read_settings(client);
+  if (!settings) {
+    session_.monitor.log_failure("read the access rules and namespaces", settings.error());
+    return false;
+  }
+  const char* reason = reason_for_base(*settings);
+  if (reason == nullptr) return true;
+  const Clock::time_point began = Clock::now();
+  const bool is_stored = take_base(client, reason);
+  // A failed attempt may have downloaded the whole state, so the pauses grow.
+  pause_ticks_ = is_stored ? 1 : std::min(2 * pause_ticks_, kIdleIntervals);
+  if (!is_stored) return false;
+  last_base_ = began;
+  base_settings_ = *settings;
+  check_catalog();
+  return true;
+}
+
+const char* BaseTaker::reason_for_base(const std::string& settings) const {
+  if (!last_base_) return "start";
+  if (session_.is_base_required()) return "gap";
+  const Clock::duration age = Clock::now() - *last_base_;
+  if (age >= session_.options.base_interval) return "schedule";
+  if (settings == base_settings_ || age < session_.options.base_interval_min) return nullptr;
+  return "users, roles or namespaces changed";
+}
+
+bool BaseTaker::take_base(client::Client& client, const char* reason) {
+  Monitor& monitor = session_.monitor;
+  std::optional<BaseDownload> download;
+  Status status;
+  const auto saved = client.save_snapshot({}, [&](uint64_t offset, Bytes bytes) {
+    // After a failover, another server sends its own snapshot.
+    if (offset == 0) {
+      Result<ScratchFile> scratch = ScratchFile::create();
+      status = scratch.status();
+      if (scratch) download.emplace(std::move(*scratch), session_.options.key);
+    }
+    if (status.ok()) status = download->feed(bytes);
+    return status.ok();
+  });
+  if (status.ok() && !saved) {
+    monitor.log_failure("download a base", saved.error());
+    return false;
+  }
+  if (status.ok()) status = download->finish();
+  BaseFile base;
+  if (status.ok()) {
+    const wire::SnapshotFileHeader& header = *download->reader.header();
+    base = {header.revision, header.created_ms, download->file.bytes()};
+    status = session_.destination->put(session_.cluster + "/" + base.name(), download->file);
+  }
+  if (!status.ok()) {
+    if (!session_.is_stopped()) monitor.log_failure("store a base", status.message());
+    return false;
+  }
+  monitor.set_base(base);
+  monitor.log(fmt::format("stored a base ({}): revision {}, {} keys, {} bytes", reason,
+                          base.revision, download->reader.keys(), base.bytes));
+  return true;
+}
+
+void BaseTaker::check_catalog() {
+  Monitor& monitor = session_.monitor;
+  next_check_ = Clock::now() + kIdleIntervals * tick_of(session_.options);
+  // Read this first, because the listing may lack the files that are stored meanwhile.
+  const uint64_t stored = std::max(monitor.stored_revision.load(), monitor.base_revision.load());
+  const Result<Contents> contents = read_contents(*session_.destination);
+  if (session_.is_stopped()) return;
+  if (!contents) return monitor.log_failure("list the backups", contents.status().message());
+  const Catalog catalog = contents->of(session_.cluster);
+  if (!catalog.verified.empty()) monitor.verified_time_ms = catalog.verified.back().base_time_ms;
+  const Result<Chain> chain = catalog.newest_chain();
+  if (last_base_ && !session_.is_base_required() && (!chain || chain->last_revision() < stored)) {
+    ++monitor.gaps;
+    monitor.log(fmt::format("gap: files before revision {} have disappeared from {}", stored,
+                            session_.destination->name()));
+    monitor.set_base({});
+  }
+  if (!session_.options.retention) return;
+  const std::vector<StoredFile> obsolete = obsolete_files(catalog, *session_.options.retention);
+  const Status status = remove_files(*session_.destination, obsolete);
+  if (!status.ok() && !session_.is_stopped()) monitor.log_failure("prune", status.message());
+  if (status.ok() && !obsolete.empty())
+    monitor.log(fmt::format("pruned {} files", obsolete.size()));
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,79 @@
+#include "backup/agent/metrics_server.hpp"
+
+#include <Poco/Net/HTTPRequestHandler.h>
+#include <Poco/Net/HTTPServer.h>
+#include <Poco/Net/HTTPServerRequest.h>
+#include <Poco/Net/HTTPServerResponse.h>
+#include <Poco/ThreadPool.h>
+
+namespace kvstore::backup {
+namespace {
+
+namespace net = Poco::Net;
+
+constexpr int kScrapesMax = 4;
+constexpr long kScrapeTimeoutSeconds = 5;
+
+struct MetricsHandler final : net::HTTPRequestHandler {
+  explicit MetricsHandler(const Monitor& source) : monitor(source) {}
+
+  void handleRequest(net::HTTPServerRequest& request, net::HTTPServerResponse& response) override {
+    const bool is_known = request.getURI().substr(0, request.getURI().find('?')) == "/metrics";
+    const std::string body = is_known ? monitor.metrics_text() : "The only path is /metrics.\n";
+    if (!is_known) response.setStatusAndReason(net::HTTPResponse::HTTP_NOT_FOUND);
+    response.setContentType("text/plain; version=0.0.4");
+    response.sendBuffer(body.data(), body.size());
+  }
+
+  const Monitor& monitor;
+};
+
+struct MetricsFactory final : net::HTTPRequestHandlerFactory {
+  explicit MetricsFactory(const Monitor& source) : monitor(source) {}
+
+  net::HTTPRequestHandler* createRequestHandler(const net::HTTPServerRequest&) override {
+    return new MetricsHandler(monitor);
+  }
+
+  const Monitor& monitor;
+};
+
+class PocoMetricsServer final : public MetricsServer {
+ public:
+  PocoMetricsServer(const net::ServerSocket& socket, const Monitor& monitor)
+      : server_(new MetricsFactory(monitor), threads_, socket, parameters()) {
+    server_.start();
+  }
+  ~PocoMetricsServer() override {
+    server_.stopAll(/*abortCurrent=*/true);
+    threads_.joinAll();
+  }
+
+ private:
+  static net::HTTPServerParams::Ptr parameters() {
+    net::HTTPServerParams::Ptr out = new net::HTTPServerParams;
+    out->setKeepAlive(false);
+    out->setTimeout(Poco::Timespan(kScrapeTimeoutSeconds, 0));
+    return out;
+  }
+
+  Poco::ThreadPool threads_{1, kScrapesMax};
+  net::HTTPServer server_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<MetricsServer>> MetricsServer::start(const std::string& address,
+                                                            const Monitor& monitor) {
+  try {
+    net::ServerSocket socket;
+    socket.bind(net::SocketAddress(address), /*reuseAddress=*/true, /*reusePort=*/false);
+    socket.listen();
+    return {std::make_unique<PocoMetricsServer>(socket, monitor)};
+  } catch (const Poco::Exception& error) {
+    return invalid("cannot listen on '" + address + "' (" + error.displayText() +
+                   "): give --metrics a free HOST:PORT");
+  }
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,46 @@
+// The log and the figures of an agent.  All functions are [any-thread].
+#pragma once
+
+#include <atomic>
+#include <mutex>
+
+#include "backup/agent/agent.hpp"
+
+namespace kvstore::backup {
+
+class Monitor {
+ public:
+  Monitor(const AgentOptions& options, std::ostream& log) : options_(options), log_(log) {}
+
+  void log(const std::string& line);
+  // Logs and counts a failed attempt.  `action` is a text such as "store the changes".
+  void log_failure(const std::string& action, const std::string& reason);
+  // Like log_failure(), but an error that repeating cannot fix is kept for fatal_error() instead.
+  void log_failure(const std::string& action, const client::Error& error);
+  std::optional<client::Error> fatal_error();
+
+  void set_base(const BaseFile& base);
+  // The value of the status key.
+  std::string status_json(const std::string& destination) const;
+  // The metrics in the text format of Prometheus.
+  std::string metrics_text() const;
+
+  // Times are Unix times.  0 means unknown.
+  std::atomic<bool> is_active{false};
+  std::atomic<uint64_t> base_revision{0}, base_time_ms{0}, base_bytes{0};  // of the newest base
+  std::atomic<uint64_t> verified_time_ms{0};  // of the newest verified base
+  std::atomic<uint64_t> stored_revision{0};   // the end of the newest change file
+  std::atomic<uint64_t> changes_time_ms{0};   // all changes before it can be restored
+  std::atomic<uint64_t> gaps{0};
+
+ private:
+  const AgentOptions& options_;
+  std::atomic<uint64_t> failures_{0};
+  std::mutex mutex_;
+  std::ostream& log_;
+  std::optional<client::Error> fatal_error_;
+};
+
+uint64_t unix_time_ms();
+
+}  // namespace kvstore::backup

@@ -1,0 +1,277 @@
+#include "backup/agent/recorder.hpp"
+
+#include <fmt/format.h>
+
+namespace kvstore::backup {
+namespace {
+
+// A file ends with the revision that reaches this size.
+constexpr uint64_t kChangeFileBytesMax = 32 << 20;
+
+// The watch was ended on purpose.  This is not logged.
+const client::Error kWatchEnded{client::ErrorKind::kCancelled, "cancelled", "the watch was ended"};
+
+// A watch omits values above 1 MiB.
+std::optional<client::Error> read_large_value(client::Client& client, const client::Change& change,
+                                              std::string* value) {
+  client::ReadOptions options;
+  options.revision = change.revision;
+  value->reserve(change.item.value_bytes);
+  const auto got = client.get(change.item.key, options, [&](uint64_t offset, Bytes bytes) {
+    value->resize(offset);
+    value->append(bytes);
+    return true;
+  });
+  // If the key is missing, a later change of the same revision deletes it.
+  if (got || got.error().kind == client::ErrorKind::kNotFound) return std::nullopt;
+  return got.error();
+}
+
+}  // namespace
+
+Recorder::Recorder(Session& session, uint64_t revision)
+    : session_(session),
+      monitor_(session.monitor),
+      first_(revision + 1),
+      position_(revision),
+      watch_thread_([this] { run_watches(); }),
+      upload_thread_([this] { run_uploads(); }) {}
+
+Recorder::~Recorder() {
+  session_.stop();
+  {
+    const Lock lock(mutex_);
+    watch_cancel_.cancel();
+    changed_.notify_all();
+  }
+  watch_thread_.join();
+  upload_thread_.join();
+}
+
+void Recorder::check_progress(uint64_t revision) {
+  const Lock lock(mutex_);
+  if (awaited_revision_ <= position_ || is_recording_) {
+    awaited_revision_ = revision;
+    awaited_since_ = Clock::now();
+  } else if (Clock::now() - awaited_since_ > patience_of(session_.options)) {
+    monitor_.log(fmt::format("revision {} has not arrived: trying the next server", position_ + 1));
+    awaited_revision_ = 0;
+    watch_cancel_.cancel();
+  }
+}
+
+bool Recorder::flush(uint64_t revision, Clock::time_point deadline) {
+  Lock lock(mutex_);
+  is_flushing_ = true;
+  // Leave time for the upload.
+  const Clock::time_point now = Clock::now();
+  changed_.wait_until(lock, now + (deadline - now) / 2, [&] { return position_ >= revision; });
+  const uint64_t wanted = has_revisions() ? position_ : closed_revision_;
+  const bool is_complete = position_ >= revision;
+  is_urgent_ = true;
+  changed_.notify_all();
+  return changed_.wait_until(lock, deadline, [&] { return monitor_.stored_revision >= wanted; }) &&
+         is_complete;
+}
+
+void Recorder::run_watches() {
+  for (size_t server = 0; !session_.is_stopped(); ++server) {
+    auto watcher = session_.connect(server), reader = session_.connect(server);
+    Failure failure = !watcher ? watcher.error() : !reader ? reader.error() : Failure();
+    if (!failure) failure = watch(*watcher, *reader);
+    if (failure && failure->code == "compacted") failure = skip_gap(*reader);
+    if (!failure) continue;
+    monitor_.log_failure("record the changes", *failure);
+    session_.sleep(tick_of(session_.options));
+  }
+}
+
+Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reader) {
+  client::WatchOptions options;
+  options.with_origin = true;
+  options.on_progress = [this](uint64_t revision) {
+    const Lock lock(mutex_);
+    if (watch_cancel_.is_cancelled() || is_in_revision_) return;
+    position_ = std::max(position_, revision);
+    changed_.notify_all();
+  };
+  Lock lock(mutex_);
+  if (session_.is_stopped()) return kWatchEnded;
+  watch_cancel_ = client::CancelToken();
+  watcher.limit_calls({.deadline = {}, .cancel = watch_cancel_});
+  options.from_revision = position_ + 1;
+  awaited_revision_ = 0;
+  lock.unlock();
+  Failure failure;
+  const auto end = watcher.watch(options, [&](const client::Change& change) {
+    failure = record(reader, change);
+    return !failure;
+  });
+  lock.lock();
+  is_recording_ = false;
+  if (is_in_revision_) discard_file();
+  return end ? failure : end.error();
+}
+
+Recorder::Failure Recorder::record(client::Client& reader, const client::Change& change) {
+  {
+    const Lock lock(mutex_);
+    is_recording_ = true;
+  }
+  const client::Item& item = change.item;
+  Change out{.is_delete = change.kind == client::ChangeKind::kDelete,
+             .expired = change.expired,
+             .revision = change.revision,
+             .time_ms = change.time_ms != 0 ? change.time_ms : unix_time_ms(),
+             .user = change.user,
+             .key = item.key,
+             .value = item.value,
+             .create_revision = item.create_revision,
+             .version = item.version,
+             .lease = item.lease,
+             .ttl_ms = static_cast<uint64_t>(item.ttl.count())};
+  if (item.key.starts_with(kStatusPrefix)) return append(out, change.more);
+  std::string large_value;
+  if (item.value_omitted) {
+    if (Failure failure = read_large_value(reader, change, &large_value)) return failure;
+    out.value = large_value;
+  }
+  if (item.lease != 0) {
+    if (Clock::now() >= leases_expire_) {
+      leases_ = {};
+      leases_expire_ = Clock::now() + patience_of(session_.options);
+    }
+    const auto ttl_ms = leases_.ttl_ms(reader, item.lease, change.revision);
+    if (!ttl_ms) return ttl_ms.error();
+    out.ttl_ms = *ttl_ms;
+  }
+  return append(out, change.more);
+}
+
+Recorder::Failure Recorder::append(const Change& change, bool more) {
+  Lock lock(mutex_);
+  while (!is_in_revision_ && !watch_cancel_.is_cancelled() && writer_ &&
+         writer_->file().bytes() >= kChangeFileBytesMax) {
+    is_urgent_ = true;
+    changed_.notify_all();
+    changed_.wait(lock);
+  }
+  if (watch_cancel_.is_cancelled()) return kWatchEnded;
+  is_recording_ = false;
+  awaited_revision_ = 0;
+  is_in_revision_ = true;
+  if (!change.key.starts_with(kStatusPrefix)) {
+    Status status = open_file();
+    if (status.ok()) status = writer_->add(change);
+    if (!status.ok()) return client::Error{client::ErrorKind::kRefused, "io", status.message()};
+  }
+  time_ms_ = std::max(time_ms_, change.time_ms);
+  if (more) return std::nullopt;
+  is_in_revision_ = false;
+  position_ = change.revision;
+  if (must_close_) close_file();
+  if (is_flushing_) changed_.notify_all();
+  return std::nullopt;
+}
+
+Recorder::Failure Recorder::skip_gap(client::Client& reader) {
+  Lock lock(mutex_);
+  // A file has no gaps, so the open one must end here.
+  while (has_revisions() && !session_.is_stopped()) {
+    is_urgent_ = true;
+    changed_.notify_all();
+    changed_.wait(lock);
+  }
+  const uint64_t missing = position_ + 1;
+  lock.unlock();
+  // The history may still continue the newest base.
+  uint64_t revision = monitor_.base_revision;
+  if (revision < missing) {
+    const auto current = read_current(reader);
+    if (!current) return current.error();
+    revision = current->revision;
+  }
+  ++monitor_.gaps;
+  monitor_.log(fmt::format(
+      "gap: revision {} was compacted before it was read; the changes continue after revision {}. "
+      "To avoid gaps, let the servers keep more history (history.*)",
+      missing, revision));
+  session_.require_base(revision);
+  lock.lock();
+  first_ = revision + 1;
+  discard_file();
+  return std::nullopt;
+}
+
+Status Recorder::open_file() {
+  if (writer_) return Status();
+  Result<ScratchFile> scratch = ScratchFile::create();
+  if (!scratch) return scratch.status();
+  writer_ = std::make_unique<ChangeWriter>(std::move(*scratch), session_.cluster, first_,
+                                           session_.options.key);
+  return Status();
+}
+
+void Recorder::close_file() {
+  const Status opened = open_file();
+  const Result<ChangeFile> file = opened.ok() ? writer_->finish(position_, time_ms_) : opened;
+  if (file) {
+    closed_ = ClosedFile{std::move(writer_), *file};
+    closed_revision_ = position_;
+    first_ = position_ + 1;
+  } else {
+    monitor_.log_failure("record the changes", file.status().message());
+    watch_cancel_.cancel();
+  }
+  discard_file();
+}
+
+void Recorder::discard_file() {
+  writer_.reset();
+  position_ = first_ - 1;
+  time_ms_ = 0;
+  is_in_revision_ = must_close_ = false;
+  changed_.notify_all();
+}
+
+void Recorder::run_uploads() {
+  const std::chrono::milliseconds interval = session_.options.changes_interval;
+  Lock lock(mutex_);
+  Clock::time_point due = Clock::now() + interval, last_file = Clock::now();
+  while (!session_.is_stopped()) {
+    changed_.wait_until(lock, due, [&] { return is_urgent_ || session_.is_stopped(); });
+    due = Clock::now() + interval;
+    const bool is_urgent = std::exchange(is_urgent_, false);
+    if (!has_revisions()) continue;
+    if (!writer_ && !is_urgent && Clock::now() < last_file + kIdleIntervals * interval) {
+      // Only status keys have changed, so the stored files still have all data.
+      if (!is_in_revision_ && !session_.is_base_required()) monitor_.changes_time_ms = time_ms_;
+      continue;
+    }
+    must_close_ = true;
+    if (!is_in_revision_) close_file();
+    changed_.wait(lock, [&] { return !must_close_ || session_.is_stopped(); });
+    if (const std::optional<ClosedFile> closed = std::exchange(closed_, std::nullopt)) {
+      lock.unlock();
+      upload(*closed);
+      lock.lock();
+      last_file = Clock::now();
+      changed_.notify_all();
+    }
+  }
+}
+
+void Recorder::upload(const ClosedFile& closed) {
+  const std::string path = session_.cluster + "/" + closed.file.name();
+  do {
+    const Status status = session_.destination->put(path, closed.writer->file());
+    if (status.ok()) {
+      monitor_.stored_revision = closed.file.last;
+      if (!session_.is_base_required()) monitor_.changes_time_ms = closed.file.time_ms;
+      return;
+    }
+    if (!session_.is_stopped()) monitor_.log_failure("store the changes", status.message());
+  } while (session_.sleep(tick_of(session_.options)));
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,50 @@
+#include "backup/agent/session.hpp"
+
+namespace kvstore::backup {
+
+client::Result<client::TxnResult> read_current(client::Client& client, const std::string& key) {
+  client::Txn txn;
+  txn.then_ops = {client::Operation::get(key)};
+  auto read = client.txn(txn);
+  if (!read || (read->results.size() == 1 && is_cluster_id(read->info.cluster))) return read;
+  return client::Error{client::ErrorKind::kMalformedResponse, "malformed_response",
+                       read->info.server + " did not report its cluster id"};
+}
+
+Session::Session(const AgentOptions& agent_options, Monitor& agent_monitor, std::string cluster_id)
+    : options(agent_options),
+      monitor(agent_monitor),
+      cluster(std::move(cluster_id)),
+      destination(Destination::open(options.destination).value()) {}
+
+client::Result<client::Client> Session::connect(size_t first_server) const {
+  client::ClientOptions own = options.client;
+  own.cluster = cluster;
+  const auto first = static_cast<std::ptrdiff_t>(first_server % own.servers.size());
+  std::rotate(own.servers.begin(), own.servers.begin() + first, own.servers.end());
+  auto client = client::Client::create(own);
+  if (client) client->limit_calls({.deadline = {}, .cancel = cancel_});
+  return client;
+}
+
+void Session::stop() {
+  destination->cancel();
+  const std::lock_guard lock(mutex_);
+  cancel_.cancel();
+  changed_.notify_all();
+}
+
+bool Session::sleep(std::chrono::milliseconds duration, bool wakes_at_gap) {
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, duration,
+                    [&] { return is_stopped() || (wakes_at_gap && is_base_required()); });
+  return !is_stopped();
+}
+
+void Session::require_base(uint64_t revision) {
+  const std::lock_guard lock(mutex_);
+  required_revision_ = std::max(required_revision_.load(), revision);
+  changed_.notify_all();
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,63 @@
+// The state that the threads of an agent share while it is active for one cluster.
+#pragma once
+
+#include <algorithm>
+#include <condition_variable>
+
+#include "backup/agent/monitor.hpp"
+
+namespace kvstore::backup {
+
+// The keys below this prefix belong to agents.  Change files omit them.
+inline constexpr Bytes kStatusPrefix = "_kvstore/backup/";
+// After this many intervals, an idle cluster gets a change file, and the catalog is checked.
+inline constexpr int kIdleIntervals = 30;
+
+// The time between two writes of the status key, and between two attempts after a failure.
+inline std::chrono::milliseconds tick_of(const AgentOptions& options) {
+  return std::min<std::chrono::milliseconds>(options.changes_interval, std::chrono::seconds(10));
+}
+
+// The time after which an agent or a server that makes no progress is replaced.
+inline std::chrono::milliseconds patience_of(const AgentOptions& options) {
+  return std::max<std::chrono::milliseconds>(3 * tick_of(options), std::chrono::seconds(2));
+}
+
+// Reads `key` linearizably.  The result also has the revision and the id of the cluster.
+client::Result<client::TxnResult> read_current(client::Client& client,
+                                               const std::string& key = std::string(kStatusPrefix));
+
+// All functions are [any-thread].
+class Session {
+ public:
+  Session(const AgentOptions& agent_options, Monitor& agent_monitor, std::string cluster_id);
+
+  // Returns a client of this cluster whose calls end at stop().  It tries the server with the index
+  // `first_server` first.  Fails if the TLS files have become unreadable.
+  client::Result<client::Client> connect(size_t first_server = 0) const;
+
+  // Ends all transfers and waits.
+  void stop();
+  bool is_stopped() const { return cancel_.is_cancelled(); }
+  // Returns false if the session was stopped.  Returns early if `wakes_at_gap` and a base is
+  // required.
+  bool sleep(std::chrono::milliseconds duration, bool wakes_at_gap = false);
+
+  // Records that the changes up to `revision` are incomplete.
+  void require_base(uint64_t revision);
+  // Returns true if no base continues into the changes that are being recorded.
+  bool is_base_required() const { return monitor.base_revision < required_revision_; }
+
+  const AgentOptions& options;
+  Monitor& monitor;
+  const std::string cluster;
+  const std::unique_ptr<Destination> destination;
+
+ private:
+  const client::CancelToken cancel_;
+  std::atomic<uint64_t> required_revision_{1};  // every base has at least revision 1
+  std::mutex mutex_;
+  std::condition_variable changed_;
+};
+
+}  // namespace kvstore::backup

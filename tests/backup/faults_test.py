@@ -1,0 +1,257 @@
+"""Goal: no fault of the agent, the cluster or the destination makes a backup wrong or stops it.
+
+Method: causes the fault, lets the agent continue, and compares the files with the history of the
+cluster.  A script named rclone stands in for a destination that hangs, fails or damages data.
+"""
+import contextlib
+import os
+import random
+import signal
+import threading
+from pathlib import Path
+
+from agent import CALM, Agent, call, client, put, read_change_file
+from checks import check_complete, recorded, status
+from harness import MIB, Cluster, equal
+
+# The operations of the agent on a local folder.  Each one first runs the file "hook".
+RCLONE = """#!/bin/bash
+operation=$1
+while [ "$1" != -- ]; do shift; done
+path=${2#remote:}
+. "$(dirname "$0")/hook"
+case $operation in
+  lsf) [ -d "$path" ] || exit 3; find "$path" -ignore_readdir_race -type f -printf '%s;%P\\n' ;;
+  rcat) mkdir -p "${path%/*}"; cat > "$path" ;;
+  cat) cat "$path" ;;
+  moveto) mv "$path" "${3#remote:}" ;;
+  delete) cd "$path" && xargs rm -f ;;
+esac
+"""
+
+
+class ScriptedAgent(Agent):
+    """An agent that reaches its directory through RCLONE."""
+
+    def __init__(self, cluster, *flags):
+        self.bin = cluster.dir / "bin"
+        self.bin.mkdir()
+        (self.bin / "rclone").write_text(RCLONE)
+        (self.bin / "rclone").chmod(0o700)
+        self.hook("")
+        super().__init__(cluster, f"rclone:remote:{cluster.dir}/to", *flags,
+                         env={"PATH": f"{self.bin}:{os.environ['PATH']}"})
+        self.destination = cluster.dir / "to"
+
+    def hook(self, text):
+        (self.bin / "new").write_text(text)
+        (self.bin / "new").rename(self.bin / "hook")
+
+    @contextlib.contextmanager
+    def blocking(self, suffix):
+        """Uploads of such files hang.  Yields a function that waits for the first of them."""
+        gate, reached = self.bin / "gate", self.bin / "reached"
+        gate.touch()
+        self.hook(f'[[ $operation$path == rcat*{suffix}.* ]] && touch {reached} && '
+                  f'while [ -e {gate} ]; do sleep 0.05; done')
+        try:
+            yield lambda: self.wait_until("the upload", reached.exists)
+        finally:
+            gate.unlink()
+
+
+@contextlib.contextmanager
+def writing(node):
+    """Writes transactions of several keys in the background."""
+    stopped = threading.Event()
+
+    def write():
+        while not stopped.wait(0.02):
+            node.http("POST", "/api/v1/txn",
+                      {"then": [{"op": "put", "key": f"k{n}", "text": "v"} for n in range(3)]})
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
+
+
+def release_key(node):
+    """Saves the time until the lease of a dead agent expires."""
+    call(node, "DELETE", "/kv/_kvstore/backup/default")
+
+
+def test_kill_at_each_step():
+    steps = [("rcat", ""), ("rcat", 'mkdir -p "${path%/*}"; head -c 20 > "$path";'), ("cat", ""),
+             ("moveto", ""), ("moveto", 'mv "$path" "${3#remote:}";')]
+    with Cluster(settings=CALM) as cluster:
+        node, agent = cluster[0], ScriptedAgent(cluster)
+        with writing(node):
+            for suffix, (operation, effect) in ((s, step) for s in ("snapshot", "changes") for step in steps):
+                # Other renames fail.  One that outlived the agent would cause an overlap.
+                agent.hook(f'if [[ $operation$path == {operation}*.{suffix}.* ]]; then '
+                           f'{effect} kill -9 $PPID; exit 1; fi; [[ $path == *.{suffix}.* ]] || '
+                           f'[ $operation != moveto ] || exit 1')
+                equal(agent.start().wait_exit(), -signal.SIGKILL)
+                release_key(node)
+            agent.hook("")
+            with agent:
+                agent.wait_log("stored a base")
+                agent.wait_saved(put(node, "last", "v"))
+        assert list(agent.destination.glob("*/*.part"))
+        for base in agent.catalog()["bases"]:
+            client("snapshot", "status", agent.destination / base["path"])
+        check_complete(agent)
+
+
+def test_leader_killed_and_server_paused():
+    with Cluster(3, settings={"raft.election_timeout_ms": 500}) as cluster, \
+         Agent(cluster, cluster.dir / "to", "--timeout", "1s") as agent:
+        agent.wait_saved(put(cluster[0], "k", "1"))
+        # The watch is on the first server.  It stays open, and delivers nothing.
+        cluster[0].pause()
+        agent.wait_saved(put(cluster.leader(), "k", "2"))
+        cluster[0].resume()
+        cluster.leader().kill()
+        agent.wait_saved(put(cluster.leader(), "k", "3"))
+        agent.kill()
+        equal(recorded(agent)[-1].value, b"3")
+        check_complete(agent)
+
+
+def test_gap_after_compaction():
+    with Cluster(settings=CALM) as cluster:
+        node, agent = cluster[0], Agent(cluster, cluster.dir / "to")
+        with agent:
+            agent.wait_saved()
+        revisions = [put(node, "k", "not recorded") for _ in range(3)]
+        call(node, "POST", "/admin/compact", {"revision": revisions[-1]})
+        with agent:
+            agent.wait_log("gap: revision")
+            agent.wait_saved(put(node, "k", "after the compaction"))
+            call(node, "POST", "/admin/bump-revision", {"revision": 1_000_000})
+            agent.wait_saved(put(node, "k", "after the bump"))
+            put(node, "k", "last")
+        equal(recorded(agent)[-1].value, b"last")
+        check_complete(agent, has_gaps=True)
+
+
+def test_standby_and_paused_holder():
+    with Cluster(settings=CALM) as cluster:
+        node, to = cluster[0], cluster.dir / "to"
+        with Agent(cluster, to) as first, writing(node):
+            first.wait_saved()
+            with Agent(cluster, to) as second:
+                # Either one may hold the key, because a busy machine can delay a renewal.
+                second.wait_until("a standby", lambda: "standing by" in first.log() + second.log())
+                first.process.send_signal(signal.SIGSTOP)
+                second.wait_log("stored a base")
+                second.wait_saved(put(node, "paused", "v"))
+                first.process.send_signal(signal.SIGCONT)
+                first.wait_log("standing by")
+            first.wait_log("stored a base", 2)
+            first.wait_saved(put(node, "resumed", "v"))
+        check_complete(first, may_overlap=True)
+
+
+def test_slow_base_does_not_delay_changes():
+    with Cluster(settings=CALM) as cluster:
+        agent = ScriptedAgent(cluster)
+        with agent:
+            with agent.blocking("snapshot") as wait_for_upload:
+                wait_for_upload()
+                put(cluster[0], "k", "v")
+                agent.wait_until("the change", lambda: any(
+                    read_change_file(path) for path in agent.destination.glob("*/*.changes")))
+            agent.wait_saved()
+        check_complete(agent)
+
+
+def test_slow_destination_bounds_the_change_files():
+    with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
+        node, value = cluster[0], random.randbytes(33 * MIB)
+        agent.wait_saved()
+        with agent.blocking("changes") as wait_for_upload:
+            put(node, "k", "1")
+            wait_for_upload()
+            put(node, "large", value)
+            last = put(node, "k", "2")
+            descriptors = f"/proc/{agent.process.pid}/fd"
+            agent.wait_until("a full file", lambda: any(
+                entry.stat().st_size > 32 * MIB for entry in os.scandir(descriptors)))
+        agent.wait_saved(last)
+        agent.stop()
+        [full] = [file for file in agent.catalog()["changes"] if file["bytes"] > 32 * MIB]
+        assert full["last_revision"] < last
+        equal([change.value for change in recorded(agent)], [b"1", value, b"2"])
+
+
+def test_destination_that_damages_files():
+    with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
+        agent.wait_saved()
+        for number, damage in enumerate(["truncate -s -1", "echo >>", "sed -i 1s/K/X/"]):
+            failures = agent.log().count("differs from the data")
+            agent.hook(f'[ $operation = cat ] && {damage} "$path"')
+            revision = put(cluster[0], "k", str(number))
+            agent.wait_log("differs from the data", failures + 2)
+            agent.hook("")
+            agent.wait_saved(revision)
+        agent.stop()
+        equal(list(agent.destination.glob("*/*.part")), [])
+        check_complete(agent)
+
+
+def test_full_disks():
+    """The destination and TMPDIR are small file systems in the agent's own mount namespace."""
+    with Cluster(settings=CALM) as cluster:
+        node, to, tmp = cluster[0], cluster.dir / "to", cluster.dir / "tmp"
+        mounts = f'mkdir {to} {tmp}; mount -t tmpfs -o size=1m x {to}; mount -t tmpfs -o size=1m x {tmp}'
+        wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-ec", mounts + '; exec "$@"', "-"]
+        with Agent(cluster, to, wrapper=wrapper, env={"TMPDIR": str(tmp)}) as agent:
+            agent.wait_log("stored a base")
+            inside = lambda path: Path(f"/proc/{agent.process.pid}/root{path}")
+            agent.destination = inside(to)
+            for folder, message in ((to, "cannot store the changes"), (tmp, "cannot record the changes")):
+                filler = inside(folder) / "filler"
+                filler.write_bytes(bytes(800 << 10))
+                revision = put(node, folder.name, random.randbytes(300 << 10))
+                agent.wait_log(message)
+                filler.unlink()
+                agent.wait_saved(revision)
+            assert "No space left on device" in agent.log()
+            agent.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, agent.process.pid, os.WSTOPPED)
+            equal([change.key for change in recorded(agent)], [b"to", b"tmp"])
+            check_complete(agent)
+            agent.process.send_signal(signal.SIGCONT)
+
+
+def test_cluster_that_refuses_writes():
+    with Cluster(settings=CALM) as cluster:
+        node = cluster[0]
+        revision = put(node, "k", "v")
+        call(node, "PUT", "/namespaces/_kvstore%2F", {"bytes_max": 1})
+        with Agent(cluster, cluster.dir / "to") as agent:
+            agent.wait_saved(revision)
+            agent.wait_saved(call(node, "DELETE", "/kv/k")["revision"])
+            assert "cannot write _kvstore/backup/default" in agent.log() and status(node) is None
+        check_complete(agent)
+
+
+def test_missing_and_impossible_files():
+    with Cluster(settings=CALM) as cluster:
+        node = cluster[0]
+        with Agent(cluster, cluster.dir / "to", changes="50ms") as agent:
+            agent.wait_saved()
+            catalog = agent.wait_saved(put(node, "k", "1"))
+            (agent.destination / catalog["changes"][-1]["path"]).unlink()
+            agent.wait_log("have disappeared")
+            agent.wait_log("stored a base (gap)")
+            put(node, "k", "2")
+        equal(recorded(agent, agent.catalog()["periods"][-1]["first_revision"])[-1].value, b"2")
+
+        (agent.destination / catalog["cluster_id"] / "000099999999-20260301T000000.000Z.snapshot").touch()
+        equal(agent.start().wait_exit(), 5)
+        assert "move that folder away" in agent.log()
