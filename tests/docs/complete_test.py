@@ -1,0 +1,140 @@
+"""Goal: no command in the documentation is untested, and no page lacks a part that it must have.
+
+Method: compares the text of the pages with the tests, the alert rules, the source and --help.
+"""
+import functools
+import re
+import subprocess
+
+from blocks import ROOT, blocks_of, pages
+from page import BUILD
+
+SHELLS = {"bash", "sh", "shell", "console", "zsh"}
+COMMAND = re.compile(r"^\s*(\$ |sudo |curl |kvstore-\w+ |etcdctl |systemctl |scripts/)", re.M)
+
+# scripts/test runs this test, so it cannot be run here.  run_cluster_test.py runs scripts/run-cluster.
+FIRST_COMMANDS = "scripts/run-cluster\nscripts/test\n"
+
+# These pages explain concepts or rules.  All others describe a task.
+NOT_TASKS = {"architecture.md", "data-model.md", "guarantees.md", "write-a-plugin.md"}
+
+
+def read(name):
+    return (ROOT / name).read_text()
+
+
+def prose(name):
+    return re.sub(r"^ *```.*?^ *```$|<!--.*?-->", "", read(name), flags=re.M | re.S)
+
+
+def headings(name):
+    return re.findall(r"^#+ .*", prose(name), re.M)
+
+
+def require_none(problems):
+    problems = list(problems)
+    assert not problems, "\n" + "\n".join(problems)
+
+
+def why_untested(page, block):
+    language, kind = (block.words + ["", ""])[:2]
+    kind, _, path = kind.partition("=")
+    if language not in SHELLS:
+        return language == "" and COMMAND.search(block.text) and "commands need the fence 'bash run'"
+    if block.is_run:
+        return f'run_page("{page}")' not in read("tests/docs/pages_test.py") and "no case in pages_test.py"
+    if kind == "test":
+        return page.split("/")[-1] not in read(path) and f"{path} does not name this page"
+    if kind == "copy":
+        copied = [each for each in blocks_of(read(path)) if each.words[:1] == ["bash"]]
+        return not any(block.text in each.text for each in copied) and f"{path} has other commands"
+    return block.text != FIRST_COMMANDS and "no test runs this block: see tests/docs/README.md"
+
+
+def test_every_block_is_tested():
+    require_none(f"{page}:{block.line}: {why}" for page in pages() if page != "README_zh.md"
+                 for block in blocks_of(read(page)) if (why := why_untested(page, block)))
+
+
+@functools.cache
+def help_of(program, *commands):
+    return subprocess.run([BUILD / "bin" / program, *commands, "--help"], check=True,
+                          capture_output=True, text=True).stdout
+
+
+def unknown_words(program, *words):
+    """Yields the subcommands and options of a command line that --help does not list."""
+    commands, text = [], help_of(program)
+    for word in words[:words.index("--")] if "--" in words else words:
+        listed = help_of(program, *commands).partition("Subcommands:")[2]
+        if word.startswith("--"):
+            if not re.search(rf"{word.split('=')[0]}(?![\w-])", text):
+                yield word
+        elif listed and re.fullmatch(r"[a-z-]+", word):
+            if not re.search(rf"^  {word}\b", listed, re.M):
+                yield word
+                return
+            commands.append(word)
+            text += help_of(program, *commands)
+
+
+def test_commands_in_sentences_exist():
+    commands = [(page, command) for page in pages()
+                for command in re.findall(r"`(kvstore-(?:client|server) [^`]*)`", prose(page))]
+    table = read("docs/from-consul.md").split("| `consul` | `kvstore-client` |")[1].split("\n\n")[0]
+    commands += [("docs/from-consul.md", "kvstore-client " + command) for row in table.splitlines()[1:]
+                 for command in re.findall(r"`([^`]*)`", row.split("|")[2])]
+    assert len(commands) > 30
+    require_none(f"{page}: '{command}' has the unknown word {word}" for page, command in commands
+                 for word in unknown_words(*command.split()))
+
+
+def test_task_pages():
+    for page in pages():
+        name = page.split("/")[-1]
+        if not page.startswith("docs/") or name == "README.md":
+            continue
+        assert f"]({name})" in read("docs/README.md"), f"docs/README.md does not list {name}"
+        assert f"]({page})" in read("README.md"), f"README.md does not list {name}"
+        if name not in NOT_TASKS:
+            assert read(page).split("\n")[2].startswith("This page is for"), f"{page} names no audience"
+            assert headings(page)[-1] == "## Checking the result", f"{page} ends without a check"
+
+
+def runbook(chapter):
+    """Returns the names of the sections of a chapter of operations.md, which must be complete."""
+    text = prose("docs/operations.md").split(f"\n## {chapter}\n")[1].split("\n## ")[0]
+    sections = dict(section.split("\n", 1) for section in text.split("\n### ")[1:])
+    require_none(f"{name} lacks '{part}'" for name, section in sections.items()
+                 for part in ("Meaning", "Look at", "Do") if f"* **{part}:** " not in section)
+    return {name.strip("`") for name in sections}
+
+
+def test_alerts():
+    rules = dict(rule.split("\n", 1) for rule in read("deploy/alerts.yml").split("- alert: ")[1:])
+    require_none(f"{name} is only in one of alerts.yml and operations.md"
+                 for name in rules.keys() ^ runbook("Alerts"))
+    require_none(f"{name} does not name its section in the annotation 'runbook'"
+                 for name, rule in rules.items()
+                 if not re.search(rf"runbook: docs/operations\.md#{name.lower()}$", rule, re.M))
+
+
+def test_health_checks():
+    checks = {*re.findall(r'\breport\("(\w+)"', read("core/node/status/health.cpp")),
+              *re.findall(r'\["checks"\]\["(\w+)"\] =', read("core/runtime/engine_control.cpp"))}
+    require_none(f"{name} is only in one of the source and operations.md"
+                 for name in checks ^ runbook("Health checks"))
+
+
+def test_translation():
+    def parts(name):
+        return {"blocks": [(block.words, block.text) for block in blocks_of(read(name))],
+                "headings": [heading.split()[0] for heading in headings(name)],
+                "links": re.findall(r"\]\((.*?)\)", prose(name))[1:],  # the first is the other language
+                "list items and rows": re.findall(r"^[*|]", prose(name), re.M)}
+
+    english, chinese = parts("README.md"), parts("README_zh.md")
+    require_none(f"the {kind} differ" for kind in english if english[kind] != chinese[kind])
+    assert english["blocks"][0][1] == FIRST_COMMANDS
+    for name in ("README.md", "README_zh.md"):
+        assert len(read(name).splitlines()) <= 150, f"{name} has more than 150 lines"
