@@ -172,6 +172,7 @@ groups:
         annotations:
           summary: "no agent is writing the backup {{ $labels.name }}"
           action: "Read the agent's log with journalctl -u kvstore-backup, and start it again."
+          runbook: docs/operations.md#kvstorebackupagentdown
       - alert: KvstoreBackupChangesOld
         expr: time() - kvstore_backup_changes_timestamp_seconds > 300 + 2 * kvstore_backup_changes_interval_seconds and kvstore_backup_active == 1
         for: 1m
@@ -179,6 +180,7 @@ groups:
         annotations:
           summary: "the backup {{ $labels.name }} lacks the changes of more than 5 minutes"
           action: "The log of the agent on {{ $labels.instance }} gives the reason. Check the destination and the space in its TMPDIR."
+          runbook: docs/operations.md#kvstorebackupchangesold
       - alert: KvstoreBackupBaseOld
         expr: time() - kvstore_backup_base_timestamp_seconds > 2 * kvstore_backup_base_interval_seconds and kvstore_backup_active == 1
         for: 15m
@@ -186,12 +188,14 @@ groups:
         annotations:
           summary: "the backup {{ $labels.name }} has had no base snapshot for two intervals"
           action: "The log of the agent on {{ $labels.instance }} gives the reason. The destination and its TMPDIR each need space for a whole snapshot."
+          runbook: docs/operations.md#kvstorebackupbaseold
       - alert: KvstoreBackupGap
         expr: kvstore_backup_gaps_total > 0 unless kvstore_backup_gaps_total == kvstore_backup_gaps_total offset 1h
         labels: {severity: warning}
         annotations:
           summary: "the backup {{ $labels.name }} has a new gap, whose moments cannot be restored"
           action: "Check with kvstore-client backup list that a new period has begun. If changes were compacted, raise history.bytes_max and history.keep_ms."
+          runbook: docs/operations.md#kvstorebackupgap
       - alert: KvstoreBackupHistoryShort
         expr: kvstore_state_compacted_revision > kvstore_state_revision offset 5m and on () kvstore_backup_active
         for: 15m
@@ -199,3 +203,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps less than 5 minutes of history, so a short outage of the backup causes a gap"
           action: "Raise history.bytes_max or history.keep_ms on all nodes."
+          runbook: docs/operations.md#kvstorebackuphistoryshort
