@@ -58,8 +58,7 @@ Log make_log(Generator& generator) {
     } else {
       if (dice == 2) next.command = Checkpoint();
       if (i == raised) next.command = RaiseLevel{wire::kVersionMax};
-      log.bytes.push_back(encode_command(next.command));
-      stamp_time(&log.bytes.back(), next.time_ms);
+      log.bytes.push_back(next.encode());
     }
   }
   for (size_t i = 0; i < kCommands; i++)

@@ -1,9 +1,10 @@
 // A revision has the same items and changes on every node and at any time, including after
-// snapshots and compactions.
+// snapshots and compactions.  Its changes have the origin that their command has in the log.
 #include <map>
 
 #include <fmt/format.h>
 
+#include "kv/commands/command_codec.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/watch/change_reader.hpp"
 #include "sim/invariants.hpp"
@@ -38,6 +39,19 @@ class PastDigest {
 class OnePast final : public Invariant {
  public:
   const char* name() const override { return "one past"; }
+
+  void on_applied(Checker& checker, SimNode&, const raft::Entry& entry,
+                  const kv::CommandResult& result) override {
+    const auto& revisions = checker.ledger().revisions;
+    const auto before = revisions.find(entry.id.index.value - 1);
+    // A replayed result has the revision of its first execution.
+    if (before == revisions.end() || result.replayed || result.revision <= before->second) return;
+    const Result<kv::DecodedCommand> decoded = kv::decode_command(entry.data.view());
+    if (!decoded) return;
+    const auto* end = std::get_if<kv::LeaseEnd>(&decoded->command);
+    origins_.emplace(result.revision, kv::Origin{decoded->unix_time_ms, decoded->caller.user,
+                                                 end != nullptr && end->is_expiry()});
+  }
 
   void on_state(Checker& checker, SimNode& node) override {
     auto opened = node.store().open_view();
@@ -100,6 +114,7 @@ class OnePast final : public Invariant {
       digest.add(static_cast<uint64_t>(change.kind));
       digest.add(change.now);
       if (change.prev != nullptr) digest.add(*change.prev);
+      check_origin(checker, node, change);
       last = change.revision;
       return found.size() <= kChangesAtATime;
     });
@@ -117,7 +132,17 @@ class OnePast final : public Invariant {
     }
   }
 
-  std::map<uint64_t, uint64_t> items_;  // digests by revision
+  // Below kOriginLevel, a command must have no Unix time, and its changes have no origin.
+  void check_origin(Checker& checker, SimNode& node, const kv::ChangeView& change) {
+    const auto logged = origins_.find(change.revision);
+    if (logged == origins_.end() || change.origin == logged->second) return;
+    if (logged->second.time_ms == 0 && change.origin == kv::Origin()) return;
+    checker.violated(name(), fmt::format("{} has another origin for revision {} than the log",
+                                         node.name(), change.revision));
+  }
+
+  std::map<uint64_t, kv::Origin> origins_;  // by revision
+  std::map<uint64_t, uint64_t> items_;      // digests by revision
   std::map<uint64_t, uint64_t> changes_;
   uint64_t compacted_ = 0;
   uint64_t turn_ = 0;

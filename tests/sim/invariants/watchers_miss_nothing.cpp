@@ -183,8 +183,11 @@ class WatchersMissNothing final : public Invariant {
     client->node = number;
     client->ended = false;
     client->seen = 0;
-    client->watcher =
-        server->hub->open({client->range, client->next, false, !client->asks, draw() % 3}, client);
+    client->watcher = server->hub->open({.range = client->range,
+                                         .from_revision = client->next,
+                                         .with_progress = !client->asks,
+                                         .credit = draw() % 3},
+                                        client);
   }
 
   Checker* checker_ = nullptr;

@@ -185,7 +185,10 @@ void Users::watch(Client* client, SimNode* node) {
     client->area = world_.below(kAreas);
     client->has_ended = false;
     client->hub = std::make_unique<kv::WatchHub>(&node->store());
-    client->hub->open({area_range(client->area), node->store_revision() + 1, true, false, 1'000},
+    client->hub->open({.range = area_range(client->area),
+                       .from_revision = node->store_revision() + 1,
+                       .with_prev = true,
+                       .credit = 1'000},
                       client);
     const std::unique_ptr<kv::View> view = node->store().open_view().value();
     const Status status = check_view(node, view.get(), client->caller, client->area);

@@ -19,6 +19,19 @@ namespace kvstore::kv::test {
 struct TimedCommand {
   Command command;
   uint64_t time_ms;
+
+  // These are arbitrary, and sometimes absent.  The Unix time often decreases.
+  uint64_t unix_time_ms() const {
+    return time_ms % 5 == 0 ? 0 : time_ms * 0x9e3779b97f4a7c15u >> 20;
+  }
+  uint64_t user() const { return time_ms % 3 * 100; }
+
+  std::string encode() const {
+    std::string bytes = encode_command(command, {.user = user()});
+    stamp_time(&bytes, time_ms);
+    stamp_unix_time(&bytes, unix_time_ms());
+    return bytes;
+  }
 };
 
 // Few keys, leases, uploads and request ids, so that commands conflict.
@@ -205,10 +218,7 @@ struct Log {
 
 inline Log encode(const std::vector<TimedCommand>& commands) {
   Log log;
-  for (const TimedCommand& c : commands) {
-    log.bytes.push_back(encode_command(c.command));
-    stamp_time(&log.bytes.back(), c.time_ms);
-  }
+  for (const TimedCommand& c : commands) log.bytes.push_back(c.encode());
   for (const std::string& bytes : log.bytes)
     log.entries.push_back({1, log.entries.size() + 1, LogEntry::Kind::kCommand, bytes});
   return log;

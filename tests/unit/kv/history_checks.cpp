@@ -141,6 +141,7 @@ class PastCheck {
   void check_change(const ModelChange& expected, const ChangeView& change, bool with_prev) {
     CHECK(change.revision == expected.revision);
     CHECK(change.now.key == expected.key);
+    CHECK((change.origin == expected.origin));
     CHECK((change.kind == ChangeView::Kind::kPut) == expected.has_after);
     if (expected.has_after) {
       const ModelValue& now = values(expected.revision).at(expected.key);

@@ -38,6 +38,7 @@ struct ModelChange {
 
   // The version before ended with this revision: the key was deleted, or created again.
   bool deleted = false;
+  Origin origin = {};
 
   uint64_t cost() const { return change_cost(key, before ? before->bytes().size() : 0); }
 };
@@ -63,7 +64,8 @@ class Model {
  public:
   explicit Model(const RequestLimits& limits = {}) : limits_(limits) {}
 
-  CommandResult apply(const Command& command, uint64_t time_ms) {
+  CommandResult apply(const Command& command, uint64_t time_ms, const Origin& origin) {
+    origin_ = origin;
     now_ms_ = std::max(now_ms_, time_ms);
     index_++;
     CommandResult result;
@@ -83,7 +85,7 @@ class Model {
     else if (auto* bump = std::get_if<BumpRevision>(&command))
       result = apply_bump(*bump);
     else if (auto* raise = std::get_if<RaiseLevel>(&command))
-      revision = std::max<uint64_t>(revision, raise->level >= kEtcdLevel ? 1 : 0);
+      raise_level(raise->level);
     else if (auto* grant = std::get_if<LeaseGrant>(&command))
       result.code = apply_grant(*grant);
     else if (auto* end = std::get_if<LeaseEnd>(&command))
@@ -133,6 +135,11 @@ class Model {
     Code code;
     Reason reason = Reason::kNone;
   };
+
+  void raise_level(uint32_t level) {
+    level_ = std::max(level_, level);
+    if (level >= kEtcdLevel && revision == 0) revision = 1;
+  }
 
   Code add_part(const UploadPart& part) {
     if (part.upload_id == 0 || part.bytes.empty() || part.bytes.size() > kPartBytes)
@@ -242,7 +249,7 @@ class Model {
     if (grant.id == 0 || grant.id > kLeaseIdMax || !validate_ttl(grant.ttl_ms, kLeaseTtlMsMax).ok())
       return Code::kInvalid;
     if (leases.count(grant.id) != 0) return Code::kConflict;
-    leases[grant.id] = {grant.ttl_ms, index_, false};
+    leases[grant.id] = {grant.ttl_ms, index_, false, origin_.user};
     return Code::kOk;
   }
 
@@ -256,7 +263,9 @@ class Model {
     touched_.clear();
     OpResult out;
     out.kind = Op::Kind::kDelete;
+    origin_.expired = true;
     for (const LeaseRef& ref : end.leases) {
+      if (ref.generation == 0) origin_.expired = false;
       auto lease = leases.find(ref.id);
       if (lease == leases.end()) continue;
       if (ref.generation != 0 && ref.generation != lease->second.generation) continue;
@@ -337,6 +346,7 @@ class Model {
         change.before = it->second;
         change.deleted = !change.has_after || after->second.create_revision == revision;
       }
+      if (level_ >= kOriginLevel) change.origin = origin_;
       if (change.before || change.has_after) changes.push_back(std::move(change));
     }
   }
@@ -462,6 +472,8 @@ class Model {
 
  private:
   const RequestLimits limits_;
+  uint32_t level_ = kFeatureLevelMin;
+  Origin origin_;  // of the current entry
   uint64_t now_ms_ = 0;
   uint64_t index_ = 0;                // the current entry
   uint64_t ttls_ = 0;                 // TTLs in the current transaction

@@ -58,7 +58,8 @@ void check_leases(Machine& m, const Model& model, std::map<uint64_t, LeaseChange
   }
   REQUIRE(reported->size() == model.leases.size());
   for (const auto& [id, lease] : model.leases)
-    CHECK((*reported)[id] == LeaseChange{id, lease.generation, lease.ttl_ms, lease.ending});
+    CHECK((*reported)[id] ==
+          LeaseChange{id, lease.generation, lease.ttl_ms, lease.ending, lease.owner});
 }
 
 void check_content(Machine& m, const Model& model) {
@@ -117,6 +118,7 @@ struct Outcomes {
   int large_values = 0;
   int compacted = 0;
   int leases_ended = 0;  // with keys
+  int expired = 0;
   int replayed = 0;
   PastOutcomes past;
 };
@@ -147,6 +149,8 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
   Generator generator(seed);
   std::vector<TimedCommand> commands;
   for (size_t i = 0; i < kCommands; i++) commands.push_back(generator.next());
+  // The history then has changes without and with an origin.
+  commands[seed * 7 % (kCommands / 2)].command = RaiseLevel{kFeatureLevelMax};
   Log log = encode(commands);
 
   Machine reference(kRequestLimits);
@@ -159,13 +163,15 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
       auto chunk = run(reference, std::span(log.entries).subspan(i, kChunk), 16, generator);
       results.insert(results.end(), chunk.begin(), chunk.end());
     }
-    CommandResult expected = model.apply(commands[i].command, commands[i].time_ms);
+    CommandResult expected = model.apply(commands[i].command, commands[i].time_ms,
+                                         {commands[i].unix_time_ms(), commands[i].user()});
     expected.message = results[i].message;
     CHECK(results[i].code == expected.code);
     CHECK((results[i] == expected));
     count(expected, commands[i].command, outcomes);
     if (i % kChunk == kChunk - 1) {
       check_content(reference, model);
+      for (const ModelChange& change : model.changes) outcomes->expired += change.origin.expired;
       check_leases(reference, model, &reported);
       outcomes->past.add(
           check_past(reference, model, [&](uint64_t n) { return generator.below(n); }));
@@ -204,6 +210,7 @@ TEST_CASE("random logs give the model's results, however they are split into bat
   CHECK(outcomes.large_values > 10);
   CHECK(outcomes.compacted > 500);
   CHECK(outcomes.leases_ended > 200);
+  CHECK(outcomes.expired > 20);
   CHECK(outcomes.replayed > 500);
   CHECK(outcomes.past.reads > 10'000);
   CHECK(outcomes.past.changes > 5'000);

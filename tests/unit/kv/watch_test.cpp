@@ -83,7 +83,7 @@ struct Fixture {
   }
   Watcher* open(const Range& range, uint64_t from, Listener* listener, uint64_t credit = 1000,
                 bool prev = false, bool progress = false) {
-    return hub->open({range, from, prev, progress, credit}, listener);
+    return hub->open({range, from, prev, progress, false, credit}, listener);
   }
   void run() {
     for (int i = 0; i < 100'000; i++) {
@@ -492,7 +492,7 @@ struct RandomRun : Fixture {
     auto one = std::make_unique<One>();
     const uint64_t now = m.machine->revision();
     one->from = compacted + 1 + random() % (now - compacted + 4);
-    one->options = {range(), one->from, random() % 2 == 0, random() % 2 == 0, random() % 3};
+    one->options = {range(), one->from, random() % 2 == 0, random() % 2 == 0, false, random() % 3};
     one->watcher = hub->open(one->options, &one->listener);
     watchers.push_back(std::move(one));
   }
