@@ -7,6 +7,8 @@ import contextlib
 import os
 import random
 import signal
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -14,12 +16,13 @@ from agent import CALM, Agent, call, client, put, read_change_file
 from checks import check_complete, recorded, status
 from harness import MIB, Cluster, equal
 
-# The operations of the agent on a local folder.  Each one first runs the file "hook".
+# The operations of the agent on a local folder.  Each one first runs the file "hook" and $HOOK.
 RCLONE = """#!/bin/bash
 operation=$1
 while [ "$1" != -- ]; do shift; done
 path=${2#remote:}
 . "$(dirname "$0")/hook"
+eval "$HOOK"
 case $operation in
   lsf) [ -d "$path" ] || exit 3; find "$path" -ignore_readdir_race -type f -printf '%s;%P\\n' ;;
   rcat) mkdir -p "${path%/*}"; cat > "$path" ;;
@@ -91,14 +94,15 @@ def test_kill_at_each_step():
         with writing(node):
             for suffix, (operation, effect) in ((s, step) for s in ("snapshot", "changes") for step in steps):
                 # Other renames fail.  One that outlived the agent would cause an overlap.
-                agent.hook(f'if [[ $operation$path == {operation}*.{suffix}.* ]]; then '
-                           f'{effect} kill -9 $PPID; exit 1; fi; [[ $path == *.{suffix}.* ]] || '
-                           f'[ $operation != moveto ] || exit 1')
+                agent.env["HOOK"] = f"""
+                    if [[ $operation$path == {operation}*.{suffix}.* ]]; then {effect} kill -9 $PPID; exit 1; fi
+                    [ $operation != moveto ] || exit 1"""
                 equal(agent.start().wait_exit(), -signal.SIGKILL)
                 release_key(node)
-            agent.hook("")
+            del agent.env["HOOK"]
+            bases = agent.log().count("stored a base")
             with agent:
-                agent.wait_log("stored a base")
+                agent.wait_log("stored a base", bases + 1)
                 agent.wait_saved(put(node, "last", "v"))
         assert list(agent.destination.glob("*/*.part"))
         for base in agent.catalog()["bases"]:
@@ -159,8 +163,9 @@ def test_standby_and_paused_holder():
 def test_slow_base_does_not_delay_changes():
     with Cluster(settings=CALM) as cluster:
         agent = ScriptedAgent(cluster)
-        with agent:
+        with contextlib.ExitStack() as running:
             with agent.blocking("snapshot") as wait_for_upload:
+                running.enter_context(agent)
                 wait_for_upload()
                 put(cluster[0], "k", "v")
                 agent.wait_until("the change", lambda: any(
@@ -205,17 +210,21 @@ def test_destination_that_damages_files():
 
 def test_full_disks():
     """The destination and TMPDIR are small file systems in the agent's own mount namespace."""
+    unshare = ["unshare", "--map-root-user", "--mount"]
+    if subprocess.run([*unshare, "true"]).returncode != 0:
+        print("skipped: user namespaces are forbidden")
+        sys.exit(77)
     with Cluster(settings=CALM) as cluster:
         node, to, tmp = cluster[0], cluster.dir / "to", cluster.dir / "tmp"
         mounts = f'mkdir {to} {tmp}; mount -t tmpfs -o size=1m x {to}; mount -t tmpfs -o size=1m x {tmp}'
-        wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-ec", mounts + '; exec "$@"', "-"]
+        wrapper = [*unshare, "sh", "-ec", mounts + '; exec "$@"', "-"]
         with Agent(cluster, to, wrapper=wrapper, env={"TMPDIR": str(tmp)}) as agent:
             agent.wait_log("stored a base")
             inside = lambda path: Path(f"/proc/{agent.process.pid}/root{path}")
             agent.destination = inside(to)
             for folder, message in ((to, "cannot store the changes"), (tmp, "cannot record the changes")):
                 filler = inside(folder) / "filler"
-                filler.write_bytes(bytes(800 << 10))
+                agent.wait_until("space for the filler", lambda: filler.write_bytes(bytes(800 << 10)))
                 revision = put(node, folder.name, random.randbytes(300 << 10))
                 agent.wait_log(message)
                 filler.unlink()

@@ -190,7 +190,7 @@ def test_rclone_with_webdav():
             with Agent(cluster, remote) as agent:
                 agent.wait_log("stored a base")
                 put(cluster[0], "k", "v")
-                equal(status(cluster[0])["destination"], "rclone::webdav:kv")
+                equal(wait_for("the status", lambda: status(cluster[0]))["destination"], "rclone::webdav:kv")
             assert secret not in agent.log()
             remote_catalog, agent.destination = agent.catalog(), served / "kv"
             equal(remote_catalog, agent.catalog())

@@ -28,4 +28,4 @@ add_executable(backup_test IMPORTED)
 set_target_properties(backup_test PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/backup/run)
 kvs_discover_tests(backup PROGRAM backup_test
   ENV KVS_BUILD=${CMAKE_BINARY_DIR} ${sanitized}
-  PROPERTIES LABELS backup TIMEOUT 300 RESOURCE_LOCK grpc)
+  PROPERTIES LABELS backup TIMEOUT 300 RESOURCE_LOCK grpc SKIP_RETURN_CODE 77)

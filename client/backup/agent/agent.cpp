@@ -86,9 +86,13 @@ Failure Agent::tick() {
   // A cluster that refuses writes, for example with a full disk, still gets its backups.
   if (!written) monitor_.log_failure("write " + key_, written.error());
   if (Failure fatal = monitor_.fatal_error()) return fatal;
-  if (!writers_) return start_writers(current->info.cluster);
-  writers_->recorder.check_progress(current->revision);
-  return std::nullopt;
+  if (writers_) {
+    writers_->recorder.check_progress(current->revision);
+    return std::nullopt;
+  }
+  const Failure failure = start_writers(current->info.cluster);
+  // The status can now report the stored files.
+  return writers_ ? tick() : failure;
 }
 
 Failure Agent::follow_new_cluster(const client::Error& error) {
@@ -170,6 +174,7 @@ Failure Agent::finish() {
   Failure failure;
   if (writers_ && !monitor_.fatal_error()) {
     const auto current = read_current(client_);
+    monitor_.log("stopping: storing the remaining changes");
     if (!writers_->recorder.flush(current ? current->revision : 0, Clock::now() + kFlushTimeout))
       failure = local_error("stopped before the last changes were stored: start the agent again");
   }
