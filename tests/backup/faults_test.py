@@ -14,7 +14,7 @@ from pathlib import Path
 
 from agent import CALM, Agent, call, client, put, read_change_file
 from checks import check_complete, recorded, status
-from harness import MIB, Cluster, equal
+from harness import Cluster, equal
 
 # The operations of the agent on a local folder.  Each one first runs the file "hook" and $HOOK.
 RCLONE = """#!/bin/bash
@@ -174,23 +174,16 @@ def test_slow_base_does_not_delay_changes():
         check_complete(agent)
 
 
-def test_slow_destination_bounds_the_change_files():
+def test_changes_wait_for_a_slow_destination():
     with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
-        node, value = cluster[0], random.randbytes(33 * MIB)
         agent.wait_saved()
         with agent.blocking("changes") as wait_for_upload:
-            put(node, "k", "1")
+            put(cluster[0], "k", "first")
             wait_for_upload()
-            put(node, "large", value)
-            last = put(node, "k", "2")
-            descriptors = f"/proc/{agent.process.pid}/fd"
-            agent.wait_until("a full file", lambda: any(
-                entry.stat().st_size > 32 * MIB for entry in os.scandir(descriptors)))
-        agent.wait_saved(last)
+            revisions = [put(cluster[0], "k", str(number)) for number in range(20)]
+        agent.wait_saved(revisions[-1])
         agent.stop()
-        [full] = [file for file in agent.catalog()["changes"] if file["bytes"] > 32 * MIB]
-        assert full["last_revision"] < last
-        equal([change.value for change in recorded(agent)], [b"1", value, b"2"])
+        check_complete(agent)
 
 
 def test_destination_that_damages_files():

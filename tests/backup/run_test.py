@@ -54,6 +54,16 @@ def test_contents():
         equal(status(node), None)
 
 
+def test_a_full_file_ends_before_its_interval():
+    with Cluster(settings=CALM) as cluster, Agent(cluster, cluster.dir / "to", changes="1h") as agent:
+        agent.wait_saved()
+        large = put(cluster[0], "large", random.randbytes(33 * MIB))
+        put(cluster[0], "next", "v")
+        equal([file["last_revision"] for file in agent.wait_saved(large)["changes"]], [large])
+        agent.stop()
+        check_complete(agent)
+
+
 def test_many_leases_and_ended_ones():
     """The agent reads these puts late, and there are too many to ask for each lease."""
     with Cluster(settings=CALM) as cluster:
