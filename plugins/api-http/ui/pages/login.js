@@ -21,7 +21,11 @@ async function submit() {
 
 function fields() {
   const secret = { type: "password", required: true, autocomplete: "current-password" };
-  if (method !== "password") return field(t.serviceKey, input(entry, "serviceKey", secret));
+  if (method !== "password") {
+    // A password manager stores the key under this name.
+    return [h("input", { hidden: true, autocomplete: "username", value: "service key" }),
+      field(t.serviceKey, input(entry, "serviceKey", secret))];
+  }
   return [
     field(t.user, input(entry, "user",
       { required: true, autocomplete: "username", created: focus })),
