@@ -44,7 +44,7 @@ window.testing = (() => {
   }
 
   const requests = [];
-  new PerformanceObserver((list) => requests.push(...list.getEntries().map(({ name }) => name)))
+  new PerformanceObserver((list) => requests.push(...list.getEntries()))
     .observe({ type: "resource" });
 
   return {
@@ -53,8 +53,8 @@ window.testing = (() => {
     text: (within) => (within ? all(...within, null)[0] : document.body)?.innerText ?? "",
     value: (role, name) => all(role, name).map((element) => element.value),
     focused: () => [document.activeElement.computedRole, nameOf(document.activeElement)],
-    /** Returns the addresses of the finished requests. */
-    requests: () => requests,
+    /** Returns the addresses of the finished requests, except those that got the status 503. */
+    requests: () => requests.filter((entry) => entry.responseStatus !== 503).map(({ name }) => name),
     go: (fragment) => settle(() => (location.hash = fragment)),
     click(role, name, within) {
       const element = operable(role, name, within);

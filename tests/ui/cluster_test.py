@@ -1,0 +1,130 @@
+"""Goal: the console reports the state of the cluster, changes its members and survives failures.
+
+Method: kills and starts real nodes.  Compares the pages with the API.
+"""
+import json
+import subprocess
+import time
+
+from console import audit, check_quiet, console, put, see_links, three_nodes, url_of
+from harness import BUILD, TIMEOUT, equal
+
+HEALTHY = "The cluster is healthy"
+
+
+def test_members_and_failures():
+    with three_nodes() as cluster:
+        node = cluster.followers()[0]
+        with console(url_of(node)) as browser:
+            for check in (overview, leader_is_killed, own_node_is_killed, members, maintenance):
+                check(browser, cluster, node)
+
+
+def see_member(browser, name, text):
+    """Waits until the row of a member contains a text."""
+    browser.wait(f"{name} to be shown with {text!r}", lambda: any(
+        row.startswith(name) and text in row for row in browser.text(("table", "Members"))
+        .replace("\n\t", "\t").replace("\t\n", "\t").split("\n")))
+
+
+def overview(browser, cluster, node):
+    backup = {"destination": "/backups", "changes_time_ms": int(time.time() - 5 * 86_400) * 1000}
+    put(node, "_kvstore/backup/daily", json.dumps(backup))
+    browser.find("heading", HEALTHY)
+    browser.see("3 of 3 members responding. 1 voter may fail.")
+    browser.wait("the leader", lambda: f"Leader\n{cluster.leader().name}" in browser.text())
+    browser.see("5 d ago")
+    browser.see("kvstore_http_requests_total", ("region", "Requests per second"))
+    equal(browser.run("return [...document.querySelectorAll('table a')].map((a) => a.href)"),
+          [url_of(other) for other in cluster.nodes if other is not node])
+    browser.click("button", "Memory as a table")
+    browser.see("MiB", ("group", "Memory"))
+    audit(browser, "overview")
+
+
+def leader_is_killed(browser, cluster, node):
+    while (leader := cluster.leader()) is node:
+        node.http("POST", "/api/v1/cluster/leader", {"node_id": cluster.followers()[0].name})
+    leader.kill()
+    # Screen readers announce the changes of an element with the role "status".
+    browser.see("The cluster needs attention", ("status", None))
+    browser.see("2 of 3 members responding. No voter may fail.")
+    see_member(browser, leader.name, "No response")
+    see_member(browser, cluster.leader().name, "Leader")
+    audit(browser, "overview-degraded")
+    leader.restart()
+    browser.find("heading", HEALTHY)
+
+
+def own_node_is_killed(browser, cluster, node):
+    other = next(other for other in cluster.nodes if other is not node)
+    browser.go("#/watch/jobs/")
+    browser.find("heading", "Watch Live")
+    put(other, "jobs/before", "")
+    see_links(browser, "Changes", ["jobs/before"])
+    node.kill()
+    browser.see(f"No connection to {node.name}")
+    browser.wait("a write", lambda: other.http(
+        "PUT", "/api/v1/kv/jobs/during", "", {"Idempotency-Key": "during"})[0] == 200)
+    node.restart()
+    see_links(browser, "Changes", ["jobs/during", "jobs/before"])
+    browser.go("#/overview")
+    browser.find("heading", HEALTHY)
+    check_quiet(browser, "net::ERR_")
+
+
+def members(browser, cluster, node):
+    def role_of(name):
+        return {member["node_id"]: member["role"] for member in node.status()["members"]}.get(name)
+
+    def confirm(button):
+        browser.click("button", button, ("dialog", None))
+        browser.gone("dialog")
+
+    new = cluster.add_node(admit=False)
+    browser.click("link", "Members")
+    browser.click("button", "Add member")
+    browser.fill("Name", new.name)
+    browser.fill("Raft address", new.raft_address)
+    browser.click("checkbox", "Add as a learner, which does not vote")
+    confirm("Add")
+    see_member(browser, new.name, "Learner")
+    equal(role_of(new.name), "learner")
+    audit(browser, "members")
+
+    browser.click("button", f"Promote: {new.name}")
+    confirm("Promote")
+    see_member(browser, new.name, "Voter")
+
+    target = cluster.followers()[0]
+    browser.click("button", f"Make leader: {target.name}")
+    confirm("Make leader")
+    see_member(browser, target.name, "Leader")
+    equal(cluster.leader().name, target.name)
+
+    browser.click("button", f"Remove: {new.name}")
+    browser.see("3 voters will remain. 1 voter may fail.")
+    equal(browser.call("click", "button", "Remove", None), None)
+    browser.fill(f"Type {new.name} to confirm", new.name)
+    confirm("Remove")
+    browser.gone("button", f"Remove: {new.name}")
+    equal(role_of(new.name), None)
+    new.process.kill()  # a removed node may already have exited
+    new.wait_exit()
+
+
+def maintenance(browser, cluster, node):
+    browser.click("button", "Compare states")
+    browser.see("All members have the same state.")
+    check_snapshot_download(browser, cluster)
+
+
+def check_snapshot_download(browser, cluster):
+    revision = put(cluster[0], "before-the-snapshot", "")
+    browser.click("button", "Download snapshot")
+    file = cluster.dir / "downloaded"
+    file.write_bytes(browser.download()[1])
+    done = subprocess.run([BUILD / "bin/kvstore-client", "--format=json", "snapshot", "status", file],
+                          capture_output=True, timeout=TIMEOUT)
+    assert done.returncode == 0, done
+    equal(json.loads(done.stdout)["revision"], revision)

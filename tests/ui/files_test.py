@@ -1,0 +1,23 @@
+"""Goal: the console stays small, and its vendored files are unchanged.
+
+Method: reads the source files.
+"""
+import hashlib
+
+from harness import ROOT, equal
+
+UI = ROOT / "plugins/api-http/ui"
+OWN_BYTES_MAX = 150 * 1024
+
+
+def test_size_and_checksums():
+    own = [file for file in UI.rglob("*") if file.is_file() and file.suffix != ".md"
+           and "vendor" not in file.relative_to(UI).parts]
+    size = sum(file.stat().st_size for file in own)
+    assert 0 < size <= OWN_BYTES_MAX, f"the console has {size} bytes, the limit is {OWN_BYTES_MAX}"
+
+    [folder] = [path for path in (UI / "vendor").iterdir() if path.is_dir()]
+    sums = folder / "SHA256SUMS"
+    equal({(hashlib.sha256(file.read_bytes()).hexdigest(), file.name)
+           for file in folder.iterdir() if file != sums},
+          {tuple(line.split()) for line in sums.read_text().splitlines()})
