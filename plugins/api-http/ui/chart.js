@@ -25,14 +25,15 @@ function plotOptions({ names, format, least = 1 }, onHover) {
   }));
   return {
     ms: 1,
-    padding: [8, 16, 0, 0],
+    padding: [8, 24, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "charts" } },
     scales: { y: { range: (_, min, max) => [0, Math.max(least, max * 1.15)] } },
     series: [{}, ...series],
     axes: [
-      { ...axis, ticks: { show: false }, grid: { show: false }, size: 28, space: 64,
-        values: (_, times) => times.map((time) => clock(time).slice(0, 5)) },
+      { ...axis, ticks: { show: false }, grid: { show: false }, size: 28, space: 72,
+        values: (_, times) => times.map((time) =>
+          clock(time).slice(0, times[1] - times[0] < 60_000 ? 8 : 5)) },
       { ...axis, ticks: { show: false }, grid: { stroke: () => style("--border"), width: 1 },
         size: 62, space: 28, values: (_, values) => values.map(format),
         ...(format === size && { incrs: BYTE_STEPS }) },
@@ -61,12 +62,13 @@ export function chart(spec, signal) {
   }
   signal.addEventListener("abort", () => plot?.destroy());
 
-  function tableView() {
+  function tableView(metrics) {
     const [times, ...columns] = data;
     const rows = times.map((time, row) => h("tr", { key: time },
       h("th", { scope: "row" }, clock(time)), columns.map((all) => h("td", format(all[row])))));
     return h("div.plot.figures", { key: "table", tabindex: 0, role: "group", "aria-label": t[id] },
-      h("table", h("thead", h("tr", h("th", t.time), names.map((name) => h("th", t[name])))),
+      h("table", h("caption", metrics),
+        h("thead", h("tr", h("th", t.time), names.map((name) => h("th", t[name])))),
         h("tbody", rows.reverse())));
   }
 
@@ -78,6 +80,7 @@ export function chart(spec, signal) {
     }
     const index = hovered ?? stats.times.length - 1;
     const sources = new Set(names.flatMap((name) => stats.sources?.[name]?.split(", ") ?? []));
+    const metrics = [...sources].join(", ");
     const limit = stats.limits?.[names[0]];
     return h("section.card.chart", { "aria-label": t[id] },
       h("div.chart-head", h("h3", t[id]),
@@ -87,7 +90,7 @@ export function chart(spec, signal) {
           { "aria-pressed": asTable })),
       h("dl.legend", names.map((name, line) => h("div",
         h(`dt.line-${line}`, t[name]), h("dd", format(data[line + 1][index]))))),
-      asTable ? tableView() : h("div.plot", { role: "img", "aria-label": t[id], created }),
-      h("p.source", [...sources].join(" ")));
+      asTable ? tableView(metrics) : h("div.plot", { role: "img", "aria-label": t[id], created }),
+      h("p.source", { title: metrics }, metrics));
   };
 }

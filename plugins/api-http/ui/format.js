@@ -22,11 +22,18 @@ export function size(bytes) {
   return `${measure(bytes / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 }
 
+/** Uses the largest unit, and the next one unless its count is zero: "1 h", "1 min 30 s". */
 export function duration(ms) {
-  const units = [[86_400_000, t.days], [3_600_000, t.hours], [60_000, t.minutes]];
-  const [length, unit] = units.find(([length]) => ms >= 2 * length) ?? [1000, t.seconds];
-  return `${Math.round(Math.max(0, ms) / length)} ${unit}`;
+  const units = [[86_400, t.days], [3600, t.hours], [60, t.minutes], [1, t.seconds]];
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  const index = units.findIndex(([length]) => seconds >= length);
+  if (index < 0) return `0 ${t.seconds}`;
+  const [[length, unit], [nextLength, nextUnit] = [1]] = units.slice(index);
+  const rest = Math.floor((seconds % length) / nextLength);
+  return `${Math.floor(seconds / length)} ${unit}${rest ? ` ${rest} ${nextUnit}` : ""}`;
 }
+
+export const author = ({ user, user_id }) => user ?? (user_id && t.deletedUser(user_id));
 
 export const ago = (timeMs) => t.ago(duration(Date.now() - timeMs));
 

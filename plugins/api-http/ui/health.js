@@ -17,21 +17,24 @@ export function spareVoters(members) {
 }
 
 // `kind` selects the texts. `section` is an anchor in docs/operations.md.
-function problem(node, kind, message, section = kind, remedy = t.remedies[kind]) {
-  return { node, kind, message, section, remedy };
+function problem(node, kind, message, section = kind) {
+  return { node, kind, message, section, remedy: t.remedies[kind] };
 }
 
 export function problemsOf(member) {
   const { node_id: name, health, state } = member;
   const problems = Object.entries(health?.checks ?? {})
     .map(([kind, check]) => problem(name, kind, check.message));
+  const detail = member.problem ? ` (${member.problem})` : "";
   const add = (kind, section) =>
-    problems.unshift(problem(name, kind, t.causes[kind], section, member.problem));
+    problems.unshift(problem(name, kind, t.causes[kind] + detail, section));
   if (member.role === "pending") add("pending", "membership");
   else if (state === "reverted") add("reverted", "kvstorememberreverted");
   else if (!responds(member)) add("silent", "kvstorepeerdown");
   else if (state === "snapshot" || member.lag > LAG_MAX) add("behind", "kvstorepeerlags");
-  if (member.space_low && !health?.checks?.space) add("space", "space");
+  if (member.space_low && !health?.checks?.space) {
+    problems.push(problem(name, "space", t.causes.space));
+  }
   return problems;
 }
 

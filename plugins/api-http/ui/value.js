@@ -91,6 +91,18 @@ function comparableLines(values) {
     .map((text) => (text ? text.split("\n") : []));
 }
 
+// Marks the words between the common start and the common end of two lines.
+function markChange(line, otherLine) {
+  const [words, other] = [line, otherLine].map((text) => text.match(/\w+|[^]/gu) ?? []);
+  const shorter = Math.min(words.length, other.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && words[head] === other[head]) head++;
+  while (head + tail < shorter && words.at(-1 - tail) === other.at(-1 - tail)) tail++;
+  const part = (start, end) => words.slice(start, end).join("");
+  const end = words.length - tail;
+  return [part(0, head), h("mark", part(head, end)), part(end)];
+}
+
 /** Shows the changes between two byte strings. null stands for a value above 1 MiB. */
 export function diffView(label, before, after) {
   if (before === null || after === null) return h("p.note", t.tooLargeToCompare);
@@ -102,13 +114,16 @@ export function diffView(label, before, after) {
   const addContext = (end) => {
     const lines = a.slice(position, end);
     const omitted = lines.length - 2 * CONTEXT_LINES;
-    if (omitted > 3) lines.splice(CONTEXT_LINES, omitted, "⋯");
+    if (omitted > 8) lines.splice(CONTEXT_LINES, omitted, "⋯");
     add("span", lines);
   };
   for (const { start, end, lines } of diff(a, b)) {
     addContext(start);
-    add("del", a.slice(start, end));
-    add("ins", lines);
+    const removed = a.slice(start, end);
+    const mark = (own, other) =>
+      (own.length === other.length ? own.map((line, i) => markChange(line, other[i])) : own);
+    add("del", mark(removed, lines));
+    add("ins", mark(lines, removed));
     position = end;
   }
   addContext(a.length);

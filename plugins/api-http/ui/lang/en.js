@@ -82,7 +82,7 @@ export default {
 
   // Overview
   leader: "Leader", term: "Term", dataSize: "Data on disk", freeSpace: "Free disk space",
-  lastBackup: "Last backup", noBackup: "No agent runs", backupStarting: "Starting",
+  lastBackup: "Last backup", noBackup: "Not running", backupStarting: "Starting",
   manageMembers: "Manage members", activityOn: (name) => `Activity on ${name}`, period: "Period",
   asTable: (title) => `${title} as a table`, limit: (value) => `limit ${value}`,
   requests: "Requests per second", writeLatency: "Write latency", readLatency: "Read latency",
@@ -108,6 +108,7 @@ export default {
 
   // Key
   history: "History", changed: "Changed", changedBy: "Changed by",
+  deletedUser: (id) => `Deleted user ${id}`,
   showAs: "Show as", text: "Text", json: "JSON", hex: "Hex",
   copyName: "Copy the name", copied: "Copied", emptyValue: "The value is empty.",
   largeValue: "Large value", largeValueBody: "A value above 1 MiB can only be downloaded.",

@@ -106,6 +106,7 @@ export default {
 
   // Key
   history: "历史", changed: "修改时间", changedBy: "修改者",
+  deletedUser: (id) => `已删除的用户 ${id}`,
   showAs: "显示方式", text: "文本", json: "JSON", hex: "十六进制",
   copyName: "复制名称", copied: "已复制", emptyValue: "值为空。",
   largeValue: "值较大", largeValueBody: "超过 1 MiB 的值只能下载。",

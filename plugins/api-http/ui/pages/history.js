@@ -3,7 +3,7 @@
 import { showName } from "../bytes.js";
 import { openDialog, toast } from "../dialog.js";
 import { h } from "../dom.js";
-import { dateTime, number, size } from "../format.js";
+import { author, dateTime, number } from "../format.js";
 import { mayKey } from "../session.js";
 import { t } from "../settings.js";
 import { expiryOf, oldestRevision, put, read, readBlob, watch } from "../store.js";
@@ -70,7 +70,7 @@ function versionList(state, selected, select) {
         { "aria-pressed": version === selected, onclick: () => select(version) },
         h("strong", t.revisionNamed(number(version.revision))), changeBadge(version),
         h("span.muted", version.time_ms ? dateTime(version.time_ms) : t.timeUnknown),
-        h("span.muted", version.user ?? (version.type === "put" && size(version.size))))))),
+        h("span.muted", author(version)))))),
     end && h("p.note", end));
 }
 

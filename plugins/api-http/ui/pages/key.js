@@ -3,7 +3,7 @@
 import { parentOf, showName, toText } from "../bytes.js";
 import { openDialog, toast } from "../dialog.js";
 import { h, redraw } from "../dom.js";
-import { dateTime, number, size } from "../format.js";
+import { author, dateTime, number, size } from "../format.js";
 import { icon } from "../icons.js";
 import { go, link } from "../routes.js";
 import { mayKey } from "../session.js";
@@ -69,10 +69,10 @@ function liveKey(key, signal) {
 }
 
 function factsView({ item, origin }) {
-  const { time_ms, user } = origin?.revision === item.mod_revision ? origin : {};
+  const change = origin?.revision === item.mod_revision ? origin : {};
   return h("div.card", facts([
-    [t.changed, time_ms ? dateTime(time_ms) : "–"],
-    [t.changedBy, user ?? "–"],
+    [t.changed, change.time_ms ? h("time", dateTime(change.time_ms)) : "–"],
+    [t.changedBy, author(change) ?? "–"],
     [t.revision, number(item.mod_revision)],
     [t.keyVersion, number(item.version)],
     [t.size, size(item.size)],

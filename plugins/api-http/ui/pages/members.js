@@ -39,7 +39,7 @@ function memberCells(member) {
 
 /** `actionsOf` optionally returns the buttons for a member. */
 export function memberTable(actionsOf) {
-  const columns = [[t.member], [t.role], [t.health], [t.lag, "number"],
+  const columns = [[t.member], [t.role], [t.health], [t.lag, "lag"],
     [t.raftAddress, "address"], [t.engines, "minor"], [t.version, "minor"],
     ...(actionsOf ? [[t.actions, "buttons"]] : [])];
   return table(t.members, columns, cluster.status.members.map((member) => ({

@@ -16,6 +16,7 @@ import { errorNotice, facts, segments } from "../widgets.js";
 import { memberTable } from "./members.js";
 
 const HOUR_MS = 3_600_000;
+const SAMPLES_MIN = 6;
 const BACKUPS = "_kvstore/backup/";
 const BACKUP_AGE_MS_MAX = 300_000;
 const CHARTS = [
@@ -43,9 +44,12 @@ function extend(stats, newer) {
   return { ...newer, series: Object.fromEntries(series) };
 }
 
+/** On a node that has just started, the period begins with its first sample. */
 function lastPeriod(stats, periodMs) {
   const [step_ms, until_ms] = [stats.step_ms, stats.until_ms || Date.now()];
-  const length = periodMs / step_ms;
+  const all = stats.series.term ?? [];
+  const known = all.length - all.findIndex((value) => value !== null);
+  const length = Math.min(periodMs / step_ms, Math.max(SAMPLES_MIN, known));
   const series = Object.entries(stats.series).map(([name, values]) => [name, last(values, length)]);
   const times = Array.from({ length }, (_, i) => until_ms - (length - 1 - i) * step_ms);
   return { ...stats, times, series: Object.fromEntries(series) };
@@ -56,7 +60,7 @@ function problemView({ node, kind, message, section, remedy }) {
   return h("li", { key: `${node} ${kind}` },
     h("p", h("strong", node), " ", message),
     h("p.muted", remedy, " ", t.seeDocs(h("code", `operations.md#${section}`)), " ",
-      url && h("a", { href: url }, t.openConsole(node))));
+      url && kind !== "silent" && h("a", { href: url }, t.openConsole(node))));
 }
 
 function backupView(item) {

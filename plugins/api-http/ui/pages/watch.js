@@ -2,7 +2,7 @@
 
 import { parseName, showName } from "../bytes.js";
 import { h } from "../dom.js";
-import { clock, dateTime, number } from "../format.js";
+import { author, clock, dateTime, number } from "../format.js";
 import { icon } from "../icons.js";
 import { go, link } from "../routes.js";
 import { t } from "../settings.js";
@@ -17,14 +17,14 @@ import { changeBadge } from "./history.js";
 const ROWS_MAX = 200;
 
 function changeRow(change) {
-  const { key, revision, time_ms, user, type, text } = change;
+  const { key, revision, time_ms, type, text } = change;
   return {
     key: link("key", key, { revision }),
     cells: [
-      h("a.name", { href: link("history", key, { revision }) }, showName(key)),
+      h("a.name", { href: link("history", key, { revision }) }, h("span", showName(key))),
       changeBadge(change),
       type === "put" && h("code.preview", text),
-      user,
+      author(change),
       time_ms && h("span", { title: dateTime(time_ms) }, clock(time_ms)),
       number(revision),
     ],
