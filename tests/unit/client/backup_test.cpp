@@ -227,7 +227,8 @@ TEST_CASE("a damaged or truncated change file is never misread") {
 TEST_CASE("a change file needs its name, its cluster and its key") {
   const seal::KeyPtr key = seal::Key::random();
   const std::string file = write_file(kChanges, key);
-  for (const ChangeFile& name : {ChangeFile{3, 9, 90}, {4, 7, 90}, {4, 10, 90}, {4, 9, 91}})
+  const ChangeFile other_names[] = {{3, 9, 90}, {4, 7, 90}, {4, 10, 90}, {4, 9, 91}};
+  for (const ChangeFile& name : other_names)
     CHECK(read_file(file, key, kChanges, 64, name).code() == Code::kCorrupt);
   CHECK(read_file(file, key, kChanges, 64, kFile, "1" + kCluster.substr(1)).message() ==
         "the file belongs to cluster " + kCluster);
