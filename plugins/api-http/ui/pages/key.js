@@ -94,8 +94,8 @@ export function keyPage({ subject: key, signal }) {
   let editing = null;
   let chosen = null;
 
-  async function closeEditor() {
-    await state.load().catch(() => null); // the watch delivers the change later
+  async function closeEditor(hasChanged) {
+    if (hasChanged) await state.load().catch(() => null); // otherwise the watch delivers it later
     editing = null;
     redraw();
     queueMicrotask(() => document.querySelector("[data-shortcut=e]")?.focus());
