@@ -72,6 +72,11 @@ kvs_package(client SECTION database SUMMARY "command-line client for the kvstore
   "."
   "This package contains kvstore-client. It reads, writes and watches keys, and"
   "manages the members, users, certificates and backups of a cluster.")
+kvs_package_services(client UNITS ${KVS_BACKUP_UNITS} DATA /var/lib/kvstore-backup
+  CONFFILE backup.env MODE OWNER_READ OWNER_WRITE)
+set(CPACK_DEBIAN_CLIENT_PACKAGE_RECOMMENDS rclone)
+install(FILES ${debian}/client.lintian-overrides DESTINATION share/lintian/overrides RENAME kvstore-client
+  COMPONENT client EXCLUDE_FROM_ALL)
 
 kvs_package(dev SECTION devel SUMMARY "plugin SDK and client library for the kvstore key-value store" DESCRIPTION
   "kvstore is a replicated key-value store for configuration and metadata."
