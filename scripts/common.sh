@@ -26,6 +26,8 @@ build_dir() {
 # Sets the time of all files in the packages and the image to the date of the changelog.
 set_source_date() {
   : "${SOURCE_DATE_EPOCH:=$(dpkg-parsechangelog -l "$KVS_ROOT/deploy/debian/changelog" -S Timestamp)}"
+  # Files from the future disturb tar and build tools.
+  if ((SOURCE_DATE_EPOCH > EPOCHSECONDS)); then SOURCE_DATE_EPOCH=$((EPOCHSECONDS / 86400 * 86400)); fi
   export SOURCE_DATE_EPOCH
 }
 
