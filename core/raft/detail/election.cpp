@@ -43,6 +43,13 @@ void RaftNode::Impl::request_votes(MessageType type, Term term, bool forced) {
   }
 }
 
+// Otherwise one lost message would leave the cluster without a leader for an election timeout.
+void RaftNode::Impl::repeat_vote_requests() {
+  if (role_ == Role::kPreCandidate) request_votes(MessageType::kPreVote, term_ + 1, false);
+  if (role_ == Role::kCandidate && own_vote_counted_)
+    request_votes(MessageType::kVote, term_, election_forced_);
+}
+
 void RaftNode::Impl::count_vote(NodeId from, bool granted) {
   if (!configuration().is_voter(from)) return;
   // A peer that lost acknowledged entries may vote for a candidate that lacks them.

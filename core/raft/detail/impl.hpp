@@ -87,6 +87,7 @@ struct RaftNode::Impl {
   void start_election(bool forced);
   bool has_responded(NodeId voter) const;
   void request_votes(MessageType type, Term term, bool forced);
+  void repeat_vote_requests();
   void count_vote(NodeId from, bool granted);
   bool sticks_to_leader(const Message& message) const;
   bool is_promised(const Message& message) const;

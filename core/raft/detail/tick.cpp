@@ -26,10 +26,8 @@ void RaftNode::Impl::tick_follower() {
     campaign();
   } else if (election_elapsed_ >= election_timeout_) {
     set_leader(kNoNode);  // a learner cannot campaign, but it still forgets the leader
-  } else if (role_ == Role::kCandidate && own_vote_counted_ &&
-             election_elapsed_ % options_.heartbeat_ticks == 0) {
-    // Otherwise one lost message would leave the cluster without a leader for an election timeout.
-    request_votes(MessageType::kVote, term_, election_forced_);
+  } else if (election_elapsed_ % options_.heartbeat_ticks == 0) {
+    repeat_vote_requests();
   }
 }
 
