@@ -40,6 +40,7 @@ kvs_warnings(kvstore_client_bench)
 kvs_precompile(kvstore_client_bench std)
 
 add_subdirectory(backup)
+add_subdirectory(restore)
 
 # The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
@@ -49,6 +50,7 @@ add_library(kvstore_client_cli STATIC
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp
+  cli/commands_restore.cpp cli/restore_directory.cpp cli/trial_restore.cpp
   cli/command.cpp cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp
   cli/progress.cpp cli/run.cpp cli/value_io.cpp)
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
@@ -56,7 +58,8 @@ target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VER
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
-target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
+target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_restore
+  kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

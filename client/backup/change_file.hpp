@@ -10,6 +10,8 @@
 
 namespace kvstore::backup {
 
+// The keys below this prefix belong to agents.  Change files omit them.
+inline constexpr Bytes kStatusPrefix = "_kvstore/backup/";
 // The option that errors about a missing or wrong key name.
 inline constexpr const char* kKeyOption = "--key-file";
 

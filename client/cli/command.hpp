@@ -91,6 +91,7 @@ void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);
+void add_backup_restore_commands(CLI::App& backup, Options& options);
 void add_auth_commands(CLI::App& app, Options& options);
 void add_user_commands(CLI::App& app, Options& options);
 void add_role_commands(CLI::App& app, Options& options);

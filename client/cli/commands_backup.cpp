@@ -293,6 +293,7 @@ void add_backup_commands(CLI::App& app, Options& options) {
   add_backup_source(prune, options);
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
+  add_backup_restore_commands(group, options);
 }
 
 }  // namespace kvstore::cli

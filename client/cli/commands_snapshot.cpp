@@ -7,9 +7,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <variant>
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "commands_backup.hpp"
@@ -18,6 +16,7 @@
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
+#include "restore_directory.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
@@ -176,69 +175,6 @@ void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
   table.print(io.out, io.colours);
 }
 
-// Checks that `dir` can be restored into.  Ignores files left by an interrupted restore.
-Failure check_data_dir(const fs::path& dir, bool force) {
-  std::error_code status;
-  if (!fs::exists(dir, status)) {
-    if (status) return dir.string() + ": " + status.message();
-    return std::nullopt;
-  }
-  if (fs::exists(dir / "node.json", status)) {
-    return dir.string() + " already belongs to a cluster: restore into an empty directory";
-  }
-  const std::string snapshot = wire::kRestoreFileName, plan = wire::kRestorePlanName;
-  for (fs::directory_iterator it(dir, status), end; !status && it != end; it.increment(status)) {
-    const std::string name = it->path().filename().string();
-    if (name == "LOCK" || name == "lost+found" || name == snapshot + ".tmp") continue;
-    if (name == plan || name == plan + ".tmp") continue;
-    if (name == snapshot && force) continue;
-    if (name == snapshot) {
-      return it->path().string() +
-             " already exists and is ready for kvstore-server --bootstrap; use --force to replace "
-             "it";
-    }
-    return dir.string() + " is not empty (" + escape(name) + "): restore into an empty directory";
-  }
-  if (status) return dir.string() + ": " + status.message();
-  return std::nullopt;
-}
-
-// Creates `dir` and any missing parents, and syncs each new directory entry.
-Failure make_directories(const fs::path& dir) {
-  std::error_code status;
-  if (fs::is_directory(dir, status)) return std::nullopt;
-  const fs::path above = dir.parent_path();
-  if (!above.empty() && above != dir) {
-    if (Failure failed = make_directories(above)) return failed;
-  }
-  if (::mkdir(dir.c_str(), 0700) != 0 && errno != EEXIST) {
-    return dir.string() + ": " + std::strerror(errno);
-  }
-  return sync_directory(above.string());
-}
-
-// Returns the initial revision of the new cluster, or an error message.
-std::variant<uint64_t, std::string> new_revision(const Options& options, uint64_t saved) {
-  if (options.keep_revisions) return saved;
-  const uint64_t gap = options.revision_gap.value_or(wire::kRevisionGap);
-  if (saved < wire::kRestoredRevisionMax && gap <= wire::kRestoredRevisionMax - saved)
-    return saved + gap;
-  return "--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
-         std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap";
-}
-
-// The plan must be written before the snapshot, so that a new cluster never starts without it.
-Failure write_plan(const fs::path& dir, uint32_t fingerprint, uint64_t revision) {
-  const std::string path = (dir / wire::kRestorePlanName).string();
-  DurableOutput plan(path, path + ".tmp");
-  if (Failure failed = plan.open()) return failed;
-  if (Failure failed =
-          plan.write(Json{{"file", fingerprint}, {"revision", revision}}.dump() + "\n")) {
-    return failed;
-  }
-  return plan.commit(/*replace=*/true);
-}
-
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
   std::error_code status;
@@ -300,8 +236,8 @@ int run_snapshot_status(const Options& options, client::Client&, Io& io) {
 int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   const fs::path dir = options.data_dir;
   const std::string path = (dir / wire::kRestoreFileName).string();
-  if (Failure failed = check_data_dir(dir, options.force)) {
-    return fail_locally(options, io, *failed);
+  if (Status s = check_data_dir(dir, options.force); !s.ok()) {
+    return fail_locally(options, io, s.message());
   }
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
@@ -314,14 +250,10 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (Status s = first.check_feature_level(); !s.ok()) {
     return fail_locally(options, io, options.file + ": " + s.message());
   }
-  const auto revision = new_revision(options, first.header()->revision);
-  if (const auto* refused = std::get_if<std::string>(&revision)) {
-    return fail_locally(options, io, *refused);
-  }
-  if (Failure failed = make_directories(dir)) return fail_locally(options, io, *failed);
-  if (Failure failed = write_plan(dir, first.fingerprint(), std::get<uint64_t>(revision))) {
-    return fail_locally(options, io, *failed);
-  }
+  const Result<uint64_t> revision = new_revision(options, first.header()->revision);
+  Status prepared = revision ? make_directories(dir) : revision.status();
+  if (prepared.ok()) prepared = write_plan(dir, {first.fingerprint(), *revision});
+  if (!prepared.ok()) return fail_locally(options, io, prepared.message());
   DurableOutput copy(path, path + ".tmp");
   if (Failure failed = copy.open()) return fail_locally(options, io, *failed);
   SnapshotFileReader reader;
@@ -332,11 +264,11 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   if (options.format == Format::kJson) {
     Json document = document_of(reader);
     document["path"] = path;
-    document["new_revision"] = std::get<uint64_t>(revision);
+    document["new_revision"] = *revision;
     print_json(document, io.out);
   } else {
     io.out << "OK " << summary_of(reader) << " in " << escape(path) << '\n'
-           << "The new cluster starts at revision " << std::get<uint64_t>(revision) << ".\n"
+           << "The new cluster starts at revision " << *revision << ".\n"
            << "Start kvstore-server with --bootstrap on this data directory to create the new "
               "cluster.\n"
            << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";

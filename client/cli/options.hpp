@@ -69,6 +69,14 @@ struct BackupOptions {
   std::chrono::milliseconds changes = std::chrono::seconds(10);
 };
 
+// Options of backup restore, export, deletions and verify.
+struct RestoreOptions {
+  std::optional<uint64_t> revision, until_ms;  // neither: the newest state
+  bool if_new = false;
+  bool starts_server = false;  // verify --restore
+  uint64_t at_least = 0, since_ms = 0;
+};
+
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
@@ -83,8 +91,8 @@ struct Options {
   std::string key;
   std::string value;  // "-": standard input
   std::string file;   // put, txn, import: read from here; "-": standard input; snapshot: the file
-  std::string data_dir;                  // snapshot restore: the first node's data directory
-  std::optional<uint64_t> revision_gap;  // snapshot restore; unset: the default
+  std::string data_dir;                  // restore: the first node's data directory
+  std::optional<uint64_t> revision_gap;  // restore; unset: the default
   bool keep_revisions = false;           // snapshot restore
   std::string key_file;                  // snapshot, backup; empty: no encryption
   bool raw = false;
@@ -115,6 +123,7 @@ struct Options {
   AuthOptions auth;
   CertOptions cert;
   BackupOptions backup;
+  RestoreOptions restore;
   // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;
   bool preload = false;

@@ -39,3 +39,7 @@ def test_troubleshooting():
 
 def test_security():
     run_page("docs/security.md")
+
+
+def test_disaster_recovery():
+    run_page("docs/disaster-recovery.md")

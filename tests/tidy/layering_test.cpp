@@ -56,6 +56,7 @@ const Rule kRules[] = {
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
     {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"client/backup/", "", {"base", "seal", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
+    {"client/restore/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/"}, {"boost/"}},
     {"client/",
      "client/cli/",
      {},

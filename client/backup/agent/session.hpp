@@ -5,11 +5,10 @@
 #include <condition_variable>
 
 #include "backup/agent/monitor.hpp"
+#include "backup/change_file.hpp"
 
 namespace kvstore::backup {
 
-// The keys below this prefix belong to agents.  Change files omit them.
-inline constexpr Bytes kStatusPrefix = "_kvstore/backup/";
 // After this many intervals, an idle cluster gets a change file, and the catalog is checked.
 inline constexpr int kIdleIntervals = 30;
 

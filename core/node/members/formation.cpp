@@ -100,6 +100,7 @@ void Formation::create_cluster(const std::vector<MemberInfo>& voters) {
 void Formation::restore_cluster(const std::vector<MemberInfo>& voters) {
   restores_ = true;
   no_cluster_ = "creating the cluster from a backup";
+  KVS_LOG(kInfo, "node", "all initial members are empty: {}", no_cluster_);
   const Status requested = ctx_.options().restore_cluster(Membership::bootstrap(voters));
   if (!requested.ok()) on_fatal_(requested);
 }

@@ -20,3 +20,4 @@ kvs_test(client_text_test LABEL unit SOURCES text_test.cpp LINK kvstore_client k
 target_include_directories(client_text_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../../../client/lib)
 
 kvs_test(client_backup_test LABEL unit SOURCES backup_test.cpp LINK kvstore_client_backup)
+kvs_test(client_restore_test LABEL unit SOURCES restore_test.cpp LINK kvstore_client_restore)

@@ -1,0 +1,318 @@
+// backup restore, export, deletions, verify.
+#include <algorithm>
+#include <map>
+
+#include <fmt/format.h>
+
+#include "command.hpp"
+#include "commands_backup.hpp"
+#include "display.hpp"
+#include "exit_code.hpp"
+#include "json_out.hpp"
+#include "progress.hpp"
+#include "restore/keys.hpp"
+#include "restore_directory.hpp"
+#include "trial_restore.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+// The number of revisions that `backup deletions` shows.
+constexpr size_t kDeletionsShownMax = 20;
+
+// An opened destination and the key of its files.
+struct Backups {
+  restore::MomentReader reader(const Options& options) const {
+    return {source.destination.get(),
+            source.catalog,
+            key,
+            {options.restore.revision, options.restore.until_ms}};
+  }
+
+  BackupSource source;
+  seal::KeyPtr key;
+};
+
+template <Status (*Run)(const Options&, const Backups&, Io&)>
+int with_backups(const Options& options, client::Client&, Io& io) {
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return fail_locally(options, io, key.status().message());
+  Result<BackupSource> source = open_backup(options);
+  const Status status = source ? Run(options, {std::move(*source), *key}, io) : source.status();
+  return status.ok() ? kExitDone : fail_locally(options, io, status.message());
+}
+
+void warn_of_skipped(const restore::MomentReader& reader, Io& io) {
+  for (const std::string& why : reader.skipped()) io.err << "Skipped " << escape(why) << '\n';
+}
+
+std::string moment_text(const restore::MomentReader& reader) {
+  return fmt::format("revision {} of {}", reader.revision(), backup::time_text(reader.time_ms()));
+}
+
+// Other clusters in the destination may be earlier restores, whose clients still run.
+Result<uint64_t> first_new_revision(const Options& options, const BackupSource& source) {
+  const Result<backup::Contents> contents = backup::read_contents(*source.destination);
+  if (!contents) return contents.status();
+  uint64_t newest = restore::newest_revision(source.catalog);
+  for (const backup::Catalog& catalog : contents->clusters)
+    newest = std::max(newest, restore::newest_revision(catalog));
+  return new_revision(options, newest);
+}
+
+Status restore_moment(const Options& options, const Backups& backups, Io& io) {
+  const Result<uint64_t> revision = first_new_revision(options, backups.source);
+  if (!revision) return revision.status();
+  restore::MomentReader reader = backups.reader(options);
+  const Result<std::optional<uint64_t>> keys =
+      place_moment(&reader, backups.key, options.data_dir, {.revision = *revision}, io);
+  if (!keys) return keys.status();
+  warn_of_skipped(reader, io);
+  const backup::BaseFile& base = reader.chain().base;
+  if (options.format == Format::kJson) {
+    print_json({{"restored", true},
+                {"cluster_id", backups.source.catalog.cluster},
+                {"revision", reader.revision()},
+                {"time", backup::time_text(reader.time_ms())},
+                {"time_ms", reader.time_ms()},
+                {"keys", *keys ? Json(**keys) : Json()},
+                {"base_revision", base.revision},
+                {"changes", reader.changes()},
+                {"new_revision", *revision}},
+               io.out);
+    return Status();
+  }
+  io.out << "OK " << moment_text(reader) << (*keys ? fmt::format(", {} keys", **keys) : "")
+         << ", in " << escape(options.data_dir) << '\n'
+         << fmt::format("It consists of the base of {} (revision {}) and {} changes.\n",
+                        backup::time_text(base.time_ms), base.revision, reader.changes())
+         << "The new cluster starts at revision " << *revision << ".\n"
+         << "To create it, start kvstore-server on this directory with --initial-members or "
+            "--bootstrap.\n";
+  if (backups.key) io.out << "The files are encrypted: set encryption.restore_key to their key.\n";
+  return Status();
+}
+
+int run_backup_restore(const Options& options, client::Client& client, Io& io) {
+  if (options.restore.if_new && is_data_dir_used(options.data_dir)) {
+    if (options.format == Format::kJson) {
+      print_json({{"restored", false}}, io.out);
+    } else {
+      io.out << "OK " << escape(options.data_dir) << " is not new: nothing was restored\n";
+    }
+    return kExitDone;
+  }
+  if (Status s = check_data_dir(options.data_dir, options.force); !s.ok())
+    return fail_locally(options, io, s.message());
+  return with_backups<restore_moment>(options, client, io);
+}
+
+Status export_moment(const Options& options, const Backups& backups, Io& io) {
+  restore::MomentReader reader = backups.reader(options);
+  uint64_t keys = 0;
+  const Status read = restore::read_keys(&reader, options.prefix, [&](const client::Item& item) {
+    keys++;
+    io.out << item_document(item, /*with_value=*/true).dump() << '\n';
+    return io.out ? Status() : Status(Code::kIo, "cannot write to standard output");
+  });
+  if (!read.ok()) return read;
+  warn_of_skipped(reader, io);
+  io.err << "Exported " << keys << " keys at " << moment_text(reader) << '\n';
+  return Status();
+}
+
+// The keys that one revision deleted.
+struct Deletion {
+  uint64_t revision = 0, time_ms = 0, keys = 0;
+  std::string user, first_key;
+};
+
+// Adds the deletions in one file to `found`, and keeps only the newest ones.
+Status find_deletions(const Options& options, const Backups& backups,
+                      const backup::ChangeFile& file, std::map<uint64_t, Deletion>* found) {
+  Deletion last;
+  const auto keep_last = [&] {
+    if (last.keys != 0 && last.keys >= options.restore.at_least) (*found)[last.revision] = last;
+    if (found->size() > kDeletionsShownMax) found->erase(found->begin());
+  };
+  const auto take = [&](const backup::Change& change) {
+    if (!change.is_delete || change.expired || !change.key.starts_with(options.prefix))
+      return Status();
+    if (change.revision != last.revision) {
+      keep_last();
+      last = {change.revision, change.time_ms, 0, std::string(change.user),
+              std::string(change.key)};
+    }
+    last.keys++;
+    return Status();
+  };
+  const BackupSource& source = backups.source;
+  Status read = backup::read_changes(*source.destination, source.catalog, file, backups.key, take);
+  keep_last();
+  return read;
+}
+
+Status list_deletions(const Options& options, const Backups& backups, Io& io) {
+  const std::vector<backup::ChangeFile>& files = backups.source.catalog.changes;
+  std::map<uint64_t, Deletion> found;
+  Progress progress(io, "backup deletions");
+  progress.set_total(files.size(), "files");
+  for (size_t done = 0; done < files.size(); progress.update(++done)) {
+    const backup::ChangeFile& file = files[files.size() - 1 - done];
+    if (found.size() == kDeletionsShownMax && file.last < found.begin()->first) continue;
+    if (options.restore.since_ms > file.time_ms) break;
+    if (Status s = find_deletions(options, backups, file, &found); !s.ok()) return s;
+  }
+  progress.finish();
+  Json list = Json::array();
+  Table table({"REVISION", "TIME", "USER", "KEYS", "FIRST KEY"});
+  for (const auto& [revision, one] : found) {
+    if (one.time_ms < options.restore.since_ms) continue;
+    const std::string time = backup::time_text(one.time_ms);
+    list.push_back({{"revision", revision}, {"time", time}, {"keys", one.keys}});
+    if (!one.user.empty()) list.back()["user"] = one.user;
+    add_key(list.back(), one.first_key);
+    table.add({{std::to_string(revision)},
+               {time},
+               {one.user.empty() ? "-" : escape(one.user)},
+               {std::to_string(one.keys)},
+               {shorten(one.first_key, kValueColumns)}});
+  }
+  if (options.format == Format::kJson) {
+    print_json({{"deletions", std::move(list)}}, io.out);
+  } else {
+    table.print(io.out, io.colours);
+  }
+  return Status();
+}
+
+// Reads every file, reports each unusable one, and returns the number of intact ones.  Files before
+// `newest` may have another key.
+Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile& newest, Io& io) {
+  backup::Destination& destination = *backups.source.destination;
+  const backup::Catalog& catalog = backups.source.catalog;
+  const size_t files = catalog.bases.size() + catalog.changes.size();
+  Progress progress(io, "backup verify");
+  progress.set_total(files, "files");
+  uint64_t done = 0, intact = 0, unusable = 0, other_key = 0;
+  // Returns false if the key is wrong.
+  const auto count = [&](const Status& status, bool is_old) {
+    progress.update(++done);
+    if (status.ok()) {
+      intact++;
+    } else if (status.code() == Code::kInvalid) {
+      other_key++;
+      return is_old;
+    } else if (status.code() != Code::kNotFound || !is_old) {  // else it was pruned meanwhile
+      progress.finish();
+      io.err << escape(status.message()) << '\n';
+      unusable++;
+    }
+    return true;
+  };
+  const auto skip = [](const auto&) { return Status(); };
+  for (auto base = catalog.bases.rbegin(); base != catalog.bases.rend(); ++base) {
+    Status s = restore::read_base(destination, catalog, *base, backups.key, skip, skip).status();
+    if (!count(s, base->name() != newest.name())) return s;
+  }
+  for (const backup::ChangeFile& file : catalog.changes) {
+    Status s = backup::read_changes(destination, catalog, file, backups.key, skip);
+    if (!count(s, file.last <= newest.revision)) return s;
+  }
+  progress.finish();
+  if (other_key != 0) io.err << other_key << " older files were not checked: their key differs\n";
+  if (unusable == 0) return intact;
+  return corrupt(
+      fmt::format("{} of {} files cannot be used: move them out of {}, and see 'backup "
+                  "list' for the moments that remain",
+                  unusable, files, destination.name()));
+}
+
+Status verify_backups(const Options& options, const Backups& backups, Io& io) {
+  const backup::Catalog& catalog = backups.source.catalog;
+  const uint64_t newest = restore::newest_revision(catalog);
+  const Result<backup::Chain> chain = catalog.chain_to_revision(newest);
+  if (!chain) return chain.status();
+  const Result<uint64_t> files = check_all_files(backups, chain->base, io);
+  if (!files) return files.status();
+  Json document{{"cluster_id", catalog.cluster}, {"files", *files}, {"revision", newest}};
+  std::string text = fmt::format("OK {} files are intact and reach revision {}\n", *files, newest);
+  if (options.restore.starts_server) {
+    restore::MomentReader reader = backups.reader(options);
+    const Result<uint64_t> keys = run_trial_restore(&reader, backups.key, newest, options, io);
+    if (!keys) return keys.status();
+    document["keys"] = *keys;
+    text += fmt::format("Restored {} and compared its {} keys.\n", moment_text(reader), *keys);
+  }
+  if (Status s = backup::mark_verified(*backups.source.destination, catalog, *chain); !s.ok())
+    io.err << "Cannot mark the backup as verified: " << escape(s.message()) << '\n';
+  if (options.format == Format::kJson) {
+    print_json(document, io.out);
+  } else {
+    io.out << text;
+  }
+  return Status();
+}
+
+template <typename Target>
+CLI::Option* add_time(CLI::App& app, const std::string& name, Target& target,
+                      const std::string& help) {
+  const auto parse = [name, &target](const std::string& text) {
+    const std::optional<uint64_t> ms = restore::parse_time(text);
+    if (!ms) reject(name, text, "use a time with a zone, such as 2026-03-01T12:00:00Z");
+    target = *ms;
+  };
+  return app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
+}
+
+void add_moment(CLI::App& command, Options& options) {
+  CLI::Option* until = add_time(command, "--until", options.restore.until_ms,
+                                "The state at this time, such as 2026-03-01T13:00:00+01:00 "
+                                "(default: the newest state)");
+  add_number(command, "--revision", options.restore.revision, "The state after this revision")
+      ->excludes(until);
+}
+
+}  // namespace
+
+void add_backup_restore_commands(CLI::App& backup, Options& options) {
+  const auto add = [&](const char* name, Handler handler, const char* help) -> CLI::App& {
+    CLI::App& command = add_command(backup, options, name, handler, help);
+    add_backup_source(command, options);
+    add_backup_key(command, options);
+    return command;
+  };
+  add("verify", with_backups<verify_backups>, "Read and check every file")
+      .add_flag("--restore", options.restore.starts_server,
+                "Also restore the newest state in a temporary server, and compare every key");
+
+  CLI::App& restore = add("restore", run_backup_restore,
+                          "Prepare the data directory of a new cluster with the state at a moment");
+  add_moment(restore, options);
+  restore.add_option("--data-dir", options.data_dir, "Data directory; must be new or empty")
+      ->required()
+      ->type_name("DIR");
+  CLI::Option* force =
+      restore.add_flag("--force", options.force, "Overwrite the files left by an earlier restore");
+  restore
+      .add_flag("--if-new", options.restore.if_new,
+                "Do nothing if the directory belongs to a node or holds an earlier restore")
+      ->excludes(force);
+  add_number(restore, "--revision-gap", options.revision_gap,
+             "Start N revisions above the newest one in the destination (default: 1000000000)");
+  restore.callback([&options] { require(!options.data_dir.empty(), "--data-dir is empty"); });
+
+  CLI::App& exporter = add("export", with_backups<export_moment>,
+                           "Print the keys at a moment, in the format that import reads");
+  add_moment(exporter, options);
+  CLI::App& deletions = add("deletions", with_backups<list_deletions>,
+                            "Show the 20 newest revisions that deleted keys");
+  for (CLI::App* command : {&exporter, &deletions})
+    command->add_option("--prefix", options.prefix, "Only keys with this prefix")
+        ->type_name("PREFIX");
+  add_number(deletions, "--at-least", options.restore.at_least,
+             "Only revisions that deleted N or more of these keys");
+  add_time(deletions, "--since", options.restore.since_ms, "Only revisions from this time on");
+}
+
+}  // namespace kvstore::cli

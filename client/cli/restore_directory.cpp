@@ -1,0 +1,196 @@
+#include "restore_directory.hpp"
+
+#include <cerrno>
+#include <cstring>
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/crc32c.hpp"
+#include "display.hpp"
+#include "durable_output.hpp"
+#include "json_out.hpp"
+#include "progress.hpp"
+#include "restore/keys.hpp"
+#include "seal/sealed_file.hpp"
+#include "wire/replay_file.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+constexpr size_t kReplayBufferBytes = 256 << 10;
+
+Status output_status(const std::optional<std::string>& failure) {
+  return failure ? Status(Code::kIo, *failure) : Status();
+}
+
+DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
+  const std::string path = (dir / name).string();
+  return {path, path + ".tmp"};
+}
+
+// Writes wire::kRestoreChangesName.  Lifecycle: open(), add() each change, commit().
+class ReplayOutput {
+ public:
+  ReplayOutput(const std::filesystem::path& dir, const seal::KeyPtr& key)
+      : file_(restore_output(dir, wire::kRestoreChangesName)) {
+    if (key) encrypter_.emplace(key);
+  }
+
+  Status open() { return output_status(file_.open()); }
+
+  Status add(const backup::Change& change) {
+    const bool in_parts = change.value.size() > kv::kPartBytes;
+    for (size_t at = 0; in_parts && at < change.value.size(); at += kv::kPartBytes) {
+      wire::append_replay_part(&buffer_, change.value.substr(at, kv::kPartBytes));
+      if (Status s = flush(); !s.ok()) return s;
+    }
+    wire::append_replay_change(&buffer_,
+                               {change.revision, change.key, change.version, change.create_revision,
+                                change.lease, change.ttl_ms, in_parts ? Bytes() : change.value});
+    return buffer_.size() >= kReplayBufferBytes ? flush() : Status();
+  }
+
+  // Returns the checksum of the file's plaintext.
+  Result<uint32_t> commit() {
+    Status status = flush();
+    if (status.ok() && encrypter_) status = output_status(file_.write(encrypter_->finish()));
+    if (status.ok()) status = output_status(file_.commit(/*replace=*/true));
+    if (!status.ok()) return status;
+    return checksum_;
+  }
+
+ private:
+  Status flush() {
+    checksum_ = crc32c(checksum_, buffer_);
+    const auto failure = file_.write(encrypter_ ? encrypter_->feed(buffer_) : Bytes(buffer_));
+    buffer_.clear();
+    return output_status(failure);
+  }
+
+  DurableOutput file_;
+  std::optional<seal::FileWriter> encrypter_;
+  std::string buffer_;
+  uint32_t checksum_ = 0;
+};
+
+// Writes the files for the reader's current chain.  Renames nothing before all input is checked.
+Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
+                   const std::filesystem::path& dir, RestorePlan plan, Progress* progress,
+                   std::optional<uint64_t>* keys) {
+  ReplayOutput changes(dir, key);
+  DurableOutput base = restore_output(dir, wire::kRestoreFileName);
+  if (Status s = changes.open(); !s.ok()) return s;
+  if (Status s = output_status(base.open()); !s.ok()) return s;
+
+  restore::ChangedKeys changed;
+  progress->set_total(0, "changes");
+  const Status read = reader->read_changes([&](const backup::Change& change) {
+    progress->update(reader->changes());
+    changed.add(change);
+    return changes.add(change);
+  });
+  if (!read.ok()) return read;
+
+  progress->set_total(reader->chain().base.bytes, "bytes");
+  uint64_t bytes = 0, count = changed.existing();
+  const Result<uint32_t> copied = reader->read_base(
+      [&](Bytes piece) {
+        progress->update(bytes += piece.size());
+        return output_status(base.write(piece));
+      },
+      [&](const wire::SnapshotPair& pair) {
+        if (pair.table == kv::kTableUser && changed.is_unchanged(pair.key)) count++;
+        return Status();
+      });
+  if (!copied) return copied.status();
+  if (!changed.end()) *keys = count;
+
+  plan.fingerprint = *copied;
+  if (reader->changes() != 0) {
+    const Result<uint32_t> checksum = changes.commit();
+    if (!checksum) return checksum.status();
+    plan.changes = {*checksum, reader->revision()};
+  }
+  if (Status s = write_plan(dir, plan); !s.ok()) return s;
+  return output_status(base.commit(/*replace=*/true));
+}
+
+}  // namespace
+
+bool is_data_dir_used(const std::filesystem::path& dir) {
+  std::error_code ignored;  // check_data_dir() reports an unreadable directory
+  return exists(dir / "node.json", ignored) || exists(dir / wire::kRestoreFileName, ignored);
+}
+
+Status check_data_dir(const std::filesystem::path& dir, bool force) {
+  std::error_code error;
+  if (!exists(dir, error) && !error) return Status();
+  if (exists(dir / "node.json", error)) {
+    return invalid(dir.string() + " already belongs to a cluster: restore into an empty directory");
+  }
+  for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
+       it.increment(error)) {
+    const std::string name = it->path().filename().string();
+    if (name == wire::kRestoreFileName && !force) {
+      return invalid(it->path().string() +
+                     " already exists and is ready for kvstore-server --bootstrap; use --force to "
+                     "replace it");
+    }
+    if (name == "LOCK" || name == "lost+found" || wire::is_restore_file(name)) continue;
+    return invalid(dir.string() + " is not empty (" + escape(name) +
+                   "): restore into an empty directory");
+  }
+  return error ? Status(Code::kIo, dir.string() + ": " + error.message()) : Status();
+}
+
+Status make_directories(const std::filesystem::path& dir) {
+  std::error_code ignored;
+  if (is_directory(dir, ignored)) return Status();
+  const std::filesystem::path above = dir.parent_path();
+  if (!above.empty() && above != dir) {
+    if (Status s = make_directories(above); !s.ok()) return s;
+  }
+  if (::mkdir(dir.c_str(), 0700) != 0 && errno != EEXIST) return backup::file_error(dir.string());
+  return output_status(sync_directory(above.string()));
+}
+
+Result<uint64_t> new_revision(const Options& options, uint64_t newest) {
+  if (options.keep_revisions) return newest;
+  const uint64_t gap = options.revision_gap.value_or(wire::kRevisionGap);
+  if (newest < wire::kRestoredRevisionMax && gap <= wire::kRestoredRevisionMax - newest)
+    return newest + gap;
+  return invalid("--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
+                 std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap");
+}
+
+Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
+  Json document{{"file", plan.fingerprint}, {"revision", plan.revision}};
+  if (plan.drops_users) document["drop_users"] = true;
+  const std::string changes = (dir / wire::kRestoreChangesName).string();
+  if (plan.changes) {
+    document["changes"] = {{"checksum", plan.changes->checksum},
+                           {"last", plan.changes->last_revision}};
+  } else if (::unlink(changes.c_str()) != 0 && errno != ENOENT) {
+    return backup::file_error(changes);
+  }
+  DurableOutput file = restore_output(dir, wire::kRestorePlanName);
+  std::optional<std::string> failure = file.open();
+  if (!failure) failure = file.write(document.dump() + "\n");
+  return output_status(failure ? failure : file.commit(/*replace=*/true));
+}
+
+Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
+                                             const std::filesystem::path& dir, RestorePlan plan,
+                                             Io& io) {
+  Progress progress(io, "backup restore");
+  std::optional<uint64_t> keys;
+  const Status placed = reader->choose([&] {
+    const Status made = make_directories(dir);
+    return made.ok() ? place_chain(reader, key, dir, plan, &progress, &keys) : made;
+  });
+  if (!placed.ok()) return placed;
+  return keys;
+}
+
+}  // namespace kvstore::cli

@@ -1,0 +1,47 @@
+// Prepares the data directory from which kvstore-server creates a new cluster.
+// core/runtime/restore_file.hpp describes the files and the server's steps.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+
+#include "base/status.hpp"
+#include "options.hpp"
+#include "restore/moment.hpp"
+
+namespace kvstore::cli {
+
+// Returns true if the directory belongs to a node, or holds a complete restore.
+bool is_data_dir_used(const std::filesystem::path& dir);
+// Checks that `dir` can be restored into.  Ignores files left by an interrupted restore.
+Status check_data_dir(const std::filesystem::path& dir, bool force);
+// Creates `dir` and any missing parents, and syncs each new directory entry.
+Status make_directories(const std::filesystem::path& dir);
+
+// Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
+Result<uint64_t> new_revision(const Options& options, uint64_t newest);
+
+struct RestorePlan {
+  uint32_t fingerprint = 0;  // of the snapshot file
+  uint64_t revision = 0;     // the first revision of the new cluster
+  bool drops_users = false;  // the new cluster has no users and roles, and auth is off
+  struct Changes {
+    uint32_t checksum = 0;
+    uint64_t last_revision = 0;
+  };
+  std::optional<Changes> changes = {};
+};
+
+// Call it after writing the changes, and before writing the snapshot file.  If the plan has no
+// changes, removes those of an earlier restore.
+Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan);
+
+// Calls reader->choose(), and writes all files for this moment.  Takes `revision` and `drops_users`
+// from `plan`.  `key` is that of the backup.  Returns the number of keys, which is unknown if more
+// keys changed than restore::ChangedKeys can hold.
+Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
+                                             const std::filesystem::path& dir, RestorePlan plan,
+                                             Io& io);
+
+}  // namespace kvstore::cli

@@ -1,0 +1,204 @@
+#include "restore/moment.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "seal/sealed_file.hpp"
+#include "wire/handshake.hpp"
+
+namespace kvstore::restore {
+namespace {
+
+// The number of skipped files that an error names.
+constexpr size_t kSkippedNamedMax = 3;
+
+// Consumes the fields of a time from left to right.
+struct TimeScanner {
+  // Consumes one of the characters, if the text begins with it.
+  bool take(std::string_view characters) {
+    if (rest.empty() || characters.find(rest.front()) == std::string_view::npos) return false;
+    rest.remove_prefix(1);
+    return true;
+  }
+  void expect(std::string_view characters) { ok = take(characters) && ok; }
+  bool at_digit() const { return !rest.empty() && rest.front() >= '0' && rest.front() <= '9'; }
+  int number(int digits, int max) {
+    int value = 0;
+    for (; digits > 0 && at_digit(); digits--, rest.remove_prefix(1))
+      value = value * 10 + (rest.front() - '0');
+    ok = ok && digits == 0 && value <= max;
+    return value;
+  }
+  // Parses "HH:MM".
+  std::chrono::minutes clock() {
+    const std::chrono::hours hours(number(2, 23));
+    expect(":");
+    return hours + std::chrono::minutes(number(2, 59));
+  }
+  std::chrono::milliseconds fraction() {
+    ok = ok && at_digit();
+    int ms = 0;
+    for (int weight = 100; at_digit(); weight /= 10) ms += weight * number(1, 9);
+    return std::chrono::milliseconds(ms);
+  }
+
+  std::string_view rest;
+  bool ok = true;
+};
+
+Status check_base(const wire::SnapshotFileReader& reader, const backup::Catalog& catalog,
+                  const backup::BaseFile& base) {
+  const wire::SnapshotFileHeader& header = *reader.header();
+  const std::string cluster = wire::cluster_id_text(header.cluster);
+  if (cluster == catalog.cluster && header.revision == base.revision &&
+      header.created_ms == base.time_ms)
+    return reader.check_feature_level();
+  return corrupt(fmt::format("its name does not match its content: cluster {}, revision {} at {}",
+                             cluster, header.revision, backup::time_text(header.created_ms)));
+}
+
+}  // namespace
+
+std::optional<uint64_t> parse_time(std::string_view text) {
+  namespace chrono = std::chrono;
+  TimeScanner in{text};
+  const chrono::year year(in.number(4, 9999));
+  in.expect("-");
+  const chrono::month month(static_cast<unsigned>(in.number(2, 12)));
+  in.expect("-");
+  const chrono::year_month_day date(year, month,
+                                    chrono::day(static_cast<unsigned>(in.number(2, 31))));
+  in.expect("Tt ");
+  chrono::milliseconds time = in.clock();
+  if (in.take(":")) {
+    time += chrono::seconds(in.number(2, 60));
+    if (in.take(".")) time += in.fraction();
+  }
+  if (in.take("+")) {
+    time -= in.clock();
+  } else if (in.take("-")) {
+    time += in.clock();
+  } else {
+    in.expect("Zz");
+  }
+  if (!in.ok || !in.rest.empty() || !date.ok()) return std::nullopt;
+  time += chrono::sys_days(date).time_since_epoch();
+  if (time.count() < 0) return std::nullopt;
+  return static_cast<uint64_t>(time.count());
+}
+
+uint64_t newest_revision(const backup::Catalog& catalog) {
+  uint64_t newest = catalog.bases.empty() ? 0 : catalog.bases.back().revision;
+  for (const backup::ChangeFile& file : catalog.changes) newest = std::max(newest, file.last);
+  return newest;
+}
+
+Result<uint32_t> read_base(backup::Destination& destination, const backup::Catalog& catalog,
+                           const backup::BaseFile& base, const seal::KeyPtr& key,
+                           backup::ByteSink stored, PairSink pairs) {
+  const std::string path = catalog.path_of(base);
+  const auto named = [&](const Status& s) {
+    return s.ok() ? s : Status(s.code(), destination.name() + "/" + path + ": " + s.message());
+  };
+  wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> chunk) {
+    for (const wire::SnapshotPair& pair : chunk) {
+      if (Status s = pairs(pair); !s.ok()) return s;
+    }
+    return Status();
+  });
+  seal::FileReader decrypter(key, backup::kKeyOption);
+  const auto feed = [&](Bytes plaintext) { return reader.feed(plaintext); };
+  Status status = destination.read(path, [&](Bytes piece) {
+    const Status fed = named(decrypter.feed(piece, feed));
+    return fed.ok() ? stored(piece) : fed;
+  });
+  if (status.ok()) status = named(decrypter.finish(feed));
+  if (status.ok()) status = named(reader.finish());
+  if (status.ok()) status = named(check_base(reader, catalog, base));
+  if (!status.ok()) return status;
+  return reader.fingerprint();
+}
+
+MomentReader::MomentReader(backup::Destination* destination, backup::Catalog catalog,
+                           seal::KeyPtr key, const Moment& moment)
+    : destination_(*destination),
+      catalog_(std::move(catalog)),
+      key_(std::move(key)),
+      moment_(moment) {
+  // Fix it now, so that a damaged or missing file cannot silently select an older state.
+  if (!moment_.time_ms && !moment_.revision) moment_.revision = newest_revision(catalog_);
+}
+
+Status MomentReader::choose(FunctionRef<Status()> attempt) {
+  for (;;) {
+    Result<backup::Chain> chain = moment_.time_ms ? catalog_.chain_to_time(*moment_.time_ms)
+                                                  : catalog_.chain_to_revision(*moment_.revision);
+    if (!chain) {
+      std::string message;
+      for (size_t i = 0; i < std::min(skipped_.size(), kSkippedNamedMax); i++)
+        message += skipped_[i] + "; ";
+      const bool has_no_base = catalog_.bases.empty() && !skipped_.empty();
+      message += has_no_base ? "there is no other base" : chain.status().message();
+      return {Code::kNotFound, message};
+    }
+    chain_ = std::move(*chain);
+    const size_t skipped_before = skipped_.size();
+    const Status status = attempt();
+    if (skipped_.size() == skipped_before) return status;
+  }
+}
+
+bool MomentReader::is_after_moment(const backup::Change& change) const {
+  if (moment_.revision) return change.revision > *moment_.revision;
+  // Times of arrival may differ within a revision, which must not be split.
+  return change.revision != revision_ && change.time_ms > *moment_.time_ms;
+}
+
+Status MomentReader::read_changes(backup::ChangeSink sink) {
+  revision_ = chain_.base.revision;
+  time_ms_ = chain_.base.time_ms;
+  changes_ = 0;
+  uint64_t done = revision_;
+  bool has_ended = false;
+  for (const backup::ChangeFile& file : chain_.changes) {
+    if (has_ended || (moment_.revision && done >= *moment_.revision)) break;
+    Status delivered;
+    const auto take = [&](const backup::Change& change) {
+      if (change.revision <= done) return Status();
+      has_ended = has_ended || is_after_moment(change);
+      if (has_ended) return Status();  // the hash at the end of the file must still be checked
+      revision_ = change.revision;
+      time_ms_ = change.time_ms;
+      changes_++;
+      return delivered = sink(change);
+    };
+    const Status read = backup::read_changes(destination_, catalog_, file, key_, take);
+    if (!delivered.ok()) return delivered;
+    if (read.code() == Code::kCorrupt || read.code() == Code::kNotFound) {
+      skipped_.push_back(read.message());
+      std::erase_if(catalog_.changes, [&](const auto& one) { return one.name() == file.name(); });
+    }
+    if (!read.ok()) return read;
+    done = file.last;
+  }
+  revision_ = moment_.revision.value_or(revision_);
+  return Status();
+}
+
+Result<uint32_t> MomentReader::read_base(backup::ByteSink stored, PairSink pairs) {
+  Status delivered;
+  Result<uint32_t> read = restore::read_base(
+      destination_, catalog_, chain_.base, key_,
+      [&](Bytes piece) { return delivered = stored(piece); },
+      [&](const wire::SnapshotPair& pair) { return delivered = pairs(pair); });
+  if (!delivered.ok()) return delivered;
+  if (read) return read;
+  skipped_.push_back(read.status().message());
+  std::erase_if(catalog_.bases, [&](const auto& one) { return one.name() == chain_.base.name(); });
+  return read;
+}
+
+}  // namespace kvstore::restore

@@ -1,0 +1,76 @@
+// Chooses and reads the files of a backup that make up the state at one moment.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "backup/store.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::restore {
+
+// Parses an RFC 3339 time with a zone, such as "2026-03-01T13:00:00.5+01:00", to Unix milliseconds.
+// The seconds are optional.  Digits after the milliseconds are dropped.
+std::optional<uint64_t> parse_time(std::string_view text);
+
+// The highest revision that any file of the catalog covers.
+uint64_t newest_revision(const backup::Catalog& catalog);
+
+// Set at most one field.  With neither, the moment is newest_revision().
+struct Moment {
+  std::optional<uint64_t> revision;
+  // The state begins with the newest intact base that is not later than this time.  It ends before
+  // the first later revision whose time is above it.
+  std::optional<uint64_t> time_ms;
+};
+
+using PairSink = FunctionRef<Status(const wire::SnapshotPair& pair)>;
+
+// Reads and checks one base.  `stored` receives the bytes of the file, and `pairs` its content.
+// Returns its fingerprint.  Errors name the file.
+Result<uint32_t> read_base(backup::Destination& destination, const backup::Catalog& catalog,
+                           const backup::BaseFile& base, const seal::KeyPtr& key,
+                           backup::ByteSink stored, PairSink pairs);
+
+// Lifecycle: call choose().  The other functions may be called within its attempt, and after it has
+// succeeded.
+class MomentReader {
+ public:
+  // `destination` must outlive the reader.  `key` may be null.
+  MomentReader(backup::Destination* destination, backup::Catalog catalog, seal::KeyPtr key,
+               const Moment& moment);
+
+  // Chooses a chain and calls `attempt`, which must call read_changes() and read_base().  If one of
+  // them finds an unusable file, repeats this without that file.  NOT_FOUND if no chain reaches the
+  // moment; the message names the unusable files and the possible moments.
+  Status choose(FunctionRef<Status()> attempt);
+
+  // Delivers the changes between the base and the moment.  They are valid only if it succeeds.
+  Status read_changes(backup::ChangeSink sink);
+  Result<uint32_t> read_base(backup::ByteSink stored, PairSink pairs);
+
+  const backup::Chain& chain() const { return chain_; }
+  // The errors of the files that were skipped.
+  const std::vector<std::string>& skipped() const { return skipped_; }
+  // These are set by read_changes().  The time is that of the last change, or of the base.
+  uint64_t revision() const { return revision_; }
+  uint64_t time_ms() const { return time_ms_; }
+  uint64_t changes() const { return changes_; }
+
+ private:
+  bool is_after_moment(const backup::Change& change) const;
+
+  backup::Destination& destination_;
+  backup::Catalog catalog_;  // without the skipped files
+  const seal::KeyPtr key_;
+  Moment moment_;
+  backup::Chain chain_;
+  std::vector<std::string> skipped_;
+  uint64_t revision_ = 0, time_ms_ = 0, changes_ = 0;
+};
+
+}  // namespace kvstore::restore
