@@ -137,7 +137,8 @@ std::string Health::missing_quorum() const {
       silent.insert(name);
     }
   }
-  if (reached >= configuration.quorum()) return "";
+  // A node that has just joined knows no voters yet.
+  if (reached >= configuration.quorum() || configuration.voter_count() == 0) return "";
   std::string text = fmt::format("{} of {} voters reachable", reached, configuration.voter_count());
   if (!outdated.empty())
     text += fmt::format("; not counting {} (restored from an old copy of the disk)",
