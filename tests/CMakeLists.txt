@@ -15,10 +15,35 @@ add_subdirectory(support/history)
 add_subdirectory(support/io_faults)
 add_subdirectory(support/raft)
 add_subdirectory(support/sim)
-foreach(group unit grouping datadriven conformance abi plugins node sim cluster grpc ui docs fuzz install package tidy)
+foreach(group unit grouping datadriven conformance abi plugins node sim cluster fuzz install tidy)
   add_subdirectory(${group})
 endforeach()
 include(checked_plugins.cmake)
+
+# kvs_python_tests(AREA FOLDER [ARGS pattern...] [PROPERTIES ...]): one CTest entry AREA.CASE for each
+# case that FOLDER/run finds.  See grpc/README.md.
+function(kvs_python_tests area folder)
+  cmake_parse_arguments(ARG "" "" "ARGS;PROPERTIES" ${ARGN})
+  add_executable(${area}_cases IMPORTED)
+  set_target_properties(${area}_cases PROPERTIES IMPORTED_LOCATION ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/run)
+  set(environment KVS_BUILD=${CMAKE_BINARY_DIR})
+  if(KVS_SANITIZE)
+    list(APPEND environment KVS_SANITIZE=1)
+  endif()
+  kvs_discover_tests(${area} PROGRAM ${area}_cases ARGS ${ARG_ARGS} ENV ${environment}
+    PROPERTIES LABELS ${area} TIMEOUT 900 SKIP_RETURN_CODE 77 ${ARG_PROPERTIES})
+endfunction()
+
+# The cases with the same lock run one at a time.  COST starts these long sequences first.
+if(TARGET kvstore-server)
+  kvs_python_tests(grpc grpc PROPERTIES RESOURCE_LOCK api COST 90)
+  kvs_python_tests(security cluster/security PROPERTIES RESOURCE_LOCK api COST 90)
+  kvs_python_tests(routes routes PROPERTIES RESOURCE_LOCK api COST 90)
+  kvs_python_tests(ui ui PROPERTIES RESOURCE_LOCK product COST 80)
+  kvs_python_tests(backup backup PROPERTIES RESOURCE_LOCK product COST 80)
+  kvs_python_tests(docs docs PROPERTIES RESOURCE_LOCK product COST 80)
+  add_subdirectory(package)
+endif()
 
 # Under a sanitizer, tests are not optimised, except for those that compute much.
 foreach(program api_test cluster_test grouping_test kv_test node_cluster_test raft_random_test)
