@@ -82,6 +82,17 @@ retry prints 'node3 removed|not a member' kvstore-client member remove node3
 start_node 3
 await 'was removed from the cluster' health 3
 
+# Restores.
+start_node 6 --bootstrap
+wait_ready 6
+kvstore-client --server 127.0.0.1:8086 backup run --to backups --key-file right.key 2>agent.log &
+await 'stored a base' cat agent.log
+client backup list --from nowhere
+client backup restore --from backups --data-dir restored
+client backup restore --from backups --data-dir restored --key-file wrong.key
+client backup restore --from backups --data-dir restored --key-file right.key --until 2020-01-01T00:00:00Z
+client backup restore --from backups --data-dir d6 --key-file right.key
+
 # TLS and users.
 kvstore-client cert init node5
 kvstore-client cert user app
