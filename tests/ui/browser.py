@@ -27,7 +27,9 @@ class _Driver(Service):
     """A chromedriver that is killed when the calling thread ends."""
 
     def command_line_args(self):
-        return ["--pdeathsig", "KILL", "chromedriver", *super().command_line_args()]
+        # As root, Chromium would raise its priority above that of the servers and of other tests.
+        same_priority = ["--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
+        return ["--pdeathsig", "KILL", *same_priority, "chromedriver", *super().command_line_args()]
 
 
 @contextlib.contextmanager
