@@ -44,6 +44,12 @@ Status Directory::list_folder(const std::string& folder, std::vector<StoredFile>
       if (Status s = list_folder(path, out); !s.ok() && is_cluster_id(path)) return s;
     } else if (const uint64_t bytes = it->file_size(gone); !gone) {
       out->push_back({path, bytes});
+    } else if (gone != std::errc::no_such_file_or_directory && gone != std::errc::is_a_directory &&
+               gone != std::errc::not_supported &&
+               is_cluster_id(fs::path(path).begin()->string())) {
+      // Without its newest file, a backup would silently restore an older state.
+      errno = gone.value();
+      return file_error(root_ / path);
     }
   }
   errno = error.value();

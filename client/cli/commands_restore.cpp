@@ -69,6 +69,10 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   if (!keys) return keys.status();
   warn_of_skipped(reader, io);
   const backup::BaseFile& base = reader.chain().base;
+  if (!reader.skipped().empty()) {
+    io.err << "Users, roles and service keys are those of " << backup::time_text(base.time_ms)
+           << ". Credentials that were revoked since then are valid again.\n";
+  }
   if (options.format == Format::kJson) {
     print_json({{"restored", true},
                 {"cluster_id", backups.source.catalog.cluster},
@@ -161,7 +165,12 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
     const backup::ChangeFile& file = files[files.size() - 1 - done];
     if (found.size() == kDeletionsShownMax && file.last < found.begin()->first) continue;
     if (options.restore.since_ms > file.time_ms) break;
-    if (Status s = find_deletions(options, backups, file, &found); !s.ok()) return s;
+    const Status read = find_deletions(options, backups, file, &found);
+    if (read.ok()) continue;
+    if (read.code() != Code::kInvalid || done == 0) return read;
+    progress.finish();
+    io.err << "Revisions up to " << file.last << " were not searched: their key differs\n";
+    break;
   }
   progress.finish();
   Json list = Json::array();

@@ -195,7 +195,8 @@ Result<uint32_t> MomentReader::read_base(backup::ByteSink stored, PairSink pairs
       [&](Bytes piece) { return delivered = stored(piece); },
       [&](const wire::SnapshotPair& pair) { return delivered = pairs(pair); });
   if (!delivered.ok()) return delivered;
-  if (read) return read;
+  // An older base has older access rules, so a failure that may pass must not select it.
+  if (read || read.status().code() == Code::kIo) return read;
   skipped_.push_back(read.status().message());
   std::erase_if(catalog_.bases, [&](const auto& one) { return one.name() == chain_.base.name(); });
   return read;

@@ -3,9 +3,12 @@
 Method: causes the fault, lets the agent continue, and compares the files with the history of the
 cluster.  A script named rclone stands in for a destination that hangs, fails or damages data.
 """
+import base64
 import contextlib
+import json
 import os
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,7 +17,7 @@ from pathlib import Path
 
 from agent import CALM, Agent, call, client, put, read_change_file
 from checks import check_complete, recorded, status
-from harness import Cluster, equal
+from harness import MIB, Cluster, equal
 
 # The operations of the agent on a local folder.  Each one first runs the file "hook" and $HOOK.
 RCLONE = """#!/bin/bash
@@ -140,6 +143,48 @@ def test_gap_after_compaction():
             put(node, "k", "last")
         equal(recorded(agent)[-1].value, b"last")
         check_complete(agent, has_gaps=True)
+
+
+def test_large_value_whose_key_fits_no_request():
+    with Cluster(settings=CALM | {"limits.key_bytes_max": 65536}) as cluster:
+        node = cluster[0]
+        with Agent(cluster, cluster.dir / "to") as agent:
+            agent.wait_saved()
+            revision = node.kv.Put(key=b"\xff" * 20_000, value=bytes(MIB + 1)).header.revision
+            agent.wait_log(f"gap: a value of revision {revision} cannot be read")
+            agent.wait_saved(revision)
+            put(node, "k", "later")
+        [item] = [json.loads(line) for line in
+                  client("backup", "export", "--from", agent.destination).splitlines()
+                  if "key_base64" in line]
+        assert base64.b64decode(item["value"]) == bytes(MIB + 1)
+        check_complete(agent, has_gaps=True)
+
+
+def test_cluster_that_returns_to_an_earlier_state():
+    """The changes of the second history must not continue those of the first one."""
+    for overtakes in (False, True):
+        with Cluster(settings=CALM | {"limits.disk_reserve_bytes": 0}) as cluster:
+            node, image = cluster[0], cluster.dir / "image"
+            if overtakes:  # only the age of the status key can then reveal it
+                put(node, "_kvstore/backup/default", "{}")
+            node.stop()
+            shutil.copytree(node.data_dir, image)
+            node.restart()
+            for _ in range(10):
+                put(node, "k", "v")
+            with Agent(cluster, cluster.dir / "to") as agent:
+                agent.wait_saved()
+                agent.process.send_signal(signal.SIGSTOP)
+                node.stop()
+                shutil.rmtree(node.data_dir)
+                image.rename(node.data_dir)
+                node.restart()
+                if overtakes:
+                    call(node, "POST", "/admin/bump-revision", {"revision": 1_000_000})
+                agent.process.send_signal(signal.SIGCONT)
+                equal(agent.wait_exit(), 5)
+                assert "has returned to an earlier state" in agent.log(), agent.log()
 
 
 def test_standby_and_paused_holder():

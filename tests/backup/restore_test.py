@@ -22,13 +22,18 @@ def values(items):
     return {key: item["value"] for key, item in items.items()}
 
 
-def run_doomed(command, system_call, number, path=None):
-    """Runs a program that gets SIGKILL when its main thread makes a system call the nth time."""
+def run_traced(command, system_call, fault, path=None):
+    """Runs a program, and injects a fault into the system calls of its main thread."""
     strace = ["strace", "-D", "-o", os.devnull, *(["-P", path] if path else []),
-              "-e", f"trace={system_call}", "-e", f"inject={system_call}:signal=KILL:when={number}"]
+              "-e", f"trace={system_call}", "-e", f"inject={system_call}:{fault}"]
     # The leak checker does not work under a tracer.
     env = os.environ | {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"}
     return subprocess.run([*strace, *map(str, command)], capture_output=True, timeout=TIMEOUT, env=env)
+
+
+def run_doomed(command, system_call, number, path=None):
+    """Runs a program that gets SIGKILL when it makes a system call the nth time."""
+    return run_traced(command, system_call, f"signal=KILL:when={number}", path)
 
 
 def kill_before_it_serves(node, system_call, number, file):
@@ -165,19 +170,55 @@ def test_a_damaged_base_is_replaced_by_an_older_one():
         equal(report["base_revision"], oldest["revision"])
         with running(node):
             same_keys(keys_at(node, report["new_revision"]), keys_at(cluster[0], revision))
+        again = subprocess.run([CLIENT, "backup", "restore", "--from", agent.destination, "--data-dir",
+                                cluster.dir / "again"], capture_output=True, text=True, timeout=TIMEOUT)
+        assert "revoked since then" in again.stderr, again
         os.truncate(agent.destination / oldest["path"], 10)
         assert newer[-1]["path"] in client("backup", "export", "--from", agent.destination, code=5)
 
 
-def test_verify_skips_older_files_with_another_key():
+def test_a_read_error_selects_no_older_file():
+    with small_backup() as (cluster, agent, _):
+        with agent:
+            agent.wait_until("a second base", lambda: len(agent.catalog()["bases"]) >= 2)
+            agent.wait_saved(put(cluster[0], "d", b"1"))
+        catalog = agent.catalog()
+        for files, system_calls in (("bases", "pread64"), ("changes", "%%stat")):
+            path = agent.destination / catalog[files][-1]["path"]
+            done = run_traced([CLIENT, "backup", "export", "--from", agent.destination],
+                              system_calls, "error=EIO", path)
+            assert done.returncode == 5 and f"{path.name}: Input/output".encode() in done.stderr, done
+
+
+def test_initial_members_wait_if_only_a_later_node_has_the_backup():
+    with small_backup() as (_, agent, states):
+        cluster = Cluster(2, settings=CALM | LIGHT)
+        first, second = cluster.nodes
+        restore(agent.destination, second)
+        first.start()
+        second.start()
+        wait_for("the refusal", lambda: b"has a backup" in first.http("GET", "/readyz")[1])
+        first.stop()
+        second.stop()
+        report = restore(agent.destination, first)
+        with cluster:
+            same_keys(keys_at(second, report["new_revision"]), states[max(states)])
+
+
+def test_older_files_with_another_key_are_skipped():
     with small_backup() as (cluster, plain, _):
         key = ["--key-file", new_key(cluster.dir / "key")]
         verify = ["backup", "verify", "--from", plain.destination, "--restore", "--format=json"]
         equal(json.loads(client(*verify))["keys"], 3)
         with Agent(cluster, plain.destination, *key) as agent:
             agent.wait_until("a second base", lambda: len(agent.catalog()["bases"]) >= 2)
+            put(cluster[0], "e", b"1")
+            call(cluster[0], "DELETE", "/kv/e")
             agent.wait_saved(put(cluster[0], "d", b"1"))
         assert "--key-file" in client(*verify, code=5)
+        deletions = ["backup", "deletions", "--from", plain.destination, "--format=json"]
+        equal([found["key"] for found in json.loads(client(*deletions, *key))["deletions"]], ["e"])
+        assert "--key-file" in client(*deletions, code=5)
         # The temporary server ignores the settings of a real one, and leaves no files.
         temporary = cluster.dir / "tmp"
         temporary.mkdir()

@@ -64,7 +64,8 @@ class Agent {
   const std::string key_, destination_;
   client::Client client_;
   uint64_t lease_ = 0;
-  uint64_t holder_lease_ = 0;  // of the agent for which this one stands by
+  uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
+  uint64_t status_revision_ = 0;  // of this agent's last write
   std::optional<Writers> writers_;
 };
 
@@ -77,12 +78,21 @@ Failure Agent::tick() {
     return monitor_.fatal_error();
   }
   const std::vector<client::Item>& items = current->results.front().items;
+  // This happens if the cluster is started from a copy of its disks.  It then reuses revisions.
+  if ((items.empty() ? current->revision : items.front().mod_revision) < status_revision_) {
+    stop_writers();
+    return local_error(fmt::format(
+        "the cluster has returned to an earlier state, and has lost revision {}: move {}/{} away, "
+        "because its files are from another history",
+        status_revision_, destination_, current->info.cluster));
+  }
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
     stand_by(items.front());
     return std::nullopt;
   }
   const auto written = write_status(items.empty() ? 0 : items.front().mod_revision);
   if (!written && written.error().kind == client::ErrorKind::kConditionFailed) return std::nullopt;
+  if (written) status_revision_ = written->revision;
   // A cluster that refuses writes, for example with a full disk, still gets its backups.
   if (!written) monitor_.log_failure("write " + key_, written.error());
   if (Failure fatal = monitor_.fatal_error()) return fatal;
@@ -99,7 +109,7 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
   monitor_.log("the servers now belong to another cluster: " + error.message);
   if (writers_) writers_->recorder.flush(0, Clock::now() + kFlushTimeout);
   stop_writers();
-  lease_ = 0;
+  lease_ = status_revision_ = 0;
   auto client = client::Client::create(options_.client);
   if (!client) return client.error();
   client_ = std::move(*client);

@@ -11,6 +11,9 @@ constexpr uint64_t kChangeFileBytesMax = 32 << 20;
 // The watch was ended on purpose.  This is not logged.
 const client::Error kWatchEnded{client::ErrorKind::kCancelled, "cancelled", "the watch was ended"};
 
+// The code of an error for a value that no attempt will read.
+constexpr const char* kUnreadable = "unreadable_value";
+
 // A watch omits values above 1 MiB.
 std::optional<client::Error> read_large_value(client::Client& client, const client::Change& change,
                                               std::string* value) {
@@ -22,9 +25,16 @@ std::optional<client::Error> read_large_value(client::Client& client, const clie
     value->append(bytes);
     return true;
   });
-  // If the key is missing, a later change of the same revision deletes it.
-  if (got || got.error().kind == client::ErrorKind::kNotFound) return std::nullopt;
-  return got.error();
+  if (got) return std::nullopt;
+  client::Error error = got.error();
+  // For example, the key is too long for a request.
+  for (const int status : {400, 404, 414, 431}) {
+    if (error.http_status != status) continue;
+    error.code = kUnreadable;
+    error.message =
+        fmt::format("a value of revision {} cannot be read: {}", change.revision, error.message);
+  }
+  return error;
 }
 
 }  // namespace
@@ -79,7 +89,13 @@ void Recorder::run_watches() {
     auto watcher = session_.connect(server), reader = session_.connect(server);
     Failure failure = !watcher ? watcher.error() : !reader ? reader.error() : Failure();
     if (!failure) failure = watch(*watcher, *reader);
-    if (failure && failure->code == "compacted") failure = skip_gap(*reader);
+    if (failure && failure->code == kUnreadable) {
+      failure = skip_gap(*reader, failure->message);
+    } else if (failure && failure->code == "compacted") {
+      failure = skip_gap(*reader,
+                         "revisions were compacted before they were read, so let the servers keep "
+                         "more history (history.*)");
+    }
     if (!failure) continue;
     monitor_.log_failure("record the changes", *failure);
     session_.sleep(tick_of(session_.options));
@@ -174,7 +190,7 @@ Recorder::Failure Recorder::append(const Change& change, bool more) {
   return std::nullopt;
 }
 
-Recorder::Failure Recorder::skip_gap(client::Client& reader) {
+Recorder::Failure Recorder::skip_gap(client::Client& reader, const std::string& reason) {
   Lock lock(mutex_);
   // A file has no gaps, so the open one must end here.
   while (has_revisions() && !session_.is_stopped()) {
@@ -192,10 +208,8 @@ Recorder::Failure Recorder::skip_gap(client::Client& reader) {
     revision = current->revision;
   }
   ++monitor_.gaps;
-  monitor_.log(fmt::format(
-      "gap: revision {} was compacted before it was read; the changes continue after revision {}. "
-      "To avoid gaps, let the servers keep more history (history.*)",
-      missing, revision));
+  monitor_.log(fmt::format("gap: {}; the changes end at revision {}, and continue after {}", reason,
+                           missing - 1, revision));
   session_.require_base(revision);
   lock.lock();
   first_ = revision + 1;

@@ -40,7 +40,7 @@ class Recorder {
   Failure watch(client::Client& watcher, client::Client& reader);
   Failure record(client::Client& reader, const client::Change& change);
   Failure append(const Change& change, bool more);
-  Failure skip_gap(client::Client& reader);
+  Failure skip_gap(client::Client& reader, const std::string& reason);
 
   void run_uploads();
   void upload(const ClosedFile& closed);

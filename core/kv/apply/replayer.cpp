@@ -100,9 +100,18 @@ Status Replayer::add(const PastChange& change) {
   put.value = change.value;
   put.upload_bytes = std::exchange(upload_bytes_, 0);
   put.upload_id = put.upload_bytes != 0 ? upload_id_ : 0;
-  put.lease = change.lease;
-  put.ttl_ms = change.lease == 0 ? change.ttl_ms : 0;
-  return change.lease != 0 ? provide_lease(change.lease, change.ttl_ms) : Status();
+  if (change.lease == 0) {
+    put.ttl_ms = change.ttl_ms;
+    return Status();
+  }
+  if (Status s = provide_lease(change.lease, change.ttl_ms); !s.ok()) return s;
+  // An ending lease accepts no keys, but a put may keep it.
+  if (leases_[change.lease] == 0) {
+    put.flags = kOpKeepLease;
+  } else {
+    put.lease = change.lease;
+  }
+  return Status();
 }
 
 Status Replayer::finish(uint64_t revision) {
@@ -129,7 +138,6 @@ Status Replayer::provide_lease(uint64_t id, uint64_t ttl_ms) {
   const auto [known, is_new] = leases_.try_emplace(id, 0);
   const bool is_usable = known->second != 0;
   if (is_usable && (ttl_ms == 0 || ttl_ms == known->second)) return Status();
-  known->second = ttl_ms != 0 ? ttl_ms : kUnknownLeaseTtlMs;
   if (!is_new) {
     // If the lease has no keys, it has ended and a client has granted its id again.
     if (Status s = flush(); !s.ok()) return s;
@@ -137,6 +145,7 @@ Status Replayer::provide_lease(uint64_t id, uint64_t ttl_ms) {
     if (!is_used || *is_used) return is_used.status();
     if (Status s = queue(LeaseEnd{{{id, 0}}}); !s.ok()) return s;
   }
+  known->second = ttl_ms != 0 ? ttl_ms : kUnknownLeaseTtlMs;
   grants_++;
   return queue(LeaseGrant{id, known->second});
 }

@@ -19,12 +19,16 @@ uint64_t hash_of(const std::vector<ListedNode>& list) {
 const uint64_t kAtOnce = provisional_id("bootstrap").value;
 const uint64_t kAfterPeers = provisional_id("bootstrap after peers").value;
 
+uint64_t with_backup(uint64_t list_hash) {
+  return list_hash + 1;
+}
+
 }  // namespace
 
 Bootstrap::Bootstrap(const std::string& name, bool alone,
                      const std::vector<ListedNode>& initial_members,
-                     const std::vector<std::string>& peers)
-    : list_hash_(hash_of(initial_members)) {
+                     const std::vector<std::string>& peers, bool has_backup)
+    : list_hash_(hash_of(initial_members)), has_backup_(has_backup) {
   if (alone) {
     role_ = Role::kCreatesAlone;
     list_hash_ = peers.empty() ? kAtOnce : kAfterPeers;
@@ -42,6 +46,10 @@ Bootstrap::Bootstrap(const std::string& name, bool alone,
   }
   creator_ = initial_members.front().name;
   role_ = creator_ == name ? Role::kCreates : Role::kFollows;
+}
+
+uint64_t Bootstrap::list_hash() const {
+  return has_backup_ ? with_backup(list_hash_) : list_hash_;
 }
 
 // Returns why this contact blocks the bootstrap, or "" if it is ready.
@@ -63,7 +71,10 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
                         "flag on one node only"
                       : "";
   }
-  if (handshake.initial_members != list_hash_) {
+  if (handshake.initial_members == with_backup(list_hash_)) {
+    if (role_ == Role::kCreates && !has_backup_)
+      return "has a backup to restore: restore it into this node, because it is the first one";
+  } else if (handshake.initial_members != list_hash_) {
     return "has different initial_members, or lists them in a different order";
   }
   return handshake.empty ? "" : "already has data";

@@ -2,7 +2,8 @@
 //
 // With `initial_members`, every node gets the same list. The first node in the list creates the
 // cluster, with all listed nodes as voters. It does so only when:
-// * all other listed nodes respond, have no data and have the same list, and
+// * all other listed nodes respond, have no data and have the same list,
+// * it has a backup to restore if any of them has one, and
 // * all nodes in `peers` respond and do not belong to a cluster.
 // A new cluster is therefore never created next to surviving data or next to a peer's cluster.
 //
@@ -49,12 +50,13 @@ class Bootstrap {
   static constexpr uint64_t kCallMs = 5'000;
 
   Bootstrap(const std::string& name, bool alone, const std::vector<ListedNode>& initial_members,
-            const std::vector<std::string>& peers);
+            const std::vector<std::string>& peers, bool has_backup = false);
 
   // Returns false if this node can only join an existing cluster.
   bool takes_part() const { return role_ != Role::kJoins; }
   // Hash of `initial_members`; 0 if there are none. With `bootstrap`, a special marker value.
-  uint64_t list_hash() const { return list_hash_; }
+  // It also tells whether this node has a backup to restore.
+  uint64_t list_hash() const;
 
   struct Decision {
     std::vector<MemberInfo> voters;       // if not empty, create a cluster with these voters
@@ -76,6 +78,7 @@ class Bootstrap {
   std::string creator_;
   std::vector<ListedNode> others_;  // nodes that must also be ready
   uint64_t list_hash_ = 0;
+  bool has_backup_;
   // Sequence number of the response that first showed all nodes ready; 0: not yet.
   uint64_t complete_ = 0;
 };

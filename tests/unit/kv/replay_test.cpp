@@ -122,6 +122,29 @@ TEST_CASE("replay: leases get the TTL that the backup knows, and those without k
   CHECK((leases_of(m) == Ttls{{1, 7'000}, {2, 2'000}, {4, kUnknownLeaseTtlMs}}));
 }
 
+TEST_CASE("replay: a lease id that is granted again gets its TTL, although it was seen too early") {
+  Machine m;
+  m.apply(LeaseGrant{1, 1'000});
+  m.apply(txn({put_leased("a", "", 1)}));
+  REQUIRE(replay(&m, {{2, "a", 2, 1, 1, 7'000, ""},  // a late agent gets the TTL of the next grant
+                      {3, "a", 0, 0, 0, 0, ""},
+                      {4, "a", 1, 4, 1, 7'000, ""}})
+              .ok());
+  CHECK((leases_of(m) == Ttls{{1, 7'000}}));
+}
+
+TEST_CASE("replay: a put keeps a lease that was ending in the base") {
+  Limits limits;
+  limits.lease_end_keys_max = 1;
+  Machine m(limits);
+  m.apply(LeaseGrant{1, 1'000});
+  m.apply({put_leased("a", "", 1), put_leased("b", "", 1)});
+  m.apply(LeaseEnd{{{1, 0}}});
+  REQUIRE(replay(&m, {{3, "b", 2, 1, 1, 0, "kept"}}).ok());
+  CHECK(m.item("b").value == "kept");
+  CHECK(m.item("b").lease == 1);
+}
+
 TEST_CASE("replay: history and leases do not grow with the number of changes") {
   Machine m;
   Result<Replayer> replayer = Replayer::open(&m.store, {10'000, 2'000, 10});
