@@ -30,6 +30,9 @@ def see_member(browser, name, text):
 def overview(browser, cluster, node):
     backup = {"destination": "/backups", "changes_time_ms": int(time.time() - 5 * 86_400) * 1000}
     put(node, "_kvstore/backup/daily", json.dumps(backup))
+    # JavaScript throws if it converts this object to text or to a number.
+    for name in ("destination", "base_time_ms"):
+        put(node, "_kvstore/backup/" + name, json.dumps({name: {"toString": 1}}))
     browser.find("heading", HEALTHY)
     browser.see("3 of 3 members responding. 1 voter may fail.")
     browser.wait("the leader", lambda: f"Leader\n{cluster.leader().name}" in browser.text())

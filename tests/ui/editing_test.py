@@ -15,8 +15,8 @@ BIG_NUMBER = 2 ** 63 - 1  # JavaScript rounds it
 
 def test_values_conflicts_and_history():
     with three_nodes() as cluster, console(url_of(cluster[1])) as browser:
-        for check in (create_and_delete, two_users, conflict_choices, expiry_is_kept, exact_values,
-                      odd_names, history):
+        for check in (create_and_delete, two_users, conflict_choices, rename_after_conflict,
+                      expiry_in_conflict, expiry_is_kept, exact_values, odd_names, history):
             check(browser, cluster[0])
 
 
@@ -122,6 +122,36 @@ def conflict_choices(browser, node):
     equal(ok(node, "GET", "/kv/overlap")["version"], 3)
 
 
+def rename_after_conflict(browser, node):
+    """Keys from one transaction have the same revision.  One must not stand in for the other."""
+    ok(node, "POST", "/txn",
+       {"then": [{"op": "put", "key": key, "value": ""} for key in ("twin1", "twin2")]})
+    browser.go("#/new/twin1")
+    browser.fill("Value", "mine")
+    save_in_conflict(browser)
+    browser.click("button", "Merge in the editor")
+    browser.fill("Name", "twin2")
+    save_in_conflict(browser)
+    browser.see("already exists")
+    save(browser, "Take theirs")
+    equal(stored(node, "twin2"), b"")
+
+
+def expiry_in_conflict(browser, node):
+    """Their TTL is shown.  Only a merge, which the user checks, takes it over."""
+    for key, choices, ttl_ms in (("replaced", ["Save mine over theirs"], None),
+                                 ("merged", ["Merge in the editor", "Save"], 3_600_000)):
+        put(node, key, "base")
+        edit(browser, key, "mine")
+        put(node, key, "base", ttl="1h")
+        save_in_conflict(browser)
+        browser.see("Expires: TTL 1 h")
+        for choice in choices:
+            browser.click("button", choice)
+        browser.find("button", "Edit")
+        equal(ok(node, "GET", "/kv/" + key).get("ttl_ms"), ttl_ms)
+
+
 def expiry_is_kept(browser, node):
     ok(node, "POST", "/leases", {"id": BIG_NUMBER, "ttl": "1h"})
     for key, query, field, expected in (("timed", {"ttl": "3600500ms"}, "ttl_ms", 3_600_500),
@@ -180,7 +210,7 @@ def exact_values(browser, node):
 
 def odd_names(browser, node):
     names = {b" %2f?#&+=": r"\x20%2f?#&+=", b"a\x00\n": r"a\x00\x0a", "键".encode(): "键",
-             b"\xff\xfe": r"\xff\xfe"}
+             b"\xff\xfe": r"\xff\xfe", "a  b\xa0c".encode(): r"a\x20 b\xc2\xa0c"}
     for name in [*names, b"\xff/inner"]:
         put(node, b"odd/" + name, "old")
     for name, shown in names.items():
@@ -194,6 +224,11 @@ def odd_names(browser, node):
     browser.go("#/keys/odd/")
     browser.click("link", r"\xff/")
     see_links(browser, "Keys", ["inner"])
+
+    # Without a name, these pages would watch all keys as if they were one.
+    for page in ("key", "history"):
+        browser.go(f"#/{page}/")
+        browser.find("heading", "All keys Live")
 
     # A browser removes dot segments from the path of a request.
     for name in ("..", "odd/../dots", "odd//"):

@@ -34,7 +34,8 @@ def test_keyboard_layout_languages_and_proxy():
         browser.find("heading", "The cluster is healthy")
         for check in (keys_by_keyboard, other_pages_by_keyboard, no_layout_shift, languages, themes):
             check(browser, cluster[0])
-        lost_response(browser, proxy)
+        for check in (lost_response, unknown_outcome, no_cancel_while_writing):
+            check(browser, proxy)
         equal(proxy.outside, [])
 
 
@@ -172,8 +173,54 @@ def lost_response(browser, proxy):
     """The page repeats a save whose response was lost.  The save takes effect once."""
     browser.go("#/new")
     browser.fill("Name", "once")
-    proxy.lose_next_put_response = True
+    proxy.faults = ["lose"]
     browser.click("button", "Save")
     browser.find("button", "Edit")
-    equal((proxy.lose_next_put_response, ok(proxy.node, "GET", "/kv/once")["version"]), (False, 1))
-    check_quiet(browser, "net::ERR_EMPTY_RESPONSE")
+    equal((proxy.faults, ok(proxy.node, "GET", "/kv/once")["version"]), ([], 1))
+    check_quiet(browser, "net::ERR_CONTENT_LENGTH_MISMATCH")
+
+
+def unknown_outcome(browser, proxy):
+    """After a lost response, the page does not report a plain failure."""
+    put(proxy.node, "unknown", "")
+    browser.go("#/key/unknown")
+    browser.click("button", "Delete")
+    proxy.faults = ["lose", "refuse"]
+    browser.click("button", "Delete", ("dialog", "Delete key"))
+    browser.see("refused here")
+    browser.see("may have taken effect")
+    browser.click("button", "Cancel")
+
+    browser.go("#/leases")
+    browser.click("button", "New lease")
+    proxy.faults = ["lose"]
+    browser.click("button", "Create")
+    browser.see("may have taken effect")
+    browser.click("button", "Cancel")
+    check_quiet(browser, "net::ERR_CONTENT_LENGTH_MISMATCH", "status of 403")
+
+
+def no_cancel_while_writing(browser, proxy):
+    """A write that has begun cannot be cancelled, so the page waits for its result."""
+    put(proxy.node, "held", "old")
+    browser.go("#/key/held")
+    browser.click("button", "Edit")
+    browser.fill("Value", "new")
+    proxy.writes_pass.clear()
+    browser.click("button", "Save")
+    equal(browser.call("click", "button", "Cancel", None), None)
+    proxy.writes_pass.set()
+    browser.find("button", "Edit")
+
+    browser.click("button", "Delete")
+    proxy.writes_pass.clear()
+    proxy.faults = ["refuse"]
+    browser.click("button", "Delete", ("dialog", "Delete key"))
+    equal(browser.call("click", "button", "Cancel", None), None)
+    browser.press(Keys.ESCAPE, Keys.ESCAPE, Keys.ESCAPE)  # a page cannot prevent a repeated Escape
+    proxy.writes_pass.set()
+    browser.see("refused here", ("dialog", "Delete key"))
+    assert "may have taken effect" not in browser.text()
+    browser.click("button", "Cancel")
+    equal(stored(proxy.node, "held"), b"new")
+    check_quiet(browser, "status of 403")

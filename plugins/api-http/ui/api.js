@@ -69,8 +69,13 @@ export async function send(method, path, options = {}) {
 }
 
 export async function request(method, path, options) {
-  const response = await send(method, path, options);
-  return parseJson(await response.text().catch(() => Promise.reject(offline())));
+  try {
+    const response = await send(method, path, options);
+    return parseJson(await response.text().catch(() => Promise.reject(offline())));
+  } catch (error) {
+    if (method !== "GET") error.committed ??= "unknown";
+    throw error;
+  }
 }
 
 export const get = (path, query, options) => request("GET", path, { query, ...options });
@@ -79,10 +84,12 @@ export const get = (path, query, options) => request("GET", path, { query, ...op
 export async function write(method, path, options) {
   const id = crypto.getRandomValues(new Uint32Array(4)).join("-");
   const headers = { ...options.headers, "Idempotency-Key": id };
-  for (let attempt = 1; ; attempt++) {
+  for (let attempt = 1, isUnknown; ; attempt++) {
     try {
       return await request(method, path, { ...options, headers });
     } catch (error) {
+      isUnknown ||= error.committed !== "no"; // a later refusal undoes nothing
+      if (isUnknown) error.committed = "unknown";
       if (!error.retryable || attempt === WRITE_ATTEMPTS) throw error;
       await sleep(attempt * 500);
     }

@@ -37,6 +37,7 @@ let afterG = false;
 
 function openPage() {
   const route = parseRoute(location.hash);
+  if (!route.subject && /^(key|history)$/.test(route.name)) route.name = "keys";
   const [create, section] = PAGES.get(route.name) ?? PAGES.get("overview");
   const controller = new AbortController();
   const previous = page;
@@ -47,7 +48,7 @@ function openPage() {
   if (previous) queueMicrotask(focusPage);
 }
 
-// Moves the focus to the new page, unless the page has already done so.
+// A page may have set the focus itself.
 function focusPage() {
   const main = document.querySelector("main");
   if (!main.contains(document.activeElement)) main.focus({ preventScroll: true });
@@ -60,7 +61,7 @@ function onHashChange() {
   else openPage();
 }
 
-// A control declares its shortcut in the attribute data-shortcut.
+// A control declares its shortcut in data-shortcut.
 function onKeyDown(event) {
   const { key, target } = event;
   const isTyping = target.matches("input:not([type=checkbox]), textarea, select");

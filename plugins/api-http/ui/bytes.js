@@ -40,7 +40,7 @@ export function showName(bytes) {
   return bytes
     .replace(/\\(?=x[\da-f]{2})/gi, escapeAll)
     .replace(/[\xc0-\xff][\x80-\xbf]*|[\x80-\xbf]/g, (run) => toText(run) ?? escapeAll(run))
-    .replace(/[\p{Cc}\p{Cf}]|^ | $/gu, (character) => escapeAll(fromText(character)));
+    .replace(/[\p{Cc}\p{Cf}]|[^\S ]|^ | (?= |$)/gu, (blank) => escapeAll(fromText(blank)));
 }
 
 /** The inverse of showName(). */

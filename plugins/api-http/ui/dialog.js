@@ -36,18 +36,21 @@ export function dialogView() {
   });
   const cancel = (event) => {
     event.preventDefault();
+    if (task.busy) return; // the request would continue
     close(dialog);
-    if (!task.busy) dialog.cancelled?.();
+    dialog.cancelled?.();
   };
   const created = (element) => element.showModal();
-  return h("dialog", { key: title, "aria-labelledby": "dialog-title", created, oncancel: cancel },
+  const onclose = ({ target }) => current === dialog && created(target); // a second Escape
+  return h("dialog",
+    { key: title, "aria-labelledby": "dialog-title", created, oncancel: cancel, onclose },
     form({ class: "stack" }, submit,
       h("h2", { id: "dialog-title" }, title),
       body(),
       typed && field(t.typeToConfirm(h("code", typed)), input(dialog, "entered")),
       errorNotice(task.error),
       h("div.actions",
-        button(confirm ? t.cancel : t.close, cancel),
+        button(confirm ? t.cancel : t.close, cancel, { busy: task.busy }),
         confirm && button(confirm, null,
           { class: danger ? "danger solid" : "primary", disabled: !allowed, busy: task.busy }))));
 }

@@ -76,17 +76,14 @@ export function errorNotice(error) {
     error.committed === "unknown" && h("p", t.outcomeUnknown));
 }
 
-export function empty(symbol, title, ...content) {
-  return h("div.empty", icon(symbol), h("h2", title), content);
-}
+export const empty = (symbol, title, ...content) =>
+  h("div.empty", icon(symbol), h("h2", title), content);
 
-export function loading() {
-  return h("div.loading", { role: "status", "aria-label": t.loading }, h("i"), h("i"), h("i"));
-}
+export const loading = () =>
+  h("div.loading", { role: "status", "aria-label": t.loading }, h("i"), h("i"), h("i"));
 
-export function pageHead(title, ...actions) {
-  return h("div.page-head", h("h1", title), h("div.actions", actions));
-}
+export const pageHead = (title, ...actions) =>
+  h("div.page-head", h("h1", title), h("div.actions", actions));
 
 /** `pairs` are [label, value]. */
 export function facts(pairs) {

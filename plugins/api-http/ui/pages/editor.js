@@ -10,7 +10,7 @@ import { put, read } from "../store.js";
 import { action } from "../tasks.js";
 import { cached, diffView, hexLines, indentJson, isJson, readableText } from "../value.js";
 import {
-  bind, button, errorNotice, field, form, input, notice, segments, select,
+  bind, button, errorNotice, expiry, field, form, input, notice, segments, select,
 } from "../widgets.js";
 
 // A text area turns every line break into \n. A "codec" converts between it and the bytes.
@@ -52,11 +52,8 @@ function changeFormat(draft, format) {
   Object.assign(draft, { codec, text: codec.decode(bytes) });
 }
 
-/** Makes `theirs` the version that the next save replaces. */
-function rebase(draft, theirs) {
-  if (theirs && hasExpiryOf(draft, draft.base)) Object.assign(draft, expiryFields(theirs));
-  Object.assign(draft, { base: theirs, conflict: null });
-}
+// The next save replaces `theirs`.
+const rebase = (draft, theirs) => Object.assign(draft, { base: theirs, conflict: null });
 
 function mergeConflict(draft) {
   const { mine, theirs } = draft.conflict;
@@ -64,16 +61,18 @@ function mergeConflict(draft) {
   draft.codec = codecFor(...values);
   draft.text = merge(...values.map((value) => draft.codec.decode(value).split("\n"))).join("\n");
   draft.merged = true;
+  if (hasExpiryOf(draft, draft.base)) Object.assign(draft, expiryFields(theirs));
   rebase(draft, theirs);
 }
 
 /** Returns false after a conflict, which is then in `draft.conflict`. */
 async function store(draft, key) {
   if (draft.merged && hasConflictMarkers(draft.text)) throw new Error(t.markersRemain);
+  if (draft.base?.key !== key) draft.base = null; // renamed after a conflict
   const mine = bytesOf(draft);
-  const expiry = draft.expires === "never" ? {} : { [draft.expires]: draft[draft.expires].trim() };
+  const query = draft.expires === "never" ? {} : { [draft.expires]: draft[draft.expires].trim() };
   try {
-    const { revision } = await put(key, mine, draft.base, expiry);
+    const { revision } = await put(key, mine, draft.base, query);
     toast(t.saved(number(revision)));
     return true;
   } catch (error) {
@@ -83,15 +82,17 @@ async function store(draft, key) {
   }
 }
 
-function conflictView({ base, conflict }, choose) {
-  const { theirs, mine } = conflict;
-  const side = (label, value) => h("section.card", h("div.card-head", h("h3", label)),
+function conflictView(draft, choose) {
+  const { base, conflict: { theirs, mine } } = draft;
+  const side = (label, value, note) => h("section.card", h("div.card-head", h("h3", label), note),
     diffView(label, valueOf(base), value));
+  const note = theirs && !hasExpiryOf(draft, theirs) &&
+    h("span.warn", t.expires, ": ", expiry(theirs) || t.never);
   const cause = !theirs ? t.conflictDeleted : !base ? t.conflictExists
     : t.conflictChanged(number(theirs.mod_revision), number(base.mod_revision));
   return h("div.stack", { tabindex: -1, created: focus },
     notice("bad", h("strong", t.notSaved), " ", cause),
-    h("div.halves", side(t.theirChange, valueOf(theirs)), side(t.yourChange, mine)),
+    h("div.halves", side(t.theirChange, valueOf(theirs), note), side(t.yourChange, mine)),
     h("div.actions",
       button(t.keepEditing, choose.back),
       button(t.takeTheirs, choose.theirs),
@@ -128,7 +129,7 @@ function formView(draft, task, save, cancel) {
     h("textarea.code", { ...bind(draft, "text"), "aria-label": t.value, spellcheck: "false",
       readonly: task.busy, created: !isNew && focus }),
     h("div.card-foot", expiryView(draft), h("div.actions",
-      button(t.cancel, cancel),
+      button(t.cancel, cancel, { busy: task.busy }),
       button(t.save, null, { class: "primary", busy: task.busy, title: "Ctrl+Enter" }))));
 }
 

@@ -64,15 +64,15 @@ function problemView({ node, kind, message, section, remedy }) {
 }
 
 function backupView(item) {
-  let backup;
+  let time, title;
   try {
-    backup = JSON.parse(toText(item.value));
+    const backup = JSON.parse(toText(item.value));
+    time = Math.max(backup.base_time_ms ?? 0, backup.changes_time_ms ?? 0);
+    title = `${showName(item.key.slice(BACKUPS.length))}: ${backup.destination}`;
   } catch {
     return null; // any user with write access can put something else here
   }
-  const time = Math.max(backup?.base_time_ms ?? 0, backup?.changes_time_ms ?? 0);
   const isOld = Date.now() - time > BACKUP_AGE_MS_MAX;
-  const title = `${showName(item.key.slice(BACKUPS.length))}: ${backup?.destination}`;
   return h("a.backup", { href: link("key", item.key), class: isOld && "warn", title },
     isOld && icon("warn"), time ? ago(time) : t.backupStarting);
 }
