@@ -154,6 +154,7 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options,
   call.request.headers.emplace_back("Accept", "application/octet-stream");
   call.request.sink = sink;
   call.request.on_size = options.on_size;
+  call.request.progress_extends = true;
   auto response = impl_->run(call);
   if (!response) return response.error();
   GetResult result;

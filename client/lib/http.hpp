@@ -42,7 +42,7 @@ struct HttpRequest {
   ValueSink sink;
   // Called before `sink` with the body size, if the response declares it.
   std::function<void(uint64_t bytes)> on_size;
-  // If true, each received chunk restarts the timeout.  For responses of unknown length.
+  // If true, each received chunk restarts the timeout.  For responses that may be large.
   bool progress_extends = false;
   CancelState* cancel = nullptr;  // borrowed; may be null
   // If nonzero, the body of a 200 response is streamed to the sink with this idle timeout.  The

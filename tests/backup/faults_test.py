@@ -10,9 +10,12 @@ import os
 import random
 import shutil
 import signal
+import socket
+import socketserver
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 
 from agent import CALM, Agent, call, client, put, read_change_file
@@ -82,6 +85,29 @@ def writing(node):
     finally:
         stopped.set()
         thread.join()
+
+
+@contextlib.contextmanager
+def slow_link(node, bytes_per_second):
+    """Yields an address of the node's HTTP API at which each response is throttled."""
+    def copy(source, target, pause):
+        with contextlib.suppress(OSError):
+            while piece := source.recv(65536):
+                target.sendall(piece)
+                time.sleep(len(piece) * pause)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+    def relay(near, *_):
+        with socket.create_connection(("127.0.0.1", node.http_port)) as far:
+            threading.Thread(target=copy, args=[near, far, 0], daemon=True).start()
+            copy(far, near, 1 / bytes_per_second)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), relay) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield "%s:%d" % server.server_address
+        server.shutdown()
 
 
 def release_key(node):
@@ -159,6 +185,17 @@ def test_large_value_whose_key_fits_no_request():
                   if "key_base64" in line]
         assert base64.b64decode(item["value"]) == bytes(MIB + 1)
         check_complete(agent, has_gaps=True)
+
+
+def test_large_value_that_takes_longer_than_the_timeout():
+    with Cluster(settings=CALM) as cluster, slow_link(cluster[0], MIB) as address:
+        agent = Agent(cluster, cluster.dir / "to", "--timeout", "1s")
+        agent.command[agent.command.index("--server") + 1] = address
+        value = random.randbytes(2 * MIB)
+        with agent:
+            agent.wait_saved()
+            agent.wait_saved(put(cluster[0], "k", value))
+        assert recorded(agent)[-1].value == value
 
 
 def test_cluster_that_returns_to_an_earlier_state():

@@ -65,7 +65,7 @@ class Client {
 
   // Returns the key's value and revision numbers, or kNotFound if the key does not exist.
   Result<GetResult> get(std::string_view key, const ReadOptions& options = {});
-  // Streams only the value to `sink`, using bounded memory.
+  // Streams only the value to `sink`, using bounded memory.  Progress restarts the timeout.
   Result<GetResult> get(std::string_view key, const ReadOptions& options, const ValueSink& sink);
 
   // Deletes `key`.  A missing key is not an error; `deleted` is 0 in that case.
