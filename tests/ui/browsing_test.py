@@ -71,6 +71,8 @@ def leases(browser, node):
     see_links(browser, "Keys", ["session"])
     audit(browser, "lease")
     browser.click("link", "Leases", ("navigation", "Path"))
+    browser.see("session (1 key)", ("table", "Leases"))
+    audit(browser, "leases")
     browser.click("link", str(lease["id"]))
     browser.click("button", "Revoke")
     browser.see("deletes 1 key.", ("dialog", None))
@@ -112,8 +114,13 @@ def search(browser, node):
     see_links(browser, "Keys", ["z"])
     find("#/keys/app/", "needle")
     browser.find("heading", "No matches")
-    browser.choose("Search in", "Values")
+    browser.click("link", "Search in values")
     see_links(browser, "Keys", ["db/host"])
+    browser.choose("Search in", "Names")
+    browser.find("heading", "No matches")
+    browser.fill("Search", "port", "searchbox")
+    browser.click("button", "Search")
+    see_links(browser, "Keys", ["db/port"])
 
 
 def delete_below_a_prefix(browser, node):

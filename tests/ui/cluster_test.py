@@ -3,6 +3,7 @@
 Method: kills and starts real nodes.  Compares the pages with the API.
 """
 import json
+import shutil
 import subprocess
 import time
 
@@ -10,13 +11,15 @@ from console import audit, check_quiet, console, put, see_links, three_nodes, ur
 from harness import BUILD, TIMEOUT, equal
 
 HEALTHY = "The cluster is healthy"
+RESERVE_MAX = 1 << 40
 
 
 def test_members_and_failures():
     with three_nodes() as cluster:
         node = cluster.followers()[0]
         with console(url_of(node)) as browser:
-            for check in (overview, leader_is_killed, own_node_is_killed, members, maintenance):
+            for check in (overview, leader_is_killed, own_node_is_killed, full_disk, members,
+                          maintenance):
                 check(browser, cluster, node)
 
 
@@ -34,7 +37,7 @@ def overview(browser, cluster, node):
     for name in ("destination", "base_time_ms"):
         put(node, "_kvstore/backup/" + name, json.dumps({name: {"toString": 1}}))
     browser.find("heading", HEALTHY)
-    browser.see("3 of 3 members responding. 1 voter may fail.")
+    browser.see("3 of 3 members responding. The cluster tolerates the loss of 1 voter.")
     browser.wait("the leader", lambda: f"Leader\n{cluster.leader().name}" in browser.text())
     browser.see("5 d ago")
     browser.see("kvstore_http_requests_total", ("region", "Requests per second"))
@@ -51,7 +54,7 @@ def leader_is_killed(browser, cluster, node):
     leader.kill()
     # Screen readers announce the changes of an element with the role "status".
     browser.see("The cluster needs attention", ("status", None))
-    browser.see("2 of 3 members responding. No voter may fail.")
+    browser.see("2 of 3 members responding. If another voter fails, the cluster stops.")
     see_member(browser, leader.name, "No response")
     see_member(browser, cluster.leader().name, "Leader")
     audit(browser, "overview-degraded")
@@ -74,6 +77,25 @@ def own_node_is_killed(browser, cluster, node):
     browser.go("#/overview")
     browser.find("heading", HEALTHY)
     check_quiet(browser, "net::ERR_")
+
+
+def full_disk(browser, cluster, node):
+    if shutil.disk_usage(cluster.dir).free >= RESERVE_MAX:
+        print("skipped full_disk: the free space exceeds the largest reserve")
+        return
+    full = next(other for other in cluster.followers() if other is not node)
+    full.settings["limits.disk_reserve_bytes"] = RESERVE_MAX
+    full.restart()
+    browser.find("heading", "The cluster rejects writes")
+    browser.see(f"{full.name} has too little free disk space.")
+    audit(browser, "overview-full-disk")
+    browser.click("link", "Members")
+    browser.see("The cluster rejects writes", ("main", None))
+    browser.see("Cluster", ("banner", None))
+    del full.settings["limits.disk_reserve_bytes"]
+    full.restart()
+    browser.click("link", "Overview")
+    browser.find("heading", HEALTHY)
 
 
 def members(browser, cluster, node):
@@ -106,7 +128,7 @@ def members(browser, cluster, node):
     equal(cluster.leader().name, target.name)
 
     browser.click("button", f"Remove: {new.name}")
-    browser.see("3 voters will remain. 1 voter may fail.")
+    browser.see("3 voters will remain. The cluster tolerates the loss of 1 voter.")
     equal(browser.call("click", "button", "Remove", None), None)
     browser.fill(f"Type {new.name} to confirm", new.name)
     confirm("Remove")

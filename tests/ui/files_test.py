@@ -7,7 +7,7 @@ import hashlib
 from harness import ROOT, equal
 
 UI = ROOT / "plugins/api-http/ui"
-OWN_BYTES_MAX = 150 * 1024
+OWN_BYTES_MAX = 160 * 1024
 
 
 def test_size_and_checksums():

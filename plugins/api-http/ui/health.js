@@ -21,10 +21,14 @@ function problem(node, kind, message, section = kind) {
   return { node, kind, message, section, remedy: t.remedies[kind] };
 }
 
+// The text follows the name of the member.
+const checkText = (kind, { message }) =>
+  (kind === "space" ? `${t.causes.space} (${message})` : t.reports(message));
+
 export function problemsOf(member) {
   const { node_id: name, health, state } = member;
   const problems = Object.entries(health?.checks ?? {})
-    .map(([kind, check]) => problem(name, kind, check.message));
+    .map(([kind, check]) => problem(name, kind, checkText(kind, check)));
   const detail = member.problem ? ` (${member.problem})` : "";
   const add = (kind, section) =>
     problems.unshift(problem(name, kind, t.causes[kind] + detail, section));
@@ -37,6 +41,10 @@ export function problemsOf(member) {
   }
   return problems;
 }
+
+// The leader ignores the disk of a member that does not respond.
+const blocksWrites = (member) =>
+  responds(member) && problemsOf(member).some(({ kind }) => kind === "space");
 
 /** Returns {tone, title, detail, problems}. */
 export function assess() {
@@ -54,6 +62,9 @@ export function assess() {
   }
   if (status.source !== "leader") {
     return { tone: "warn", title: t.leaderSilent, detail: t.leaderSilentDetail, problems };
+  }
+  if (members.some(blocksWrites)) {
+    return { tone: "bad", title: t.rejectsWrites, detail: t.rejectsWritesDetail, problems };
   }
   const healthy = members.filter((member) => member.healthy).length;
   const detail = t.responding(healthy, members.length) + t.spare(spareVoters(members));

@@ -42,6 +42,8 @@ function tools() {
 export function header(page) {
   const status = login.pending ? null : cluster.status;
   const health = status && assess();
+  // A warning beside the name of this node would blame it for the problem of another member.
+  const subject = health?.tone === "good" || cluster.error ? status?.node.node_id : t.cluster;
   const skip = () => document.querySelector("main").focus();
   return h("header", h("div.bar",
     button(t.skip, skip, { class: "skip" }),
@@ -51,14 +53,15 @@ export function header(page) {
       h("a", { href: link(name), "aria-current": name === page.section ? "page" : null },
         icon(name), t[name]))),
     status && h("span.node", { class: health.tone, role: "status", title: health.title },
-      icon(health.tone), status.node.node_id, h("span.unseen", `: ${health.title}`)),
+      icon(health.tone), subject, h("span.unseen", `: ${health.title}`)),
     tools()));
 }
 
-/** Explains why a page may be out of date. The overview has its own explanation. */
+/** Explains why reads or writes fail. The overview has its own explanation. */
 export function connectionNotice(section) {
   const { status, error } = cluster;
   if (!status) return errorNotice(error);
-  if (section === "overview" || (status.leader && !error)) return null;
-  return notice("warn", assess().title, " ", h("a", { href: link("overview") }, t.seeOverview));
+  const { tone, title } = assess();
+  if (section === "overview" || tone !== "bad") return null;
+  return notice("warn", title, " ", h("a", { href: link("overview") }, t.seeOverview));
 }

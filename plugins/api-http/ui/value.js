@@ -9,6 +9,7 @@ import { t } from "./settings.js";
 const HEX_BYTES_MAX = 65_536;
 const COLOURED_CHARACTERS_MAX = 100_000;
 const DIFF_LINES_MAX = 2000;
+const SUMMARY_CHARACTERS_MAX = 80;
 const CONTEXT_LINES = 3;
 const INDENT_LEVELS_MAX = 20;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
@@ -89,6 +90,15 @@ function comparableLines(values) {
   const indented = texts.map((text) => (isJson(text) ? indentJson(text) : text));
   return (indented[0] === indented[1] ? texts : indented)
     .map((text) => (text ? text.split("\n") : []));
+}
+
+/** Returns the start of the new lines, or of the removed lines if there are no new ones. */
+export function changeSummary(before, after) {
+  const [a, b] = comparableLines([before, after]).map((lines) => new Set(lines));
+  const only = (own, other) => [...own].filter((line) => !other.has(line)).join(" ");
+  const [added, removed] = [only(b, a), only(a, b)];
+  const summary = added ? `+ ${added}` : removed && `− ${removed}`;
+  return summary.replace(/\s+/g, " ").slice(0, SUMMARY_CHARACTERS_MAX);
 }
 
 // Marks the words between the common start and the common end of two lines.

@@ -39,6 +39,9 @@ export default {
 
   // Health
   health: "Health", healthy: "The cluster is healthy", degraded: "The cluster needs attention",
+  cluster: "Cluster", rejectsWrites: "The cluster rejects writes",
+  rejectsWritesDetail: "The disk of a member is nearly full. Reads and deletes still work.",
+  reports: (message) => `reports: ${message}`,
   noLeader: "The cluster has no leader",
   leaderSilent: "The leader does not respond",
   leaderSilentDetail: "If it has failed, the other voters elect a new one within seconds.",
@@ -46,8 +49,8 @@ export default {
   offlineDetail: "These figures are out of date. Wait, or open another member's console.",
   seeOverview: "See the overview",
   responding: (n, all) => `${n} of ${count(all, "member")} responding. `,
-  spare: (n) => (n > 0 ? `${count(n, "voter")} may fail.`
-    : n === 0 ? "No voter may fail." : "Too few respond for a quorum."),
+  spare: (n) => (n > 0 ? `The cluster tolerates the loss of ${count(n, "voter")}.`
+    : n === 0 ? "If another voter fails, the cluster stops." : "Too few respond for a quorum."),
   seeDocs: (section) => ["See ", section, "."],
   openConsole: (name) => `Open the console of ${name}`,
   states: {
@@ -61,14 +64,14 @@ export default {
     behind: "is far behind the leader.",
     pending: "has not joined yet.",
     reverted: "has lost entries that it had acknowledged.",
-    space: "has too little free disk space. The cluster rejects puts.",
+    space: "has too little free disk space.",
   },
   remedies: {
     silent: "Check that its server runs and that its Raft address is reachable.",
     behind: "Wait for it to catch up. If the lag grows, check its disk and network.",
     pending: "Start it with an empty data directory, or remove it.",
     reverted: "Remove it, empty its data directory, and add it again.",
-    space: "Free or add disk space on this member. Deleting keys still works.",
+    space: "Free or add disk space on this member, or replace the member.",
     disk: "Check the disk for errors and for other load.",
     storage: "Read the node's log, repair the disk, and restart the node.",
     certificate: "Renew the certificate.",
@@ -99,6 +102,7 @@ export default {
   search: "Search", searchAll: "Search all keys", searchBelow: "Search below this prefix",
   searchIn: "Search in", inNames: "Names", inValues: "Values", clearSearch: "Clear the search",
   goTo: "Go to key or prefix/", go: "Go", scanned: (n) => `${n} keys examined`,
+  searchValues: "Search in values",
   noMatches: "No matches", noMatchesBody: "The search is case-sensitive.",
   noKeys: "No keys here", noKeysBody: "Create a key, or look for deleted ones.",
   newKey: "New key", recentChanges: "Recent changes", deleteAll: "Delete all below",
@@ -142,6 +146,8 @@ export default {
   created: "Created", updated: "Updated", deleted: "Deleted", expired: "Expired",
   currentVersion: "Current version", timeUnknown: "Time not recorded",
   restore: "Restore", restoreThis: "Restore this version", restoreDeleted: "Restore deleted value",
+  restoreNamed: (revision) => `Restore revision ${revision}`,
+  restoreBody: "The current value changes as follows. It stays in the history.",
   restored: (revision) => `Restored the value of revision ${revision}`,
   leaseEndedBody: "You can restore the value as a key that never expires.",
   historyBegins: (revision) => `Changes before revision ${revision} are compacted.`,
@@ -185,5 +191,5 @@ export default {
   statesDiffer: "The states differ. Replace the member whose hash is in the minority.",
   statesIncomplete: "Some members did not return a hash.",
   downloadSnapshot: "Download snapshot", downloadStarted: "The download has started",
-  snapshotBody: "The file has all keys, users and password hashes. Store it safely.",
+  snapshotBody: "A backup of all keys, users and password hashes. Store it safely.",
 };

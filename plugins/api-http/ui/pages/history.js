@@ -8,7 +8,7 @@ import { mayKey } from "../session.js";
 import { t } from "../settings.js";
 import { expiryOf, oldestRevision, put, read, readBlob, watch } from "../store.js";
 import { action } from "../tasks.js";
-import { cached, diffView, formatsOf, valueView } from "../value.js";
+import { cached, changeSummary, diffView, formatsOf, valueView } from "../value.js";
 import { badge, button, empty, errorNotice, loading, segments } from "../widgets.js";
 import { download, keyHead } from "./key.js";
 
@@ -21,7 +21,10 @@ function liveHistory(key, signal) {
   function add(change) {
     if (change.revision === state.versions[0]?.revision) state.versions.shift();
     const isKept = change.size <= KEPT_VALUE_BYTES_MAX || change.value === null;
-    state.versions.unshift({ ...change, value: isKept ? change.value : undefined });
+    const value = isKept ? change.value : undefined;
+    const before = state.versions[0]?.value;
+    const summary = before && value && changeSummary(before, value);
+    state.versions.unshift({ ...change, value, summary });
     state.versions.length = Math.min(state.versions.length, VERSIONS_MAX);
     if (change.revision >= state.target) state.current = change.type === "put" ? change : null;
   }
@@ -41,8 +44,7 @@ function liveHistory(key, signal) {
 }
 
 // An existing key keeps its TTL or lease. A deleted key gets that of the old version.
-async function restore(state, version) {
-  const { current } = state;
+async function restore(state, version, current) {
   const value = await readBlob(version, state.readableAt(version));
   async function store(expiry) {
     await put(version.key, version.value ?? value, current, expiry);
@@ -53,6 +55,16 @@ async function restore(state, version) {
     const body = () => h("p", t.leaseEndedBody);
     openDialog({ title: t.leaseEnded, body, confirm: t.restore, run: () => store({}) });
   });
+}
+
+// The history compares a version with its predecessor. A restore replaces the current value.
+async function askToRestore(state, version, done) {
+  const { item: current } = await read(version.key);
+  const run = () => restore(state, version, current).then(done);
+  if (!current) return run();
+  const difference = diffView(t.changes, current.value, version.value);
+  const body = () => [h("p", t.restoreBody), h("div.card", difference)];
+  openDialog({ title: t.restoreNamed(number(version.revision)), body, confirm: t.restore, run });
 }
 
 export function changeBadge({ type, expired, version }) {
@@ -70,7 +82,8 @@ function versionList(state, selected, select) {
         { "aria-pressed": version === selected, onclick: () => select(version) },
         h("strong", t.revisionNamed(number(version.revision))), changeBadge(version),
         h("span.muted", version.time_ms ? dateTime(version.time_ms) : t.timeUnknown),
-        h("span.muted", author(version)))))),
+        h("span.muted", author(version)),
+        version.summary && h("code.preview", version.summary))))),
     end && h("p.note", end));
 }
 
@@ -114,7 +127,7 @@ export function historyPage({ subject: key, query, signal }) {
           button(t.download, run(() => download(source, state.readableAt(source)))),
           isCurrent ? badge("good", t.currentVersion) : mayKey("write", key) &&
             button(selected.type === "put" ? t.restoreThis : t.restoreDeleted,
-              run(() => restore(state, source).then(() => (revision = Infinity))),
+              run(() => askToRestore(state, source, () => (revision = Infinity))),
               { class: "primary", symbol: "restore", busy: task.busy }))),
       version ? contentOf(version, previous, mode) : errorNotice(error) ?? loading());
   }

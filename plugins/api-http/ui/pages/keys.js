@@ -104,7 +104,8 @@ function toolbar(prefix, query, entry) {
       input(entry, "text", { type: "search", "aria-label": t.search, "data-shortcut": "/",
         placeholder: prefix ? t.searchBelow : t.searchAll, created: query.focus && focus }),
       select(entry, "in", { keys: t.inNames, values: t.inValues },
-        { "aria-label": t.searchIn, onchange: () => entry.text && search() })),
+        { "aria-label": t.searchIn, onchange: () => entry.text && search() }),
+      iconButton(t.search, "arrow", null)),
     form({ class: "joined" }, goTo,
       input(entry, "target", { "aria-label": t.goTo, placeholder: t.goTo }),
       iconButton(t.go, "arrow", null)));
@@ -122,7 +123,9 @@ function resultView(prefix, query, state, cursors, turn) {
     return [keyTable(prefix, state), pager(summary, cursors, page.cursor, turn)];
   }
   if (query.q) {
+    const inValues = link("keys", prefix, { ...query, in: "values" });
     return empty("search", t.noMatches, h("p", t.noMatchesBody),
+      query.in !== "values" && h("a.button", { href: inValues }, t.searchValues),
       h("a", { href: link("keys", prefix) }, t.clearSearch));
   }
   return empty("keys", t.noKeys, h("p", t.noKeysBody),

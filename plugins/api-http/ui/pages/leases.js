@@ -1,9 +1,9 @@
 // The list of leases, and one lease with its keys.
 
 import { get, request } from "../api.js";
-import { bytesField } from "../bytes.js";
+import { bytesField, showName } from "../bytes.js";
 import { openDialog, toast } from "../dialog.js";
-import { h } from "../dom.js";
+import { h, redraw } from "../dom.js";
 import { duration } from "../format.js";
 import { go, link } from "../routes.js";
 import { t } from "../settings.js";
@@ -26,6 +26,28 @@ function polledPages(path, query, signal) {
   state.turn = (starts) => Object.assign(state, { starts, page: null });
   state.task = repeat(signal, 1000, state.load);
   return state;
+}
+
+/** Reads the keys of each listed lease once. Returns a Map from its id to a short description. */
+function keySummaries(list, signal) {
+  const summaries = new Map();
+  repeat(signal, 500, async (signal) => {
+    const ids = list.page?.leases.map((lease) => lease.id) ?? [];
+    for (const id of summaries.keys()) {
+      if (!ids.includes(id)) summaries.delete(id);
+    }
+    for (const id of ids.filter((id) => !summaries.has(id))) {
+      const { keys, more_keys } = await get(pathOf(id), {}, { signal }).catch((error) => {
+        if (error.status === 403) summaries.set(id, ""); // only other failures are repeated
+        throw error;
+      });
+      const count = more_keys ? t.moreThan(t.keyCount(keys.length)) : t.keyCount(keys.length);
+      const first = keys.length > 0 && showName(bytesField(keys[0], "key"));
+      summaries.set(id, first ? `${first} (${count})` : t.none);
+      redraw();
+    }
+  });
+  return summaries;
 }
 
 function remaining({ remaining_ms, ttl_ms }) {
@@ -52,17 +74,19 @@ function askToRevoke({ id, keys, more_keys }, isFirstPage) {
 
 function leaseListPage(signal) {
   const state = polledPages("/leases", { limit: PAGE_LEASES }, signal);
+  const summaries = keySummaries(state, signal);
   function body({ page, starts, turn, task }) {
     if (!page) return task.error ? h("div.padded", errorNotice(task.error)) : loading();
     const { leases, more } = page;
     if (!leases.length && starts.length === 1) return empty("leases", t.noLeases, t.leasesBody);
     const rows = leases.map((lease) => ({
       key: lease.id,
-      cells: [nameLink(link("leases", lease.id), "leases", lease.id), duration(lease.ttl_ms),
-        remaining(lease)],
+      cells: [nameLink(link("leases", lease.id), "leases", lease.id),
+        h("span.preview", summaries.get(lease.id)), duration(lease.ttl_ms), remaining(lease)],
     }));
+    const columns = [[t.leaseId, "third"], [t.keys], ["TTL", "number"], [t.timeLeft, "time-left"]];
     return [
-      table(t.leases, [[t.leaseId, "wide"], ["TTL", "number"], [t.timeLeft, "number"]], rows),
+      table(t.leases, columns, rows),
       pager(t.pageSummary(starts.length, leases.length, more), starts, more && leases.at(-1).id,
         turn),
     ];
