@@ -24,8 +24,7 @@ template <typename File>
 std::string count_and_size(const std::vector<File>& files, const char* noun) {
   uint64_t bytes = 0;
   for (const File& file : files) bytes += file.bytes;
-  return fmt::format("{} {}{} ({})", files.size(), noun, files.size() == 1 ? "" : "s",
-                     format_bytes(bytes));
+  return fmt::format("{} ({})", count_text(files.size(), noun), format_bytes(bytes));
 }
 
 // Returns the last revision that was verified together with `base`, or 0.

@@ -93,8 +93,8 @@ int delete_range(const Options& options, client::Client& client, Io& io) {
   if (options.format == Format::kJson) {
     print_json({{"deleted", result->deleted}, {"revision", result->info.revision}}, io.out);
   } else {
-    io.out << "OK " << result->deleted << (result->deleted == 1 ? " key" : " keys") << ", revision "
-           << result->info.revision << '\n';
+    io.out << "OK " << count_text(result->deleted, "key") << ", revision " << result->info.revision
+           << '\n';
   }
   return kExitDone;
 }

@@ -86,7 +86,7 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
                io.out);
     return Status();
   }
-  io.out << "OK " << moment_text(reader) << (*keys ? fmt::format(", {} keys", **keys) : "")
+  io.out << "OK " << moment_text(reader) << (*keys ? ", " + count_text(**keys, "key") : "")
          << ", in " << escape(options.data_dir) << '\n'
          << fmt::format("It consists of the base of {} (revision {}) and {} changes.\n",
                         backup::time_text(base.time_ms), base.revision, reader.changes())
@@ -121,7 +121,7 @@ Status export_moment(const Options& options, const Backups& backups, Io& io) {
   });
   if (!read.ok()) return read;
   warn_of_skipped(reader, io);
-  io.err << "Exported " << keys << " keys at " << moment_text(reader) << '\n';
+  io.err << "Exported " << count_text(keys, "key") << " at " << moment_text(reader) << '\n';
   return Status();
 }
 
@@ -251,7 +251,8 @@ Status verify_backups(const Options& options, const Backups& backups, Io& io) {
     const Result<uint64_t> keys = run_trial_restore(&reader, backups.key, newest, options, io);
     if (!keys) return keys.status();
     document["keys"] = *keys;
-    text += fmt::format("Restored {} and compared its {} keys.\n", moment_text(reader), *keys);
+    text += fmt::format("Restored {} and compared its {}.\n", moment_text(reader),
+                        count_text(*keys, "key"));
   }
   if (Status s = backup::mark_verified(*backups.source.destination, catalog, *chain); !s.ok())
     io.err << "Cannot mark the backup as verified: " << escape(s.message()) << '\n';

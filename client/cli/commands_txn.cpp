@@ -35,8 +35,8 @@ std::optional<std::string> read_document(const Options& options, Io& io, std::st
 std::string summary_of(const client::OperationResult& result, const std::string& op) {
   if (result.mod_revision != 0) return "revision " + std::to_string(result.mod_revision);
   if (op == "get" && result.count == 0) return "no such key";
-  return std::to_string(result.count) + (result.count == 1 ? " key" : " keys") +
-         (result.more ? ", and there are more" : "") + (result.omitted ? ", not kept" : "");
+  return count_text(result.count, "key") + (result.more ? ", and there are more" : "") +
+         (result.omitted ? ", not kept" : "");
 }
 
 void print_table(const client::TxnResult& txn, Io& io) {

@@ -67,6 +67,10 @@ std::string escape(std::string_view bytes) {
   return out;
 }
 
+std::string count_text(uint64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
 std::string utc_text(std::time_t time) {
   std::tm parts{};
   char text[32] = "?";

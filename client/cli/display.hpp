@@ -1,6 +1,7 @@
 // Human-readable output: tables, escaping and colours.
 #pragma once
 
+#include <cstdint>
 #include <ctime>
 #include <ostream>
 #include <string>
@@ -15,6 +16,9 @@ bool is_text(std::string_view bytes, bool lines);
 // Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
 // UTF-8.
 std::string escape(std::string_view bytes);
+
+// Returns "1 key" or "2 keys" for the noun "key".
+std::string count_text(uint64_t count, const std::string& noun);
 
 // Formats a time such as "2026-03-01T12:00:00Z".
 std::string utc_text(std::time_t time);
