@@ -10,6 +10,10 @@ from pathlib import Path
 from harness import ROOT, equal
 from machines import PACKAGES, SETTINGS, Workstation, follow, need_root, shell
 
+UNKNOWN_HOST_IS_REFUSED = """
+curl -s -H 'Host: rebound.example' http://127.0.0.1:8081/api/v1/kv/greeting | grep unknown_host
+"""
+
 
 def build(script):
     shell(script, cwd=ROOT)
@@ -31,7 +35,7 @@ def test_runs_one_node_and_three():
             digest = build(command)
             if os.environ.get("KVS_REPRODUCE"):
                 equal(build(f"sleep 1; umask 077; scripts/package --no-build; {command}"), digest)
-            return run_containers(Workstation(Path(folder)), rest)
+            return run_containers(Workstation(Path(folder)), rest + UNKNOWN_HOST_IS_REFUSED)
 
         try:
             follow("docs/install.md", __file__, run)
