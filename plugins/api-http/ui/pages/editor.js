@@ -28,6 +28,9 @@ const CODECS = [textCodec("\n"), textCodec("\r\n"), HEX];
 const codecFor = (...values) =>
   CODECS.find((codec) => values.every((value) => codec.decode(value) !== null));
 
+// A field of only spaces would be sent as no expiry.
+const REQUIRED = { required: true, pattern: ".*\\S.*" };
+
 const valueOf = (item) => (item ? item.value : "");
 
 function expiryFields(item) {
@@ -104,9 +107,9 @@ function expiryView(draft) {
   const kinds = { never: t.never, ttl: t.afterTtl, lease: t.withLease };
   return h("div.fields",
     field(t.expires, select(draft, "expires", kinds)),
-    draft.expires === "ttl" && field(t.ttlField, input(draft, "ttl", { required: true })),
+    draft.expires === "ttl" && field(t.ttlField, input(draft, "ttl", REQUIRED)),
     draft.expires === "lease" &&
-      field(t.leaseId, input(draft, "lease", { required: true, inputmode: "numeric" })));
+      field(t.leaseId, input(draft, "lease", { ...REQUIRED, inputmode: "numeric" })));
 }
 
 function formView(draft, task, save, cancel) {
