@@ -184,7 +184,8 @@ void run_http_connection(Bytes input) {
   {
     const sdk::Host host(test::quiet_host());
     auto engine = std::make_shared<http::Engine>(fake.table(), host);
-    http::Service service(engine, config, "fuzz", "node-x", /*on_loopback=*/false);
+    const http::StatsSampler stats(*engine);
+    http::Service service(engine, config, stats, "fuzz", "node-x", /*on_loopback=*/false);
     net::Clients clients(service.connections());
     http::ServerLoop home(host, "fuzz");
     net::WorkPool pool("fuzz", 1);
