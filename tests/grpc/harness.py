@@ -340,6 +340,11 @@ class Node(Server):
     def status(self):
         return json.loads(self.http("GET", "/api/v1/cluster/status")[1])
 
+    def reaches_all_members(self):
+        """A new cluster can have a leader before its followers are connected to each other."""
+        status = json.loads(self.http("GET", "/api/v1/cluster/status?health=true")[1])
+        return all(member["health"]["status"] != "unknown" for member in status["members"])
+
     def metric(self, series):
         """Returns the sum of the series that start with this text, or None if there is none."""
         values = [float(line.rpartition(" ")[2])
@@ -411,6 +416,8 @@ class Cluster(_Fixture, Endpoints):
                 node.start()
             for node in self.nodes:
                 self._wait_for_voter(node)
+            for node in self.nodes:
+                wait_for(f"{node.name} to reach all members", node.reaches_all_members)
             yield self
             for node in self.nodes:
                 if node.process:

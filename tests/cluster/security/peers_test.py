@@ -296,8 +296,7 @@ def planted_in_capture(pki):
     planted = {f"{way} {part}": os.urandom(12).hex().encode()
                for way in ("snapshot", "log") for part in ("key", "value")}
     large = os.urandom(3 * MIB)
-    with Cluster(3, pki=pki, settings=FAST | {"raft.trailing_entries": 0,
-                                              "raft.trailing_bytes": 0}) as cluster:
+    with Cluster(3, pki=pki, settings=FAST | {"raft.trailing_bytes": MIB}) as cluster:
         follower, late = cluster.followers()
         late.stop()
         equal(follower.http("PUT", "/api/v1/kv/large", large)[0], 200)
