@@ -5,6 +5,7 @@ possible, the expected changes are those that a watch of the cluster reports.
 """
 import json
 import random
+import re
 import socket
 import subprocess
 import sys
@@ -103,6 +104,8 @@ def test_idle_cluster_and_metrics():
         metrics = dict(line.split('{name="n1"} ') for line in text.splitlines() if line[0] != "#")
         guide = (ROOT / "docs/backup.md").read_text()
         equal(set(metrics), {row.split("`")[1] for row in guide.splitlines() if row.startswith("| `kvstore_")})
+        alerts = (ROOT / "deploy/alerts.yml").read_text()
+        equal(set(re.findall(r"kvstore_backup_\w+", alerts)) - set(metrics), set())
         equal([metrics["kvstore_backup_" + name] for name in ("active", "base_bytes", "base_interval_seconds")],
               ["1", str(base["bytes"]), "21600.000"])
         assert "give --metrics a free" in client("backup", "run", "--to", "x", "--metrics", address, code=5)

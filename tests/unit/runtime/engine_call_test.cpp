@@ -251,7 +251,7 @@ TEST_CASE_FIXTURE(Fixture, "each unknown flag of a transaction is refused at eve
 
 TEST_CASE_FIXTURE(Fixture, "each unknown flag of a watch or a scan is refused") {
   start();
-  for (whole_watch.flags = 8; whole_watch.flags != 0; whole_watch.flags <<= 1)
+  for (whole_watch.flags = KVS_WATCH_ORIGIN << 1; whole_watch.flags != 0; whole_watch.flags <<= 1)
     CHECK(is_unsupported("watch_open", "kvs_watch_options.flags"));
   whole_read.consistency = 3;
   CHECK(is_unsupported("read_open", "kvs_read_options.consistency"));

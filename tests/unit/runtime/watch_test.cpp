@@ -176,7 +176,7 @@ TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
   start();
   Watching first(&node), second(&node);
   std::string message;
-  CHECK(first.open("k", 1, 1, 8, &message) == KVS_E_UNSUPPORTED);
+  CHECK(first.open("k", 1, 1, 1u << 31, &message) == KVS_E_UNSUPPORTED);
   CHECK(first.open(std::string(10'000, 'k'), 1, 1) == KVS_E_INVALID);
   for (const char* value : {"1", "2", "3"}) put("k", value);
   REQUIRE(node.control("admin.compact", R"({"revision":4})", 20'000).wait().status == KVS_OK);
