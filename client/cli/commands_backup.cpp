@@ -278,18 +278,24 @@ Result<BackupSource> open_backup(const Options& options) {
         "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
         (*destination)->name(), contents->clusters.size()));
   }
-  return BackupSource{std::move(*destination), std::move(contents->clusters.front())};
+  BackupSource source{std::move(*destination), std::move(contents->clusters.front()), {}};
+  for (size_t i = 1; i < contents->clusters.size(); ++i)
+    source.skipped_clusters.push_back(contents->clusters[i].cluster);
+  return source;
 }
 
 void add_backup_commands(CLI::App& app, Options& options) {
   CLI::App& group = add_group(app, "backup", "Back up a cluster continuously");
   add_backup_run_command(group, options);
-  add_backup_source(add_command(group, options, "list", run_backup_list,
-                                "Show the moments that can be restored (offline)"),
-                    options);
+  CLI::App& list = add_command(group, options, "list", run_backup_list,
+                               "Show the moments that can be restored (offline)");
   CLI::App& prune =
       add_command(group, options, "prune", run_backup_prune, "Remove old backups (offline)");
-  add_backup_source(prune, options);
+  for (CLI::App* command : {&list, &prune}) {
+    add_backup_source(*command, options);
+    command->add_option("--key-file", options.key_file, "Ignored: this command needs no key")
+        ->type_name("FILE");
+  }
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
   add_backup_restore_commands(group, options);

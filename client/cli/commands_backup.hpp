@@ -19,6 +19,7 @@ Result<seal::KeyPtr> read_key_file(const Options& options);
 struct BackupSource {
   std::unique_ptr<backup::Destination> destination;
   backup::Catalog catalog;
+  std::vector<std::string> skipped_clusters;
 };
 
 // Lists --from, and selects --cluster or else the only cluster.  NOT_FOUND if it has no backups.

@@ -152,6 +152,8 @@ class Import {
       ++leased_;
       return true;
     });
+    if (!problem && reader.bytes() == 0)
+      problem = "the input is empty: check that the export succeeded and found keys";
     const bool all = !writer_.error() && writer_.flush() && !problem;
     progress.finish();
     if (all) return report();

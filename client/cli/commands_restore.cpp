@@ -64,8 +64,9 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   const Result<uint64_t> revision = first_new_revision(options, backups.source);
   if (!revision) return revision.status();
   restore::MomentReader reader = backups.reader(options);
+  const RestorePlan plan{.revision = *revision, .if_new = options.restore.if_new};
   const Result<std::optional<uint64_t>> keys =
-      place_moment(&reader, backups.key, options.data_dir, {.revision = *revision}, io);
+      place_moment(&reader, backups.key, options.data_dir, plan, io);
   if (!keys) return keys.status();
   warn_of_skipped(reader, io);
   const backup::BaseFile& base = reader.chain().base;
@@ -119,7 +120,11 @@ Status export_moment(const Options& options, const Backups& backups, Io& io) {
     io.out << item_document(item, /*with_value=*/true).dump() << '\n';
     return io.out ? Status() : Status(Code::kIo, "cannot write to standard output");
   });
-  if (!read.ok()) return read;
+  if (!read.ok()) {
+    // `import` rejects this line.  In a pipe, it cannot see the exit status.
+    io.out << Json{{"export_failed", true}}.dump() << '\n';
+    return read;
+  }
   warn_of_skipped(reader, io);
   io.err << "Exported " << count_text(keys, "key") << " at " << moment_text(reader) << '\n';
   return Status();
@@ -239,16 +244,20 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
 
 Status verify_backups(const Options& options, const Backups& backups, Io& io) {
   const backup::Catalog& catalog = backups.source.catalog;
+  for (const std::string& id : backups.source.skipped_clusters)
+    io.err << "Skipped the older cluster " << id << ": check it with --cluster " << id << '\n';
   const uint64_t newest = restore::newest_revision(catalog);
   const Result<backup::Chain> chain = catalog.chain_to_revision(newest);
   if (!chain) return chain.status();
   const Result<uint64_t> files = check_all_files(backups, chain->base, io);
   if (!files) return files.status();
   Json document{{"cluster_id", catalog.cluster}, {"files", *files}, {"revision", newest}};
-  std::string text = fmt::format("OK {} files are intact and reach revision {}\n", *files, newest);
+  std::string text = fmt::format("OK {} of cluster {}: intact up to revision {}\n",
+                                 count_text(*files, "file"), catalog.cluster, newest);
   if (options.restore.starts_server) {
     restore::MomentReader reader = backups.reader(options);
-    const Result<uint64_t> keys = run_trial_restore(&reader, backups.key, newest, options, io);
+    const Result<uint64_t> keys = run_trial_restore(&reader, backups.source.destination.get(),
+                                                    backups.key, newest, options, io);
     if (!keys) return keys.status();
     document["keys"] = *keys;
     text += fmt::format("Restored {} and compared its {}.\n", moment_text(reader),
@@ -268,8 +277,15 @@ template <typename Target>
 CLI::Option* add_time(CLI::App& app, const std::string& name, Target& target,
                       const std::string& help) {
   const auto parse = [name, &target](const std::string& text) {
-    const std::optional<uint64_t> ms = restore::parse_time(text);
-    if (!ms) reject(name, text, "use a time with a zone, such as 2026-03-01T12:00:00Z");
+    std::optional<uint64_t> ms = restore::parse_time(text);
+    const bool has_unit = text.find_first_not_of("0123456789") != std::string::npos;
+    if (const auto age = parse_duration(text, 1s, kTtlMax); age && has_unit) {
+      const auto then = (std::chrono::system_clock::now() - *age).time_since_epoch();
+      ms = static_cast<uint64_t>(then / 1ms);
+    }
+    if (!ms)
+      reject(name, text,
+             "use a time with a zone, such as 2026-03-01T12:00:00Z, or an age such as 2h");
     target = *ms;
   };
   return app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
@@ -322,7 +338,8 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
         ->type_name("PREFIX");
   add_number(deletions, "--at-least", options.restore.at_least,
              "Only revisions that deleted N or more of these keys");
-  add_time(deletions, "--since", options.restore.since_ms, "Only revisions from this time on");
+  add_time(deletions, "--since", options.restore.since_ms,
+           "Only revisions from this time on: a time with a zone, or an age such as 2h");
 }
 
 }  // namespace kvstore::cli

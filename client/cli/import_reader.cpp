@@ -150,6 +150,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     return fail("expected an object with a key and a value");
   }
   bool unknown() {
+    if (field_ == "export_failed") return fail("the export failed here, so keys are missing");
     if (field_ == "items") return fail("this is a page of keys: export with list --all");
     return fail("field '" + field_ + "' is unknown or has the wrong type");
   }

@@ -31,14 +31,15 @@ struct RestorePlan {
     uint64_t last_revision = 0;
   };
   std::optional<Changes> changes = {};
+  bool if_new = false;  // the node may join an existing cluster instead
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no
 // changes, removes those of an earlier restore.
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan);
 
-// Calls reader->choose(), and writes all files for this moment.  Takes `revision` and `drops_users`
-// from `plan`.  `key` is that of the backup.  Returns the number of keys, which is unknown if more
+// Calls reader->choose(), and writes all files for this moment.  Sets `fingerprint` and `changes`
+// of `plan`.  `key` is that of the backup.  Returns the number of keys, which is unknown if more
 // keys changed than restore::ChangedKeys can hold.
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
                                              const std::filesystem::path& dir, RestorePlan plan,

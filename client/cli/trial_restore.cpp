@@ -1,9 +1,12 @@
 #include "trial_restore.hpp"
 
+#include <atomic>
+#include <csignal>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <thread>
 
 #include <kvstore/sdk/text/base64.hpp>
@@ -62,6 +65,35 @@ void forget_server_settings() {
   }
 }
 
+// Delays the signals that end the process until the destructor, so that files can be removed first.
+// A signal cancels all reads from `source`.  At most one object may exist.
+class DelayedSignals {
+ public:
+  explicit DelayedSignals(backup::Destination* source) {
+    source_ = source;
+    for (const int number : {SIGHUP, SIGINT, SIGTERM}) {
+      previous_[number] = std::signal(number, on_signal);
+      if (previous_[number] == SIG_IGN) std::signal(number, SIG_IGN);
+    }
+  }
+  ~DelayedSignals() {
+    for (const auto& [number, handler] : previous_) std::signal(number, handler);
+    if (has_arrived()) std::raise(number_);
+  }
+
+  static bool has_arrived() { return number_ != 0; }
+
+ private:
+  static void on_signal(int number) {
+    number_ = number;
+    source_.load()->cancel();
+  }
+
+  static inline std::atomic<int> number_{0};
+  static inline std::atomic<backup::Destination*> source_{nullptr};
+  std::map<int, void (*)(int)> previous_;
+};
+
 // Owns the server and its directory.
 class TrialServer {
  public:
@@ -113,6 +145,7 @@ class TrialServer {
     options.user = "root";
     options.password = password_;
     for (options.servers.clear(); options.servers.empty();) {
+      if (DelayedSignals::has_arrived()) return Status(Code::kCancelled, "interrupted");
       if (const std::optional<int> code = process_.reap())
         return Status(Code::kIo, fmt::format("{} exited with status {}", kTrialProgram, *code));
       std::this_thread::sleep_for(kTrialPollInterval);
@@ -122,7 +155,8 @@ class TrialServer {
     if (!made) return Status(Code::kInternal, made.error().message);
     // The server turns auth on shortly after it has started.
     const auto deadline = std::chrono::steady_clock::now() + kTrialCallTimeout;
-    while (!made->token() && std::chrono::steady_clock::now() < deadline)
+    while (!DelayedSignals::has_arrived() && !made->token() &&
+           std::chrono::steady_clock::now() < deadline)
       std::this_thread::sleep_for(kTrialPollInterval);
     return std::move(*made);
   }
@@ -158,7 +192,7 @@ Result<KeyDigest> read_trial_keys(client::Client& client, uint64_t revision, uin
   const auto read = client.stream(all, [&](const client::Item& item) {
     if (!item.key.starts_with(backup::kStatusPrefix)) digest.add(item);
     progress.update(digest.keys);
-    return true;
+    return !DelayedSignals::has_arrived();
   });
   if (!read) return Status(Code::kIo, "cannot read the restored keys: " + read.error().message);
   return digest;
@@ -166,8 +200,9 @@ Result<KeyDigest> read_trial_keys(client::Client& client, uint64_t revision, uin
 
 }  // namespace
 
-Result<uint64_t> run_trial_restore(restore::MomentReader* reader, const seal::KeyPtr& key,
-                                   uint64_t new_revision, const Options& options, Io& io) {
+Result<uint64_t> run_trial_restore(restore::MomentReader* reader, backup::Destination* source,
+                                   const seal::KeyPtr& key, uint64_t new_revision,
+                                   const Options& options, Io& io) {
   KeyDigest expected;
   const Status computed = restore::read_keys(reader, "", [&](const client::Item& item) {
     expected.add(item);
@@ -175,6 +210,7 @@ Result<uint64_t> run_trial_restore(restore::MomentReader* reader, const seal::Ke
   });
   if (!computed.ok()) return computed;
 
+  const DelayedSignals signals(source);
   const char* parent = std::getenv("TMPDIR");
   std::string dir = fmt::format("{}/kvstore-verify.XXXXXX", parent && *parent ? parent : "/tmp");
   if (::mkdtemp(dir.data()) == nullptr) return backup::file_error(dir);

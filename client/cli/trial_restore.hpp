@@ -13,8 +13,10 @@ namespace kvstore::cli {
 // options.key_file.  Removes the server's settings from this process's environment.
 //
 // The server listens on loopback and requires a random password.  It encrypts its data with a
-// random key that is never stored.
-Result<uint64_t> run_trial_restore(restore::MomentReader* reader, const seal::KeyPtr& key,
-                                   uint64_t new_revision, const Options& options, Io& io);
+// random key that is never stored.  SIGHUP, SIGINT and SIGTERM cancel `source`, which the reader
+// uses.  They end the process after the files are removed.
+Result<uint64_t> run_trial_restore(restore::MomentReader* reader, backup::Destination* source,
+                                   const seal::KeyPtr& key, uint64_t new_revision,
+                                   const Options& options, Io& io);
 
 }  // namespace kvstore::cli

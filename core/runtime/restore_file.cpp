@@ -203,6 +203,19 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
   return put_pairs(restore, changed);
 }
 
+Result<wire::SnapshotFileHeader> read_restore_header(const ServerOptions& options) {
+  RestoreFile file;
+  file.path = options.data_dir + "/" + wire::kRestoreFileName;
+  file.key = options.master_keys.restore_key;
+  wire::SnapshotFileReader reader;
+  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
+  return *reader.header();
+}
+
+bool is_first_member(const ServerOptions& options) {
+  return options.node.initial_members.front().name == options.name;
+}
+
 Status holds_data(const std::string& what) {
   return {Code::kInvalid,
           fmt::format("the {} already contains data that is not from an earlier attempt to restore "
@@ -218,6 +231,31 @@ bool awaits_restore_voters(const std::string& data_dir) {
 
 Status save_restore_voters(const std::string& data_dir, const raft::Configuration& voters) {
   return write_durable_file(data_dir, kVotersName, voters.encode());
+}
+
+Status defer_restore(ServerOptions* options) {
+  options->node.restore_cluster = [options](const raft::Configuration& voters) {
+    Status saved = save_restore_voters(options->data_dir, voters);
+    if (saved.ok()) options->on_restart_needed();
+    return saved;
+  };
+  // The other members never restore their files, so they need no key.
+  return is_first_member(*options) ? read_restore_header(*options).status() : Status();
+}
+
+Status check_may_join(const ServerOptions& options, const wire::ClusterId& cluster) {
+  std::ifstream in(options.data_dir + "/" + wire::kRestorePlanName);
+  if (nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false).contains("if_new"))
+    return Status();
+  if (!is_first_member(options)) {
+    const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
+    if (!header || header->cluster != cluster) return Status();
+  }
+  return invalid(
+      fmt::format("the backup in {0} was not restored, because other nodes still run cluster {1}: "
+                  "to restore it, stop them and empty their data directories; to join them "
+                  "instead, empty {0}",
+                  options.data_dir, cluster_id_text(cluster)));
 }
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,

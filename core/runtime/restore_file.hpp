@@ -18,7 +18,7 @@
 //
 // With initial_members, a node first runs as an empty one. If it may create the cluster (see
 // Bootstrap), it writes restore.voters and starts again at step 2. If it joins a cluster instead,
-// it continues with step 6.
+// it continues with step 6. check_may_join() limits this.
 #pragma once
 
 #include <optional>
@@ -30,6 +30,7 @@
 #include "plugin/state_store.hpp"
 #include "raft/types.hpp"
 #include "runtime/identity_file.hpp"
+#include "runtime/server.hpp"
 #include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -60,6 +61,12 @@ struct RestoreFile {
 bool awaits_restore_voters(const std::string& data_dir);
 // Durably records that this node creates the cluster, with this first configuration.
 Status save_restore_voters(const std::string& data_dir, const raft::Configuration& voters);
+// Makes the node restore the file if it creates the cluster. `options` must outlive the node. On
+// the first initial member, returns INVALID if the file's header cannot be read with the key.
+Status defer_restore(ServerOptions* options);
+// Call before a node with a deferred restore joins `cluster`. Unless the restore was prepared with
+// --if-new, returns INVALID on the first initial member, and for the cluster that the file is from.
+Status check_may_join(const ServerOptions& options, const wire::ClusterId& cluster);
 
 // Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
 // null on the first start. The file must be encrypted with `key`, or be unencrypted if that is

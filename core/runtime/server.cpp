@@ -88,7 +88,6 @@ struct Server::Impl : ObserverPort {
   Status open_stores();
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
   Status finish_first_start();
-  void defer_restore();
   void build_workers();
   Status build_node();
   void start_threads();
@@ -110,6 +109,9 @@ struct Server::Impl : ObserverPort {
   }
   void on_local_reads(const LocalReads& reads) override { engine->publish(reads); }
   Status save_identity(const Identity& joined) override {
+    if (restart_options) {
+      if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
+    }
     IdentityFile changed = file;
     changed.cluster = joined.cluster;
     Status s = write_identity(options.data_dir, changed);
@@ -197,7 +199,8 @@ Status Server::Impl::load_identity() {
   const IdentityFile* known = fresh ? nullptr : &**found;
   if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
   if (!options.node.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
-    defer_restore();
+    restart_options = options;
+    if (Status s = defer_restore(&options); !s.ok()) return s;
   } else {
     Result<std::optional<RestoreFile>> to_restore = find_restore_file(
         options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
@@ -295,16 +298,6 @@ Status Server::Impl::finish_first_start() {
   if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
   if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
-}
-
-// Makes the node restore the backup if it creates the cluster. See restore_file.hpp.
-void Server::Impl::defer_restore() {
-  restart_options = options;
-  options.node.restore_cluster = [this](const raft::Configuration& voters) {
-    Status saved = save_restore_voters(options.data_dir, voters);
-    if (saved.ok()) options.on_restart_needed();
-    return saved;
-  };
 }
 
 // Creates the parts that do the node's I/O. start_threads() starts them.

@@ -41,8 +41,8 @@ def kill_before_it_serves(node, system_call, number, file):
     assert done.returncode == -9 and b"ready api" not in done.stderr, done
 
 
-def fails_to_start(node, message):
-    done = subprocess.run(map(str, node.command()), capture_output=True, text=True, timeout=TIMEOUT)
+def fails_to_start(node, message, *flags):
+    done = subprocess.run([*map(str, node.command()), *flags], capture_output=True, text=True, timeout=TIMEOUT)
     assert done.returncode == 1 and message in done.stderr, done
 
 
@@ -92,6 +92,7 @@ def test_undo_a_wrong_delete():
         same_keys(actual, expected)
         equal([(d["key"], d["keys"]) for d in find_deletions("--at-least=9000")], [("app/00000", 10_000)])
         equal(find_deletions("--since", deletions[0]["time"]), deletions)
+        equal(find_deletions("--since", "2h"), deletions)
         equal(find_deletions("--since", "2999-01-01T00:00Z"), [])
         for _ in range(21):
             put(node, "app/x", b"")
@@ -141,6 +142,12 @@ def test_uncovered_moments_are_refused():
         files[2].write_bytes(intact[:-1])
         assert files[2].name in refused()  # and not the state before it
         assert files[2].name in client("backup", "verify", "--from", folder, code=5)
+        export = [CLIENT, "backup", "export", "--from", folder]
+        failed = subprocess.run(export, capture_output=True, timeout=TIMEOUT).stdout
+        for lines, message in ((b"", b"is empty"), (b'{"key":"a","value":""}\n' + failed, b"export failed")):
+            done = subprocess.run([CLIENT, *servers(cluster), f"--timeout={TIMEOUT}s", "import", "-"],
+                                  input=lines, capture_output=True)
+            assert done.returncode == 5 and message in done.stderr, done
         files[2].write_bytes(intact)
         files[1].unlink()
         for flags in ([], ["--revision", second], ["--revision", third]):
@@ -225,6 +232,14 @@ def test_older_files_with_another_key_are_skipped():
         env = {"TMPDIR": str(temporary), "KVSTORE_CONFIG": "/nonexistent"}
         equal(json.loads(client(*verify, *key, env=env))["keys"], 4)
         equal(list(temporary.iterdir()), [])
+        for system_call in ("fsync", "pipe2"):  # while it writes the files, and when it starts the server
+            done = run_traced(["env", f"TMPDIR={temporary}", CLIENT, *verify, *key], system_call, "signal=TERM:when=1")
+            equal((done.returncode, list(temporary.iterdir())), (-15, []))
+
+        first = cluster.make_node()
+        members = f"--initial-members={first.name}={first.raft_address},missing=127.0.0.1:1"
+        restore(plain.destination, first, *key)
+        fails_to_start(first, "encryption.restore_key", members)  # although its peer is missing
 
 
 def test_initial_members_use_a_backup_only_without_a_cluster():
@@ -271,6 +286,35 @@ def test_initial_members_use_a_backup_only_without_a_cluster():
             assert "later" in keys_at(first, revision)
             equal(first.status()["cluster_id"], cluster_id)
             wait_for("the removal of the backup", lambda: not has_backup(first))
+
+
+def test_a_restore_is_not_discarded_for_the_old_cluster():
+    with Cluster(3, settings=CALM | LIGHT | {"membership.replace_ms": 500}) as cluster:
+        first, _, third = cluster.nodes
+        with Agent(cluster, cluster.dir / "backups") as agent:
+            agent.wait_saved(put(first, "a", b"1"))
+        old = first.status()["cluster_id"]
+
+        def refuses_to_join(node):
+            node.stop()
+            report = restore(agent.destination, node)
+            fails_to_start(node, "other nodes still run cluster " + old)
+            return report
+
+        refuses_to_join(third)
+        shutil.rmtree(third.data_dir)
+        third.start()
+        third.wait_ready()
+        wait_for("three voters", lambda: [m["role"] for m in cluster.leader().status()["members"]] == ["voter"] * 3)
+        put(first, "later", b"1")  # this commits the promotion
+        report = refuses_to_join(first)
+        for node in cluster.running():
+            node.stop()
+            shutil.rmtree(node.data_dir)
+        for node in cluster.nodes:
+            node.start()
+        equal(list(keys_at(third, report["new_revision"])), ["a"])
+        assert third.status()["cluster_id"] != old
 
 
 def test_a_killed_client_leaves_nothing_that_starts():

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import urllib.request
 
-from agent import CALM, Agent, call, catalogs, client, new_key, put
+from agent import CALM, CLIENT, Agent, call, catalogs, client, new_key, put
 from checks import check_complete, recorded, status
 from harness import MIB, TIMEOUT, Cluster, equal, free_port, spawn, wait_for
 from protocol import ROOT
@@ -156,6 +156,9 @@ def test_another_cluster_gets_its_own_folder():
         agent.stop()
         equal({catalog["cluster_id"] for catalog in catalogs(agent.destination) if catalog["periods"]},
               {old, node.status()["cluster_id"]})
+        done = subprocess.run([CLIENT, "backup", "verify", "--from", agent.destination],
+                              capture_output=True, text=True, timeout=TIMEOUT)
+        assert node.status()["cluster_id"] in done.stdout and f"--cluster {old}" in done.stderr, done
 
 
 def test_tls_least_privileges_and_encryption():
@@ -188,6 +191,12 @@ def test_tls_least_privileges_and_encryption():
         equal({(path.suffix, path.read_bytes()[:8]) for path in sealed},
               {(".snapshot", b"KVSSEAL\n"), (".changes", b"KVSSEAL\n")})
         client("snapshot", "status", "--key-file", key, *(p for p in sealed if p.suffix == ".snapshot"))
+        client("backup", "list", "--from", agent.destination, "--key-file", key)
+        assert ", encrypted," in agent.log()
+        keyless = agent_with(read, write)
+        assert keyless.start().wait_exit() != 0 and "pass --key-file" in keyless.log(), keyless.log()
+        assert "--tls" in client("backup", "run", "--to", agent.destination, "--server",
+                                 f"127.0.0.1:{cluster[0].http_port}", code=5)
 
 
 def test_rclone_with_webdav():

@@ -7,6 +7,7 @@
 #include "backup/agent/metrics_server.hpp"
 #include "backup/agent/recorder.hpp"
 #include "backup/store.hpp"
+#include "seal/sealed_file.hpp"
 
 namespace kvstore::backup {
 namespace {
@@ -25,6 +26,16 @@ std::string describe_holder(const std::string& value) {
   nlohmann::json status = nlohmann::json::parse(value, nullptr, false);
   if (!status.is_object()) return "an unknown host";
   return fmt::format("{} to {}", status["host"].dump(), status["destination"].dump());
+}
+
+// Reads only the beginning of the file.  Returns false if it cannot be read.
+bool is_encrypted(Destination& destination, const std::string& path) {
+  seal::FileReader reader(nullptr, "--key-file");
+  const auto stop = [](Bytes) { return Status(Code::kCancelled, "the file is not encrypted"); };
+  Status fed;
+  static_cast<void>(
+      destination.read(path, [&](Bytes piece) { return fed = reader.feed(piece, stop); }));
+  return fed.code() == Code::kInvalid;
 }
 
 // The threads of an active agent.
@@ -153,6 +164,13 @@ Failure Agent::start_writers(const std::string& cluster) {
   }
   const Catalog catalog = contents->of(cluster);
   const BaseFile base = catalog.bases.empty() ? BaseFile() : catalog.bases.back();
+  if (!options_.key && !catalog.bases.empty() &&
+      is_encrypted(*session->destination, catalog.path_of(base))) {
+    return local_error(
+        fmt::format("the backups in {}/{} are encrypted: pass --key-file, or use another "
+                    "destination for backups without encryption",
+                    destination_, cluster));
+  }
   uint64_t stored = 0;
   for (const ChangeFile& file : catalog.changes) stored = std::max(stored, file.last);
   if (std::max(stored, base.revision) > current->revision) {
@@ -167,8 +185,9 @@ Failure Agent::start_writers(const std::string& cluster) {
   monitor_.changes_time_ms = chain ? chain->last_time_ms() : 0;
   if (!chain || chain->last_revision() < stored) session->require_base(current->revision);
   const uint64_t revision = stored != 0 ? stored : chain ? base.revision : current->revision;
-  monitor_.log(fmt::format("writing backups to {}/{}, with the changes after revision {}",
-                           destination_, cluster, revision));
+  monitor_.log(fmt::format("writing backups to {}/{}, {}, with the changes after revision {}",
+                           destination_, cluster, options_.key ? "encrypted" : "NOT encrypted",
+                           revision));
   writers_.emplace(std::move(session), revision);
   monitor_.is_active = true;
   holder_lease_ = 0;

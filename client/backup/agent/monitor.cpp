@@ -25,7 +25,8 @@ void Monitor::log_failure(const std::string& action, const std::string& reason) 
 void Monitor::log_failure(const std::string& action, const client::Error& error) {
   using enum client::ErrorKind;
   if (error.kind == kCancelled) return;
-  if (error.kind != kUnauthenticated && error.kind != kPermissionDenied)
+  if (error.kind != kUnauthenticated && error.kind != kPermissionDenied &&
+      error.code != "tls_required")
     return log_failure(action, error.message);
   const std::lock_guard lock(mutex_);
   fatal_error_ =
