@@ -22,6 +22,7 @@ struct Effect {
   bool grows = false;
   uint64_t history_bytes = 0;
   bool divisible = false;  // a range delete that the client can split
+  bool expires = false;    // the leader ends leases
   uint64_t copies = 0;     // puts that keep their value
 };
 
@@ -49,7 +50,8 @@ Effect effect_of(Bytes encoded) {
   if (const auto* txn = std::get_if<kv::Txn>(&command->command)) {
     add_effect(txn->then_ops, &effect);
     add_effect(txn->else_ops, &effect);
-  } else if (std::holds_alternative<kv::LeaseEnd>(command->command)) {
+  } else if (const auto* end = std::get_if<kv::LeaseEnd>(&command->command)) {
+    effect.expires = end->is_expiry();
     effect.history_bytes = kv::kTxnHistoryBytesMax;
   } else {
     effect.grows = std::holds_alternative<kv::UploadPart>(command->command) ||
@@ -132,8 +134,15 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     const bool goes = settled && (taken == 0 || taken + effect.history_bytes <= room);
     taken += effect.history_bytes;
     any |= goes;
-    if (!goes) deferred->push_back(std::move(proposal));
-    return !goes;
+    if (goes) return false;
+    // An expiry must not wait: after a re-election, its leases could be renewed in the meantime.
+    // The leader decides again on the next tick.
+    if (effect.expires) {
+      proposal->fail(Code::kBusy, "earlier deletes are still being applied", Committed::kNo);
+    } else {
+      deferred->push_back(std::move(proposal));
+    }
+    return true;
   });
   return any;
 }
