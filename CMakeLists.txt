@@ -5,14 +5,19 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(KvsBuild)
 include(core/sdk/cmake/KvsAddPlugin.cmake)
 include(plugin-check/cmake/KvsCheckPlugin.cmake)
-enable_testing()
+
+option(BUILD_TESTING "Build the tests, which need the packages of scripts/install-deps --test" OFF)
 
 add_subdirectory(core)
 # Ninja starts the targets in this order.  The largest come first, so that all cores finish together.
 foreach(dir host client proto plugins/api-grpc plugins/api-http plugins/transport-thrift plugins/storage-leveldb plugins/storage-sqlite
-            plugins/log-file plugins/net plugin-check tests)
+            plugins/log-file plugins/net plugin-check)
   add_subdirectory(${dir})
 endforeach()
+if(BUILD_TESTING)
+  enable_testing()
+  add_subdirectory(tests)
+endif()
 add_subdirectory(bench EXCLUDE_FROM_ALL)
 # What a cluster without gRPC needs.
 add_custom_target(kvstore-http DEPENDS kvstore-server kvstore-client storage-leveldb storage-sqlite
