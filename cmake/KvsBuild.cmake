@@ -21,10 +21,13 @@ set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
 
+# Programs do not contain the path of the checkout, so that all checkouts share cached objects.
+add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
   # ccache requires these sloppiness settings for precompiled headers.
-  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros ${KVS_CCACHE})
+  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros
+    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} ${KVS_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
 endif()
