@@ -1,0 +1,87 @@
+"""Runs programs, and installs the linters that Debian 12 lacks or has only in an old version."""
+import os
+import shutil
+import subprocess
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+TOOLS = ROOT / "build-lint"
+
+RUFF = "0.17.8"
+GO = "go1.26.8"
+STATICCHECK = "v0.8.2"
+
+Command = Sequence[str | Path]
+
+
+class LintError(Exception):
+    """The files could not be checked."""
+
+
+def run(command: Command, cwd: Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    try:
+        return subprocess.run(command, cwd=cwd, env=os.environ | variables, capture_output=True,
+                              text=True, errors="replace", check=False)
+    except FileNotFoundError as error:
+        raise LintError(f"{error.filename} is missing: run scripts/install-deps --lint") from None
+
+
+def output_of(command: Command, cwd: Path, **variables: str) -> str:
+    """Returns the standard output of a command that must succeed."""
+    done = run(command, cwd, **variables)
+    if done.returncode != 0:
+        raise LintError(f"{' '.join(map(str, command))} failed:\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def installed(name: str, version: str, install: Callable[[Path], object]) -> Path:
+    """Returns the folder of a tool.  Fills it first, unless it has this version."""
+    folder = TOOLS / name
+    stamp = folder / "installed-version"
+    if not stamp.exists() or stamp.read_text() != version:
+        print(f"Installing {name} into {folder}", flush=True)
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        install(folder)
+        stamp.write_text(version)
+    return folder
+
+
+def ruff() -> Path:
+    def install(folder: Path) -> None:
+        output_of(["/usr/bin/python3", "-m", "venv", folder], folder)
+        output_of([folder / "bin/python", "-m", "pip", "install", f"ruff=={RUFF}"], folder)
+
+    return installed("ruff", RUFF, install) / "bin/ruff"
+
+
+def node_modules() -> Path:
+    def install(folder: Path) -> None:
+        for name in ("package.json", "package-lock.json"):
+            shutil.copy(HERE / name, folder)
+        output_of(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], folder)
+
+    return installed("npm", (HERE / "package-lock.json").read_text(), install) / "node_modules"
+
+
+def go_environment() -> dict[str, str]:
+    """Returns the variables that put the pinned go and staticcheck on the PATH."""
+    def install_go(folder: Path) -> None:
+        # Go publishes its releases as modules, which even Debian's Go 1.19 downloads and verifies.
+        module = f"golang.org/toolchain@v0.0.1-{GO}.linux-{architecture}"
+        output_of(["go", "mod", "download", "-modcacherw", module], folder, GOMODCACHE=str(folder))
+        goroot = (folder / module).rename(folder / "root")
+        for program in [*goroot.glob("bin/*"), *goroot.glob("pkg/tool/*/*")]:
+            program.chmod(0o755)
+
+    version, architecture, goroot = output_of(
+        ["go", "env", "GOVERSION", "GOHOSTARCH", "GOROOT"], HERE).splitlines()
+    if version != GO:
+        goroot = str(installed("go", GO, install_go) / "root")
+    variables = {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}"}
+    installed("staticcheck", f"{STATICCHECK} {GO}", lambda folder: output_of(
+        ["go", "install", f"honnef.co/go/tools/cmd/staticcheck@{STATICCHECK}"], folder,
+        GOBIN=str(folder), **variables))
+    return variables
