@@ -78,6 +78,7 @@ install(TARGETS kvstore_client EXPORT kvstoreClientTargets
 install(EXPORT kvstoreClientTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
 install(FILES cmake/kvstoreConfig.cmake core/sdk/cmake/KvsAddPlugin.cmake core/sdk/cmake/plugin.map
   DESTINATION ${KVS_PACKAGE_DIR})
+# A project that was written for any release builds with every later one.
 write_basic_package_version_file(${CMAKE_BINARY_DIR}/kvstoreConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
+  COMPATIBILITY AnyNewerVersion)
 install(FILES ${CMAKE_BINARY_DIR}/kvstoreConfigVersion.cmake DESTINATION ${KVS_PACKAGE_DIR})
