@@ -61,7 +61,7 @@ class Loader {
   Loader(const Loader&) = delete;
   Loader& operator=(const Loader&) = delete;
 
-  // Each returns an interface table that has every function this host needs.  `options_json` is
+  // Each returns an interface table that has every function of ABI 1.0.  `options_json` is
   // validated against the plugin's config_schema.  `where` identifies the options in errors, for
   // example "node1.json: /log/options".
   Result<const kvs_log_api*> log(const std::string& plugin, const std::string& options_json,

@@ -18,9 +18,9 @@ std::string version_text(uint16_t major, uint16_t minor) {
   return std::to_string(major) + '.' + std::to_string(minor);
 }
 
-// While the major version is 0, every minor version may change the layout.
+// ABI 0.4 has the layout and the contract of 1.0.
 bool is_abi_compatible(const kvs_plugin_manifest& m) {
-  return m.abi_major == KVS_ABI_MAJOR && (KVS_ABI_MAJOR != 0 || m.abi_minor == KVS_ABI_MINOR);
+  return m.abi_major == KVS_ABI_MAJOR || (m.abi_major == 0 && m.abi_minor == 4);
 }
 
 Status check_strings(const std::string& path, const kvs_plugin_manifest& m) {
@@ -116,11 +116,26 @@ constexpr Slot kApiSlots[] = {KVS_SLOT(kvs_api_api, open), KVS_SLOT(kvs_api_api,
 
 #undef KVS_SLOT
 
-std::span<const Slot> slots_of(const std::string& id) {
-  if (id == KVS_LOG_ID) return kLogSlots;
-  if (id == KVS_STATE_ID) return kStateSlots;
-  if (id == KVS_TRANSPORT_ID) return kTransportSlots;
-  return kApiSlots;
+constexpr size_t end_of(std::span<const Slot> slots) {
+  return slots.back().offset + sizeof(void*);
+}
+static_assert(end_of(kLogSlots) == KVS_LOG_API_SIZE_1_0 &&
+                  end_of(kStateSlots) == KVS_STATE_API_SIZE_1_0 &&
+                  end_of(kTransportSlots) == KVS_TRANSPORT_API_SIZE_1_0 &&
+                  end_of(kApiSlots) == KVS_API_API_SIZE_1_0,
+              "the functions of ABI 1.0 are mandatory, and all later ones are optional");
+
+// An interface as this host implements it.
+struct HostInterface {
+  uint32_t minor;
+  std::span<const Slot> mandatory;
+};
+
+HostInterface host_interface(const std::string& id) {
+  if (id == KVS_LOG_ID) return {KVS_LOG_MINOR, kLogSlots};
+  if (id == KVS_STATE_ID) return {KVS_STATE_MINOR, kStateSlots};
+  if (id == KVS_TRANSPORT_ID) return {KVS_TRANSPORT_MINOR, kTransportSlots};
+  return {KVS_API_MINOR, kApiSlots};
 }
 
 Status check_format(const std::string& path, const std::string& id, kvs_storage_format format) {
@@ -147,11 +162,11 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
         Code::kInvalid, path,
         "its manifest has the wrong magic number; the file is corrupt or is not a kvstore plugin");
   }
-  if (m->struct_size < sizeof *m) {
-    return plugin_error(Code::kIncompatible, path,
-                        "its manifest has " + std::to_string(m->struct_size) +
-                            " bytes, this host needs " + std::to_string(sizeof *m) +
-                            "; rebuild it with this host's headers");
+  if (m->struct_size < KVS_PLUGIN_MANIFEST_SIZE_1_0) {
+    return plugin_error(
+        Code::kIncompatible, path,
+        "its manifest has " + std::to_string(m->struct_size) + " bytes, this host needs " +
+            std::to_string(KVS_PLUGIN_MANIFEST_SIZE_1_0) + "; rebuild it with this host's headers");
   }
   if (!is_abi_compatible(*m)) {
     return plugin_error(
@@ -173,14 +188,14 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
 
 Status check_interface(const std::string& path, const kvs_plugin_manifest& m,
                        const std::string& interface_id) {
+  const uint32_t minor = host_interface(interface_id).minor;
   for (uint32_t i = 0; i < m.interface_count; ++i) {
     const kvs_interface_ref& one = m.interfaces[i];
     if (one.id != interface_id) continue;
-    if (one.min_minor <= kInterfaceMinor) return Status();
+    if (one.min_minor <= minor) return Status();
     return plugin_error(Code::kIncompatible, path,
                         "it needs " + interface_id + " minor " + std::to_string(one.min_minor) +
-                            ", this host has " + std::to_string(kInterfaceMinor) +
-                            "; upgrade the host");
+                            ", this host has " + std::to_string(minor) + "; upgrade the host");
   }
   return plugin_error(Code::kUnsupported, path,
                       "it does not offer " + interface_id + ", only " + offered(m) +
@@ -195,7 +210,7 @@ Status check_table(const std::string& path, const std::string& interface_id, con
   }
   uint32_t size;
   std::memcpy(&size, table, sizeof size);  // every table begins with its struct_size
-  for (const Slot& slot : slots_of(interface_id)) {
+  for (const Slot& slot : host_interface(interface_id).mandatory) {
     if (size < slot.offset + sizeof(void*)) {
       return plugin_error(Code::kIncompatible, path,
                           "its " + interface_id + " table has " + std::to_string(size) +

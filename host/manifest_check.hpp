@@ -9,9 +9,6 @@
 
 namespace kvstore::host {
 
-// The interface minor version that this host implements.
-inline constexpr uint32_t kInterfaceMinor = 0;
-
 // An error that names the plugin's file.
 Status plugin_error(Code code, const std::string& path, const std::string& what);
 
@@ -22,7 +19,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* manife
 Status check_interface(const std::string& path, const kvs_plugin_manifest& manifest,
                        const std::string& interface_id);
 
-// Checks that a function table is large enough and has every function.
+// Checks that a function table has every function of ABI 1.0.  Test later ones with KVS_HAS.
 Status check_table(const std::string& path, const std::string& interface_id, const void* table);
 
 }  // namespace kvstore::host

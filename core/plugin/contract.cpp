@@ -49,7 +49,9 @@ bool poisons(kvs_status status) {
 }
 
 std::string log_state_violation(const kvs_log_state& s) {
-  if (s.struct_size != sizeof s) return "changed struct_size of the caller's state";
+  // An older plugin may report the size that it knows.
+  if (!KVS_COVERS(&s, last) || s.struct_size > sizeof s)
+    return "changed struct_size of the caller's state";
   if (s.last.index < s.base.index || s.last.term < s.base.term) {
     return "last " + id_text(s.last) + " lies before base " + id_text(s.base);
   }

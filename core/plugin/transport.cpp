@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/assert.hpp"
+#include "plugin/extensible.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
@@ -29,6 +30,11 @@ struct TransportHandle {
 
 namespace {
 
+// A host of ABI 0.4 read this much of each event, even if the plugin had not set struct_size.
+constexpr uint32_t kPeerEventBytesMin = offsetof(kvs_peer_event, message) + sizeof(kvs_slice);
+constexpr uint32_t kHandshakeBytesMin = offsetof(kvs_handshake, principal);
+constexpr uint32_t kStreamInfoBytesMin = offsetof(kvs_stream_info, header) + sizeof(kvs_slice);
+
 void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
   std::vector<RxMessage> messages;
   messages.reserve(n);
@@ -39,12 +45,13 @@ void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
 }
 
 void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
-  static_cast<TransportHandle*>(ctx)->events->on_peer(*e);
+  static_cast<TransportHandle*>(ctx)->events->on_peer(full_copy(e, kPeerEventBytesMin));
 }
 
 kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                         kvs_error* err) noexcept {
-  Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_handshake(*h);
+  Result<kvs_node_id> id =
+      static_cast<TransportHandle*>(ctx)->events->on_handshake(full_copy(h, kHandshakeBytesMin));
   if (!id) return fill_error(err, id.status());
   *peer = *id;
   return KVS_OK;
@@ -65,7 +72,8 @@ void stream_abort(void* ctx, kvs_status why) noexcept {
 }
 
 kvs_status on_stream(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) noexcept {
-  auto accepted = static_cast<TransportHandle*>(ctx)->events->on_stream(*info);
+  auto accepted =
+      static_cast<TransportHandle*>(ctx)->events->on_stream(full_copy(info, kStreamInfoBytesMin));
   if (!accepted) return to_abi(accepted.status().code());
   KVS_ASSERT(*accepted != nullptr);
   *out = {std::move(accepted).value().release(), stream_write, stream_finish, stream_abort};

@@ -327,7 +327,8 @@ static kvs_status log_reset(kvs_log* l, const kvs_log_id* base, kvs_error* err) 
 static kvs_status log_state(kvs_log* l, kvs_log_state* out, kvs_error* err) {
   if (lock(l)) {
     const kvs_log_id last = {term_at(l, last_index(l)), last_index(l)};
-    const kvs_log_state state = {out->struct_size, 0, l->hard, l->base, last};
+    const kvs_log_state state = {
+        .struct_size = out->struct_size, .hard = l->hard, .base = l->base, .last = last};
     memcpy(out, &state, out->struct_size < sizeof state ? out->struct_size : sizeof state);
   }
   return unlock(l, KVS_OK, err);

@@ -107,7 +107,7 @@ Result<PluginUse> describe(const std::string& plugin, const std::string& instanc
   if (!info) return info.status();
   PluginUse use;
   use.table = table;
-  use.host = services->make(instance);
+  use.host = services->make(instance, info->abi_major);
   use.id = info->id;
   use.version = info->version;
   use.path = info->path;

@@ -116,13 +116,12 @@ void unknown_interface_is_null(Context& c) {
 
 // The loader has checked the table under test.  This covers the others too.
 void tables_are_complete(Context& c) {
-  // The functions of each table lie between these offsets.
+  // The mandatory functions of each table lie between these offsets.
   const std::map<std::string, std::pair<size_t, size_t>> known = {
-      {KVS_LOG_ID, {offsetof(kvs_log_api, open), offsetof(kvs_log_api, stats)}},
-      {KVS_STATE_ID, {offsetof(kvs_state_api, open), offsetof(kvs_state_api, stats)}},
-      {KVS_TRANSPORT_ID,
-       {offsetof(kvs_transport_api, open), offsetof(kvs_transport_api, stream_abort)}},
-      {KVS_API_ID, {offsetof(kvs_api_api, open), offsetof(kvs_api_api, bound_address)}}};
+      {KVS_LOG_ID, {offsetof(kvs_log_api, open), KVS_LOG_API_SIZE_1_0}},
+      {KVS_STATE_ID, {offsetof(kvs_state_api, open), KVS_STATE_API_SIZE_1_0}},
+      {KVS_TRANSPORT_ID, {offsetof(kvs_transport_api, open), KVS_TRANSPORT_API_SIZE_1_0}},
+      {KVS_API_ID, {offsetof(kvs_api_api, open), KVS_API_API_SIZE_1_0}}};
   const kvs_plugin_manifest& m = *c.plugin.manifest;
   for (uint32_t i = 0; i < m.interface_count; ++i) {
     const std::string id = m.interfaces[i].id;
@@ -131,11 +130,11 @@ void tables_are_complete(Context& c) {
     KIT_REQUIRE(table != nullptr, "returned NULL, but the manifest lists this interface");
     KIT_REQUIRE(table == m.get_interface(id.c_str()), "a second call returned another table");
     if (!known.contains(id)) continue;
-    const auto [first, last] = known.at(id);
+    const auto [first, end] = known.at(id);
     uint32_t size = 0;
     std::memcpy(&size, table, sizeof size);
-    KIT_REQUIRE(size > last, "struct_size is " + show(size) + ", expected the size of the table");
-    for (size_t at = first; at <= last; at += sizeof(void*)) {
+    KIT_REQUIRE(size >= end, "struct_size is " + show(size) + ", expected the size of the table");
+    for (size_t at = first; at < end; at += sizeof(void*)) {
       const void* function = nullptr;
       std::memcpy(&function, table + at, sizeof function);
       KIT_REQUIRE(function != nullptr, "function number " + show((at - first) / sizeof(void*) + 1) +
@@ -215,7 +214,8 @@ void error_untouched_on_success(Context& c) {
 // ---- sizes of structs
 
 // Passes the host table and the options with `extra` zero bytes at their ends, which is how a later
-// host passes members that it does not use.  Inaccessible memory follows.
+// host passes members that it does not use.  Without them, the host table is that of ABI 1.0.
+// Inaccessible memory follows.
 void use_with_extra_bytes(Context& c, uint32_t extra) {
   std::vector<std::unique_ptr<GuardedBytes>> kept;
   const auto relocate = [&](const void* original, size_t bytes) -> const void* {
@@ -226,7 +226,8 @@ void use_with_extra_bytes(Context& c, uint32_t extra) {
     return copy;
   };
   Trial trial = ordinary(c);
-  trial.host = static_cast<const kvs_host*>(relocate(test_host(), sizeof(kvs_host)));
+  const size_t host_bytes = extra == 0 ? KVS_HOST_SIZE_1_0 : sizeof(kvs_host);
+  trial.host = static_cast<const kvs_host*>(relocate(test_host(), host_bytes));
   trial.relocate = relocate;
   expect_usable(c, trial);
   c.unload();  // a host table is valid until then

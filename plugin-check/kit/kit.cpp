@@ -62,7 +62,7 @@ void host_fatal(const kvs_host*, kvs_status why, const char* msg) noexcept {
   note_fatal(message);
 }
 
-const kvs_host kHost = {
+kvs_host host_table = {
     .struct_size = sizeof(kvs_host),
     .abi_major = KVS_ABI_MAJOR,
     .abi_minor = KVS_ABI_MINOR,
@@ -215,7 +215,12 @@ std::string show(const kvs_log_id& id) {
 }
 
 const kvs_host* test_host() {
-  return &kHost;
+  return &host_table;
+}
+
+void set_host_abi(uint16_t abi_major, uint16_t abi_minor) {
+  host_table.abi_major = abi_major;
+  host_table.abi_minor = abi_minor;
 }
 
 void figure(const std::string& name, double value, const std::string& unit) {

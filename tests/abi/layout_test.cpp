@@ -46,7 +46,7 @@ TEST_CASE("C and C++ see the same layout, the one in layout.golden") {
       "ABI " + std::to_string(KVS_ABI_MAJOR) + '.' + std::to_string(KVS_ABI_MINOR) + '\n';
   std::ostringstream golden;
   golden << std::ifstream(path).rdbuf();
-  // The loader compares only versions, so the layout of a version must never be rewritten.
+  // Plugins rely on the layout of a version, so it must never be rewritten.
   if (std::getenv("KVS_REWRITE") != nullptr && !golden.str().starts_with(version)) {
     std::ofstream(path) << version << actual;
     return;

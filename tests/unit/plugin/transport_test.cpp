@@ -12,6 +12,7 @@
 #include <doctest/doctest.h>
 
 #include "plugin/slice.hpp"
+#include "support/guarded_struct.hpp"
 #include "unit/plugin/aborts.hpp"
 #include "unit/plugin/fake_host.hpp"
 #include "unit/plugin/fake_transport.hpp"
@@ -43,6 +44,7 @@ struct Events : plugin::TransportEvents {
   void on_peer(const kvs_peer_event& event) override { peers.push_back(event.kind); }
   Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override {
     if (handshake.remote.len == 0) return Status(Code::kIncompatible, "an empty handshake");
+    principal = plugin::to_bytes(handshake.principal);
     return answer != 0 ? answer : handshake.dialed;
   }
   Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override {
@@ -52,7 +54,7 @@ struct Events : plugin::TransportEvents {
   std::vector<plugin::RxMessage> received;
   std::vector<uint32_t> peers;
   kvs_node_id answer = 0;
-  std::string stream_log;
+  std::string stream_log, principal;
 };
 
 struct Fixture {
@@ -114,6 +116,31 @@ kvs_stream_info info(uint64_t total = 0) {
 }
 
 }  // namespace
+
+TEST_CASE_FIXTURE(Fixture, "the host reads events only as far as their struct_size") {
+  for (bool checked : {false, true}) {
+    CAPTURE(checked);
+    fake = FakeTransport();
+    Transport t = started(checked);
+    const kvs_handshake whole{0, 1, 0, plugin::to_slice("x"), {}, plugin::to_slice("node:a")};
+    events.answer = 77;
+    for (const size_t bytes : {offsetof(kvs_handshake, principal), sizeof whole, size_t{512}}) {
+      const test::GuardedStruct handshake(whole, bytes);
+      kvs_node_id peer = 0;
+      CHECK(fake.events->on_handshake(fake.events->ctx, handshake.get(), &peer, nullptr) == KVS_OK);
+      CHECK(events.principal == (bytes < sizeof whole ? "" : "node:a"));
+    }
+    // Hosts of ABI 0.4 accepted events without a size.
+    kvs_node_id peer = 0;
+    CHECK(fake.events->on_handshake(fake.events->ctx, &whole, &peer, nullptr) == KVS_OK);
+    const kvs_peer_event event{0, KVS_PEER_CONNECTED, 2, 1, KVS_OK, 0, {}};
+    fake.events->on_peer(fake.events->ctx, &event);
+    CHECK(events.peers.back() == KVS_PEER_CONNECTED);
+    const kvs_stream_info large{0, 0, 2, 101, {}};
+    kvs_rx_stream rx{};
+    CHECK(fake.events->on_stream(fake.events->ctx, &large, &rx) == KVS_E_NO_SPACE);
+  }
+}
 
 TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the proxy") {
   for (bool checked : {false, true}) {

@@ -211,6 +211,20 @@ TEST_CASE_FIXTURE(Fixture, "the shorter structs of an older plugin are not read 
   }
 }
 
+TEST_CASE_FIXTURE(Fixture, "the unknown members of a newer plugin's structs are ignored") {
+  start();
+  constexpr size_t kBytes = 512;
+  const GuardedStruct call(plain, kBytes);
+  const GuardedStruct longer_txn(whole_txn, kBytes);
+  const GuardedStruct longer_read(whole_read, kBytes);
+  const GuardedStruct longer_watch(whole_watch, kBytes);
+  txn = longer_txn.get();
+  read = longer_read.get();
+  watch = longer_watch.get();
+  for (const Bytes function : kFunctions) CHECK(run(function, call.get()) == KVS_OK);
+  CHECK(has_written());
+}
+
 TEST_CASE_FIXTURE(Fixture, "each unknown flag of a transaction is refused at every level") {
   start();
   constexpr uint32_t kOpFlags = KVS_OP_PREV | KVS_OP_KEYS_ONLY | KVS_OP_COUNT_ONLY |

@@ -72,9 +72,11 @@ constexpr const char* kSchema = R"({"type": "object", "additionalProperties": fa
 const kvs_plugin_manifest kManifest = {
     KVS_BAD == KVS_BAD_SMALL_MANIFEST ? 16u : uint32_t{sizeof(kvs_plugin_manifest)},
     KVS_BAD == KVS_BAD_MAGIC ? 1u : KVS_PLUGIN_MAGIC,
-    KVS_BAD == KVS_BAD_MAJOR ? uint16_t{9} : uint16_t{KVS_ABI_MAJOR},
+    KVS_BAD == KVS_BAD_MAJOR                                   ? uint16_t{9}
+    : KVS_BAD == KVS_BAD_MINOR || KVS_BAD == KVS_BAD_OLD_MINOR ? uint16_t{0}
+                                                               : uint16_t{KVS_ABI_MAJOR},
     KVS_BAD == KVS_BAD_MINOR       ? uint16_t{99}
-    : KVS_BAD == KVS_BAD_OLD_MINOR ? uint16_t{2}
+    : KVS_BAD == KVS_BAD_OLD_MINOR ? uint16_t{3}
                                    : uint16_t{KVS_ABI_MINOR},
     KVS_BAD == KVS_BAD_POINTERS ? uint8_t{32} : uint8_t{64},
     KVS_BAD == KVS_BAD_ENDIAN ? uint8_t{0} : uint8_t{1},

@@ -6,7 +6,8 @@
  *
  * kvs_host.get_extension(KVS_TLS_ID) returns the table.  It returns NULL if the host has no TLS,
  * which means KVS_TLS_OFF for both roles.  An API or transport plugin must ask for the table in its
- * open().  If it does not and its role's mode is KVS_TLS_REQUIRED, the host refuses to start it.
+ * open(), through the kvs_host of that call.  If it does not and its role's mode is
+ * KVS_TLS_REQUIRED, the host refuses to start it.
  *
  * Close the session before the socket.  When the other side's certificate stops being valid, the
  * host calls shutdown(2) on the descriptor of the session, from its own thread.  All further calls
@@ -136,6 +137,7 @@ typedef struct kvs_tls {
   /* Sends close_notify if the socket has room.  read() is still possible, but write() is not. */
   void (*shutdown)(kvs_tls_session* s) KVS_NOEXCEPT;
 } kvs_tls;
+#define KVS_TLS_SIZE_1_0 112u
 
 KVS_END
 #endif

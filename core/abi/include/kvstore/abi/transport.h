@@ -14,13 +14,14 @@
  * message, which the other host checks in on_handshake.  A transport therefore needs no notion of
  * identity.
  *
- * Every function is mandatory. */
+ * Every function of version 1.0 is mandatory, and every later one is optional. */
 #ifndef KVS_ABI_TRANSPORT_H
 #define KVS_ABI_TRANSPORT_H
 #include "host.h"
 KVS_BEGIN
 
 #define KVS_TRANSPORT_ID "kvstore.transport/1"
+#define KVS_TRANSPORT_MINOR 0u
 
 typedef struct kvs_transport kvs_transport; /* one open transport */
 typedef struct kvs_tx_stream kvs_tx_stream; /* an outgoing bulk stream */
@@ -41,7 +42,7 @@ enum {
 typedef struct kvs_tx_message {
   const kvs_slice* parts;
   uint32_t part_count;
-  uint32_t flags;
+  uint32_t flags; /* reserved: none are defined */
   void* owner;
   void (*release)(void* owner) KVS_NOEXCEPT; /* never NULL */
 } kvs_tx_message;
@@ -50,7 +51,7 @@ typedef struct kvs_tx_message {
 typedef struct kvs_rx_message {
   kvs_node_id from; /* the id set by on_handshake */
   uint32_t lane;
-  uint32_t flags;
+  uint32_t flags; /* reserved: none are defined */
   kvs_buf payload;
 } kvs_rx_message;
 
@@ -66,21 +67,21 @@ typedef struct kvs_peer_event {
   uint32_t kind; /* KVS_PEER_* */
   kvs_node_id peer;
   uint64_t session; /* increases on reconnect; the host ignores events of older sessions */
-  kvs_status why;
-  uint32_t lane;     /* for WRITABLE */
+  kvs_status why;    /* for REJECTED and REJECTED_HERE: the status of on_handshake */
+  uint32_t lane;     /* for WRITABLE; otherwise 0 */
   kvs_slice message; /* for REJECTED and REJECTED_HERE: the reason; borrowed */
 } kvs_peer_event;
 
 /* Describes an incoming bulk stream. */
 typedef struct kvs_stream_info {
   uint32_t struct_size;
-  uint32_t flags;
+  uint32_t flags; /* reserved: none are defined */
   kvs_node_id from;
   uint64_t total_bytes; /* 0: unknown */
   kvs_slice header;     /* the opaque blob given to stream_open(), at most 4 KiB */
 } kvs_stream_info;
 
-/* The host's receiver of one incoming bulk stream.
+/* FROZEN.  The host's receiver of one incoming bulk stream.
  * Threads: one plugin thread per stream; write and finish may block for a long time.
  * Owns: the host owns ctx.  Exactly one of finish and abort is called, which invalidates it. */
 typedef struct kvs_rx_stream {
@@ -99,7 +100,7 @@ typedef struct kvs_handshake {
   uint32_t incoming;        /* 1: the other side dialled, 0: this one did */
   kvs_node_id dialed;       /* the peer that this side dialled; 0 when incoming */
   kvs_slice remote;         /* the other side's handshake, at most 4 KiB */
-  kvs_slice remote_address; /* for error messages */
+  kvs_slice remote_address; /* only for messages; the host decides nothing by it */
   kvs_slice principal; /* the other side's identity as kvs_tls reported it; empty without TLS */
 } kvs_handshake;
 
@@ -133,11 +134,12 @@ typedef struct kvs_transport_events {
    * sender. */
   kvs_status (*on_stream)(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) KVS_NOEXCEPT;
 } kvs_transport_events;
+#define KVS_TRANSPORT_EVENTS_SIZE_1_0 48u
 
 /* The callee copies what it keeps, except for the events. */
 typedef struct kvs_transport_options {
   uint32_t struct_size;
-  uint32_t flags;
+  uint32_t flags;           /* reserved: none are defined */
   kvs_slice handshake;      /* this node's handshake; opaque, at most 4 KiB */
   kvs_slice listen_address; /* "host:port"; port 0: any free port */
   kvs_slice config_json;    /* the plugin's "options", as in storage.h */
@@ -151,7 +153,7 @@ typedef struct kvs_transport_options {
 
 typedef struct kvs_peer {
   uint32_t struct_size;
-  uint32_t flags;
+  uint32_t flags; /* reserved: none are defined */
   kvs_node_id id;
   kvs_slice address; /* opaque to the core, e.g. "10.0.0.7:7000" or a DNS name */
 } kvs_peer;
@@ -233,13 +235,15 @@ typedef struct kvs_transport_api {
   kvs_status (*stream_write)(kvs_tx_stream* st, const kvs_slice* chunk, uint32_t timeout_ms,
                              kvs_error* err) KVS_NOEXCEPT;
 
-  /* Ends the stream; OK only after the other host's finish() returned OK.
+  /* Ends the stream; OK only after the other host's finish() returned OK.  After any other status,
+   * even a transient one, the other host may still have received the whole stream.
    * Owns: frees `st` in every case. */
   kvs_status (*stream_finish)(kvs_tx_stream* st, uint32_t timeout_ms, kvs_error* err) KVS_NOEXCEPT;
 
   /* Aborts the stream; the other host's abort() is called.  Owns: frees `st`. */
   void (*stream_abort)(kvs_tx_stream* st) KVS_NOEXCEPT;
 } kvs_transport_api;
+#define KVS_TRANSPORT_API_SIZE_1_0 128u
 
 KVS_END
 #endif

@@ -50,8 +50,23 @@ constexpr const char* interface_id(const kvs_api_api*) {
   return KVS_API_ID;
 }
 
+constexpr uint32_t interface_minor(const kvs_log_api*) {
+  return KVS_LOG_MINOR;
+}
+constexpr uint32_t interface_minor(const kvs_state_api*) {
+  return KVS_STATE_MINOR;
+}
+constexpr uint32_t interface_minor(const kvs_transport_api*) {
+  return KVS_TRANSPORT_MINOR;
+}
+constexpr uint32_t interface_minor(const kvs_api_api*) {
+  return KVS_API_MINOR;
+}
+
+// The SDK works with every host of ABI 1.x, so min_minor is 0.
 template <const auto&... kTables>
-constexpr kvs_interface_ref kInterfaces[] = {{interface_id(&kTables), 0, 0}...};
+constexpr kvs_interface_ref kInterfaces[] = {
+    {interface_id(&kTables), interface_minor(&kTables), 0}...};
 
 }  // namespace detail
 
