@@ -4,7 +4,7 @@ kvs_library(kvs_sim
           invariants/acknowledged_is_committed.cpp invariants/all.cpp invariants/bounded_queues.cpp
           invariants/bounded_staleness.cpp
           invariants/configuration_follows_log.cpp invariants/held_entries_stay.cpp invariants/history_spares_disks.cpp
-          invariants/live_majority.cpp
+          invariants/known_commands.cpp invariants/live_majority.cpp
           invariants/deterministic_state.cpp invariants/durable_before_sent.cpp
           invariants/durable_quorum.cpp invariants/election_safety.cpp invariants/fresh_reads.cpp
           invariants/leader_append_only.cpp invariants/leader_completeness.cpp

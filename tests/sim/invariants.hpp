@@ -28,6 +28,7 @@ std::unique_ptr<Invariant> history_spares_disks();
 std::unique_ptr<Invariant> configuration_follows_log();
 std::unique_ptr<Invariant> no_false_reversion();
 std::unique_ptr<Invariant> live_majority();
+std::unique_ptr<Invariant> known_commands();
 std::unique_ptr<Invariant> watchers_miss_nothing();
 
 }  // namespace kvstore::sim

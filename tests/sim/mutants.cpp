@@ -1,7 +1,7 @@
 // Goal: the simulator finds classic bugs, each within a bounded number of seeds.  Method: this
 // program contains a copy of the core with the bugs of planted_bugs.txt.  One bug at a time is
 // switched on.  Each seed runs in its own process, because some bugs end in an assertion.  A bug
-// that no seed finds fails the test.
+// that no seed finds fails the test, and so does a seed that also fails without the bug.
 //
 //   sim_mutants [--seeds N] [--only NAME]
 //
@@ -74,29 +74,29 @@ std::string find(const Mutant& mutant, uint64_t seed) {
   close(ends[0]);
   int status = 0;
   waitpid(child, &status, 0);
-  if (WIFEXITED(status)) return WEXITSTATUS(status) == 0 ? "" : shown;
+  if (status == 0) return "";
+  if (shown.empty()) return fmt::format("wait status {}", status);
+  if (WIFEXITED(status)) return shown;
   const size_t at = shown.find("assertion failed: ");
   shown = at == std::string::npos ? shown : shown.substr(at);
   return shown.substr(0, std::min(shown.find(" (node"), shown.find('\n')));
 }
 
-// Returns whether this seed finds the bug, and prints the violation if so.
-bool try_seed(const Mutant& mutant, uint64_t seed) {
-  const std::string found = find(mutant, seed);
-  if (found.empty()) return false;
-  fmt::print("{:<46}{:>7}  {}\n", mutant.name, seed, found.substr(0, 110));
-  std::fflush(stdout);
-  return true;
-}
-
+// Returns whether the first seed that fails with the bug passes without it, and prints the result.
 bool hunt(const Mutant& mutant, uint64_t seeds) {
-  if (mutant.known_seed != 0 && try_seed(mutant, mutant.known_seed)) return true;
-  for (uint64_t seed = 1; seed <= seeds; ++seed) {
-    if (try_seed(mutant, seed)) return true;
+  uint64_t seed = mutant.known_seed;
+  std::string found = seed == 0 ? "" : find(mutant, seed);
+  for (uint64_t next = 1; found.empty() && next <= seeds; ++next) {
+    seed = next;
+    found = find(mutant, seed);
   }
-  fmt::print("{:<46}{:>7}  NOT FOUND\n", mutant.name, seeds);
+  const std::string without_bug =
+      found.empty() ? "" : find({.name = mutant.name, .run = mutant.run}, seed);
+  std::string result = found.empty() ? "NOT FOUND" : found;
+  if (!without_bug.empty()) result = "FAILS WITHOUT THE BUG: " + without_bug;
+  fmt::print("{:<46}{:>7}  {}\n", mutant.name, seed, result.substr(0, 110));
   std::fflush(stdout);
-  return false;
+  return !found.empty() && without_bug.empty();
 }
 
 int hunt_all(uint64_t seeds, const std::string& only) {
