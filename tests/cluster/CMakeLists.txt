@@ -49,11 +49,7 @@ target_compile_definitions(cluster_test PRIVATE
 set(properties LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster COST 100 SKIP_RETURN_CODE 77)
 kvs_discover_tests(cluster PROGRAM cluster_test PROPERTIES ${properties})
 
-# scripts/install-deps --dev installs nginx.
-find_program(KVS_NGINX nginx PATHS /usr/sbin)
-if(KVS_NGINX)
-  add_test(NAME cluster.through-nginx COMMAND
-    ${CMAKE_CURRENT_SOURCE_DIR}/proxy/through-nginx ${KVS_NGINX} $<TARGET_FILE:kvstore-server>)
-  set_tests_properties(cluster.through-nginx PROPERTIES ${properties})
-endif()
+add_test(NAME cluster.through-nginx COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs nginx
+  ${CMAKE_CURRENT_SOURCE_DIR}/proxy/through-nginx nginx $<TARGET_FILE:kvstore-server>)
+set_tests_properties(cluster.through-nginx PROPERTIES ${properties})
 add_subdirectory(security)

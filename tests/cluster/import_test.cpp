@@ -68,7 +68,7 @@ TEST_CASE("export-and-import-round-trip") {
 }
 
 TEST_CASE("an-export-of-etcd") {
-  KVS_NEEDS(no_program("etcd"));
+  require_program("etcd");
   Cluster cluster("import-etcd");
   cluster.boot(1);
   const std::string dir = cluster.dir().string(), port = std::to_string(free_port());

@@ -9,14 +9,10 @@ function(kvs_install_test name script)
   add_test(NAME install.${name} COMMAND ${CMAKE_COMMAND} -DPREFIX=${prefix} -DGENERATOR=${CMAKE_GENERATOR}
     -DWORK=${CMAKE_CURRENT_BINARY_DIR}/${name} ${ARGN} -P ${CMAKE_CURRENT_SOURCE_DIR}/${script})
   set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600
-    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(properties)
   set_tests_properties(install.${name} PROPERTIES ${properties})
 endfunction()
-
-# scripts/install-deps --test installs clang.
-find_program(KVS_CLANG clang)
-find_program(KVS_CLANGXX clang++)
 
 # kvs_plugin_project(NAME DIRECTORY KINDS kind... QUICK regex): tests a project that builds one plugin
 # and calls kvs_check_plugin().
@@ -35,9 +31,9 @@ function(kvs_plugin_project name directory)
   endif()
   kvs_install_test(${name} ${project} -DCC=${CMAKE_C_COMPILER} -DCXX=${CMAKE_CXX_COMPILER}
     -DFLAGS=${flags} -DSANITIZE=${KVS_SANITIZE})
-  if(KVS_CLANG AND KVS_CLANGXX AND NOT KVS_SANITIZE)
+  if(NOT KVS_SANITIZE)
     list(JOIN ARG_KINDS "," kinds)
-    kvs_install_test(${name}-clang ${project} -DCC=${KVS_CLANG} -DCXX=${KVS_CLANGXX}
+    kvs_install_test(${name}-clang ${project} -DCC=clang -DCXX=clang++
       "-DFLAGS=${warnings} -O0" -DKINDS=${kinds} -DQUICK=${ARG_QUICK})
   endif()
 endfunction()
@@ -51,17 +47,12 @@ kvs_plugin_project(transport-loopback ${examples}/transport-loopback KINDS trans
 # api_redis_test.py uses the plugin that install.api-redis has built.
 kvs_plugin_project(api-redis ${examples}/api-redis KINDS api QUICK "symbol|stop-closes")
 set_tests_properties(install.api-redis PROPERTIES FIXTURES_SETUP api-redis)
-set(groups Source OneNode Lifecycle ThreeNodes)
-find_program(KVS_REDIS_SERVER redis-server) # scripts/install-deps --dev installs it
-if(KVS_REDIS_SERVER)
-  list(APPEND groups RealRedis)
-endif()
-foreach(group ${groups})
-  add_test(NAME install.api-redis.${group} COMMAND ${CMAKE_COMMAND} -E env
+foreach(group Source OneNode Lifecycle ThreeNodes RealRedis)
+  add_test(NAME install.api-redis.${group} COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs redis-server ${CMAKE_COMMAND} -E env
     KVS_SERVER=${prefix}/bin/kvstore-server KVS_REDIS_PLUGIN=${CMAKE_CURRENT_BINARY_DIR}/api-redis/api-redis.so
     python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/api_redis_test.py ${group})
   set(properties LABELS cluster FIXTURES_REQUIRED api-redis TIMEOUT 300
-    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(properties)
   set_tests_properties(install.api-redis.${group} PROPERTIES ${properties})
 endforeach()
@@ -75,8 +66,8 @@ set(cluster LABELS conformance RESOURCE_LOCK cluster TIMEOUT 600)
 add_test(NAME install.guide COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/follow_guide.py ${prefix})
 set_tests_properties(install.guide PROPERTIES ${cluster} FIXTURES_REQUIRED installed)
 
-if(KVS_CLANG AND KVS_CLANGXX AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=${KVS_CLANG} -DCXX=${KVS_CLANGXX})
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=clang -DCXX=clang++)
   set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang COST 200 TIMEOUT 1800)
   foreach(plugins_and_folder "clang;." "gcc;mixed")
     list(POP_FRONT plugins_and_folder plugins folder)

@@ -5,7 +5,7 @@
 #   -DCC=... -DCXX=... -P clang_host.cmake
 include(${CMAKE_CURRENT_LIST_DIR}/run.cmake)
 
-run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${SOURCE} -B ${WORK} -DCMAKE_BUILD_TYPE=None
+run(${needs} ${CXX} ${CMAKE_COMMAND} -G ${GENERATOR} -S ${SOURCE} -B ${WORK} -DCMAKE_BUILD_TYPE=None
   -DCMAKE_C_COMPILER=${CC} -DCMAKE_CXX_COMPILER=${CXX}
   -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=0)
 build(${WORK} --parallel 2

@@ -1,3 +1,5 @@
+set(needs ${CMAKE_CURRENT_LIST_DIR}/../support/needs)
+
 # run(COMMAND...): fails the script if the command fails, and sets `output`.
 function(run)
   execute_process(COMMAND ${ARGN} RESULT_VARIABLE code OUTPUT_VARIABLE out ERROR_VARIABLE err)

@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include <doctest/doctest.h>
+#include <unistd.h>
 
 #include "faults/disk.hpp"
 #include "faults/packet_network.hpp"
@@ -45,12 +46,13 @@ std::optional<std::string> no_packet_network() {
 }
 
 std::optional<std::string> no_loop_disk() {
+  if (::geteuid() == 0) require_program("mkfs.ext4");
   return LoopDisk::why_impossible();
 }
 
-std::optional<std::string> no_program(const std::string& name) {
-  if (std::system(("command -v " + name + " >/dev/null").c_str()) == 0) return std::nullopt;
-  return name + " is not installed: run scripts/install-deps --dev";
+void require_program(const std::string& name) {
+  REQUIRE_MESSAGE(std::system(("command -v " + name + " >/dev/null").c_str()) == 0,
+                  name << " is not installed: run scripts/install-deps --test");
 }
 
 void note_skipped(const std::string& reason) {

@@ -10,8 +10,8 @@ namespace kvstore::test {
 std::optional<std::string> no_packet_network();
 // Returns why a loop disk is unavailable, or nullopt if it is available.
 std::optional<std::string> no_loop_disk();
-// Returns a reason to skip unless the program is on the PATH.
-std::optional<std::string> no_program(const std::string& name);
+// Fails the case unless the program is on the PATH.
+void require_program(const std::string& name);
 
 // Prints why the running case cannot run on this machine.  The program ends with exit code 77,
 // which CTest shows as skipped, unless a case failed.
