@@ -146,7 +146,7 @@ endfunction()
 # AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
 function(kvs_discover_tests area)
   cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;PROPERTIES" ${ARGN})
-  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(ARG_PROPERTIES)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "

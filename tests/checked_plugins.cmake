@@ -8,7 +8,7 @@ function(kvs_check_own target kind)
   list(GET limit 1 seconds)
   kvs_check_plugin(${target} KIND ${kind} ${ARGN} ARGS --strict --seed 1 --timeout ${seconds}
     PROPERTIES LABELS conformance
-      ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+      ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
 endfunction()
 
 # Small buffers and write-ahead files, so that switches, flushes and checkpoints happen in every case.

@@ -21,7 +21,7 @@ struct Output {
 inline Output run_client(const std::string& servers, const std::string& arguments) {
   const char* given = std::getenv("KVS_CLIENT");
   const std::string program = given != nullptr ? given : KVS_CLIENT_DEFAULT;
-  const std::string command = program + " --server " + servers + " " + arguments + " 2>&1";
+  const std::string command = "'" + program + "' --server " + servers + " " + arguments + " 2>&1";
   FILE* pipe = ::popen(command.c_str(), "r");
   REQUIRE(pipe != nullptr);
   Output out;

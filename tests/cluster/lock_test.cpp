@@ -31,7 +31,7 @@ class Locker {
          const std::filesystem::path& log) {
     const char* given = std::getenv("KVS_CLIENT");
     const std::string program = given != nullptr ? given : KVS_CLIENT_DEFAULT;
-    const std::string command = "exec " + program + " --server " + servers + " lock " + options +
+    const std::string command = "exec '" + program + "' --server " + servers + " lock " + options +
                                 " -- sh -c '" + script + "' >" + log.string() + " 2>&1 </dev/null";
     pid_ = ::fork();
     REQUIRE(pid_ >= 0);

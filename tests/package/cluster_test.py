@@ -25,7 +25,7 @@ def test_install_and_upgrade():
     with network(3) as (workstation, *machines):
         follow("docs/install.md", __file__, workstation.run)
 
-        workstation.run(f"mkdir old && cp {package('server')} {package('client')} old")
+        workstation.run(f"mkdir old && cp '{package('server')}' '{package('client')}' old")
         for name in ("server", "client"):
             higher_version(name, workstation.dir / "new")
         follow("docs/upgrade.md", __file__,

@@ -11,13 +11,13 @@ from machines import PACKAGES, follow, package, shell
 
 
 def test_lintian_finds_nothing():
-    print(shell(f"lintian --allow-root --fail-on error,warning {PACKAGES}/*.deb"))
+    print(shell(f"lintian --allow-root --fail-on error,warning '{PACKAGES}'/*.deb"))
 
 
 def test_documents_are_complete():
     with tempfile.TemporaryDirectory(prefix="kvs-files.") as folder:
         for name in ("server", "client"):
-            shell(f"dpkg-deb --extract {package(name)} {folder}")
+            shell(f"dpkg-deb --extract '{package(name)}' {folder}")
         share = Path(folder, "usr/share")
         documents = share / "doc/kvstore-server"
         equal(*({path.name for path in (top / "docs").iterdir()} for top in (documents, ROOT)))
@@ -39,11 +39,11 @@ def test_documents_are_complete():
 
 def test_debug_symbols_match_the_program():
     with tempfile.TemporaryDirectory(prefix="kvs-files.") as folder:
-        shell(f"dpkg-deb --extract {package('client')} {folder}")
+        shell(f"dpkg-deb --extract '{package('client')}' {folder}")
         kind = shell(f"file {folder}/usr/bin/kvstore-client")
     assert kind.endswith(", stripped\n"), kind
     build_id = re.search(r"BuildID\[\w+\]=(\w\w)(\w+)", kind).expand(r"\1/\2.debug")
-    assert build_id in shell(f"dpkg-deb --contents {PACKAGES}/kvstore-client-dbgsym_*.ddeb")
+    assert build_id in shell(f"dpkg-deb --contents '{PACKAGES}'/kvstore-client-dbgsym_*.ddeb")
 
 
 def test_install_from_source():

@@ -70,7 +70,7 @@ def package(name):
 def higher_version(name, folder):
     """Writes a copy of a package with a higher version to the folder."""
     folder.mkdir(exist_ok=True)
-    shell(f"""dpkg-deb --raw-extract {package(name)} {name}
+    shell(f"""dpkg-deb --raw-extract '{package(name)}' {name}
               sed -i '/^Version:/s/$/+next/' {name}/DEBIAN/control
               dpkg-deb -Znone --build {name} .
               rm -r {name}""", cwd=folder)
@@ -109,7 +109,7 @@ class Machine:
         with open(self._console, "w") as console:
             self._nspawn = spawn(["sh", "-ec", f"""{enter}
                 mount -t tmpfs tmpfs {root} && cd {root} && mkdir changes work merged
-                mount -t overlay -o lowerdir={DEBIAN},upperdir=changes,workdir=work overlay merged
+                mount -t overlay -o lowerdir='{DEBIAN}',upperdir=changes,workdir=work overlay merged
                 cp /etc/hosts merged/etc/hosts && echo {self.name} >merged/etc/hostname
                 exec systemd-nspawn --register=no --keep-unit --boot --directory={root}/merged \\
                   --machine={self.name} --network-bridge=lan --link-journal=no --resolv-conf=off \\

@@ -110,8 +110,8 @@ def upgrade(workstation, machine):
 
 def load_a_plugin(workstation, machine):
     """The compiler runs on the workstation, with only the package's headers and CMake files."""
-    workstation.run(f"""dpkg-deb --extract {package('dev')} sdk
-        cmake -S {ROOT}/examples/log-minimal -B plugin -G Ninja -Dkvstore_DIR=$PWD/sdk/usr/lib/cmake/kvstore
+    workstation.run(f"""dpkg-deb --extract '{package('dev')}' sdk
+        cmake -S '{ROOT}'/examples/log-minimal -B plugin -G Ninja -Dkvstore_DIR=$PWD/sdk/usr/lib/cmake/kvstore
         cmake --build plugin
         scp plugin/log-minimal.so root@node1:/usr/lib/kvstore/plugins""")
     machine.run("""apt-get install ./build/packages/kvstore-dev_*.deb

@@ -18,6 +18,7 @@
 #include "cost/system_calls.hpp"
 #include "faults/machine.hpp"
 #include "support/cluster.hpp"
+#include "support/io_faults/io_faults.hpp"
 
 namespace kvstore::test::cost_test {
 namespace {
@@ -207,7 +208,8 @@ TEST_CASE("cost-per-request") {
     node.set("limits.disk_reserve_bytes=0");
     node.set("limits.request_timeout_ms=30000");
     node.set_environment("KVS_ALLOCATIONS_FILE", allocations_file(node));
-    if (!kIsSanitized) node.set_environment("LD_PRELOAD", KVS_COUNT_ALLOCATIONS_LIBRARY);
+    if (!kIsSanitized)
+      node.set_environment("LD_PRELOAD", preload_name(KVS_COUNT_ALLOCATIONS_LIBRARY));
   }
   cluster.boot();
   REQUIRE(&cluster.leader() == &cluster[0]);

@@ -18,7 +18,7 @@ UNIT = ROOT / "deploy/kvstore-server.service"
 def test_the_unit_is_valid_and_strict():
     with tempfile.TemporaryDirectory() as folder:
         unit = Path(folder, UNIT.name)
-        unit.write_text(UNIT.read_text().replace("=kvstore-server ", f"={SERVER.absolute()} "))
+        unit.write_text(UNIT.read_text().replace("=kvstore-server ", f'="{SERVER.absolute()}" '))
         done = run("systemd-analyze", "verify", "--man=no", unit, text=True)
         assert done.returncode == 0 and UNIT.name not in done.stderr, done
     done = run("systemd-analyze", "security", "--offline=true", "--threshold=13", UNIT, text=True)

@@ -11,6 +11,12 @@
 
 namespace kvstore::test {
 
+std::string preload_name(const std::string& library) {
+  const int fd = ::open(library.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) throw std::runtime_error(library + ": " + std::strerror(errno));
+  return "/proc/" + std::to_string(::getpid()) + "/fd/" + std::to_string(fd);
+}
+
 IoFaults::IoFaults(std::filesystem::path file) : file_(std::move(file)) {
   const int fd = ::open(file_.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   void* mapped = MAP_FAILED;
@@ -28,7 +34,8 @@ IoFaults::~IoFaults() {
 }
 
 std::string IoFaults::library() {
-  return KVS_IO_FAULTS_LIBRARY;
+  static const std::string name = preload_name(KVS_IO_FAULTS_LIBRARY);
+  return name;
 }
 
 void IoFaults::aim_at(const std::filesystem::path& part) {

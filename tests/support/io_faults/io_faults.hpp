@@ -20,6 +20,10 @@
 
 namespace kvstore::test {
 
+// Returns a name of the library for LD_PRELOAD, which cannot take a path with a space.  The name is
+// valid until this process ends.
+std::string preload_name(const std::string& library);
+
 class IoFaults {
  public:
   // Creates the file with no faults set. Throws std::runtime_error on failure.
