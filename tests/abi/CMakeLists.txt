@@ -32,8 +32,13 @@ kvs_test(older_host_test LABEL unit
       KVS_PLUGIN_DIR=${KVS_PLUGIN_OUTPUT_DIRECTORY})
 add_dependencies(older_host_test ${plugins} storage-memory transport-loopback)
 
+add_test(NAME abi.extends-version-1 COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/frozen_test.py)
+set_tests_properties(abi.extends-version-1 PROPERTIES LABELS unit)
+
 # Every plugin of this build exports one symbol.
 add_test(NAME abi.plugin-exports COMMAND ${CMAKE_COMMAND}
   -DNM=${CMAKE_NM} "-DDIRS=${KVS_PLUGIN_OUTPUT_DIRECTORY}|${CMAKE_BINARY_DIR}/tests/plugins"
   -P ${CMAKE_CURRENT_SOURCE_DIR}/check_exports.cmake)
 set_tests_properties(abi.plugin-exports PROPERTIES LABELS unit)
+
+include(other_versions.cmake)
