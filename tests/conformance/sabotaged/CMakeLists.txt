@@ -41,7 +41,7 @@ function(kvs_sabotage name)
     include([==[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/expect_caught.cmake]==])\n")
   add_test(NAME sabotaged.${name} COMMAND ${CMAKE_COMMAND} -P ${script})
   set_tests_properties(sabotaged.${name} PROPERTIES LABELS conformance
-    ENVIRONMENT TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp)
+    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
 endfunction()
 
 # ---- logs and states
