@@ -25,8 +25,8 @@ find_package(nlohmann_json REQUIRED)
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
-  # ccache requires these sloppiness settings for precompiled headers.
-  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros
+  # Precompiled headers require the first two sloppiness settings.  The last ignores LANG.
+  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros,locale
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} ${KVS_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
