@@ -14,7 +14,8 @@ namespace {
 
 using Names = std::vector<std::string_view>;
 
-const Names kLayers = {"base", "seal", "raft", "kv", "wire", "node", "plugin", "runtime", "host"};
+const Names kLayers = {"base", "seal", "raft",   "kv",      "migration",
+                       "wire", "node", "plugin", "runtime", "host"};
 
 // Headers that code for virtual time must not see: threads, clocks, I/O, Boost.
 const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_variable", "future",
@@ -40,12 +41,13 @@ const Rule kRules[] = {
     {"core/base/", "", {"base"}, {}, {"boost/"}},
     {"core/seal/", "", {"base", "seal"}, {kText}, {"boost/"}},
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
-    {"core/wire/", "", {"base", "raft", "kv", "wire"}, {}, kImpure},
+    {"core/migration/", "", {"base", "kv", "migration"}, {}, kImpure},
+    {"core/wire/", "", {"base", "raft", "kv", "migration", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {}, kImpure},
     {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/runtime/",
      "",
-     {"base", "seal", "raft", "kv", "wire", "node", "plugin", "runtime"},
+     {"base", "seal", "raft", "kv", "migration", "wire", "node", "plugin", "runtime"},
      {"kvstore/abi/", kText},
      {}},
     {"core/plugin/", "", {"base", "seal", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},

@@ -1,0 +1,1 @@
+kvs_library(kvstore_migration SOURCES format1.cpp LINK kvstore_base kvstore_kv)
