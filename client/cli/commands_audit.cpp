@@ -177,7 +177,7 @@ std::string show(const Json& value, int depth = 0) {
 
 void print_record(const Json& record, std::ostream& out) {
   constexpr std::array kColumns = {"ts", "node", "user", "from", "do", "status"};
-  constexpr std::array kHidden = {"seq", "api", "ms"};
+  constexpr std::array kHidden = {"format", "seq", "api", "ms"};
   std::vector<std::string> words;
   for (const char* name : kColumns)
     words.push_back(text(record, name).empty() ? "-" : word(text(record, name)));

@@ -211,6 +211,10 @@ int run_snapshot_status(const Options& options, client::Client&, Io& io) {
   if (Failure failed = read_file(options.file, *key, &progress, &reader)) {
     return fail_locally(options, io, *failed);
   }
+  if (Status s = reader.check_feature_level(); !s.ok()) {  // intact, but not for this version
+    io.err << "kvstore-client: " << escape(options.file) << " cannot be restored: " << s.message()
+           << '\n';
+  }
   if (options.format == Format::kJson) {
     print_json(document_of(reader), io.out);
     return kExitDone;

@@ -165,7 +165,9 @@ Result<uint64_t> new_revision(const Options& options, uint64_t newest) {
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
-  Json document{{"file", plan.fingerprint}, {"revision", plan.revision}};
+  Json document{{"format", wire::kRestorePlanFormat},
+                {"file", plan.fingerprint},
+                {"revision", plan.revision}};
   if (plan.drops_users) document["drop_users"] = true;
   if (plan.if_new) document["if_new"] = true;
   const std::string changes = (dir / wire::kRestoreChangesName).string();

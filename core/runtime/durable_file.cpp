@@ -23,6 +23,13 @@ Status io_error(const std::string& doing, const std::string& path) {
           fmt::format("{} {}: {}", doing, path, std::strerror(errno))};
 }
 
+Status newer_format(const std::string& path, uint64_t found, uint64_t supported) {
+  return {Code::kIncompatible,
+          fmt::format("{} has format {}, but this version of kvstore supports at most {}: install "
+                      "a newer version",
+                      path, found, supported)};
+}
+
 namespace {
 
 Status sync_directory(const std::string& dir) {

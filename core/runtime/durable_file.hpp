@@ -1,6 +1,7 @@
 // Crash-safe creation, replacement and removal of small files, and durable directories.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "base/status.hpp"
@@ -19,6 +20,8 @@ struct File {
 
 // Returns an error such as "cannot read /path: <reason>", based on errno.
 Status io_error(const std::string& doing, const std::string& path);
+// Returns the INCOMPATIBLE error for a file that a newer version wrote.
+Status newer_format(const std::string& path, uint64_t found, uint64_t supported);
 
 // Creates the directory and any missing parents. On return, the directory and all its entries are
 // durable, including entries that a killed process left in the page cache.

@@ -17,6 +17,8 @@ namespace {
 
 constexpr const char* kName = "acknowledged.json";
 constexpr const char* kChecksumKey = "crc32c";
+constexpr const char* kFormatKey = "format";  // absent: 1
+constexpr uint64_t kHoldingsFormat = 1;
 
 // A damaged index would spread to all members, which would permanently reject a healthy node.
 std::string checksum_of(const nlohmann::json& indexes) {
@@ -25,19 +27,23 @@ std::string checksum_of(const nlohmann::json& indexes) {
 
 }  // namespace
 
-std::vector<raft::Holding> read_holdings(const std::string& data_dir) {
+Result<std::vector<raft::Holding>> read_holdings(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kName;
   std::error_code error;
-  if (!std::filesystem::exists(path, error)) return {};
+  std::vector<raft::Holding> holdings;
+  if (!std::filesystem::exists(path, error)) return holdings;
   std::stringstream text;
   text << std::ifstream(path).rdbuf();  // unlike the parser, this does not throw on a read error
   nlohmann::json file = nlohmann::json::parse(text.str(), nullptr, /*allow_exceptions=*/false);
-  std::vector<raft::Holding> holdings;
   bool valid = file.is_object();
   if (valid) {
     const nlohmann::json checksum = file[kChecksumKey];
     file.erase(kChecksumKey);
     valid = checksum == checksum_of(file);
+    const nlohmann::json format = file[kFormatKey];
+    file.erase(kFormatKey);
+    if (valid && format.is_number_unsigned() && format > kHoldingsFormat)
+      return newer_format(path, format.get<uint64_t>(), kHoldingsFormat);
   }
   for (auto it = file.begin(); valid && it != file.end(); ++it) {
     const std::string& id = it.key();
@@ -48,11 +54,11 @@ std::vector<raft::Holding> read_holdings(const std::string& data_dir) {
   }
   if (valid) return holdings;
   KVS_LOG(kWarn, "server", "{} cannot be read and is ignored; it will be rewritten", path);
-  return {};
+  return std::vector<raft::Holding>();
 }
 
 Status write_holdings(const std::string& data_dir, const std::vector<raft::Holding>& holdings) {
-  nlohmann::json file = nlohmann::json::object();
+  nlohmann::json file{{kFormatKey, kHoldingsFormat}};
   for (const raft::Holding& holding : holdings)
     file[fmt::format("{:016x}", holding.id.value)] = holding.index.value;
   const std::string checksum = checksum_of(file);

@@ -12,8 +12,8 @@
 namespace kvstore::node::runtime {
 
 // Returns an empty list if the file is missing. An unreadable file is logged and treated as
-// missing.
-std::vector<raft::Holding> read_holdings(const std::string& data_dir);
+// missing. INCOMPATIBLE if it has a newer format.
+Result<std::vector<raft::Holding>> read_holdings(const std::string& data_dir);
 Status write_holdings(const std::string& data_dir, const std::vector<raft::Holding>& holdings);
 
 }  // namespace kvstore::node::runtime

@@ -45,6 +45,7 @@ Result<IdentityFile> parse(const json& j) {
     return Status(Code::kCorrupt, "'id' is not a node id");
   }
   if (j.contains("restored_file")) out.restored_file = j["restored_file"].get<uint32_t>();
+  out.feature_level = j.value("feature_level", uint32_t{0});
   std::string cluster = j.at("cluster_id").get<std::string>();
   if (!cluster.empty()) {
     boost::uuids::uuid uuid = boost::uuids::string_generator()(cluster);
@@ -87,6 +88,7 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   j["state_plugin"] = identity.state_plugin;
   if (identity.sealed) j["sealed"] = true;
   if (identity.restored_file) j["restored_file"] = *identity.restored_file;
+  if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
   return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
 }
 

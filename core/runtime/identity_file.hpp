@@ -1,5 +1,5 @@
 // The file node.json: the identity of a data directory. It is written as the last step of the first
-// start, and replaced when the node joins a cluster.
+// start, and replaced when the node joins a cluster or the feature level rises.
 #pragma once
 
 #include <optional>
@@ -24,6 +24,9 @@ struct IdentityFile {
   bool sealed = false;  // the log and the state are encrypted
   // Fingerprint of the snapshot file from which this directory was restored.
   std::optional<uint32_t> restored_file;
+  // The cluster has at least this feature level; 0: unknown. The state has it too, but an engine
+  // changes its files when it is opened.
+  uint32_t feature_level = 0;
 };
 
 // Returns nullopt if the file does not exist. CORRUPT, naming the file, if it cannot be parsed.

@@ -16,9 +16,11 @@
 #include "base/log.hpp"
 #include "kv/auth/records.hpp"
 #include "kv/records/system_records.hpp"
+#include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
 #include "runtime/durable_file.hpp"
 #include "runtime/restore_pairs.hpp"
+#include "runtime/state_migration.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/replay_file.hpp"
 
@@ -109,6 +111,9 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   if (!has_changes && !is_present(data_dir, wire::kRestorePlanName)) return Status();
   std::ifstream in(path);
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  if (plan.contains("format") && plan["format"].is_number_unsigned() &&
+      plan["format"] > wire::kRestorePlanFormat)
+    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanFormat);
   bool valid = plan.is_object() && plan.contains("changes") == has_changes;
   const auto number = [&](const char* name) -> uint64_t {
     const nlohmann::json::json_pointer pointer(name);
@@ -193,6 +198,7 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
     const bool is_machine = pair.key == kv::kMachineKey;
     if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
       continue;
+    if (is_machine && migration::is_format1_machine(pair.value)) continue;  // after its conversion
     const Result<std::string> value =
         is_machine
             ? bump_machine(pair.value, revision)
@@ -329,6 +335,9 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
   if (Status s = restore->commit({at.term, at.index, configuration.encode()}); !s.ok()) return s;
+  const Status migrated = migrate_state(
+      state, [&](plugin::Restore* to, auto pairs) { return put_renewed(to, file, pairs); });
+  if (!migrated.ok()) return with_path(file.path, migrated);
   KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} keys={}", file.path,
           at.index, file.header.revision, reader.keys());
   return file.changes ? replay_changes(file, state) : Status();

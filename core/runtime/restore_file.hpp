@@ -6,6 +6,7 @@
 // 1. The empty stores are created. After a crash, the next start reuses them.
 // 2. One atomic commit replaces the state with the file's contents, the first configuration and
 //    the new revision. If there are changes, they are replayed before the revision is raised.
+//    The state of an earlier release is converted by a second commit, which raises the revision.
 // 3. The log is reset to start after the state's last entry.
 // 4. The hard state is set to the file's term, with no vote.
 // 5. node.json is written with the file's fingerprint. The cluster now exists. The next start is an

@@ -28,6 +28,7 @@
 #include "runtime/snapshot_streams.hpp"
 #include "runtime/startup_checks.hpp"
 #include "runtime/state_hasher.hpp"
+#include "runtime/state_migration.hpp"
 #include "runtime/storage_directory.hpp"
 #include "runtime/transport_host.hpp"
 #include "runtime/watch_service.hpp"
@@ -42,21 +43,25 @@ Status with_role(const char* role, const PluginUse& plugin, const Status& status
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
 }
 
-template <typename Table, typename Store>
-Status open_store(const ServerOptions& options, const char* role, const PluginUse& use,
-                  bool may_create, const KeyringFile& keys, StorageDirectory* dir, Store* store) {
-  const auto* table = static_cast<const Table*>(use.table);
+template <typename Table>
+Status claim_store(const std::string& path, const PluginUse& use, bool may_create,
+                   StorageDirectory* dir) {
   const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
   Result<StorageDirectory> claimed = StorageDirectory::claim(
-      options.data_dir + "/" + role, {use.id, interface_id, table->format}, may_create);
-  if (!claimed) return claimed.status();
-  *dir = std::move(*claimed);
-  Result<Store> opened =
-      Store::open(table, use.host, {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
-                  {options.checked, use.id});
+      path, {use.id, interface_id, static_cast<const Table*>(use.table)->format}, may_create);
+  if (claimed) *dir = std::move(*claimed);
+  return claimed.status();
+}
+
+template <typename Table, typename Store>
+Status open_store(const ServerOptions& options, const PluginUse& use, const KeyringFile& keys,
+                  StorageDirectory* dir, Store* store) {
+  Result<Store> opened = Store::open(static_cast<const Table*>(use.table), use.host,
+                                     {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
+                                     {options.checked, use.id});
   if (!opened) return opened.status();
   *store = std::move(*opened);
-  return dir->finish_creation();
+  return dir->finish_open();
 }
 
 template <typename Instance>
@@ -85,11 +90,13 @@ struct Server::Impl : ObserverPort {
 
   Status load_identity();
   Status open_transport();
+  Status claim_stores();
   Status open_stores();
+  void record_feature_level(uint32_t level);
   Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
   Status finish_first_start();
   void build_workers();
-  Status build_node();
+  Status build_node(std::vector<raft::Holding> holdings);
   void start_threads();
   Status start_apis();
   void fatal(const Status& why);
@@ -99,6 +106,7 @@ struct Server::Impl : ObserverPort {
     name_node(identity.id.value, identity.name);
     for (const MemberInfo& member : view.membership.members())
       name_node(member.id.value, member.name);
+    record_feature_level(view.identity.version_min);
     engine->publish(std::make_shared<const NodeView>(view));
     host.set_identity(view.identity, view.membership);
     if (options.on_voters) options.on_voters(view.voters);
@@ -182,12 +190,21 @@ Status Server::Impl::start_parts() {
   if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
   if (Status s = check_not_damaged(options.data_dir); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
+  Result<std::vector<raft::Holding>> holdings = read_holdings(options.data_dir);
+  if (!holdings) return holdings.status();
+  for (const ApiUse& use : options.apis) {
+    if (Status s = check_can_listen(use.listen_address); !s.ok())
+      return with_role("api", use.plugin, s);
+  }
+  if (Status s = open_transport(); !s.ok()) return s;
+  if (Status s = claim_stores(); !s.ok()) return s;
+  // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
-  if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_stores(); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
-  if (Status s = build_node(); !s.ok()) return s;
+  if (Status s = migrate_stores(&log_store, &state_store); !s.ok()) return s;
+  if (Status s = build_node(std::move(*holdings)); !s.ok()) return s;
   start_threads();
   return start_apis();
 }
@@ -220,6 +237,7 @@ Status Server::Impl::load_identity() {
                                           options.data_dir, file.name, options.name)};
     }
     if (Status s = check_engines(options, file); !s.ok()) return s;
+    if (Status s = check_feature_level(options, file); !s.ok()) return s;
   }
   identity.cluster = file.cluster;
   identity.id = file.id;
@@ -276,13 +294,26 @@ Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
                              rebuild_advice(options.data_dir)};
 }
 
-Status Server::Impl::open_stores() {
-  Status s =
-      open_store<kvs_log_api>(options, "log", options.log, fresh, keys, &log_dir, &log_store);
+Status Server::Impl::claim_stores() {
+  Status s = claim_store<kvs_log_api>(options.data_dir + "/log", options.log, fresh, &log_dir);
   if (!s.ok()) return store_failed("log", options.log, s);
-  s = open_store<kvs_state_api>(options, "state", options.state, fresh, keys, &state_dir,
-                                &state_store);
+  s = claim_store<kvs_state_api>(options.data_dir + "/state", options.state, fresh, &state_dir);
   return s.ok() ? s : store_failed("state", options.state, s);
+}
+
+Status Server::Impl::open_stores() {
+  Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir, &log_store);
+  if (!s.ok()) return store_failed("log", options.log, s);
+  s = open_store<kvs_state_api>(options, options.state, keys, &state_dir, &state_store);
+  return s.ok() ? s : store_failed("state", options.state, s);
+}
+
+// A failure is harmless: the state has the level too.
+void Server::Impl::record_feature_level(uint32_t level) {
+  if (level <= std::max(file.feature_level, kv::kFeatureLevelMin)) return;
+  file.feature_level = level;
+  if (Status s = write_identity(options.data_dir, file); !s.ok())
+    KVS_LOG(kWarn, "server", "cannot record the feature level: {}", s.message());
 }
 
 // The node creates or joins a cluster later, see Bootstrap.
@@ -351,7 +382,7 @@ void Server::Impl::build_workers() {
   snapshots = std::make_unique<SnapshotStreams>(std::move(parts));
 }
 
-Status Server::Impl::build_node() {
+Status Server::Impl::build_node(std::vector<raft::Holding> holdings) {
   // Open the state machine first. It rejects data from a newer version before recover() can change
   // the log.
   Result<std::unique_ptr<kv::StateMachine>> opened =
@@ -372,7 +403,7 @@ Status Server::Impl::build_node() {
   start.options.node_info_json = node_info_json(options);
   start.identity = identity;
   start.restored = std::move(*restored);
-  start.restored.holdings = read_holdings(options.data_dir);
+  start.restored.holdings = std::move(holdings);
   start.applied = AppliedReport::of(machine.get());
   start.new_cluster = make_cluster_id();
   Ports ports;

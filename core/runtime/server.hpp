@@ -85,8 +85,8 @@ class Server {
   explicit Server(ServerOptions options);
   ~Server();
 
-  // Starts the node and begins serving clients. On failure, describes the problem and leaves the
-  // directory unchanged.
+  // Starts the node and begins serving clients. On failure, describes the problem. README.md
+  // says which failures leave the directory unchanged.
   Status start();
   // Stops the node, restores the backup and starts again. Call it only after on_restart_needed, on
   // the thread of start().

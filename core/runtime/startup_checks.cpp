@@ -2,6 +2,10 @@
 
 #include <tuple>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
 #include <fmt/format.h>
 
 namespace kvstore::node::runtime {
@@ -18,6 +22,34 @@ Status check_engines(const ServerOptions& options, const IdentityFile& known) {
                         role, options.data_dir, *was, *is)};
   }
   return Status();
+}
+
+Status check_feature_level(const ServerOptions& options, const IdentityFile& known) {
+  if (known.feature_level <= options.node.feature_level_max) return Status();
+  return {Code::kIncompatible,
+          fmt::format("the data has feature level {}, but this version of kvstore supports at most "
+                      "{}: install a newer version",
+                      known.feature_level, options.node.feature_level_max)};
+}
+
+Status check_can_listen(const std::string& address) {
+  using boost::asio::ip::tcp;
+  const std::optional<sdk::HostPort> parsed = sdk::parse_host_port(address);
+  if (!parsed) return Status();
+  boost::asio::io_context loop(1);
+  boost::system::error_code error;
+  const auto found = tcp::resolver(loop).resolve(parsed->host, std::to_string(parsed->port), error);
+  // With several addresses, the plugin chooses one.
+  if (found.size() != 1) return Status();
+  const tcp::endpoint endpoint = *found.begin();
+  tcp::acceptor probe(loop);
+  probe.open(endpoint.protocol(), error);
+  if (!error) probe.set_option(tcp::acceptor::reuse_address(true), error);
+  if (error) return Status();
+  probe.bind(endpoint, error);
+  if (!error) return Status();
+  return {Code::kIo, fmt::format("cannot listen on {}: {} (errno {})", address, error.message(),
+                                 error.value())};
 }
 
 Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,

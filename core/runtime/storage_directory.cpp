@@ -15,6 +15,7 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr size_t kMarkerBytesMax = 4096;
+constexpr uint32_t kMarkerFormat = 1;
 
 struct StorageMarker {
   std::string engine;
@@ -23,8 +24,8 @@ struct StorageMarker {
   bool is_creating = false;  // no instance has been written to, so the files can be removed
 
   std::string text() const {
-    return fmt::format("kvstore-storage 1\nengine {}\ninterface {}\nformat {}\n{}", engine,
-                       interface_id, format, is_creating ? "creating\n" : "");
+    return fmt::format("kvstore-storage {}\nengine {}\ninterface {}\nformat {}\n{}", kMarkerFormat,
+                       engine, interface_id, format, is_creating ? "creating\n" : "");
   }
 };
 
@@ -42,7 +43,11 @@ Result<std::optional<StorageMarker>> read_storage_marker(const std::string& dir)
   StorageMarker marker;
   std::istringstream lines(text);
   std::string word;
-  lines >> word >> word >> word >> std::ws;
+  uint32_t marker_format = 0;
+  lines >> word >> marker_format;
+  if (word == "kvstore-storage" && marker_format > kMarkerFormat)
+    return newer_format(path, marker_format, kMarkerFormat);
+  lines >> word >> std::ws;
   std::getline(lines, marker.engine);
   lines >> word >> marker.interface_id >> word >> marker.format;
   marker.is_creating = static_cast<bool>(lines >> word);
@@ -114,7 +119,9 @@ Status StorageDirectory::adopt(const std::string& engine, const std::string& int
                         "plugin, or rebuild the node",
                         path_, format, owner_.format.oldest)};
   }
-  return format == owner_.format.current ? Status() : write_marker();
+  // The long name makes a version that wrote the short one refuse the directory.
+  is_outdated_ = format != owner_.format.current || engine != owner_.plugin_id;
+  return Status();
 }
 
 // Files are removed only under a marker that says "creating".  Unrelated files are never adopted.
@@ -138,9 +145,9 @@ Status StorageDirectory::begin_creation(bool was_begun) {
   return write_marker();
 }
 
-Status StorageDirectory::finish_creation() {
-  if (!is_new_) return Status();
-  is_new_ = false;
+Status StorageDirectory::finish_open() {
+  if (!is_new_ && !is_outdated_) return Status();
+  is_new_ = is_outdated_ = false;
   return write_marker();
 }
 

@@ -20,12 +20,13 @@ struct StorageOwner {
 };
 
 // Lifecycle: call claim(), and open the plugin's instance with KVS_STORAGE_CREATE if is_new(). Then
-// call finish_creation(), before the first write.  Close the instance before destroying this
+// call finish_open(), before the first write.  Close the instance before destroying this
 // object.
 class StorageDirectory {
  public:
   // Locks the directory and checks its marker.  With `may_create`, it also prepares a directory
-  // that has no instance, and removes the remains of an interrupted creation. Errors:
+  // that has no instance, and removes the remains of an interrupted creation. It changes no file of
+  // an existing instance. Errors:
   // - kNotFound if there is no instance and `may_create` is false.
   // - kBusy if the directory is in use.
   // - kIncompatible for another owner, a format that it does not support, or unrelated files.
@@ -37,8 +38,8 @@ class StorageDirectory {
   // The absolute path, without symbolic links, "." or "..".
   const std::string& path() const { return path_; }
   bool is_new() const { return is_new_; }
-  // Records that the instance exists.  Does nothing unless is_new().
-  Status finish_creation();
+  // Records that the instance exists, and that it has the plugin's current format.
+  Status finish_open();
 
  private:
   Status lock();
@@ -49,6 +50,7 @@ class StorageDirectory {
   std::string path_;
   StorageOwner owner_;
   bool is_new_ = false;
+  bool is_outdated_ = false;
   std::unique_ptr<File> lock_;
 };
 

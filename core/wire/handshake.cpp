@@ -86,9 +86,13 @@ std::string encode_with(const Handshake& handshake, size_t members, size_t plugi
 Status check_versions(uint32_t theirs_min, uint32_t theirs_max) {
   if (theirs_min > theirs_max) return corrupt_handshake("inverted version range");
   if (theirs_min <= kVersionMax && theirs_max >= kVersionMin) return Status();
+  const char* remedy = theirs_max < kVersionMin
+                           ? "; these versions cannot run together: stop all members, upgrade "
+                             "them, and start them again"
+                           : "";
   return Status(Code::kIncompatible,
-                fmt::format("handshake: the peer has feature levels {}..{}, this node has {}..{}",
-                            theirs_min, theirs_max, kVersionMin, kVersionMax));
+                fmt::format("handshake: the peer has feature levels {}..{}, this node has {}..{}{}",
+                            theirs_min, theirs_max, kVersionMin, kVersionMax, remedy));
 }
 
 void take_lists(Decoder& d, Handshake* handshake) {

@@ -7,6 +7,7 @@
 #include "base/codec.hpp"
 #include "kv/records/system_records.hpp"
 #include "kv/types.hpp"
+#include "migration/format1.hpp"
 #include "wire/checked_frame.hpp"
 #include "wire/frame.hpp"
 
@@ -156,7 +157,11 @@ Status SnapshotFileReader::take_header(Bytes* piece) {
 Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
   for (const SnapshotPair& pair : pairs) {
     if (pair.table == kv::kTableUser) ++keys_;
-    if (pair.table != kv::kTableSystem || pair.key != kv::kFeatureKey) continue;
+    if (pair.table != kv::kTableSystem) continue;
+    if (pair.key == kv::kMachineKey)
+      has_known_records_ =
+          migration::is_format1_machine(pair.value) || kv::decode_machine(pair.value);
+    if (pair.key != kv::kFeatureKey) continue;
     const Result<uint32_t> level = kv::decode_feature(pair.value);
     if (!level) return level.status();
     feature_level_ = *level;
@@ -165,7 +170,11 @@ Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
 }
 
 Status SnapshotFileReader::check_feature_level() const {
-  if (feature_level_ <= kVersionMax) return Status();
+  if (feature_level_ <= kVersionMax) {
+    if (has_known_records_) return Status();
+    return {Code::kUnsupported,
+            "its records have an unknown format: use the version of kvstore that wrote it"};
+  }
   return {Code::kUnsupported,
           fmt::format("its data has feature level {}, but this version of kvstore supports at "
                       "most {}: install a newer version",

@@ -56,6 +56,8 @@ inline constexpr const char* kRestoreFileName = "restore.snapshot";
 // replayed, it also has "changes": {"checksum": CRC-32C of their plaintext, "last": revision}.
 // With "drop_users": true, the access rules are not restored.
 inline constexpr const char* kRestorePlanName = "restore.json";
+// The plan's "format", which also covers the file of changes.  A plan without it has format 1.
+inline constexpr uint64_t kRestorePlanFormat = 1;
 // The changes to replay (replay_file.hpp).  They are encrypted with the snapshot file's key.
 inline constexpr const char* kRestoreChangesName = "restore.changes";
 // Returns true for these three names, and for their temporary names, which end with ".tmp".
@@ -91,7 +93,7 @@ class SnapshotFileReader {
   // The header's checksum, which identifies the file. 0 until the header has been read.
   uint32_t fingerprint() const { return fingerprint_; }
   uint64_t keys() const { return keys_; }  // user keys at the latest revision
-  // Call after finish().  UNSUPPORTED if the data requires a newer version of kvstore.
+  // Call after finish().  UNSUPPORTED if the data requires another version of kvstore.
   Status check_feature_level() const;
   uint64_t pairs() const { return stream_ ? stream_->pairs() : 0; }
   uint64_t bytes() const { return bytes_; }  // bytes fed so far
@@ -110,6 +112,7 @@ class SnapshotFileReader {
   uint32_t fingerprint_ = 0;
   uint64_t keys_ = 0;
   uint32_t feature_level_ = kv::kFeatureLevelMin;
+  bool has_known_records_ = true;
   uint64_t bytes_ = 0;
   uint64_t suffix_bytes_ = 0;  // included in bytes_
 };

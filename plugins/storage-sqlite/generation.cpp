@@ -72,6 +72,16 @@ std::string read_blob(Statement& s) {
   return std::string(s.bytes(2));
 }
 
+// Format 1 has all values in table kv.  They may stay there, whatever their size.
+void upgrade_schema(Connection& connection) {
+  if (Statement(connection, "SELECT 1 FROM pragma_table_info('kv') WHERE name='large_id'").step())
+    return;
+  connection.transact([&] {
+    connection.exec("ALTER TABLE kv ADD COLUMN large_id INTEGER");
+    connection.exec(kSchema);
+  });
+}
+
 std::string scan_sql(const ScanShape& shape) {
   std::string sql = shape.keys_only ? "SELECT key" : "SELECT key," + kValueAndSum;
   sql += " FROM kv WHERE space=?1 AND key>=?2";
@@ -146,6 +156,7 @@ Generation::Generation(sdk::GenerationDir dir, const Options& options, bool crea
   Options writer_options = options_;
   writer_options.wal_checkpoint_bytes = options_.wal_bytes_max;
   prepare_writer(*writer_, dir_.path(), writer_options, kSchema, create);
+  upgrade_schema(*writer_);
   pairs_ = std::make_unique<PairWriter>(*writer_);
   put_mark_ = Statement(*writer_, kPutMeta);
   put_meta_ = Statement(*writer_, kPutMeta);

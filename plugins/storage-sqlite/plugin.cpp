@@ -16,7 +16,7 @@ namespace {
 
 constexpr kvs_log_api kLogTable = sdk::log_table<Log>({.current = 1, .oldest = 1});
 constexpr kvs_state_api kStateTable =
-    sdk::state_table<State, View, Iter, Restore>({.current = 2, .oldest = 2});
+    sdk::state_table<State, View, Iter, Restore>({.current = 2, .oldest = 1});
 
 // Different threads use different connections concurrently, which needs a thread-safe SQLite build.
 kvs_status load(const kvs_host*, kvs_error* err) noexcept {

@@ -249,6 +249,7 @@ uint64_t Connection::pragma(const char* name) {
 }
 
 bool Connection::shrink(uint64_t pages_max) {
+  if (pragma("auto_vacuum") == 0) return false;  // can be enabled only in a new database
   const uint64_t free = pragma("freelist_count");
   if (free * pragma("page_size") < kFreeBytesMin || free < pragma("page_count") / 4) return false;
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";

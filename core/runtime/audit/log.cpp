@@ -18,6 +18,7 @@ constexpr std::chrono::milliseconds kAuditWriteInterval{100};
 constexpr std::chrono::seconds kAuditSyncInterval{1};
 // The thread is woken early when this fraction of the buffer is in use.
 constexpr uint64_t kAuditWakeFraction = 16;
+constexpr uint64_t kAuditFormat = 1;
 
 }  // namespace
 
@@ -31,6 +32,7 @@ AuditLog::AuditLog(AuditOptions options, const kvs_metrics* metrics)
                       "1 while the audit file cannot be written.", ""),
       allowance_{options_.refusal_burst_bytes, options_.refusal_burst_bytes},
       file_(options_.file, options_.file_bytes_max, options_.files_max) {
+  audit::add_number("format", kAuditFormat, &node_field_);
   audit::add_text("node", options_.node, &node_field_);
 }
 

@@ -64,8 +64,8 @@ TEST_CASE_FIXTURE(Fixture, "a transaction is recorded once, with its caller and 
   CHECK(lines[0]["read_revision"] == 7);
   CHECK(!lines[0].contains("revision"));
   for (const char* name : {"ts", "ms"}) CHECK(lines[1].erase(name) == 1);
-  CHECK(lines[1] == Json::parse(R"({"node":"n1","seq":2,"from":"10.0.0.9:1","api":"http",
-    "trace":"000000000000000000000000000000ab","do":"txn","ops":[{"op":"put","key":"a"},
+  CHECK(lines[1] == Json::parse(R"({"format":1,"node":"n1","seq":2,"from":"10.0.0.9:1",
+    "api":"http","trace":"000000000000000000000000000000ab","do":"txn","ops":[{"op":"put","key":"a"},
     {"op":"delete","key":"b","else":true},{"op":"compare","key":"c"}],"user":"app",
     "via":"session","status":"ok","branch":"else","revision":7})"));
 }

@@ -42,7 +42,8 @@ void write_file(const std::string& path, const std::string& bytes) {
 }
 
 // Three keys at revision 41.
-std::string snapshot_bytes(uint32_t feature_level = wire::kVersionMax) {
+std::string snapshot_bytes(uint32_t feature_level = wire::kVersionMax,
+                           const std::string& machine = kv::encode_machine({})) {
   wire::SnapshotFileHeader header;
   header.cluster.fill(0xab);
   header.node = 5;
@@ -55,7 +56,7 @@ std::string snapshot_bytes(uint32_t feature_level = wire::kVersionMax) {
   test::MemoryData data;
   data.tables[0] = {{"a", "1"}, {"b", "2"}, {"c", std::string(700'000, 'x')}};
   data.tables[1] = {{std::string(kv::kFeatureKey), kv::encode_feature(feature_level)},
-                    {"machine", "m"}};
+                    {"machine", machine}};
   test::MemoryView view(std::make_shared<const test::MemoryData>(data));
   std::string file = wire::encode_snapshot_file_header(header);
   wire::SnapshotFrames frames(&view, wire::snapshot_file_chain(file));
@@ -219,6 +220,14 @@ TEST_CASE("restore places a good file in an empty directory, and changes nothing
   CHECK(newer.err.find("install a newer version") != std::string::npos);
   CHECK_FALSE(fs::exists(dir.at("newer-data")));
   CHECK(run_cli({"snapshot", "status", dir.at("newer")}).code == 0);
+
+  write_file(dir.at("unknown"), snapshot_bytes(wire::kVersionMax, "\x01"));
+  const CliResult unknown = restore("unknown", dir.at("unknown-data"));
+  CHECK(unknown.code == 5);
+  CHECK(unknown.err.find("unknown format") != std::string::npos);
+  CHECK_FALSE(fs::exists(dir.at("unknown-data")));
+  CHECK(run_cli({"snapshot", "status", dir.at("unknown")}).err.find("cannot be restored") !=
+        std::string::npos);
 
   // Files left by a killed attempt, a waiting server or the file system are ignored.
   fs::create_directories(dir.at("left/lost+found"));

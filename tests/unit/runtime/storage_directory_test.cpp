@@ -26,7 +26,7 @@ struct Fixture {
   // Claims the directory and completes a creation.
   Status open(const StorageOwner& owner, bool may_create = false) const {
     Result<StorageDirectory> claimed = StorageDirectory::claim(dir, owner, may_create);
-    return claimed ? claimed->finish_creation() : claimed.status();
+    return claimed ? claimed->finish_open() : claimed.status();
   }
   void write(const std::string& name, const std::string& text) const {
     fs::create_directories(fs::path(dir + "/" + name).parent_path());
@@ -84,6 +84,8 @@ TEST_CASE_FIXTURE(Fixture, "a storage directory records the newest format that h
   REQUIRE(open(kOurs, true).ok());
   CHECK(says(open({"example.ours", KVS_LOG_ID, {1, 1}}), Code::kIncompatible, "upgrade"));
   CHECK(says(open({"example.ours", KVS_LOG_ID, {3, 3}}), Code::kIncompatible, "at least 3"));
+  // A plugin whose open() fails leaves the directory to its predecessor.
+  CHECK(StorageDirectory::claim(dir, {"example.ours", KVS_LOG_ID, {3, 2}}, false).ok());
   CHECK(open(kOurs).ok());
   CHECK(open({"example.ours", KVS_LOG_ID, {3, 2}}).ok());
   CHECK(says(open(kOurs), Code::kIncompatible, "has format 3"));
@@ -117,11 +119,13 @@ TEST_CASE_FIXTURE(Fixture, "files without a valid marker are neither adopted nor
   const std::string valid =
       "kvstore-storage 1\nengine example.ours\ninterface kvstore.log/1\nformat 2\n";
   for (const std::string& text : {std::string(), std::string("rubbish"), valid.substr(0, 40),
-                                  "kvstore-storage 9" + valid.substr(17), valid + "rubbish\n"}) {
+                                  "kvstore-storage 0" + valid.substr(17), valid + "rubbish\n"}) {
     write("ENGINE", text);
     CHECK(says(open(kOurs), Code::kCorrupt, "ENGINE"));
     CHECK(says(open(kOurs, true), Code::kCorrupt, "ENGINE"));
   }
+  write("ENGINE", "kvstore-storage 9" + valid.substr(17));
+  CHECK(says(open(kOurs, true), Code::kIncompatible, "install a newer version"));
   write("ENGINE", valid);
   CHECK(open(kOurs).ok());
   CHECK(fs::exists(dir + "/precious"));

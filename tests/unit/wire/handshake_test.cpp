@@ -92,6 +92,8 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   CHECK(s.message() == "handshake: the peer has feature levels 8..10, this node has 3..7");
   CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() ==
         Code::kIncompatible);
+  s = decode_handshake(*encode_handshake(with_versions(1, 1))).status();
+  CHECK(s.message().ends_with("stop all members, upgrade them, and start them again"));
   CHECK(decode_handshake(*encode_handshake(with_versions(1, 7))).ok());
   CHECK(decode_handshake(*encode_handshake(with_versions(2, 1))).status().code() == Code::kCorrupt);
 }
