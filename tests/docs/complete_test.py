@@ -12,8 +12,8 @@ from page import BUILD
 SHELLS = {"bash", "sh", "shell", "console", "zsh"}
 COMMAND = re.compile(r"^\s*(\$ |sudo |curl |kvstore-\w+ |etcdctl |systemctl |scripts/)", re.M)
 
-# scripts/test runs this test, so it cannot be run here.  run_cluster_test.py runs scripts/run-cluster.
-FIRST_COMMANDS = "scripts/run-cluster\nscripts/test\n"
+# tests/bare runs these.
+FIRST_COMMANDS = ["git clone REPOSITORY_URL kvstore && cd kvstore\nscripts/run-cluster\n", "scripts/test\n"]
 
 # These pages explain concepts or rules.  All others describe a task.
 NOT_TASKS = {"architecture.md", "data-model.md", "guarantees.md", "write-a-plugin.md"}
@@ -48,7 +48,7 @@ def why_untested(page, block):
     if kind == "copy":
         copied = [each for each in blocks_of(read(path)) if each.words[:1] == ["bash"]]
         return not any(block.text in each.text for each in copied) and f"{path} has other commands"
-    return block.text != FIRST_COMMANDS and "no test runs this block: see tests/docs/README.md"
+    return block.text not in FIRST_COMMANDS and "no test runs this block: see tests/docs/README.md"
 
 
 def test_every_block_is_tested():
@@ -135,6 +135,6 @@ def test_translation():
 
     english, chinese = parts("README.md"), parts("README_zh.md")
     require_none(f"the {kind} differ" for kind in english if english[kind] != chinese[kind])
-    assert english["blocks"][0][1] == FIRST_COMMANDS
+    assert [text for words, text in english["blocks"] if words == ["bash"]] == FIRST_COMMANDS
     for name in ("README.md", "README_zh.md"):
         assert len(read(name).splitlines()) <= 150, f"{name} has more than 150 lines"
