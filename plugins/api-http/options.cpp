@@ -22,6 +22,8 @@ const char kConfigSchema[] = R"json({
       "description": "Number of event loop threads. 0 means half the cores, at least 1 and at most 4."},
     "work_threads": {"type": "integer", "minimum": 1, "maximum": 256, "default": 4,
       "description": "Initial number of threads for blocking work, such as reads. More are added when all are blocked."},
+    "threads": {"type": "integer", "minimum": 8, "maximum": 16384,
+      "description": "Maximum number of threads for blocking work. Capped at 256, which is also the default."},
     "max_connections": {"type": "integer", "minimum": 8, "maximum": 65536, "default": 6144,
       "x-descriptors": 1,
       "description": "Maximum number of open connections. At the limit, the longest-idle connection is closed. If none is idle, the new one receives 503."},
@@ -32,6 +34,10 @@ const char kConfigSchema[] = R"json({
     "max_body_bytes": {"type": "integer", "minimum": 16777216, "maximum": 68719476736,
       "default": 1073741824,
       "description": "Maximum total size of the key-value request and response bodies in progress. Only bodies larger than 64 KiB count. Further requests with such bodies receive 429."},
+    "max_parked_requests": {"type": "integer", "minimum": 1, "maximum": 65536,
+      "description": "The former name of max_data_requests, which it overrides."},
+    "max_parked_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736,
+      "description": "The former name of max_body_bytes, which it overrides. Values below 16 MiB mean 16 MiB."},
     "max_waiting_requests": {"type": "integer", "minimum": 1, "maximum": 16384, "default": 16,
       "description": "Maximum number of concurrent administrative requests. Further requests receive 429. Capped at 1/16 of max_connections."},
     "max_watches": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 2048,
@@ -81,6 +87,7 @@ Config parse_config(const kvs_slice& config_json) {
   Config c{};
   c.event_loops = options.unsigned_integer("event_loops", 0, 0, 64);
   c.work_threads = options.unsigned_integer("work_threads", 4, 1, net::WorkPool::kThreadsMax);
+  c.threads = options.unsigned_integer("threads", net::WorkPool::kThreadsMax, 8, 16384);
   c.max_connections = options.unsigned_integer("max_connections", 6144, 8, 65536);
   c.max_connections_per_address =
       options.unsigned_integer("max_connections_per_address", 0, 0, 65536);
@@ -88,6 +95,12 @@ Config parse_config(const kvs_slice& config_json) {
   c.max_waiting_requests = options.unsigned_integer("max_waiting_requests", 16, 1, 16384);
   c.max_watches = options.unsigned_integer("max_watches", 2048, 1, 65536);
   c.max_body_bytes = options.unsigned_integer("max_body_bytes", 1ull << 30, 1ull << 24, 1ull << 36);
+  // The former names win, because --print-config adds the defaults of the current ones.
+  c.max_data_requests =
+      options.unsigned_integer("max_parked_requests", c.max_data_requests, 1, 65536);
+  c.max_body_bytes = std::max<uint64_t>(
+      1ull << 24,
+      options.unsigned_integer("max_parked_bytes", c.max_body_bytes, 1ull << 20, 1ull << 36));
   c.max_key_bytes = options.unsigned_integer("max_key_bytes", 4096, 1, 8192);
   c.max_value_bytes = options.unsigned_integer("max_value_bytes", 64ull << 20, 1, 1ull << 30);
   c.max_list_items = options.unsigned_integer("max_list_items", 10000, 1, 100000);

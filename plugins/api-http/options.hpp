@@ -17,6 +17,7 @@ inline constexpr uint64_t kNsPerMs = 1'000'000;
 struct Config {
   uint64_t event_loops;
   uint64_t work_threads;
+  uint64_t threads;
   uint64_t max_connections;
   uint64_t max_connections_per_address;  // 0: no limit
   uint64_t max_data_requests;

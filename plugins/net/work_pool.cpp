@@ -1,5 +1,6 @@
 #include "net/work_pool.hpp"
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -7,10 +8,11 @@
 
 namespace kvstore::net {
 
-WorkPool::WorkPool(std::string name, size_t threads) : name_(std::move(name)) {
+WorkPool::WorkPool(std::string name, size_t threads, size_t threads_max)
+    : name_(std::move(name)), threads_max_(std::min(threads_max, kThreadsMax)) {
   try {
-    threads_.reserve(kThreadsMax);
-    while (threads_.size() < threads) add_thread();
+    threads_.reserve(threads_max_);
+    while (threads_.size() < std::min(threads, threads_max_)) add_thread();
     watcher_ = std::thread([this] { watch(); });
   } catch (...) {
     stop();
@@ -73,7 +75,7 @@ void WorkPool::watch() {
     full_.wait_for(lock, kStall, [this] { return stopping_; });
     watching_ = false;
     if (stopping_) return;
-    if (!is_full() || taken_ != taken || threads_.size() == kThreadsMax) continue;
+    if (!is_full() || taken_ != taken || threads_.size() == threads_max_) continue;
     try {
       add_thread();
     } catch (const std::system_error&) {

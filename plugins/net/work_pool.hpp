@@ -30,8 +30,8 @@ class WorkPool {
   static constexpr size_t kThreadsMax = 256;
   static constexpr std::chrono::milliseconds kStall{10};
 
-  // `name` is the name of the worker threads.
-  WorkPool(std::string name, size_t threads);
+  // `name` is the name of the worker threads. `threads_max` can lower kThreadsMax.
+  WorkPool(std::string name, size_t threads, size_t threads_max = kThreadsMax);
   ~WorkPool() { stop(); }
   WorkPool(const WorkPool&) = delete;
   WorkPool& operator=(const WorkPool&) = delete;
@@ -51,6 +51,7 @@ class WorkPool {
   bool is_full() const { return !queue_.empty() && idle_ == 0; }
 
   const std::string name_;
+  const size_t threads_max_;
   std::mutex mutex_;  // guards what follows
   std::condition_variable ready_, full_;
   std::deque<std::shared_ptr<Work>> queue_;

@@ -24,6 +24,8 @@ const char kConfigSchema[] = R"({
     "connect_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 1000},
     "handshake_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 2000,
       "description": "Time allowed for the handshake before the connection is closed."},
+    "hello_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000,
+      "description": "The former name of handshake_timeout_ms, which it overrides."},
     "dead_peer_timeout_ms": {"type": "integer", "minimum": 1000, "maximum": 600000, "default": 5000,
       "description": "A peer that acknowledges nothing for this long is disconnected."},
     "backoff_min_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 50},
@@ -55,6 +57,8 @@ Settings Settings::read(const kvs_transport_options& options) {
   s.batch_bytes_max = read_u32(o, "batch_bytes_max", s.batch_bytes_max, 4096, kBatchBytesLimit);
   s.connect_timeout_ms = read_u32(o, "connect_timeout_ms", s.connect_timeout_ms, 10, 60'000);
   s.handshake_timeout_ms = read_u32(o, "handshake_timeout_ms", s.handshake_timeout_ms, 10, 60'000);
+  // The former name wins, because --print-config adds the default of the current one.
+  s.handshake_timeout_ms = read_u32(o, "hello_timeout_ms", s.handshake_timeout_ms, 10, 60'000);
   s.dead_peer_timeout_ms =
       read_u32(o, "dead_peer_timeout_ms", s.dead_peer_timeout_ms, 1000, 600'000);
   s.backoff_min_ms = read_u32(o, "backoff_min_ms", s.backoff_min_ms, 1, 60'000);

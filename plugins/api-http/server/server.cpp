@@ -33,7 +33,7 @@ Server::Server(Service* service, const sdk::HostPort& address, const net::Server
           },
           // When descriptors run out, close an idle connection to admit a new one.
           [this] { Connection::evict_idle(loops_[0].get()); })),
-      pool_("http-work", service->config().work_threads) {
+      pool_("http-work", service->config().work_threads, service->config().threads) {
   for (const auto& owner : loops_) {
     owner->service = service;
     owner->clients = &clients_;

@@ -60,6 +60,20 @@ TEST_CASE("work behind blocked threads is done by new ones") {
   }
 }
 
+TEST_CASE("the pool neither starts with nor grows to more threads than its limit") {
+  WorkPool pool("test", 4, 2);
+  std::atomic<int> running{0}, done{0};
+  for (int i = 0; i < 6; ++i) {
+    pool.submit(task([&] {
+      CHECK(++running <= 2);
+      std::this_thread::sleep_for(4 * WorkPool::kStall);
+      --running;
+      ++done;
+    }));
+  }
+  while (done.load() < 6) std::this_thread::yield();
+}
+
 TEST_CASE("stop() waits for running work and drops the rest") {
   auto owned = std::make_shared<int>(0);
   const std::weak_ptr<int> watched = owned;
