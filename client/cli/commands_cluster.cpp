@@ -58,16 +58,17 @@ int print_added(const Options& options, const client::AddResult& added, bool lea
     const int printed = print_json_text(options, io, added.json);
     return printed == kExitDone ? code : printed;
   }
+  if (!added.blocked) {
+    io.out << "OK " << escape(options.node_id) << ' ' << escape(added.state);
+    if (added.state == "pending") io.out << " (joins automatically once it is running)";
+    if (added.state == "learner" && !learner) io.out << " (becomes a voter once it has caught up)";
+    io.out << '\n';
+  }
   if (!added.reason.empty()) {
     io.out << escape(options.node_id)
            << " is admitted and will join once this is resolved: " << escape(added.reason) << '\n';
-    return code;
   }
-  io.out << "OK " << escape(options.node_id) << ' ' << escape(added.state);
-  if (added.state == "pending") io.out << " (joins automatically once it is running)";
-  if (added.state == "learner" && !learner) io.out << " (becomes a voter once it has caught up)";
-  io.out << '\n';
-  return kExitDone;
+  return code;
 }
 
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {

@@ -84,11 +84,15 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
   }
   const std::string target =
       kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeleteChunkKeys);
-  if (options.request.id.size() > kDeleteIdBytesMax) {
+  RequestId request = options.request;
+  if (request.id.empty()) request.id = options.request_id;
+  if (!options.request_id.empty() && options.request_id != request.id) {
+    return invalid_argument("the options request and request_id differ; set only one of them");
+  }
+  if (request.id.size() > kDeleteIdBytesMax) {
     return invalid_argument("the request id has more than " + std::to_string(kDeleteIdBytesMax) +
                             " characters");
   }
-  RequestId request = options.request;
   if (request.id.empty() && impl_->uses_request_ids()) request = random_request_id();
   // A retry starts again at the first chunk, so it must carry that chunk's revision.  With a later
   // one, the cluster would mistake an expired id for a new one and delete keys written since.

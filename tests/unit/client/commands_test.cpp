@@ -287,6 +287,11 @@ TEST_CASE("membership") {
   CHECK(run_with(add("voter"), {"member", "add", "n4", "h:4"}).out == "OK n4 voter\n");
   CHECK(run_with(add("pending"), {"member", "add", "n4", "h:4"}).out ==
         "OK n4 pending (joins automatically once it is running)\n");
+  const auto blocked =
+      run_with(json_reply(200, R"({"state":"pending","reason":"x","blocked":true})"),
+               {"member", "add", "n4", "h:4"});
+  CHECK(blocked.code == 1);
+  CHECK(blocked.out == "n4 is admitted and will join once this is resolved: x\n");
   CHECK(run_with(add("learner"), {"member", "add", "n4", "h:4", "--learner"}).out ==
         "OK n4 learner\n");
   const auto json = run_with(add("voter"), {"member", "add", "n4", "h:4", "--format=json"});

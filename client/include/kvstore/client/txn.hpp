@@ -147,7 +147,9 @@ struct DeleteRangeOptions {
   std::function<bool(uint64_t deleted)> on_progress;
   // As for put(), but limited to 1..100 characters.  A retry with the same id resumes where the
   // call stopped.  If the call had completed, the retry deletes nothing.
-  RequestId request;
+  RequestId request{};
+  // The former name of request.id.  If both are set, they must be equal.
+  std::string request_id{};
 };
 
 struct DeleteRangeResult {

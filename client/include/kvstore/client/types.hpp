@@ -73,6 +73,7 @@ struct ResponseInfo {
   bool shortened = false;
   std::string cluster{};  // the server's cluster id; empty if not reported
 };
+using AnswerInfo = ResponseInfo;  // the former name
 
 // A precondition on the key being written.  By default, the write is unconditional.
 struct Condition {
@@ -181,7 +182,7 @@ struct Member {
   bool healthy = false;
   uint64_t match_index = 0;
   uint64_t lag = 0;
-  std::string problem;             // why it is not participating; empty if no problem is known
+  std::string problem{};           // why it is not participating; empty if no problem is known
   std::vector<PluginUse> plugins;  // empty if unknown to the contacted node
 };
 
@@ -200,9 +201,9 @@ struct ClusterStatus {
   uint64_t term = 0, commit_index = 0, applied_index = 0, first_index = 0, last_index = 0;
   uint64_t revision = 0;
   std::vector<Member> members;
-  std::string source;   // "leader", or "local" if the leader did not report member progress
-  std::string problem;  // why there is no leader, and what to do; empty if there is one
-  std::string json;     // the raw response body
+  std::string source;     // "leader", or "local" if the leader did not report member progress
+  std::string problem{};  // why there is no leader, and what to do; empty if there is one
+  std::string json;       // the raw response body
   ResponseInfo info;
 };
 
@@ -210,7 +211,7 @@ struct AddResult {
   std::string node_id, address;
   std::string state;  // "voter", "learner" or "pending"; the remaining steps are automatic
   // Why the node is pending.  If `blocked` is true, it stays pending until the cause is fixed.
-  std::string reason;
+  std::string reason{};
   bool blocked = false;
   std::string json;
   ResponseInfo info;

@@ -26,6 +26,9 @@ struct WatchOptions {
   // Switch servers if nothing is received for this long.  Must be at least 1 ms and longer than the
   // servers' watch_heartbeat_ms.
   std::chrono::milliseconds idle_timeout{45'000};
+  // The former names of these two.  Each overrides the current name if it is not at its default.
+  std::chrono::milliseconds patience{60'000};
+  std::chrono::milliseconds silence{45'000};
   // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
 };
@@ -41,7 +44,7 @@ struct Change {
 
   // These are set with with_origin, except for changes from before feature level 7.
   uint64_t time_ms = 0;  // Unix time on the leader; may decrease between revisions; 0: unknown
-  std::string user;      // empty: no known user, or the user has been deleted
+  std::string user{};    // empty: no known user, or the user has been deleted
   uint64_t user_id = 0;  // never reused; 0: no known user
   bool expired = false;  // the key was deleted because its lease or TTL ended
 };
