@@ -56,7 +56,7 @@ add_library(kvstore_client_cli STATIC
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
-  PUBLIC kvstore_client kvstore_client_bench PRIVATE CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
+  PUBLIC kvstore_client kvstore_client_bench PRIVATE kvstore_commit CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_restore
   kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)

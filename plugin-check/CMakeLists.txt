@@ -33,7 +33,7 @@ if(KVS_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL GNU) # false warnings for ins
 endif()
 
 kvs_check_library(check_kit SOURCES kit/kit.cpp)
-kvs_check_library(check_arguments SOURCES runner/arguments.cpp LINK CLI11::CLI11)
+kvs_check_library(check_arguments SOURCES runner/arguments.cpp LINK kvstore_commit CLI11::CLI11)
 kvs_check_library(check_runner SOURCES runner/runner.cpp runner/pool.cpp runner/report.cpp runner/worker.cpp
   LINK kvstore_host nlohmann_json::nlohmann_json)
 kvs_check_library(check_abi SOURCES abi/abi_cases.cpp)

@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/duration.hpp>
 
+#include "base/commit.hpp"
 #include "command.hpp"
 #include "exit_code.hpp"
 #include "grpc/transport.hpp"
@@ -42,7 +43,7 @@ std::vector<std::string> split_servers(const std::string& text) {
 }
 
 void add_program_options(CLI::App& app, Options& options) {
-  app.set_version_flag("--version", std::string(kProgram) + " " + KVS_VERSION);
+  app.set_version_flag("--version", std::string(kProgram) + " " + with_commit(KVS_VERSION));
   app.set_help_flag("--help,-h", "Print this help");
   const auto set_servers = [&options](const std::string& text) {
     options.servers = split_servers(text);

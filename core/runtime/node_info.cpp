@@ -7,6 +7,7 @@ namespace kvstore::node::runtime {
 std::string node_info_json(const ServerOptions& options) {
   nlohmann::ordered_json info;
   info["version"] = options.version;
+  info["commit"] = options.commit;
   auto plugins = nlohmann::ordered_json::array();
   auto add = [&](const std::string& role, const PluginUse& use) {
     plugins.push_back(

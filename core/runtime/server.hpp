@@ -48,6 +48,7 @@ struct ApiUse {
 
 struct ServerOptions {
   std::string version;  // program version, for status reports
+  std::string commit;   // likewise
   std::string name;     // node_id
   std::string data_dir;
   std::string bind_address;

@@ -2,7 +2,7 @@ find_package(Boost REQUIRED)
 
 kvs_library(kvstore_daemon SOURCES daemon.cpp notify.cpp secrets.cpp server_options.cpp
   LINK kvstore_host kvstore_runtime kvstore_tls PCH json)
-target_link_libraries(kvstore_daemon PRIVATE Boost::headers nlohmann_json::nlohmann_json)
+target_link_libraries(kvstore_daemon PRIVATE kvstore_commit Boost::headers nlohmann_json::nlohmann_json)
 
 add_executable(kvstore-server main.cpp)
 target_link_libraries(kvstore-server PRIVATE kvstore_daemon)

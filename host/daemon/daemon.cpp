@@ -24,6 +24,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/commit.hpp"
 #include "base/log.hpp"
 #include "host/command_line.hpp"
 #include "host/daemon/notify.hpp"
@@ -171,7 +172,7 @@ void make_private(const std::string& data_dir) {
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments) {
   return parse_command_line(
       arguments, [](const char* name) -> const char* { return std::getenv(name); },
-      program_directory(), KVS_VERSION);
+      program_directory(), with_commit(KVS_VERSION));
 }
 
 bool needs_restart(const std::string& key) {

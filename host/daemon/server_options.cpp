@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/commit.hpp"
 #include "base/log.hpp"
 #include "host/secret_file.hpp"
 #include "runtime/auth/passwords.hpp"
@@ -168,6 +169,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
                                           Metrics* metrics, const std::string& version) {
   ServerOptions out;
   out.version = version;
+  out.commit = source_commit();
   out.name = config.node_id;
   out.data_dir = config.data_dir;
   out.bind_address = config.bind_address;

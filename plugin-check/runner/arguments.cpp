@@ -8,6 +8,7 @@
 #include <CLI/CLI.hpp>
 #include <sched.h>
 
+#include "base/commit.hpp"
 #include "kit/kit.hpp"
 
 namespace kvstore::check {
@@ -131,8 +132,8 @@ std::optional<int> parse_arguments(int argc, char** argv, Arguments* out) {
   out->timeout_s = 120 * kSanitizerOverhead;
   CLI::App app(kAbout, "kvstore-plugin-check");
   app.footer(kFooter);
-  app.set_version_flag("--version", "kvstore-plugin-check " KVS_CHECK_VERSION ", ABI " +
-                                        show(KVS_ABI_MAJOR) + "." + show(KVS_ABI_MINOR));
+  app.set_version_flag("--version", with_commit("kvstore-plugin-check " KVS_CHECK_VERSION ", ABI " +
+                                                show(KVS_ABI_MAJOR) + "." + show(KVS_ABI_MINOR)));
   declare(app, *out);
   std::string problem;
   try {

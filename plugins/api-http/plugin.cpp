@@ -19,7 +19,7 @@ namespace {
 constexpr kvs_api_api kTable = sdk::api_table<Instance>();
 
 constexpr kvs_plugin_manifest kManifest = sdk::manifest<kTable>({.id = "kvstore.api-http",
-                                                                 .version = "0.1.0",
+                                                                 .version = "0.2.0",
                                                                  .summary = "HTTP API",
                                                                  .config_schema = kConfigSchema});
 
