@@ -52,9 +52,13 @@ constexpr Flag kFlags[] = {
 };
 
 constexpr Flag kBootstrap = {
-    "--bootstrap", "KVSTORE_BOOTSTRAP", nullptr, nullptr,
+    "--bootstrap", "KVSTORE_BOOTSTRAP", "bootstrap", nullptr,
     "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
     "data directory, start from it"};
+constexpr Flag kHoldLevel = {"--hold-feature-level", "KVSTORE_HOLD_FEATURE_LEVEL",
+                             "hold_feature_level", nullptr,
+                             "Do not raise the cluster's feature level automatically, so that an "
+                             "upgrade can be rolled back"};
 constexpr Flag kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG", nullptr, nullptr,
                                "Check configuration and plugins, then exit"};
 constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr, nullptr,
@@ -146,7 +150,7 @@ void declare(CLI::App& app) {
       ->type_name("KEY.PATH=VALUE")
       ->expected(1)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  for (const Flag& s : {kBootstrap, kCheckConfig, kPrintConfig, kListPlugins}) {
+  for (const Flag& s : {kBootstrap, kHoldLevel, kCheckConfig, kPrintConfig, kListPlugins}) {
     const std::string help = std::string(s.help) + " [" + s.environment + ']';
     app.add_flag(s.name, help);
   }
@@ -219,10 +223,13 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     Status status = builder->set_grpc_port(setting->source, *port);
     if (!status.ok()) return status;
   }
-  if (auto setting = settings.find(kBootstrap, origin)) {
+  for (const Flag& f : {kBootstrap, kHoldLevel}) {
+    auto setting = settings.find(f, origin);
+    if (!setting) continue;
     Result<bool> on = parse_boolean(*setting);
     if (!on) return on.status();
-    return builder->set(setting->source, "bootstrap", *on ? "true" : "false");
+    Status status = builder->set(setting->source, f.key, *on ? "true" : "false");
+    if (!status.ok()) return status;
   }
   return Status();
 }

@@ -254,6 +254,17 @@ void add_warnings(Config* c) {
 
 // ---- one source
 
+// A newer format may have other keys, so this check precedes all others.
+Status check_format(const Json& document, const std::string& source) {
+  const Json format = document.value("format", Json());
+  if (!format.is_number_unsigned() || format.get<uint64_t>() <= kConfigFormat) return Status();
+  return bad(source,
+             "/format: the file has format " + format.dump() +
+                 " and was written for a newer version of kvstore; install that version, or "
+                 "use a file of format " +
+                 std::to_string(kConfigFormat));
+}
+
 // Expands the "storage" shorthand into "log" and "state".
 Status expand(Json* document, const std::string& source) {
   auto storage = document->find("storage");
@@ -414,6 +425,7 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
   Result<Json> parsed = parse_json(json);
   if (!parsed) return bad(source, parsed.status().message());
   if (!parsed->is_object()) return bad(source, "/: must be a JSON object { ... }");
+  if (Status status = check_format(*parsed, source); !status.ok()) return status;
   if (Status status = expand(&*parsed, source); !status.ok()) return status;
   if (Status status = check_part(*parsed, source); !status.ok()) return status;
   document_->json.merge_patch(*parsed);

@@ -116,7 +116,11 @@ struct EncryptionConfig {
   std::string restore_key;
 };
 
+// The version of the configuration's format.
+inline constexpr uint64_t kConfigFormat = 1;
+
 struct Config {
+  uint64_t format = kConfigFormat;
   std::string node_id;
   std::string cluster_name = "kvstore";
   std::string compatibility = "none";
@@ -127,6 +131,7 @@ struct Config {
   std::vector<std::string> peers;
   std::vector<std::string> initial_members;  // "name=host:port"
   std::string plugin_dir;                    // never empty after finish()
+  bool hold_feature_level = false;
   bool checked = false;
   bool core_dumps = false;
   std::string log_level = "info";

@@ -103,6 +103,7 @@ void membership_fields(Visit&& visit, Membership& c) {
 
 template <typename Visit, typename Top>
 void top_fields(Visit&& visit, Top& c) {
+  visit("format", c.format);
   visit("node_id", c.node_id);
   visit("cluster_name", c.cluster_name);
   visit("compatibility", c.compatibility);
@@ -113,6 +114,7 @@ void top_fields(Visit&& visit, Top& c) {
   visit("peers", c.peers);
   visit("initial_members", c.initial_members);
   visit("plugin_dir", c.plugin_dir);
+  visit("hold_feature_level", c.hold_feature_level);
   visit("checked", c.checked);
   visit("core_dumps", c.core_dumps);
   visit("log_level", c.log_level);

@@ -89,6 +89,7 @@ void add_watch_command(CLI::App& app, Options& options);
 void add_lease_commands(CLI::App& app, Options& options);
 void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
+void add_level_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);
 void add_backup_restore_commands(CLI::App& backup, Options& options);

@@ -160,6 +160,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_lease_commands(app, options);
   add_lock_command(app, options);
   add_cluster_commands(app, options);
+  add_level_commands(app, options);
   add_snapshot_commands(app, options);
   add_backup_commands(app, options);
   add_auth_commands(app, options);

@@ -26,6 +26,7 @@ struct Identity {
   // See wire::Handshake.
   bool empty = false;
   uint64_t initial_members = 0;
+  bool holds_level = false;
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

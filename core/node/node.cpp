@@ -21,6 +21,7 @@ std::vector<Verb> Node::verbs() {
       {"admin.compact", Verb::kLeader, bind_front(&HistoryCompactor::compact, &history_)},
       {"admin.bump-revision", Verb::kLeader,
        bind_front(&HistoryCompactor::bump_revision, &history_)},
+      {"admin.raise-level", Verb::kLeader, bind_front(&LevelRaiser::raise, &level_)},
       {"admin.hash", Verb::kLeader, bind_front(&HashComparer::compare, &hashes_)},
       {kHashAtVerb, Verb::kPeer, bind_front(&HashComparer::hash_at, &hashes_)},
       // The access check before this handler is the verb's only purpose.

@@ -172,7 +172,7 @@ class Node {
   MemberChanges changes_{ctx_, peers_, dialer_, manager_, forwarder_};
   AutoMembership auto_membership_{ctx_, manager_};
   LeadershipTransfer transfer_{ctx_};
-  LevelRaiser level_{ctx_, peers_, proposer_, view_};
+  LevelRaiser level_{ctx_, level_check_, proposer_, view_};
 
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};

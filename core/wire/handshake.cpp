@@ -18,6 +18,7 @@ constexpr size_t kAddressBytesMin = 10;
 // Fields of the extension: tag varint, content bytes.  Unknown ones are skipped.
 constexpr uint64_t kBootstrap = 1;
 constexpr uint64_t kMemberHashes = 4;
+constexpr uint64_t kHoldsLevel = 5;
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
@@ -32,6 +33,10 @@ std::string encode_extension(const Handshake& handshake) {
     content.u64(handshake.initial_members);
     e.varint(kBootstrap);
     e.bytes(bootstrap);
+  }
+  if (handshake.holds_level) {
+    e.varint(kHoldsLevel);
+    e.bytes(Bytes());
   }
   for (uint64_t hash : handshake.member_hashes) Encoder(&hashes).u64(hash);
   if (hashes.empty()) return out;
@@ -50,6 +55,7 @@ void take_extension(Bytes extension, Handshake* handshake) {
       handshake->empty = content.u8() == 1;
       handshake->initial_members = content.u64();
     }
+    if (tag == kHoldsLevel) handshake->holds_level = true;
     while (tag == kMemberHashes && content.remaining() >= sizeof(uint64_t))
       handshake->member_hashes.push_back(content.u64());
   }

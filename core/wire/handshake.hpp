@@ -42,6 +42,8 @@ struct Handshake {
   // none).  Older versions omit both.
   bool empty = false;
   uint64_t initial_members = 0;
+  // Asks the leader not to raise the feature level automatically.  Older versions ignore it.
+  bool holds_level = false;
   bool operator==(const Handshake&) const = default;
 };
 

@@ -179,6 +179,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.node.cluster_name = config.cluster_name;
   out.node.peers = config.peers;
   out.node.bootstrap = config.bootstrap;
+  out.node.hold_feature_level = config.hold_feature_level;
   for (const std::string& listed : config.initial_members) {
     const size_t equals = listed.find('=');
     out.node.initial_members.push_back({listed.substr(0, equals), listed.substr(equals + 1)});

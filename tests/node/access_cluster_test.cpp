@@ -93,7 +93,7 @@ TEST_CASE("the leader refuses each of its verbs to a caller without the permissi
   const raft::Index last = s.cluster[s.leader()].raft().log().last().index;
   for (const char* verb :
        {"cluster.members", "cluster.add", "cluster.remove", "cluster.moved", "cluster.transfer",
-        "admin.compact", "admin.bump-revision", "admin.hash"}) {
+        "admin.compact", "admin.bump-revision", "admin.raise-level", "admin.hash"}) {
     CAPTURE(verb);
     CHECK(s.code(0, verb, args) == Code::kUnauthenticated);
     CHECK(s.code(kAlice, verb, args) == Code::kDenied);
@@ -109,8 +109,29 @@ TEST_CASE("the leader refuses each of its verbs to a caller without the permissi
 
   CHECK(s.code(kOlga, "admin.compact", {{"revision", 1}}) == Code::kOk);
   CHECK(s.code(kOlga, "admin.bump-revision", {{"revision", 100}}) == Code::kOk);
+  CHECK(s.code(kOlga, "admin.raise-level") == Code::kDenied);
+  CHECK(s.code(kRootUser, "admin.raise-level") == Code::kOk);
   CHECK(json_of(s.call(kOlga, "admin.hash"))["complete"] == true);
   CHECK(s.code(kOlga, "cluster.remove", {{"node_id", moved}}) == Code::kOk);
+}
+
+TEST_CASE("root raises a held level while auth is on") {
+  SimCluster cluster(9);
+  node::Options& options = cluster[cluster.add_node()].config.options;
+  options.feature_level_max = kv::kAuthLevel;
+  options.hold_feature_level = true;
+  REQUIRE(cluster.form(1));
+  cluster.run_for(kSecond);
+  REQUIRE(cluster.wait(cluster.propose(0, sample_rules(Mode::kOn))) == Code::kOk);
+  cluster.crash(0);
+  options.feature_level_max = wire::kVersionMax;
+  cluster[0].start();
+  cluster.run_for(5 * kSecond);
+  cluster.caller = {kRootUser};
+  const ControlCallPtr raise = cluster.control(0, "admin.raise-level", "{}");
+  REQUIRE(cluster.wait(raise) == Code::kOk);
+  CHECK(json_of(raise)["previous"] == kv::kAuthLevel);
+  CHECK(cluster[0].machine().feature_level() == wire::kVersionMax);
 }
 
 TEST_CASE("a write without the permission is not committed") {

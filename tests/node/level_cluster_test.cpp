@@ -1,5 +1,5 @@
 // Goal: members of different versions work together, and a new feature is enabled once all support
-// it.
+// it, unless a member holds the level.
 // Method: simulated clusters of nodes whose highest feature level is set, upgraded one by one.
 #include <algorithm>
 
@@ -226,6 +226,125 @@ TEST_CASE("an old node cannot join a cluster of a higher level") {
   CHECK(health->outcome->message.find("install a newer version on 'n2'") != std::string::npos);
   upgrade(cluster, old);
   CHECK(cluster.run_until([&] { return cluster.is_voter(old); }));
+}
+
+void restart_as(SimCluster& cluster, size_t i, uint32_t level_max, bool holds) {
+  cluster.crash(i);
+  cluster[i].config.options.feature_level_max = level_max;
+  cluster[i].config.options.hold_feature_level = holds;
+  cluster[i].start();
+  cluster.run_for(5 * kSecond);
+}
+
+// Three upgraded members with data, of which only n1 holds the lowest level.
+void form_held(SimCluster& cluster) {
+  form_old(cluster, 3);
+  REQUIRE(cluster.wait(cluster.put(0, "a", "1")) == Code::kOk);
+  for (size_t i : {0, 1, 2}) restart_as(cluster, i, wire::kVersionMax, i == 0);
+}
+
+ControlCallPtr call_verb(SimCluster& cluster, size_t via, const char* verb,
+                         const std::string& arguments = "{}") {
+  ControlCallPtr call = cluster.control(via, verb, arguments);
+  cluster.wait(call);
+  REQUIRE(call->outcome.has_value());
+  return call;
+}
+
+void make_leader(SimCluster& cluster, size_t i) {
+  call_verb(cluster, i, "cluster.transfer", nlohmann::json{{"node_id", cluster[i].name()}}.dump());
+  cluster.run_for(5 * kSecond);
+  REQUIRE(cluster.leader() == i);
+}
+
+TEST_CASE("one member holds the level whichever member leads, so that all can go back") {
+  SimCluster cluster(9);
+  form_held(cluster);
+  for (size_t i : {0, 1, 2}) {
+    make_leader(cluster, i);
+    restart_as(cluster, 0, wire::kVersionMax, true);
+    const nlohmann::json status = json_of(call_verb(cluster, i, "cluster.status"));
+    CHECK(status["feature_level"] == wire::kVersionMin);
+    CHECK(status["feature_level_max"] == wire::kVersionMax);
+    CHECK(status["feature_level_held_by"] == nlohmann::json::array({"n1"}));
+    const WritePtr refused = ask_for_newest(cluster, i);
+    CHECK(refused->outcome->code == Code::kUnsupported);
+    CHECK(refused->outcome->message ==
+          "this request needs feature level 7, and the cluster has level 3, which is held by n1: "
+          "run 'kvstore-client feature-level raise'");
+  }
+  for (size_t i : {0, 1, 2}) restart_as(cluster, i, wire::kVersionMin, false);
+  check_everywhere(cluster, "a", "1");
+  CHECK(all_have(cluster, wire::kVersionMin));
+}
+
+TEST_CASE("the level is held while its holder is down, and rises when it returns without a hold") {
+  SimCluster cluster(10);
+  form_held(cluster);
+  cluster.crash(0);
+  for (size_t i : {1, 2}) restart_as(cluster, i, wire::kVersionMax, false);
+  REQUIRE(cluster.wait_for_leader());
+  CHECK(all_have(cluster, wire::kVersionMin));
+  cluster[0].config.options.hold_feature_level = false;
+  cluster[0].start();
+  CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
+}
+
+TEST_CASE("a leader holds the level while it replays its log into an empty state") {
+  SimCluster cluster(11);
+  form_old(cluster, 1);
+  REQUIRE(cluster.wait(cluster.put(0, "a", "1")) == Code::kOk);
+  cluster.crash(0, SimNode::Crash::kPower);
+  cluster[0].config.options.feature_level_max = wire::kVersionMax;
+  cluster[0].config.options.hold_feature_level = true;
+  cluster[0].disk_faults.state_stalled_until_us = cluster.world.now_us() + 2 * kSecond;
+  cluster[0].start();
+  REQUIRE(cluster.wait_for_leader());
+  REQUIRE(cluster[0].node().applied().revision == 0);
+  cluster.run_for(5 * kSecond);
+  check_everywhere(cluster, "a", "1");
+  CHECK(all_have(cluster, wire::kVersionMin));
+}
+
+TEST_CASE("the hold does not apply to a new cluster or to a store that was never written") {
+  SimCluster fresh(12), unused(13);
+  fresh[fresh.add_node()].config.options.hold_feature_level = true;
+  REQUIRE(fresh.form(1));
+  CHECK(time_of(fresh, 0, fresh.put(0, "a", "1")) != 0);
+  CHECK(fresh[0].machine().feature_level() == wire::kVersionMax);
+
+  form_old(unused, 3);
+  for (size_t i : {0, 1, 2}) restart_as(unused, i, wire::kVersionMax, true);
+  check_everywhere(unused, "none", "(absent)");
+}
+
+TEST_CASE("admin.raise-level raises a held level through any member, and can be repeated") {
+  SimCluster cluster(14);
+  form_held(cluster);
+  CHECK(call_verb(cluster, 0, "admin.raise-level", "[]")->outcome->code == Code::kInvalid);
+  for (const uint32_t previous : {wire::kVersionMin, wire::kVersionMax}) {
+    CHECK(json_of(call_verb(cluster, *cluster.some_follower(), "admin.raise-level")) ==
+          nlohmann::json{{"feature_level", wire::kVersionMax}, {"previous", previous}});
+    CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
+  }
+  CHECK(ask_for_newest(cluster, 0)->outcome->code == Code::kOk);
+  CHECK(cluster.states_agree());
+}
+
+TEST_CASE("admin.raise-level names the members that are absent or too old") {
+  SimCluster cluster(15);
+  form_held(cluster);
+  restart_as(cluster, 1, kv::kAuthLevel, false);
+  make_leader(cluster, 1);
+  cluster.crash(2);
+  cluster.run_for(5 * kSecond);
+  const ControlCallPtr refused = call_verb(cluster, 0, "admin.raise-level");
+  CHECK(refused->outcome->code == Code::kConflict);
+  CHECK(refused->outcome->message ==
+        "cannot raise the feature level to 7: 'n2' supports at most 6: upgrade it; 'n3' is not "
+        "connected: start or remove it");
+  CHECK(json_of(call_verb(cluster, 0, "cluster.status"))["feature_level_max"] == kv::kAuthLevel);
+  CHECK(all_have(cluster, wire::kVersionMin));
 }
 
 }  // namespace

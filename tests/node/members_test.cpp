@@ -133,7 +133,7 @@ TEST_CASE_FIXTURE(PartFixture, "ForeignClaim: needs a cluster that can still ser
 
 TEST_CASE_FIXTURE(MemberFixture, "LevelRaiser: proposes once when every member is upgraded") {
   lead();
-  LevelRaiser raiser(ctx, peers, proposer, view);
+  LevelRaiser raiser(ctx, level, proposer, view);
   peers.set_connected(kN2, true);
   peers.on_handshake(handshake_of(2, wire::kVersionMin), kN2, ports.time_ms);
   raiser.maybe_raise();

@@ -1,6 +1,14 @@
 #include "node/members/level_raiser.hpp"
 
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
 #include "base/log.hpp"
+#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -13,7 +21,7 @@ void LevelRaiser::maybe_raise() {
   if (!ctx_.leads() || ctx_.draining() || proposed_ != 0) return;
   if (ctx_.applied().feature_level >= ctx_.options().feature_level_max) return;
   const uint32_t level = supported_by_all();
-  if (level <= ctx_.applied().feature_level) return;
+  if (level <= ctx_.applied().feature_level || is_held()) return;
   KVS_LOG(kInfo, "node", "every member supports feature level {}: raising it from {}", level,
           ctx_.applied().feature_level);
   proposed_ = level;
@@ -22,6 +30,54 @@ void LevelRaiser::maybe_raise() {
                       // On success, on_applied() resets it.
                       if (outcome.code != Code::kOk) proposed_ = 0;
                     });
+}
+
+void LevelRaiser::raise(ControlPtr control) {
+  const JsonFields args(control->json);
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  const uint32_t previous = ctx_.applied().feature_level;
+  const uint32_t level = std::ranges::max(check_.members(), {}, &MemberLevel::level_max).level_max;
+  const std::string response =
+      nlohmann::ordered_json{{"feature_level", level}, {"previous", previous}}.dump();
+  if (level == previous) return control->finish(Code::kOk, {}, response);
+  if (Status s = check_members(level); !s.ok()) return control->fail(s);
+  if (proposed_ != 0) {
+    return control->fail(
+        {Code::kBusy, fmt::format("the cluster is being raised to feature level {}", proposed_)});
+  }
+  KVS_LOG(kInfo, "node", "raising the feature level from {} to {} on request", previous, level);
+  proposed_ = level;
+  proposer_.propose_for(std::move(control), kv::RaiseLevel{level},
+                        [this, response](ControlPtr call, const ProposalOutcome& outcome) {
+                          if (outcome.code == Code::kOk)
+                            return call->finish(Code::kOk, {}, response);
+                          proposed_ = 0;
+                          call->fail(outcome.status());
+                        });
+}
+
+// Returns CONFLICT unless every member is connected and supports `level`.
+Status LevelRaiser::check_members(uint32_t level) const {
+  std::vector<std::string> problems;
+  for (const MemberLevel& member : check_.members()) {
+    if (!member.connected) {
+      problems.push_back(fmt::format("'{}' is not connected: start or remove it", member.name));
+    } else if (member.level_max < level) {
+      problems.push_back(
+          fmt::format("'{}' supports at most {}: upgrade it", member.name, member.level_max));
+    }
+  }
+  if (problems.empty()) return Status();
+  return {Code::kConflict, fmt::format("cannot raise the feature level to {}: {}", level,
+                                       fmt::join(problems, "; "))};
+}
+
+// The hold does not apply to a store that was never written: its reads wait for the raise, which
+// creates revision 1. After a restart, revision 0 proves this only once the whole log is applied.
+bool LevelRaiser::is_held() const {
+  const bool is_empty =
+      ctx_.applied().revision == 0 && ctx_.applied().index == ctx_.raft().log().last().index;
+  return !check_.holders().empty() && !is_empty && !cluster_is_new();
 }
 
 void LevelRaiser::on_applied() {
@@ -39,11 +95,9 @@ void LevelRaiser::on_applied() {
 uint32_t LevelRaiser::supported_by_all() const {
   const bool is_new = cluster_is_new();
   uint32_t level = ctx_.options().feature_level_max;
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    if (member.id == ctx_.identity().id) continue;
-    const PeerInfo* peer = peers_.find(member.id);
-    if (peer != nullptr && peer->connected && peer->handshake.node == member.id.value) {
-      level = std::min(level, peer->handshake.version_max);
+  for (const MemberLevel& member : check_.members()) {
+    if (member.connected) {
+      level = std::min(level, member.level_max);
     } else if (!is_new) {
       return ctx_.applied().feature_level;
     }

@@ -1,22 +1,25 @@
-// Raises the cluster's feature level once every member supports a higher one.
+// Raises the cluster's feature level once every member supports a higher one. If any member holds
+// the level, only the verb admin.raise-level raises it.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 
 #include "node/context.hpp"
-#include "node/members/peer_directory.hpp"
 #include "node/members/view_publisher.hpp"
+#include "node/requests/level_check.hpp"
 #include "node/requests/proposer.hpp"
 
 namespace kvstore::node {
 
 class LevelRaiser {
  public:
-  LevelRaiser(Context& ctx, const PeerDirectory& peers, Proposer& proposer, ViewPublisher& view)
-      : ctx_(ctx), peers_(peers), proposer_(proposer), view_(view) {}
+  LevelRaiser(Context& ctx, const LevelCheck& check, Proposer& proposer, ViewPublisher& view)
+      : ctx_(ctx), check_(check), proposer_(proposer), view_(view) {}
 
   void maybe_raise();
+  // The verb admin.raise-level.
+  void raise(ControlPtr control);
   // Call before anything that may propose. A node leads before its output is processed, and the
   // first write of a new cluster must not overtake the command that creates revision 1.
   void before_requests() {
@@ -29,10 +32,12 @@ class LevelRaiser {
 
  private:
   bool cluster_is_new() const;
+  bool is_held() const;
+  Status check_members(uint32_t level) const;
   uint32_t supported_by_all() const;
 
   Context& ctx_;
-  const PeerDirectory& peers_;
+  const LevelCheck& check_;
   Proposer& proposer_;
   ViewPublisher& view_;
 

@@ -9,18 +9,35 @@
 
 namespace kvstore::node {
 
+std::vector<MemberLevel> LevelCheck::members() const {
+  const Identity& self = ctx_.identity();
+  std::vector<MemberLevel> out{{self.name, self.version_max, self.holds_level, true}};
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    if (member.id == self.id) continue;
+    const PeerInfo* peer = peers_.find(member.id);
+    if (peer == nullptr || peer->handshake.node != member.id.value) {
+      out.push_back({member.name});
+    } else {
+      out.push_back(
+          {member.name, peer->handshake.version_max, peer->handshake.holds_level, peer->connected});
+    }
+  }
+  return out;
+}
+
+std::vector<std::string> LevelCheck::holders() const {
+  std::vector<std::string> names;
+  for (const MemberLevel& member : members()) {
+    if (member.holds) names.push_back(member.name);
+  }
+  return names;
+}
+
 Status LevelCheck::check_level(uint32_t level) const {
   if (ctx_.applied().feature_level >= level) return Status();
   std::vector<std::string> old, unknown;
-  if (ctx_.options().feature_level_max < level) old.push_back(ctx_.identity().name);
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    if (member.id == ctx_.identity().id) continue;
-    const PeerInfo* peer = peers_.find(member.id);
-    if (peer == nullptr || peer->handshake.node != member.id.value) {
-      unknown.push_back(member.name);
-    } else if (peer->handshake.version_max < level) {
-      old.push_back(member.name);
-    }
+  for (const MemberLevel& member : members()) {
+    if (member.level_max < level) (member.level_max == 0 ? unknown : old).push_back(member.name);
   }
   if (!old.empty()) {
     return {Code::kUnsupported,
@@ -29,6 +46,13 @@ Status LevelCheck::check_level(uint32_t level) const {
                         level, ctx_.applied().feature_level, fmt::join(old, ", "))};
   }
   if (!ctx_.leads()) return Status();  // let the leader decide
+  // The level of an empty store is not held, see LevelRaiser::is_held().
+  if (const auto names = holders(); !names.empty() && ctx_.applied().revision != 0) {
+    return {Code::kUnsupported,
+            fmt::format("this request needs feature level {}, and the cluster has level {}, which "
+                        "is held by {}: run 'kvstore-client feature-level raise'",
+                        level, ctx_.applied().feature_level, fmt::join(names, ", "))};
+  }
   if (!unknown.empty()) {
     return {Code::kUnsupported,
             fmt::format("this request needs feature level {}, and the cluster has level {} until "

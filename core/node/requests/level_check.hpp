@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "node/context.hpp"
@@ -9,10 +10,22 @@
 
 namespace kvstore::node {
 
+// What a member has reported in its latest handshake.
+struct MemberLevel {
+  std::string name;
+  uint32_t level_max = 0;  // 0: unknown
+  bool holds = false;
+  bool connected = false;
+};
+
 class LevelCheck {
  public:
   LevelCheck(const Context& ctx, const PeerDirectory& peers) : ctx_(ctx), peers_(peers) {}
 
+  // Returns this node, followed by the other members.
+  std::vector<MemberLevel> members() const;
+  // Returns the names of the members that hold the level.
+  std::vector<std::string> holders() const;
   // Returns UNSUPPORTED if the cluster is below `level`. The message names the members responsible.
   Status check_level(uint32_t level) const;
   // Returns true if the state is still at revision 0, but the cluster's first command is expected

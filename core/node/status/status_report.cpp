@@ -11,6 +11,7 @@
 
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
+#include "node/requests/level_check.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -84,6 +85,13 @@ ordered_json health_summary(const std::string& response) {
     if (check.is_object() && check["ok"] == false) out["checks"][name] = check;
   }
   return out;
+}
+
+void add_levels(const LevelCheck& check, uint32_t level, ordered_json* out) {
+  const auto oldest = std::ranges::min(check.members(), {}, &MemberLevel::level_max);
+  (*out)["feature_level"] = level;
+  (*out)["feature_level_max"] = std::max(level, oldest.level_max);
+  (*out)["feature_level_held_by"] = check.holders();
 }
 
 }  // namespace
@@ -185,7 +193,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   out["revision"] = ctx_.applied().revision;
   out["compacted_revision"] = ctx_.applied().compacted_revision;
   out["db_bytes"] = state_bytes_;
-  out["feature_level"] = ctx_.applied().feature_level;
+  add_levels(LevelCheck(ctx_, peers_), ctx_.applied().feature_level, &out);
   ordered_json members = parse_members(inquiry.leaders_members);
   const bool from_leader = ctx_.leads() || !members.is_null();
   if (members.is_null()) members = members_json();

@@ -24,7 +24,8 @@ constexpr const char* kListArguments[] = {"roles", "access", "capabilities"};
 constexpr const char* kNumberArguments[] = {"id",        "ttl_ms",  "revision", "keys_max", "force",
                                             "bytes_max", "learner", "existing", "exists"};
 constexpr const char* kKeyArguments[] = {"key", "prefix", "start", "end"};
-constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision"};
+constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision",
+                                          "feature_level"};
 
 // Larger responses are lists, which have none of kResultNumbers.
 constexpr size_t kResponseBytesMax = 1 << 20;

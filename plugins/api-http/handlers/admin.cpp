@@ -1,4 +1,4 @@
-// Maintenance routes: hash, compact and bump-revision.
+// Maintenance routes: hash, compact, bump-revision and raise-level.
 #include "context.hpp"
 #include "handlers/json_body.hpp"
 #include "handlers/kv_common.hpp"
@@ -44,6 +44,13 @@ void handle_bump(Context& context, const Request& request, const ExchangePtr& ex
   run_with_revision("admin.bump-revision", context, request, exchange);
 }
 
+void handle_raise_level(Context& context, const Request& request, const ExchangePtr& exchange) {
+  const Params params(request.query, {});
+  context.engine->control(
+      exchange, make_call(context, request, params), "admin.raise-level", "{}",
+      [exchange](const kvs_result& result) { exchange->respond(document_response(result)); });
+}
+
 }  // namespace
 
 void add_admin_routes(Router* router) {
@@ -58,6 +65,8 @@ void add_admin_routes(Router* router) {
   }
   router->add(
       {Method::kGet, "/api/v1/admin/hash", RouteClass::kWaiting, "admin_hash", handle_hash});
+  router->add({Method::kPost, "/api/v1/admin/raise-level", RouteClass::kWaiting,
+               "admin_raise_level", handle_raise_level});
 }
 
 }  // namespace kvstore::http

@@ -77,6 +77,7 @@ API = {
     "GET /admin/hash": Row(MAINTAIN, verb="admin.hash"),
     "POST /admin/compact": Row(MAINTAIN, sends({"revision": 2}), "admin.compact"),
     "POST /admin/bump-revision": Row(MAINTAIN, sends({"revision": 9000}), "admin.bump-revision"),
+    "POST /admin/raise-level": Row(ROOT, verb="admin.raise-level"),
     "POST /admin/snapshot": Row(MAINTAIN, verb="admin.snapshot"),
     "GET /admin/snapshot": Row(BACKUP),
 

@@ -77,13 +77,15 @@ def test_requests_without_auth():
         node.lease.LeaseRevoke(ID=lease)
         call(node, "GET", "admin/snapshot")
         call(node, "POST", "admin/compact", {"revision": large})
+        call(node, "POST", "admin/raise-level")
         node.http("GET", "/metrics")
         node.stop()
         lines = records(node.audit)
         equal([summary(line) for line in lines], [
             "audit.start", "txn put:a ok", "txn put:b ok", "txn put:a not_found lease_not_found",
             "read get:missing not_found", "read get:b ok", "read get:a..b ok", "watch get:a ok",
-            "lease.grant ok", "lease.revoke ok", "snapshot ok", "admin.compact ok", "audit.stop"])
+            "lease.grant ok", "lease.revoke ok", "snapshot ok", "admin.compact ok",
+            "admin.raise-level ok", "audit.stop"])
         equal([line["revision"] for line in lines if "revision" in line], [small, large])
         equal([lines[5]["read_revision"], lines[10]["read_revision"]], [large, large])
         equal([lines[8]["result"]["id"], lines[9]["args"]["id"]], [lease, lease])

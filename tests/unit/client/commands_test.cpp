@@ -241,6 +241,21 @@ TEST_CASE("delete") {
   CHECK(absent.err == "kvstore-client: delete k: the key does not exist\n");
 }
 
+TEST_CASE("feature-level status and raise") {
+  const Reply held = json_reply(200, R"({"node":{"node_id":"n1"},"members":[],"feature_level":3,
+                                         "feature_level_max":7,"feature_level_held_by":["a","b"]})");
+  CHECK(run_with(held, {"feature-level", "status"}).out ==
+        "LEVEL  ALL SUPPORT  HELD BY\n"
+        "3      7            a,b\n");
+  const Reply raised = json_reply(200, R"({"feature_level":7,"previous":3})");
+  CHECK(run_with(raised, {"feature-level", "raise"}).out == "OK feature level 7 (was 3)\n");
+  const auto refused =
+      run_with(error_reply(409, "conflict", false, "no"), {"feature-level", "raise"});
+  CHECK(refused.code != 0);
+  CHECK(refused.out.empty());
+  CHECK(run_with(json_reply(200, "<html>"), {"feature-level", "raise"}).code != 0);
+}
+
 TEST_CASE("cluster-status and member list") {
   const auto table = run_with(json_reply(200, kStatus), {"cluster-status"});
   CHECK(table.code == 0);

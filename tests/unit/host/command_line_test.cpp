@@ -93,6 +93,20 @@ TEST_CASE_FIXTURE(Fixture, "flags over environment over file over defaults") {
   CHECK(!c.bootstrap);
 }
 
+TEST_CASE_FIXTURE(Fixture, "the feature level is held by a key, a variable or a flag") {
+  const auto holds = [&](const std::string& flag) {
+    return parse({"--node-id=n", flag}).value().config.hold_feature_level;
+  };
+  CHECK(!holds("--bootstrap"));
+  CHECK(holds("--hold-feature-level"));
+  CHECK(holds("--config=" + file(R"({"hold_feature_level": true})")));
+  environment["KVSTORE_BOOTSTRAP"] = environment["KVSTORE_HOLD_FEATURE_LEVEL"] = "true";
+  CHECK(holds("--bootstrap"));
+  CHECK(!holds("--hold-feature-level=false"));
+  environment["KVSTORE_HOLD_FEATURE_LEVEL"] = "7";
+  CHECK(fault({"--node-id=n"}) == "KVSTORE_HOLD_FEATURE_LEVEL: must be true or false, got \"7\"");
+}
+
 TEST_CASE_FIXTURE(Fixture, "actions") {
   CHECK(parse({"--node-id", "n", "--check-config"}).value().action == Action::kCheckConfig);
   CHECK(parse({"--node-id", "n", "--print-config"}).value().action == Action::kPrintConfig);

@@ -156,6 +156,16 @@ TEST_CASE("invalid keys, types and values report the location and a remedy") {
             .find("a.json: /log_level: \"loud\" is not a log level; use trace") == 0);
 }
 
+TEST_CASE("a newer format is refused before any other problem of the file") {
+  CHECK(fault(R"({"format": 1, "node_id": "n"})").empty());
+  CHECK(fault(R"({"a_new_key": 1, "format": 2, "storage": 1, "log": 1})") ==
+        "a.json: /format: the file has format 2 and was written for a newer version of kvstore; "
+        "install that version, or use a file of format 1");
+  for (const std::string format : {"0", "-1", "1.5", "\"1\"", "null"})
+    CHECK(fault(R"({"format": )" + format + "}").starts_with("a.json: /format: "));
+  CHECK(set_fault("format", "2").starts_with("--set: /format: "));
+}
+
 TEST_CASE("the storage shorthand") {
   CHECK(fault(R"({"node_id": "n", "storage": {"plugin": "x"}, "state": {"plugin": "y"}})") ==
         "a.json: /storage: is shorthand for log and state, but state is also set; remove one of "

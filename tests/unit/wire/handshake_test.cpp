@@ -103,6 +103,17 @@ TEST_CASE("an incompatible version is told even when the rest has another layout
   CHECK(decode_handshake(bytes).status().code() == Code::kIncompatible);
 }
 
+TEST_CASE("a hold of the feature level is a field that older versions skip") {
+  Handshake holding = sample();
+  holding.holds_level = true;
+  const std::string bytes = forged(sample(), [](std::string& b) {
+    b.pop_back();  // the empty extension
+    Encoder(&b).bytes(Bytes("\5\0", 2));
+  });
+  CHECK(*encode_handshake(holding) == bytes);
+  CHECK(*decode_handshake(bytes) == holding);
+}
+
 TEST_CASE("trailing fields of a newer version are skipped") {
   std::string bytes = forged(with_versions(3, 4), [](std::string& b) {
     b.pop_back();  // the empty extension
