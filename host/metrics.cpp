@@ -42,10 +42,12 @@ struct Family {
   std::map<std::string, std::unique_ptr<Series>> series;  // by labels as given
 };
 
-// Each bucket adds a line per series to every scrape.  deploy/alerts.yml needs a bound at 0.25 s.
+// Each bucket adds a line per series to every scrape.  Queries name the bounds, so none may be
+// removed.
 Histogram::BucketBoundaries buckets_for(std::string_view name) {
   if (name.ends_with("_seconds")) {
-    return {1e-4, 2.5e-4, 1e-3, 5e-3, 2.5e-2, 0.1, 0.25, 1, 5};
+    return {1e-5,   2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2,
+            2.5e-2, 5e-2,   0.1,  0.25, 0.5,    1,    2.5,  5,      10};
   }
   Histogram::BucketBoundaries powers;
   if (name.ends_with("_bytes")) {

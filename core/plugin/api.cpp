@@ -23,15 +23,18 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
   CallError error;
   kvs_api* api = nullptr;
   const Contract contract(host, instance.plugin, "api");
-  kvs_status status =
-      open_instance(&table, host, raw, instance.checked, contract, &api, error.raw());
+  const PluginCalls calls(host, instance.plugin, "api");
+  kvs_status status = CallLatency(calls, "open").measure([&] {
+    return open_instance(&table, host, raw, instance.checked, contract, &api, error.raw());
+  });
   if (status != KVS_OK) return error.status(status, "api.open");
-  return Api(table, api);
+  return Api(table, api, calls);
 }
 
 Api::Api(Api&& other) noexcept
     : table_(other.table_),
       api_(std::exchange(other.api_, nullptr)),
+      latencies_(std::move(other.latencies_)),
       started_(std::exchange(other.started_, false)) {}
 
 Api& Api::operator=(Api&& other) noexcept {
@@ -39,6 +42,7 @@ Api& Api::operator=(Api&& other) noexcept {
     close();
     table_ = other.table_;
     api_ = std::exchange(other.api_, nullptr);
+    latencies_ = std::move(other.latencies_);
     started_ = std::exchange(other.started_, false);
   }
   return *this;
@@ -47,14 +51,14 @@ Api& Api::operator=(Api&& other) noexcept {
 Status Api::start() {
   KVS_ASSERT(is_open() && !started_);
   CallError error;
-  kvs_status status = table_->start(api_, error.raw());
+  kvs_status status = latencies_->start.measure(table_->start, api_, error.raw());
   started_ = status == KVS_OK;
   return error.status(status, "api.start");
 }
 
 void Api::stop() {
   KVS_ASSERT(is_open());
-  if (std::exchange(started_, false)) table_->stop(api_);
+  if (std::exchange(started_, false)) latencies_->stop.measure(table_->stop, api_);
 }
 
 void Api::close() {
@@ -66,7 +70,8 @@ void Api::close() {
 Result<std::string> Api::bound_address() const {
   KVS_ASSERT(is_open());
   std::string address;
-  kvs_status status = table_->bound_address(api_, append_sink, &address);
+  kvs_status status =
+      latencies_->bound_address.measure(table_->bound_address, api_, append_sink, &address);
   if (status != KVS_OK) return CallError().status(status, "api.bound_address");
   return address;
 }

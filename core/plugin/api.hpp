@@ -1,11 +1,13 @@
 // C++ wrapper for kvstore.api/1: a front end that serves clients.
 #pragma once
 
+#include <memory>
 #include <string>
 
 #include <kvstore/abi/api.h>
 
 #include "base/status.hpp"
+#include "plugin/metric.hpp"
 #include "plugin/options.hpp"
 
 namespace kvstore::plugin {
@@ -41,10 +43,18 @@ class Api {
   Result<std::string> bound_address() const;
 
  private:
-  Api(const kvs_api_api* table, kvs_api* api) : table_(table), api_(api) {}
+  struct Latencies {
+    CallLatency start, stop, bound_address;
+  };
+
+  Api(const kvs_api_api* table, kvs_api* api, const PluginCalls& calls)
+      : table_(table),
+        api_(api),
+        latencies_(new Latencies{{calls, "start"}, {calls, "stop"}, {calls, "bound_address"}}) {}
 
   const kvs_api_api* table_ = nullptr;
   kvs_api* api_ = nullptr;
+  std::unique_ptr<const Latencies> latencies_;
   bool started_ = false;
 };
 

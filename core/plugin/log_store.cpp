@@ -25,15 +25,20 @@ kvs_status deliver_entry(void* ctx, const kvs_entry* entry) noexcept {
 
 struct LogStore::Handle {
   Handle(const kvs_log_api* t, const kvs_host* host, const std::string& plugin)
-      : table(t),
-        contract(host, plugin, "log"),
-        write_latency(host, plugin, "log", "write"),
-        read_latency(host, plugin, "log", "read") {}
+      : table(t), contract(host, plugin, "log"), calls(host, plugin, "log") {}
 
   const kvs_log_api* table;
   kvs_log* log = nullptr;
   const Contract contract;
-  const CallLatency write_latency, read_latency;
+  const PluginCalls calls;
+  const CallLatency open_latency{calls, "open"};
+  const CallLatency write_latency{calls, "write"};
+  const CallLatency compact_latency{calls, "compact"};
+  const CallLatency reset_latency{calls, "reset"};
+  const CallLatency state_latency{calls, "state"};
+  const CallLatency read_latency{calls, "read"};
+  const CallLatency term_latency{calls, "term"};
+  const CallLatency stats_latency{calls, "stats"};
   Exclusive writer;
 };
 
@@ -42,8 +47,10 @@ Result<LogStore> LogStore::open(const kvs_log_api* table, const kvs_host* host,
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<Handle>(table, host, instance.plugin);
   CallError error;
-  kvs_status status = open_storage(&handle->table, host, options, instance.checked,
-                                   handle->contract, &handle->log, error.raw());
+  kvs_status status = handle->open_latency.measure([&] {
+    return open_storage(&handle->table, host, options, instance.checked, handle->contract,
+                        &handle->log, error.raw());
+  });
   if (status != KVS_OK) return error.status(status, "log.open");
   LogStore store;
   store.handle_ = std::move(handle);
@@ -91,14 +98,18 @@ Status LogStore::compact(kvs_log_id upto) {
   KVS_ASSERT(is_open());
   Exclusive::Scope exclusive(handle_->writer);
   CallError error;
-  return error.status(handle_->table->compact(handle_->log, &upto, error.raw()), "log.compact");
+  return error.status(
+      handle_->compact_latency.measure(handle_->table->compact, handle_->log, &upto, error.raw()),
+      "log.compact");
 }
 
 Status LogStore::reset(kvs_log_id base) {
   KVS_ASSERT(is_open());
   Exclusive::Scope exclusive(handle_->writer);
   CallError error;
-  return error.status(handle_->table->reset(handle_->log, &base, error.raw()), "log.reset");
+  return error.status(
+      handle_->reset_latency.measure(handle_->table->reset, handle_->log, &base, error.raw()),
+      "log.reset");
 }
 
 Result<kvs_log_state> LogStore::state() const {
@@ -106,7 +117,8 @@ Result<kvs_log_state> LogStore::state() const {
   kvs_log_state state{};
   state.struct_size = sizeof state;
   CallError error;
-  kvs_status status = handle_->table->state(handle_->log, &state, error.raw());
+  kvs_status status =
+      handle_->state_latency.measure(handle_->table->state, handle_->log, &state, error.raw());
   if (status != KVS_OK) return error.status(status, "log.state");
   // Recovery truncates the log based on this state, so validate it even without the proxy.
   if (std::string violation = log_state_violation(state); !violation.empty()) {
@@ -130,7 +142,8 @@ Result<uint64_t> LogStore::term(uint64_t index) const {
   KVS_ASSERT(is_open());
   uint64_t term = 0;
   CallError error;
-  kvs_status status = handle_->table->term(handle_->log, index, &term, error.raw());
+  kvs_status status =
+      handle_->term_latency.measure(handle_->table->term, handle_->log, index, &term, error.raw());
   if (status != KVS_OK) return error.status(status, "log.term");
   return term;
 }
@@ -138,7 +151,8 @@ Result<uint64_t> LogStore::term(uint64_t index) const {
 Result<std::string> LogStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;
-  kvs_status status = handle_->table->stats(handle_->log, append_sink, &json);
+  kvs_status status =
+      handle_->stats_latency.measure(handle_->table->stats, handle_->log, append_sink, &json);
   if (status != KVS_OK) return CallError().status(status, "log.stats");
   return json;
 }

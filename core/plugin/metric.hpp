@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <limits>
 #include <string>
+#include <type_traits>
 
 #include <kvstore/abi/host.h>
 
@@ -50,28 +51,52 @@ inline std::string plugin_labels(const std::string& plugin, const char* interfac
   return "interface=\"" + std::string(interface) + "\",plugin=\"" + plugin + '"';
 }
 
+// The calls of one plugin instance.
+struct PluginCalls {
+  PluginCalls(const kvs_host* h, const std::string& plugin, const char* interface)
+      : host(h), labels(plugin_labels(plugin, interface)) {}
+
+  Metric seconds(const char* call) const {
+    return {host_metrics(host), KVS_METRIC_HISTOGRAM, "kvstore_plugin_call_seconds",
+            "Duration of plugin calls.", labels + ",call=\"" + call + '"'};
+  }
+
+  const kvs_host* host;
+  std::string labels;
+};
+
 // One series of kvstore_plugin_call_seconds, measured on the host's clock. [any-thread]
 class CallLatency {
  public:
-  CallLatency(const kvs_host* host, const std::string& plugin, const char* interface,
-              const char* call)
-      : host_(host),
-        seconds_(host_metrics(host), KVS_METRIC_HISTOGRAM, "kvstore_plugin_call_seconds",
-                 "Duration of plugin calls.",
-                 plugin_labels(plugin, interface) + ",call=\"" + call + '"') {}
+  // `group` names a second series, which sums up several calls.
+  CallLatency(const PluginCalls& calls, const char* call, const char* group = nullptr)
+      : host_(calls.host),
+        seconds_(calls.seconds(call)),
+        group_seconds_(group != nullptr ? calls.seconds(group) : Metric()) {}
 
   // Returns function(args...) and records its duration.
   template <typename Function, typename... Args>
-  kvs_status measure(Function function, Args... args) const {
+  auto measure(Function function, Args... args) const {
     const uint64_t begin_ns = host_->now_ns(host_);
-    const kvs_status status = function(args...);
-    seconds_.observe(static_cast<double>(host_->now_ns(host_) - begin_ns) * 1e-9);
-    return status;
+    if constexpr (std::is_void_v<decltype(function(args...))>) {
+      function(args...);
+      record(begin_ns);
+    } else {
+      const kvs_status status = function(args...);
+      record(begin_ns);
+      return status;
+    }
   }
 
  private:
+  void record(uint64_t begin_ns) const {
+    const double seconds = static_cast<double>(host_->now_ns(host_) - begin_ns) * 1e-9;
+    seconds_.observe(seconds);
+    group_seconds_.observe(seconds);
+  }
+
   const kvs_host* host_;
-  Metric seconds_;
+  Metric seconds_, group_seconds_;
 };
 
 }  // namespace kvstore::plugin

@@ -15,16 +15,26 @@ namespace kvstore::plugin {
 
 struct StateHandle {
   StateHandle(const kvs_state_api* t, const kvs_host* host, const std::string& plugin)
-      : table(t),
-        contract(host, plugin, "state"),
-        write_latency(host, plugin, "state", "write"),
-        sync_latency(host, plugin, "state", "sync"),
-        read_latency(host, plugin, "state", "read") {}
+      : table(t), contract(host, plugin, "state"), calls(host, plugin, "state") {}
 
   const kvs_state_api* table;
   kvs_state* state = nullptr;
   const Contract contract;
-  const CallLatency write_latency, sync_latency, read_latency;
+  const PluginCalls calls;
+  const CallLatency open_latency{calls, "open"};
+  const CallLatency write_latency{calls, "write"};
+  const CallLatency sync_latency{calls, "sync"};
+  const CallLatency get_many_latency{calls, "get_many", "read"};
+  const CallLatency view_get_latency{calls, "view_get", "read"};
+  const CallLatency iter_open_latency{calls, "iter_open", "read"};
+  const CallLatency iter_next_latency{calls, "iter_next", "read"};
+  const CallLatency iter_seek_latency{calls, "iter_seek", "read"};
+  const CallLatency view_open_latency{calls, "view_open"};
+  const CallLatency view_applied_latency{calls, "view_applied"};
+  const CallLatency restore_begin_latency{calls, "restore_begin"};
+  const CallLatency restore_put_latency{calls, "restore_put"};
+  const CallLatency restore_commit_latency{calls, "restore_commit"};
+  const CallLatency stats_latency{calls, "stats"};
   std::function<bool()> release_view;
   std::atomic<int> children{0};  // open views and restores
   Exclusive writer;
@@ -112,9 +122,9 @@ class StateCursor final : public kv::Cursor {
     if (++position_ < count_) return true;
     uint32_t count = 0;
     CallError error;
-    kvs_status status = state_->read_latency.measure(state_->table->iter_next, iter_, pairs_.data(),
-                                                     static_cast<uint32_t>(batch_pairs_),
-                                                     prefetch_.bytes_max, &count, error.raw());
+    kvs_status status = state_->iter_next_latency.measure(
+        state_->table->iter_next, iter_, pairs_.data(), static_cast<uint32_t>(batch_pairs_),
+        prefetch_.bytes_max, &count, error.raw());
     if (status == KVS_E_END) return false;
     if (status != KVS_OK) return error.status(status, "state.iter_next");
     position_ = 0;
@@ -132,7 +142,7 @@ class StateCursor final : public kv::Cursor {
     kvs_slice raw = to_slice(key);
     CallError error;
     kvs_status status =
-        state_->read_latency.measure(state_->table->iter_seek, iter_, &raw, error.raw());
+        state_->iter_seek_latency.measure(state_->table->iter_seek, iter_, &raw, error.raw());
     return error.status(status, "state.iter_seek");
   }
 
@@ -151,7 +161,8 @@ Result<kv::AppliedMark> StateView::applied() {
   kvs_log_id at{};
   std::string meta;
   CallError error;
-  kvs_status status = state_->table->view_applied(view_, &at, append_sink, &meta, error.raw());
+  kvs_status status = state_->view_applied_latency.measure(state_->table->view_applied, view_, &at,
+                                                           append_sink, &meta, error.raw());
   if (status != KVS_OK) return error.status(status, "state.view_applied");
   return kv::AppliedMark{at.term, at.index, std::move(meta)};
 }
@@ -160,8 +171,8 @@ Status StateView::get(uint32_t table, Bytes key, const kv::GetSink& sink) {
   kvs_slice raw = to_slice(key);
   CallError error;
   kvs_status status =
-      state_->read_latency.measure(state_->table->view_get, view_, table, &raw, deliver_value,
-                                   const_cast<kv::GetSink*>(&sink), error.raw());
+      state_->view_get_latency.measure(state_->table->view_get, view_, table, &raw, deliver_value,
+                                       const_cast<kv::GetSink*>(&sink), error.raw());
   return error.status(status, "state.view_get");
 }
 
@@ -193,7 +204,7 @@ Result<kvs_iter*> StateView::open_iterator(const kv::ScanOptions& options) {
   kvs_iter* iter = nullptr;
   CallError error;
   kvs_status status =
-      state_->read_latency.measure(state_->table->iter_open, view_, &raw, &iter, error.raw());
+      state_->iter_open_latency.measure(state_->table->iter_open, view_, &raw, &iter, error.raw());
   status = state_->contract.check_handle("iter_open", status, iter, error.raw());
   if (status != KVS_OK) return error.status(status, "state.iter_open");
   return iter;
@@ -222,9 +233,10 @@ Restore& Restore::operator=(Restore&& other) noexcept {
 Status Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
   KVS_ASSERT(restore_ != nullptr);
   CallError error;
-  return error.status(state_->table->restore_put(restore_, table, pairs.data(),
-                                                 static_cast<uint32_t>(pairs.size()), error.raw()),
-                      "state.restore_put");
+  return error.status(
+      state_->restore_put_latency.measure(state_->table->restore_put, restore_, table, pairs.data(),
+                                          static_cast<uint32_t>(pairs.size()), error.raw()),
+      "state.restore_put");
 }
 
 Status Restore::commit(const kv::AppliedMark& mark) {
@@ -232,8 +244,8 @@ Status Restore::commit(const kv::AppliedMark& mark) {
   Exclusive::Scope exclusive(state_->writer);
   kvs_applied applied = raw_applied(mark);
   CallError error;
-  kvs_status status =
-      state_->table->restore_commit(std::exchange(restore_, nullptr), &applied, error.raw());
+  kvs_status status = state_->restore_commit_latency.measure(
+      state_->table->restore_commit, std::exchange(restore_, nullptr), &applied, error.raw());
   --state_->children;
   return error.status(status, "state.restore_commit");
 }
@@ -265,8 +277,10 @@ Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* 
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<StateHandle>(table, host, instance.plugin);
   CallError error;
-  kvs_status status = open_storage(&handle->table, host, options, instance.checked,
-                                   handle->contract, &handle->state, error.raw());
+  kvs_status status = handle->open_latency.measure([&] {
+    return open_storage(&handle->table, host, options, instance.checked, handle->contract,
+                        &handle->state, error.raw());
+  });
   if (status != KVS_OK) return error.status(status, "state.open");
   StateStore store;
   store.handle_ = std::move(handle);
@@ -286,7 +300,7 @@ Status StateStore::get_many(uint32_t table, std::span<const Bytes> keys,
   handle_->keys.clear();
   for (Bytes key : keys) handle_->keys.push_back(to_slice(key));
   CallError error;
-  kvs_status status = handle_->read_latency.measure(
+  kvs_status status = handle_->get_many_latency.measure(
       handle_->table->get_many, handle_->state, table, handle_->keys.data(),
       static_cast<uint32_t>(keys.size()), deliver_found, const_cast<kv::GetManySink*>(&sink),
       error.raw());
@@ -333,7 +347,8 @@ Result<std::unique_ptr<kv::View>> StateStore::open_view() {
   for (int retries = 0;; ++retries) {
     kvs_view* view = nullptr;
     CallError error;
-    kvs_status status = handle_->table->view_open(handle_->state, &view, error.raw());
+    kvs_status status = handle_->view_open_latency.measure(handle_->table->view_open,
+                                                           handle_->state, &view, error.raw());
     status = handle_->contract.check_handle("view_open", status, view, error.raw());
     if (status == KVS_OK) {
       return std::unique_ptr<kv::View>(std::make_unique<StateView>(handle_.get(), view));
@@ -352,7 +367,8 @@ Result<Restore> StateStore::restore() {
   KVS_ASSERT(is_open());
   kvs_restore* restore = nullptr;
   CallError error;
-  kvs_status status = handle_->table->restore_begin(handle_->state, &restore, error.raw());
+  kvs_status status = handle_->restore_begin_latency.measure(handle_->table->restore_begin,
+                                                             handle_->state, &restore, error.raw());
   status = handle_->contract.check_handle("restore_begin", status, restore, error.raw());
   if (status != KVS_OK) return error.status(status, "state.restore_begin");
   return Restore(handle_.get(), restore);
@@ -361,7 +377,8 @@ Result<Restore> StateStore::restore() {
 Result<std::string> StateStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;
-  kvs_status status = handle_->table->stats(handle_->state, append_sink, &json);
+  kvs_status status =
+      handle_->stats_latency.measure(handle_->table->stats, handle_->state, append_sink, &json);
   if (status != KVS_OK) return CallError().status(status, "state.stats");
   return json;
 }

@@ -13,14 +13,24 @@ namespace kvstore::plugin {
 
 struct TransportHandle {
   TransportHandle(const kvs_transport_api* t, const kvs_host* host, const std::string& plugin)
-      : table(t),
-        contract(host, plugin, "transport"),
-        send_latency(host, plugin, "transport", "send") {}
+      : table(t), contract(host, plugin, "transport"), calls(host, plugin, "transport") {}
 
   const kvs_transport_api* table;
   kvs_transport* transport = nullptr;
   const Contract contract;
-  const CallLatency send_latency;
+  const PluginCalls calls;
+  const CallLatency open_latency{calls, "open"};
+  const CallLatency send_latency{calls, "send"};
+  const CallLatency start_latency{calls, "start"};
+  const CallLatency stop_latency{calls, "stop"};
+  const CallLatency set_handshake_latency{calls, "set_hello"};  // its former name
+  const CallLatency bound_address_latency{calls, "bound_address"};
+  const CallLatency stats_latency{calls, "stats"};
+  const CallLatency peer_set_latency{calls, "peer_set"};
+  const CallLatency peer_remove_latency{calls, "peer_remove"};
+  const CallLatency stream_open_latency{calls, "stream_open"};
+  const CallLatency stream_write_latency{calls, "stream_write"};
+  const CallLatency stream_finish_latency{calls, "stream_finish"};
   TransportEvents* events = nullptr;
   kvs_transport_events raw_events{};
   bool started = false;
@@ -126,15 +136,16 @@ Status TxStream::write(Bytes chunk, uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
   kvs_slice raw = to_slice(chunk);
   CallError error;
-  return error.status(transport_->table->stream_write(stream_, &raw, timeout_ms, error.raw()),
+  return error.status(transport_->stream_write_latency.measure(
+                          transport_->table->stream_write, stream_, &raw, timeout_ms, error.raw()),
                       "transport.stream_write");
 }
 
 Status TxStream::finish(uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
   CallError error;
-  kvs_status status =
-      transport_->table->stream_finish(std::exchange(stream_, nullptr), timeout_ms, error.raw());
+  kvs_status status = transport_->stream_finish_latency.measure(
+      transport_->table->stream_finish, std::exchange(stream_, nullptr), timeout_ms, error.raw());
   --transport_->streams;
   return error.status(status, "transport.stream_finish");
 }
@@ -178,8 +189,10 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
   raw.events = &handle->raw_events;
 
   CallError error;
-  kvs_status status = open_instance(&handle->table, host, raw, instance.checked, handle->contract,
-                                    &handle->transport, error.raw());
+  kvs_status status = handle->open_latency.measure([&] {
+    return open_instance(&handle->table, host, raw, instance.checked, handle->contract,
+                         &handle->transport, error.raw());
+  });
   if (status != KVS_OK) return error.status(status, "transport.open");
   Transport transport;
   transport.handle_ = std::move(handle);
@@ -189,14 +202,16 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
 Status Transport::start() {
   KVS_ASSERT(is_open() && !handle_->started);
   CallError error;
-  kvs_status status = handle_->table->start(handle_->transport, error.raw());
+  kvs_status status =
+      handle_->start_latency.measure(handle_->table->start, handle_->transport, error.raw());
   handle_->started = status == KVS_OK;
   return error.status(status, "transport.start");
 }
 
 void Transport::stop() {
   KVS_ASSERT(is_open());
-  if (std::exchange(handle_->started, false)) handle_->table->stop(handle_->transport);
+  if (std::exchange(handle_->started, false))
+    handle_->stop_latency.measure(handle_->table->stop, handle_->transport);
 }
 
 void Transport::close() {
@@ -210,14 +225,16 @@ void Transport::close() {
 Status Transport::set_handshake(Bytes handshake) {
   KVS_ASSERT(is_open());
   kvs_slice raw = to_slice(handshake);
-  return CallError().status(handle_->table->set_handshake(handle_->transport, &raw),
+  return CallError().status(handle_->set_handshake_latency.measure(handle_->table->set_handshake,
+                                                                   handle_->transport, &raw),
                             "transport.set_handshake");
 }
 
 Result<std::string> Transport::bound_address() const {
   KVS_ASSERT(is_open());
   std::string address;
-  kvs_status status = handle_->table->bound_address(handle_->transport, append_sink, &address);
+  kvs_status status = handle_->bound_address_latency.measure(
+      handle_->table->bound_address, handle_->transport, append_sink, &address);
   if (status != KVS_OK) return CallError().status(status, "transport.bound_address");
   return address;
 }
@@ -225,7 +242,8 @@ Result<std::string> Transport::bound_address() const {
 Result<std::string> Transport::stats() const {
   KVS_ASSERT(is_open());
   std::string json;
-  kvs_status status = handle_->table->stats(handle_->transport, append_sink, &json);
+  kvs_status status =
+      handle_->stats_latency.measure(handle_->table->stats, handle_->transport, append_sink, &json);
   if (status != KVS_OK) return CallError().status(status, "transport.stats");
   return json;
 }
@@ -237,14 +255,16 @@ Status Transport::peer_set(kvs_node_id id, Bytes address) {
   peer.id = id;
   peer.address = to_slice(address);
   CallError error;
-  return error.status(handle_->table->peer_set(handle_->transport, &peer, error.raw()),
+  return error.status(handle_->peer_set_latency.measure(handle_->table->peer_set,
+                                                        handle_->transport, &peer, error.raw()),
                       "transport.peer_set");
 }
 
 Status Transport::peer_remove(kvs_node_id id) {
   KVS_ASSERT(is_open() && id != 0);
   CallError error;
-  return error.status(handle_->table->peer_remove(handle_->transport, id, error.raw()),
+  return error.status(handle_->peer_remove_latency.measure(handle_->table->peer_remove,
+                                                           handle_->transport, id, error.raw()),
                       "transport.peer_remove");
 }
 
@@ -277,8 +297,9 @@ Result<TxStream> Transport::stream_open(kvs_node_id to, Bytes header, uint64_t t
   kvs_slice raw = to_slice(header);
   kvs_tx_stream* stream = nullptr;
   CallError error;
-  kvs_status status = handle_->table->stream_open(handle_->transport, to, &raw, total_bytes,
-                                                  timeout_ms, &stream, error.raw());
+  kvs_status status =
+      handle_->stream_open_latency.measure(handle_->table->stream_open, handle_->transport, to,
+                                           &raw, total_bytes, timeout_ms, &stream, error.raw());
   status = handle_->contract.check_handle("stream_open", status, stream, error.raw());
   if (status != KVS_OK) return error.status(status, "transport.stream_open");
   return TxStream(handle_.get(), stream);

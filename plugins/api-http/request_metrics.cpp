@@ -12,7 +12,7 @@ constexpr std::string_view kNoRoute = "none";
 constexpr size_t kErrorCodesMax = 100;
 constexpr const char* kOtherErrors = "other";
 
-// Returns the label of the route's latency histogram, or null if the route is not timed.
+// Returns the label `kind` of the route's latency histogram, or null if it has none.
 const char* latency_kind(const Route& route) {
   // A login waits for a password hash, which says nothing about the speed of writes.
   if (route.route_class == RouteClass::kWaiting || route.name == "login") return "administration";
@@ -41,11 +41,11 @@ void RequestMetrics::add_route(const Route* route, std::string_view name) {
   by_route_[route] = &series;
   series.labels = route_labels(name);
   const char* kind = route != nullptr ? latency_kind(*route) : nullptr;
-  if (kind == nullptr) return;
-  const std::string labels = "api=\"" + instance_ + "\",kind=\"" + kind + "\"";
+  const std::string labels =
+      kind != nullptr ? series.labels + ",kind=\"" + kind + "\"" : series.labels;
   metrics_->series(metrics_->ctx, KVS_METRIC_HISTOGRAM, "kvstore_http_request_seconds",
                    "Time from receiving a request header to sending the response.", labels.c_str(),
-                   &series.seconds.emplace());
+                   &series.seconds);
 }
 
 uint64_t RequestMetrics::requests_of(Series& series, int http_status) {
@@ -86,8 +86,7 @@ void RequestMetrics::count(const Route* route, int http_status, const std::strin
   if (found == by_route_.end()) return;
   Series& series = *found->second;
   metrics_->add(metrics_->ctx, requests_of(series, http_status), 1);
-  if (!series.seconds) return;
-  metrics_->observe(metrics_->ctx, *series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
+  metrics_->observe(metrics_->ctx, series.seconds, static_cast<double>(elapsed_ns) * 1e-9);
 }
 
 void RequestMetrics::count_background(int http_status, const std::string& error_code) {

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <string_view>
 
@@ -21,8 +20,8 @@ inline constexpr std::string_view kBackgroundRoute = "background";
 
 // Exports these metrics:
 // - kvstore_http_requests_total{api,route,code="200"}
-// - kvstore_http_request_seconds{api,kind}: from the end of the request header to the last byte of
-//   the response
+// - kvstore_http_request_seconds{api,route,kind}: from the end of the request header to the last
+//   byte of the response
 // - kvstore_http_errors_total{api,error="not_leader"}
 //
 // The series for a status or an error code is created on first use. Does nothing if the host has no
@@ -41,7 +40,7 @@ class RequestMetrics {
   struct Series {
     std::string labels;
     std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
-    std::optional<uint64_t> seconds;  // shared by the routes of one kind; empty: not timed
+    uint64_t seconds = 0;
   };
   std::string route_labels(std::string_view name) const;
   void add_route(const Route* route, std::string_view name);

@@ -136,7 +136,16 @@ TEST_CASE("idle-scrape-is-small-and-complete") {
       scrape = cluster[i].http("GET", "/metrics").body;
       return matches(scrape, R"((kvstore_peer_info)(\{.*\}))").size() == 2;
     });
-    CHECK(std::ranges::count(scrape, '\n') < 450);
+    // Two histograms have a series for each route and for each plugin call.
+    size_t histogram_lines = 0, other_lines = 0;
+    std::istringstream lines(scrape);
+    for (std::string line; std::getline(lines, line);) {
+      const bool is_histogram = line.starts_with("kvstore_http_request_seconds_") ||
+                                line.starts_with("kvstore_plugin_call_seconds_");
+      ++(is_histogram ? histogram_lines : other_lines);
+    }
+    CHECK(histogram_lines < 2400);
+    CHECK(other_lines < 342);
     check_queries("/deploy/alerts.yml", scrape);
     check_queries("/deploy/grafana-dashboard.json", scrape);
   }

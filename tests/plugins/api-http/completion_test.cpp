@@ -276,7 +276,9 @@ TEST_CASE("responses carry revision, term and node, and are counted") {
                "kvstore_http_requests_total{api=\"http-test\",route=\"kv_put\","
                "code=\"200\"}") == 1;
   });
-  CHECK(f.host.metric("kvstore_http_request_seconds{api=\"http-test\",kind=\"write\"}") == 1);
+  CHECK(f.host.metric(
+            "kvstore_http_request_seconds{api=\"http-test\",route=\"kv_put\",kind=\"write\"}") ==
+        1);
 }
 
 }  // namespace kvstore::api_http_test::completion_test
