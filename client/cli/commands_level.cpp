@@ -2,7 +2,6 @@
 #include "auth_request.hpp"
 #include "command.hpp"
 #include "exit_code.hpp"
-#include "lib/caller.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -20,33 +19,16 @@ int run_level_status(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
-// The library has no public call for this route.
-client::Result<client::Response> request_raise(const client::ClientOptions& options) {
-  const auto shared = client::SharedState::create(options);
-  if (!shared) return shared.error();
-  std::vector<client::Endpoint> servers;
-  for (const std::string& server : options.servers) {
-    auto endpoint = client::parse_endpoint(server, !options.tls.empty());
-    if (!endpoint) return endpoint.error();
-    servers.push_back(std::move(*endpoint));
-  }
-  client::Call call;
-  call.request.method = "POST";
-  call.request.target = "/api/v1/admin/raise-level";
-  call.is_write = true;
-  return client::Caller(std::move(servers), *shared, options).run(call);
-}
-
-int run_level_raise(const Options& options, client::Client&, Io& io) {
-  const auto response = request_raise(options.client_options());
+int run_level_raise(const Options& options, client::Client& client, Io& io) {
+  const auto response = client.raise_feature_level();
   if (!response) return fail(options, io, response.error());
-  const Json document = Json::parse(response->http.body, nullptr, false);
+  const Json document = Json::parse(*response, nullptr, false);
   if (!document.contains("feature_level")) {
     return fail(options, io,
                 {client::ErrorKind::kUnknownOutcome, "malformed_response",
                  "the response has no feature level (is it a kvstore server?)"});
   }
-  if (options.format == Format::kJson) return print_json_text(options, io, response->http.body);
+  if (options.format == Format::kJson) return print_json_text(options, io, *response);
   io.out << "OK feature level " << field_text(document, "feature_level") << " (was "
          << field_text(document, "previous") << ")\n";
   return kExitDone;

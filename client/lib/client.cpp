@@ -338,6 +338,12 @@ Result<ResponseInfo> Client::transfer_leader(const std::string& name) {
   return response->info;
 }
 
+Result<std::string> Client::raise_feature_level() {
+  auto response = impl_->run(write_call("POST", kApi + "/admin/raise-level"));
+  if (!response) return response.error();
+  return std::move(response->http.body);
+}
+
 Result<Health> Client::health() {
   Call call = read_call(kApi + "/health");
   call.accepted_status = 503;

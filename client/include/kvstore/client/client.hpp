@@ -149,6 +149,10 @@ class Client {
   // Transfers leadership to `name` and waits until it is the leader.
   Result<ResponseInfo> transfer_leader(const std::string& name);
 
+  // Raises a held feature level, which cannot be undone.  Returns a JSON document with
+  // "feature_level" and "previous".  Fails unless all members are connected and upgraded.
+  Result<std::string> raise_feature_level();
+
   // Returns the health of the first server that responds.  An unhealthy server is not an error.
   Result<Health> health();
 
