@@ -148,11 +148,25 @@ def test_a_refused_start_changes_no_file():
             refuses(node, "it was lost")
 
 
-def test_the_feature_level_is_recorded_outside_the_stores():
+def test_a_held_level_rises_only_on_request():
+    def recorded_level():
+        return json.loads(Path("data/node.json").read_text()).get("feature_level")
     with unpacked("790e437/log-leveldb-state-leveldb") as expected:
-        with FixtureNode(expected["server_args"]).running():
-            wait_for("the level", lambda: json.loads(Path("data/node.json").read_text())
-                     .get("feature_level", 0) >= 7)
+        node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
+        client = [CLIENT, "--server", f"127.0.0.1:{node.http_port}"]
+        with node.running():
+            check_contents(node, expected)
+            check_writes(node, expected)
+        with node.running():
+            node.wait_ready()
+            run(*client, "put", "key", "value")
+            status, error = node.http("PUT", "/api/v1/namespaces/a", {"keys_max": 1})
+            assert status == 501 and b"feature-level raise" in error, (status, error)
+            equal((node.status()["feature_level"], recorded_level()), (3, None))
+            highest = node.status()["feature_level_max"]
+            equal(run(*client, "feature-level", "raise"), f"OK feature level {highest} (was 3)\n")
+            equal(node.http("PUT", "/api/v1/namespaces/a", {"keys_max": 1})[0], 200)
+            wait_for("the level in node.json", lambda: recorded_level() == highest)
 
 
 def test_a_newer_restore_plan_is_refused():
