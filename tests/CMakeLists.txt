@@ -44,6 +44,7 @@ if(TARGET kvstore-server)
   kvs_python_tests(backup backup PROPERTIES RESOURCE_LOCK product COST 80)
   kvs_python_tests(docs docs PROPERTIES RESOURCE_LOCK product COST 80)
   add_subdirectory(package)
+  add_subdirectory(releases/clients)
 endif()
 
 # Under a sanitizer, tests are not optimised, except for those that compute much.

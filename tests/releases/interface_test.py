@@ -1,0 +1,94 @@
+"""Goal: programs written against a release work with today's version.
+
+Method: compares today's interface with the recorded ones, runs a C++ program of each release, and
+checks the effect of former names on a real server.  See interfaces/README.md.
+"""
+import re
+import socket
+import subprocess
+from pathlib import Path
+
+from harness import BUILD, MIB, TIMEOUT, Cluster, equal, free_port, wait_for
+from interface_list import FOLDER, from_text, list_interface, to_text
+
+RECORDS = sorted((FOLDER / "interfaces").glob("*.txt"))
+
+# Patterns for "SUBJECT | ITEM" that may be gone, with the reasons.  docs/upgrade.md names each.
+EXCEPTIONS = {
+    r"metric kvstore_http_parked_(requests|requests_limit|total) \| .*":
+        "no request holds a thread, so none is parked; kvstore_http_requests_open counts them",
+}
+
+
+def test_nothing_is_gone():
+    today, unused = list_interface(), set(EXCEPTIONS)
+    assert RECORDS
+    report = ""
+    for record in RECORDS:
+        gone = from_text(record.read_text()) - today
+        for pattern in EXCEPTIONS:
+            if excepted := {entry for entry in gone if re.fullmatch(pattern, " | ".join(entry))}:
+                gone -= excepted
+                unused.discard(pattern)
+        if gone:
+            report += f"\ngone since {record.stem}:\n{to_text(gone)}"
+    assert not report, report
+    assert not unused, f"exceptions that match nothing: {unused}"
+
+
+def test_client_programs():
+    assert RECORDS
+    for record in RECORDS:
+        with Cluster() as (node,):
+            subprocess.run([BUILD / f"bin/client_of_{record.stem}", f"http://127.0.0.1:{node.http_port}"],
+                           check=True, timeout=4 * TIMEOUT)
+
+
+def test_former_options():
+    http = {"threads": 8, "work_threads": 20, "max_parked_requests": 77, "max_data_requests": 5,
+            "max_parked_bytes": MIB}
+    transport = {"hello_timeout_ms": 100, "handshake_timeout_ms": 60_000}
+    with Cluster(settings={"apis.0.options": http, "transport.options": transport}) as (node,):
+        def workers():
+            files = Path(f"/proc/{node.process.pid}/task").glob("*/comm")
+            return [file.read_text() for file in files].count("http-work\n")
+        wait_for("the work threads", lambda: workers() == 8)
+        equal(node.metric('kvstore_http_requests_open_limit{api="api-http",class="data"}'), 77)
+
+        # Each upload reserves 2 MiB while the server waits for its body.
+        uploads = [node.connect(node.http_port) for _ in range(8)]
+        for upload in uploads:
+            upload.request("PUT", "/api/v1/kv/large", headers={"Content-Length": 8 * MIB})
+        wait_for("the uploads",
+                 lambda: node.metric('kvstore_http_requests_open{api="api-http",class="data"}') == 8)
+        status, body = node.http("PUT", "/api/v1/kv/large", bytes(100_000))
+        assert status == 429 and str(16 * MIB).encode() in body, (status, body)
+        for upload in uploads:
+            upload.close()
+
+        host, port = node.raft_address.split(":")
+        with socket.create_connection((host, int(port)), timeout=30) as silent:
+            equal(silent.recv(1), b"")
+
+
+def test_member_add_prints_ok_pending():
+    with Cluster() as (node,):
+        lines = subprocess.check_output(
+            [BUILD / "bin/kvstore-client", "--server", f"127.0.0.1:{node.http_port}",
+             "member", "add", "late", f"127.0.0.1:{free_port()}"], text=True).splitlines()
+        equal(lines[0].split()[:3], ["OK", "late", "pending"])
+        assert lines[1].startswith("late is admitted and will join once this is resolved: "), lines
+
+
+def test_latencies_by_route_and_call():
+    with Cluster() as (node,):
+        node.http("PUT", "/api/v1/kv/k", b"v")
+        node.http("GET", "/api/v1/kv/k")
+        node.http("GET", "/health")
+        for labels in 'kind="write",route="kv_put"', 'kind="read",route="kv_get"', 'route="health"':
+            series = f'kvstore_http_request_seconds_count{{api="api-http",{labels}}}'
+            wait_for(series, lambda: node.metric(series) == 1)  # noqa: B023
+        for call in ("log.open", "log.state", "state.open", "state.view_open", "state.view_get",
+                     "state.read", "transport.open", "transport.start", "api.open", "api.start"):
+            interface, name = call.split(".")
+            assert node.metric(f'kvstore_plugin_call_seconds_count{{call="{name}",interface="{interface}"'), call
