@@ -246,17 +246,18 @@ class Converter {
 
   Result<uint32_t> find_change(uint64_t revision, const OldChange& wanted) {
     const std::pair order{revision, crc32c(0, wanted.key)};
-    for (const IndexedChange& candidate : std::ranges::equal_range(changes_, order, {}, order_of)) {
+    for (auto candidate = std::ranges::lower_bound(changes_, order, {}, order_of);
+         candidate != changes_.end() && order_of(*candidate) == order; ++candidate) {
       bool matches = false;
-      const Status read = view_.get(kv::kTableChanges, kv::change_key({revision, candidate.number}),
-                                    [&](Bytes bytes) {
-                                      const Result<OldChange> change = decode_old_change(bytes);
-                                      matches = change && change->key == wanted.key &&
-                                                change->had_before == wanted.had_before &&
-                                                change->has_after == wanted.has_after;
-                                    });
+      const Status read = view_.get(
+          kv::kTableChanges, kv::change_key({revision, candidate->number}), [&](Bytes bytes) {
+            const Result<OldChange> change = decode_old_change(bytes);
+            matches = change && change->key == wanted.key &&
+                      change->had_before == wanted.had_before &&
+                      change->has_after == wanted.has_after;
+          });
       if (!read.ok()) return read;
-      if (matches) return candidate.number;
+      if (matches) return candidate->number;
     }
     return corrupt(fmt::format("a change of revision {} is missing", revision));
   }
