@@ -35,9 +35,9 @@ const char kConfigSchema[] = R"json({
       "default": 1073741824,
       "description": "Maximum total size of the key-value request and response bodies in progress. Only bodies larger than 64 KiB count. Further requests with such bodies receive 429."},
     "max_parked_requests": {"type": "integer", "minimum": 1, "maximum": 65536,
-      "description": "The former name of max_data_requests, which it overrides."},
+      "description": "A former option. Raises max_data_requests to at least this value."},
     "max_parked_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736,
-      "description": "The former name of max_body_bytes, which it overrides. Values below 16 MiB mean 16 MiB."},
+      "description": "A former option. Raises max_body_bytes to at least this value."},
     "max_waiting_requests": {"type": "integer", "minimum": 1, "maximum": 16384, "default": 16,
       "description": "Maximum number of concurrent administrative requests. Further requests receive 429. Capped at 1/16 of max_connections."},
     "max_watches": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 2048,
@@ -95,12 +95,12 @@ Config parse_config(const kvs_slice& config_json) {
   c.max_waiting_requests = options.unsigned_integer("max_waiting_requests", 16, 1, 16384);
   c.max_watches = options.unsigned_integer("max_watches", 2048, 1, 65536);
   c.max_body_bytes = options.unsigned_integer("max_body_bytes", 1ull << 30, 1ull << 24, 1ull << 36);
-  // The former names win, because --print-config adds the defaults of the current ones.
+  // These limited only the requests that had to wait, so they must not lower the total.
   c.max_data_requests =
-      options.unsigned_integer("max_parked_requests", c.max_data_requests, 1, 65536);
-  c.max_body_bytes = std::max<uint64_t>(
-      1ull << 24,
-      options.unsigned_integer("max_parked_bytes", c.max_body_bytes, 1ull << 20, 1ull << 36));
+      std::max(c.max_data_requests, options.unsigned_integer("max_parked_requests", 1, 1, 65536));
+  c.max_body_bytes =
+      std::max(c.max_body_bytes,
+               options.unsigned_integer("max_parked_bytes", 1ull << 20, 1ull << 20, 1ull << 36));
   c.max_key_bytes = options.unsigned_integer("max_key_bytes", 4096, 1, 8192);
   c.max_value_bytes = options.unsigned_integer("max_value_bytes", 64ull << 20, 1, 1ull << 30);
   c.max_list_items = options.unsigned_integer("max_list_items", 10000, 1, 100000);

@@ -46,7 +46,7 @@ def test_client_programs():
 
 def test_former_options():
     http = {"threads": 8, "work_threads": 20, "max_parked_requests": 77, "max_data_requests": 5,
-            "max_parked_bytes": MIB}
+            "max_parked_bytes": 18 * MIB, "max_body_bytes": 16 * MIB}
     transport = {"hello_timeout_ms": 100, "handshake_timeout_ms": 60_000}
     with Cluster(settings={"apis.0.options": http, "transport.options": transport}) as (node,):
         def workers():
@@ -56,19 +56,26 @@ def test_former_options():
         equal(node.metric('kvstore_http_requests_open_limit{api="api-http",class="data"}'), 77)
 
         # Each upload reserves 2 MiB while the server waits for its body.
-        uploads = [node.connect(node.http_port) for _ in range(8)]
+        uploads = [node.connect(node.http_port) for _ in range(9)]
         for upload in uploads:
             upload.request("PUT", "/api/v1/kv/large", headers={"Content-Length": 8 * MIB})
         wait_for("the uploads",
-                 lambda: node.metric('kvstore_http_requests_open{api="api-http",class="data"}') == 8)
+                 lambda: node.metric('kvstore_http_requests_open{api="api-http",class="data"}') == 9)
         status, body = node.http("PUT", "/api/v1/kv/large", bytes(100_000))
-        assert status == 429 and str(16 * MIB).encode() in body, (status, body)
+        assert status == 429 and str(18 * MIB).encode() in body, (status, body)
         for upload in uploads:
             upload.close()
 
         host, port = node.raft_address.split(":")
         with socket.create_connection((host, int(port)), timeout=30) as silent:
             equal(silent.recv(1), b"")
+
+
+def test_former_options_lower_no_limit():
+    limit = 'kvstore_http_requests_open_limit{api="api-http",class="data"}'
+    http = {"max_parked_requests": 4, "max_data_requests": 50}
+    with Cluster(settings={"apis.0.options": http}) as (node,):
+        equal(node.metric(limit), 50)
 
 
 def test_member_add_prints_ok_pending():
