@@ -326,12 +326,21 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
                      const raft::Configuration& configuration) {
   Result<plugin::Restore> restore = state->restore();
   if (!restore) return restore.status();
+  bool has_machine = false;
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
+    has_machine = has_machine || std::ranges::any_of(pairs, [](const wire::SnapshotPair& pair) {
+                    return pair.table == kv::kTableSystem && pair.key == kv::kMachineKey;
+                  });
     return put_renewed(&*restore, file, pairs);
   });
   if (Status s = read_file(file, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
+  }
+  if (!has_machine && file.header.revision == 0) {  // a store that was never written
+    const std::string machine = kv::encode_machine({});
+    const wire::SnapshotPair pair{kv::kTableSystem, kv::kMachineKey, machine};
+    if (Status s = put_renewed(&*restore, file, {&pair, 1}); !s.ok()) return s;
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
   if (Status s = restore->commit({at.term, at.index, configuration.encode()}); !s.ok()) return s;

@@ -15,6 +15,7 @@
 #include "runtime/recovery.hpp"
 #include "runtime/restore_file.hpp"
 #include "server_fixture.hpp"
+#include "support/memory_store.hpp"
 
 namespace kvstore::node::runtime::restore_test {
 namespace {
@@ -120,6 +121,24 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   REQUIRE(a.control("cluster.add", arguments.dump(), 60'000).wait().status == KVS_OK);
   CHECK(b.get("k") == "4");
   CHECK(b.get("once") == "x");
+}
+
+TEST_CASE("the snapshot of a store that was never written is restored with the gap") {
+  wire::SnapshotFileHeader header;
+  header.cluster.fill(1);
+  header.node = 1;
+  header.last = {{1}, {2}};
+  header.members = {{1, "old", "old:1", true}};
+  std::string file = wire::encode_snapshot_file_header(header);
+  test::MemoryView empty(std::make_shared<const test::MemoryData>());
+  wire::SnapshotFrames frames(&empty, wire::snapshot_file_chain(file));
+  while (*frames.next(&file)) {
+  }
+  TestServer a("a");
+  a.options.node.bootstrap = true;
+  place(a.options.data_dir, file);
+  REQUIRE(a.start().ok());
+  CHECK(a.put("k", "1", 20'000).wait().revision == wire::kRevisionGap + 1);
 }
 
 TEST_CASE("a new cluster begins above every revision that the old one may have used") {
