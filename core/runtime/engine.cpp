@@ -26,8 +26,7 @@ void engine_calls_end(void* ctx) noexcept {
 static_assert(sizeof(kvs_engine) == offsetof(kvs_engine, watch_progress) + sizeof(void*),
               "a new engine function must pass its call or its handle's verdict to the Gate");
 
-Engine::Frontend::Frontend(Engine* engine, std::string name)
-    : engine_(engine), name_(std::move(name)) {
+Engine::Frontend::Frontend(std::string name) : name_(std::move(name)) {
   table_.struct_size = sizeof table_;
   table_.ctx = this;
   table_.txn = engine_txn;

@@ -55,9 +55,11 @@ class Engine {
   // The engine table for one front end. Must outlive the front end.
   class Frontend {
    public:
-    Frontend(Engine* engine, std::string name);
+    explicit Frontend(std::string name);
     Frontend(const Frontend&) = delete;
     Frontend& operator=(const Frontend&) = delete;
+    // Call before the front end starts. It may be opened earlier.
+    void attach(Engine* engine) { engine_ = engine; }
     const kvs_engine* table() const { return &table_; }
     Engine& engine() { return *engine_; }
     const std::string& name() const { return name_; }
@@ -68,7 +70,7 @@ class Engine {
     }
 
    private:
-    Engine* engine_;
+    Engine* engine_ = nullptr;
     std::string name_;  // instance name; selects the leader's API address in results
     kvs_engine table_{};
   };

@@ -19,6 +19,7 @@
 #include "runtime/engine.hpp"
 #include "runtime/holdings_file.hpp"
 #include "runtime/identity_file.hpp"
+#include "runtime/listen_check.hpp"
 #include "runtime/log_thread.hpp"
 #include "runtime/node_info.hpp"
 #include "runtime/node_metrics.hpp"
@@ -90,6 +91,7 @@ struct Server::Impl : ObserverPort {
 
   Status load_identity();
   Status open_transport();
+  Status open_apis();
   Status claim_stores();
   Status open_stores();
   void record_feature_level(uint32_t level);
@@ -192,11 +194,8 @@ Status Server::Impl::start_parts() {
   if (Status s = load_identity(); !s.ok()) return s;
   Result<std::vector<raft::Holding>> holdings = read_holdings(options.data_dir);
   if (!holdings) return holdings.status();
-  for (const ApiUse& use : options.apis) {
-    if (Status s = check_can_listen(use.listen_address); !s.ok())
-      return with_role("api", use.plugin, s);
-  }
   if (Status s = open_transport(); !s.ok()) return s;
+  if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = claim_stores(); !s.ok()) return s;
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
@@ -298,7 +297,13 @@ Status Server::Impl::claim_stores() {
   Status s = claim_store<kvs_log_api>(options.data_dir + "/log", options.log, fresh, &log_dir);
   if (!s.ok()) return store_failed("log", options.log, s);
   s = claim_store<kvs_state_api>(options.data_dir + "/state", options.state, fresh, &state_dir);
-  return s.ok() ? s : store_failed("state", options.state, s);
+  if (!s.ok()) return store_failed("state", options.state, s);
+  if (!fresh || restore) return Status();
+  // The mark tells the stores of an interrupted first start from those that lost their node.json.
+  const bool has_stores = !log_dir.is_new() || !state_dir.is_new();
+  if (has_stores && !is_marked_catching_up(options.data_dir))
+    return lacks_identity(options.data_dir);
+  return mark_catching_up(options.data_dir);
 }
 
 Status Server::Impl::open_stores() {
@@ -327,7 +332,6 @@ Status Server::Impl::finish_first_start() {
   }
   if (!fresh) return Status();
   if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
-  if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
@@ -456,10 +460,11 @@ void Server::Impl::start_threads() {
   threads_running = true;
 }
 
-Status Server::Impl::start_apis() {
+Status Server::Impl::open_apis() {
+  ListenCheck addresses;
   for (const ApiUse& use : options.apis) {
-    frontends.push_back(std::make_unique<Engine::Frontend>(engine.get(), use.name));
-    std::string advertise = advertised_address(use, identity.raft_address);
+    frontends.push_back(std::make_unique<Engine::Frontend>(use.name));
+    const std::string advertise = advertised_address(use, identity.raft_address);
     Result<plugin::Api> api = plugin::Api::open(
         static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
         {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
@@ -467,8 +472,19 @@ Status Server::Impl::start_apis() {
     if (!api) return with_role("api", use.plugin, api.status());
     if (Status s = use.plugin.check_opened(); !s.ok()) return s;
     apis.push_back(std::move(*api));
-    if (Status s = apis.back().start(); !s.ok()) return with_role("api", use.plugin, s);
-    Result<std::string> bound = apis.back().bound_address();
+    if (Status s = addresses.add(use.listen_address); !s.ok())
+      return with_role("api", use.plugin, s);
+  }
+  return Status();
+}
+
+Status Server::Impl::start_apis() {
+  for (size_t i = 0; i < apis.size(); ++i) {
+    const ApiUse& use = options.apis[i];
+    frontends[i]->attach(engine.get());
+    if (Status s = apis[i].start(); !s.ok()) return with_role("api", use.plugin, s);
+    std::string advertise = advertised_address(use, identity.raft_address);
+    Result<std::string> bound = apis[i].bound_address();
     if (!bound) return with_role("api", use.plugin, bound.status());
     if (advertise.empty() || port_of(advertise) == "0") {
       advertise = (advertise.empty() ? host_of(use.listen_address) : host_of(advertise)) + ":" +

@@ -2,10 +2,6 @@
 
 #include <tuple>
 
-#include <kvstore/sdk/text/host_port.hpp>
-
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
 #include <fmt/format.h>
 
 namespace kvstore::node::runtime {
@@ -32,24 +28,9 @@ Status check_feature_level(const ServerOptions& options, const IdentityFile& kno
                       known.feature_level, options.node.feature_level_max)};
 }
 
-Status check_can_listen(const std::string& address) {
-  using boost::asio::ip::tcp;
-  const std::optional<sdk::HostPort> parsed = sdk::parse_host_port(address);
-  if (!parsed) return Status();
-  boost::asio::io_context loop(1);
-  boost::system::error_code error;
-  const auto found = tcp::resolver(loop).resolve(parsed->host, std::to_string(parsed->port), error);
-  // With several addresses, the plugin chooses one.
-  if (found.size() != 1) return Status();
-  const tcp::endpoint endpoint = *found.begin();
-  tcp::acceptor probe(loop);
-  probe.open(endpoint.protocol(), error);
-  if (!error) probe.set_option(tcp::acceptor::reuse_address(true), error);
-  if (error) return Status();
-  probe.bind(endpoint, error);
-  if (!error) return Status();
-  return {Code::kIo, fmt::format("cannot listen on {}: {} (errno {})", address, error.message(),
-                                 error.value())};
+Status lacks_identity(const std::string& data_dir) {
+  return invalid(fmt::format(
+      "{} contains data but no node.json: restore that file, or empty the directory", data_dir));
 }
 
 Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,
@@ -60,11 +41,7 @@ Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore&
   if (!mark) return mark.status();
   Result<kvs_log_state> log = log_store.state();
   if (!log) return log.status();
-  if (mark->index == 0 && log->last.index == 0) return Status();
-  return {
-      Code::kInvalid,
-      fmt::format("{} contains data but no node.json: restore that file, or empty the directory",
-                  data_dir)};
+  return mark->index == 0 && log->last.index == 0 ? Status() : lacks_identity(data_dir);
 }
 
 }  // namespace kvstore::node::runtime

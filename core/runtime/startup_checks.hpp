@@ -16,9 +16,8 @@ Status check_engines(const ServerOptions& options, const IdentityFile& known);
 // INCOMPATIBLE if the directory's cluster has a higher feature level than this version supports.
 Status check_feature_level(const ServerOptions& options, const IdentityFile& known);
 
-// IO if no socket can be bound to the address. An API starts only after the stores are open, so its
-// own error would come after files have changed.
-Status check_can_listen(const std::string& address);
+// Returns the error for stores without node.json.
+Status lacks_identity(const std::string& data_dir);
 
 // For a directory without node.json. INVALID if a store contains data.
 Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,

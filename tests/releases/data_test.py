@@ -144,6 +144,11 @@ def test_a_refused_start_changes_no_file():
             for port in (node.http_port, int(node.raft_address.rpartition(":")[2])):
                 with socket.create_server(("127.0.0.1", port)):
                     refuses(node, "Address already in use")
+            refuses(node, "no file index.html", "--set", "apis.0.options.ui_dir=data")
+            refuses(node, "Address already in use", "--set", f"apis.1.listen=localhost:{node.http_port}")
+            Path("data/node.json").rename("node.json")
+            refuses(node, "no node.json")
+            Path("node.json").rename("data/node.json")
             Path("data/state").rename("state")
             refuses(node, "it was lost")
 
