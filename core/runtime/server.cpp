@@ -30,7 +30,7 @@
 #include "runtime/startup_checks.hpp"
 #include "runtime/state_hasher.hpp"
 #include "runtime/state_migration.hpp"
-#include "runtime/storage_directory.hpp"
+#include "runtime/store_opener.hpp"
 #include "runtime/transport_host.hpp"
 #include "runtime/watch_service.hpp"
 #include "runtime/worker.hpp"
@@ -39,31 +39,6 @@ namespace kvstore::node::runtime {
 namespace {
 
 using std::chrono::milliseconds;
-
-Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
-  return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
-}
-
-template <typename Table>
-Status claim_store(const std::string& path, const PluginUse& use, bool may_create,
-                   StorageDirectory* dir) {
-  const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
-  Result<StorageDirectory> claimed = StorageDirectory::claim(
-      path, {use.id, interface_id, static_cast<const Table*>(use.table)->format}, may_create);
-  if (claimed) *dir = std::move(*claimed);
-  return claimed.status();
-}
-
-template <typename Table, typename Store>
-Status open_store(const ServerOptions& options, const PluginUse& use, const KeyringFile& keys,
-                  StorageDirectory* dir, Store* store) {
-  Result<Store> opened = Store::open(static_cast<const Table*>(use.table), use.host,
-                                     {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
-                                     {options.checked, use.id});
-  if (!opened) return opened.status();
-  *store = std::move(*opened);
-  return dir->finish_open();
-}
 
 template <typename Instance>
 void log_statistics(const char* role, const Instance& instance) {
@@ -92,10 +67,7 @@ struct Server::Impl : ObserverPort {
   Status load_identity();
   Status open_transport();
   Status open_apis();
-  Status claim_stores();
-  Status open_stores();
   void record_feature_level(uint32_t level);
-  Status store_failed(const char* role, const PluginUse& plugin, const Status& status) const;
   Status finish_first_start();
   void build_workers();
   Status build_node(std::vector<raft::Holding> holdings);
@@ -144,7 +116,7 @@ struct Server::Impl : ObserverPort {
   std::optional<ServerOptions> restart_options;  // set while a restore is deferred
 
   KeyringFile keys;
-  StorageDirectory log_dir, state_dir;
+  StoreOpener stores;
   plugin::LogStore log_store;
   plugin::StateStore state_store;
   std::unique_ptr<kv::StateMachine> machine;
@@ -196,11 +168,11 @@ Status Server::Impl::start_parts() {
   if (!holdings) return holdings.status();
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
-  if (Status s = claim_stores(); !s.ok()) return s;
+  if (Status s = stores.claim(options, fresh, restore.has_value()); !s.ok()) return s;
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
-  if (Status s = open_stores(); !s.ok()) return s;
+  if (Status s = stores.open(options, keys, &log_store, &state_store); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
   if (Status s = migrate_stores(&log_store, &state_store); !s.ok()) return s;
   if (Status s = build_node(std::move(*holdings)); !s.ok()) return s;
@@ -282,35 +254,6 @@ Status Server::Impl::open_transport() {
   }
   host.set_identity(identity, {});
   return Status();
-}
-
-Status Server::Impl::store_failed(const char* role, const PluginUse& plugin,
-                                  const Status& status) const {
-  const Status error = with_role(role, plugin, status);
-  // Only a directory without node.json may have no store yet.
-  if (status.code() != Code::kNotFound) return error;
-  return {status.code(), error.message() + ": it was lost, and an old copy cannot replace it; " +
-                             rebuild_advice(options.data_dir)};
-}
-
-Status Server::Impl::claim_stores() {
-  Status s = claim_store<kvs_log_api>(options.data_dir + "/log", options.log, fresh, &log_dir);
-  if (!s.ok()) return store_failed("log", options.log, s);
-  s = claim_store<kvs_state_api>(options.data_dir + "/state", options.state, fresh, &state_dir);
-  if (!s.ok()) return store_failed("state", options.state, s);
-  if (!fresh || restore) return Status();
-  // The mark tells the stores of an interrupted first start from those that lost their node.json.
-  const bool has_stores = !log_dir.is_new() || !state_dir.is_new();
-  if (has_stores && !is_marked_catching_up(options.data_dir))
-    return lacks_identity(options.data_dir);
-  return mark_catching_up(options.data_dir);
-}
-
-Status Server::Impl::open_stores() {
-  Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir, &log_store);
-  if (!s.ok()) return store_failed("log", options.log, s);
-  s = open_store<kvs_state_api>(options, options.state, keys, &state_dir, &state_store);
-  return s.ok() ? s : store_failed("state", options.state, s);
 }
 
 // A failure is harmless: the state has the level too.

@@ -6,6 +6,10 @@
 
 namespace kvstore::node::runtime {
 
+Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
+  return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
+}
+
 Status check_engines(const ServerOptions& options, const IdentityFile& known) {
   for (const auto& [role, was, is] :
        {std::tuple{"log", &known.log_plugin, &options.log.id},

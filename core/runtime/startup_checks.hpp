@@ -10,6 +10,9 @@
 
 namespace kvstore::node::runtime {
 
+// Adds the role and the id of a plugin to its error.
+Status with_role(const char* role, const PluginUse& plugin, const Status& status);
+
 // INCOMPATIBLE if other storage plugins wrote the directory.
 Status check_engines(const ServerOptions& options, const IdentityFile& known);
 

@@ -1,0 +1,28 @@
+// Opens the log and the state of a data directory in two steps, so that the formats of both are
+// checked before an engine changes a file.
+#pragma once
+
+#include "base/status.hpp"
+#include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
+#include "runtime/keyring_file.hpp"
+#include "runtime/server.hpp"
+#include "runtime/storage_directory.hpp"
+
+namespace kvstore::node::runtime {
+
+// Lifecycle: claim(), then open(). Close the stores before destroying this object, which holds the
+// locks of their directories.
+class StoreOpener {
+ public:
+  // Changes no existing file. `is_fresh`: there is no node.json, so the stores may be created.
+  // `restores`: they will be filled from a snapshot file.
+  Status claim(const ServerOptions& options, bool is_fresh, bool restores);
+  Status open(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log,
+              plugin::StateStore* state);
+
+ private:
+  StorageDirectory log_dir_, state_dir_;
+};
+
+}  // namespace kvstore::node::runtime
