@@ -19,7 +19,7 @@ Status ListenCheck::add(const std::string& address) {
   boost::system::error_code error;
   const auto found = tcp::resolver(loop).resolve(parsed->host, std::to_string(parsed->port),
                                                  tcp::resolver::numeric_service, error);
-  if (error) return {Code::kIo, fmt::format("cannot listen on {}: {}", address, error.message())};
+  if (error) return Status();  // the plugin may give the name a meaning of its own
   // The plugins prefer IPv4.
   const auto ipv4 = std::find_if(found.begin(), found.end(), [](const auto& entry) {
     return entry.endpoint().address().is_v4();
@@ -27,9 +27,9 @@ Status ListenCheck::add(const std::string& address) {
   const tcp::endpoint endpoint = *(ipv4 != found.end() ? ipv4 : found.begin());
 
   tcp::acceptor probe(loop);
-  probe.open(endpoint.protocol(), error);
-  if (!error) probe.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error) probe.bind(endpoint, error);
+  if (!probe.open(endpoint.protocol(), error) &&
+      !probe.set_option(tcp::acceptor::reuse_address(true), error))
+    error = probe.bind(endpoint, error);
   const auto overlaps = [&](const tcp::endpoint& other) {
     const bool has_wildcard =
         other.address().is_unspecified() || endpoint.address().is_unspecified();

@@ -10,6 +10,7 @@
 #include <kvstore/sdk/plugin.hpp>
 #include <kvstore/sdk/slice.hpp>
 
+#include "net/listener.hpp"
 #include "net/server_options.hpp"
 #include "server/server.hpp"
 #include "services.hpp"
@@ -32,6 +33,7 @@ class Instance {
         !KVS_HAS(engine_, watch_progress)) {
       throw sdk::Error(KVS_E_UNSUPPORTED, "the host is too old: api-grpc requires ABI 0.2");
     }
+    net::check_resolves(address_.host, address_.port);
   }
 
   void start() {

@@ -3,6 +3,8 @@
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
+#include "net/listener.hpp"
+
 namespace kvstore::http {
 
 Instance::Instance(const kvs_host* host, const kvs_api_options& options)
@@ -14,6 +16,7 @@ Instance::Instance(const kvs_host* host, const kvs_api_options& options)
       listen_(net::parse_listen_address(std::string(sdk::view(options.listen_address)))),
       tls_(host, {"http/1.1", "http/1.0"}) {
   if (engine_table_ == nullptr) throw sdk::Error(KVS_E_INVALID, "the host provided no engine");
+  net::check_resolves(listen_.host, listen_.port);
 }
 
 void Instance::start() {

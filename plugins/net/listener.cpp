@@ -19,6 +19,12 @@ constexpr int kBacklog = 1024;
 constexpr int kAcceptsAtOnce = 64;
 constexpr uint64_t kPauseNs = 100'000'000;  // after a failed accept, such as EMFILE
 
+sdk::Error cannot_listen(const std::string& address, uint16_t port, const Poco::Exception& e) {
+  const std::string why = e.code() > 0 ? std::strerror(e.code()) : e.displayText();
+  return {KVS_E_IO, "cannot listen on " + address + ":" + std::to_string(port) + ": " + why,
+          e.code()};
+}
+
 Poco::Net::ServerSocket listen_on(const std::string& address, uint16_t port) {
   try {
     Poco::Net::ServerSocket socket;
@@ -28,14 +34,19 @@ Poco::Net::ServerSocket listen_on(const std::string& address, uint16_t port) {
     socket.setBlocking(false);
     return socket;
   } catch (const Poco::Exception& e) {
-    const std::string why = e.code() > 0 ? std::strerror(e.code()) : e.displayText();
-    throw sdk::Error(KVS_E_IO,
-                     "cannot listen on " + address + ":" + std::to_string(port) + ": " + why,
-                     e.code());
+    throw cannot_listen(address, port, e);
   }
 }
 
 }  // namespace
+
+void check_resolves(const std::string& address, uint16_t port) {
+  try {
+    const Poco::Net::SocketAddress resolved(address, port);
+  } catch (const Poco::Exception& e) {
+    throw cannot_listen(address, port, e);
+  }
+}
 
 Listener::Listener(EventLoop* loop, const sdk::Host& host, const std::string& address,
                    uint16_t port, OnAccept on_accept, std::function<void()> on_no_descriptor)

@@ -13,6 +13,10 @@
 
 namespace kvstore::net {
 
+// Throws the constructor's error for an unknown host name. Call it in open(), so that the node is
+// refused before it opens its stores.
+void check_resolves(const std::string& address, uint16_t port);
+
 // The constructor binds and listens; it throws sdk::Error naming the address when it cannot.
 class Listener final : public Channel {
  public:

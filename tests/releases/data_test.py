@@ -145,7 +145,9 @@ def test_a_refused_start_changes_no_file():
                 with socket.create_server(("127.0.0.1", port)):
                     refuses(node, "Address already in use")
             refuses(node, "no file index.html", "--set", "apis.0.options.ui_dir=data")
-            refuses(node, "Address already in use", "--set", f"apis.1.listen=localhost:{node.http_port}")
+            apis = [{"name": name, "plugin": "api-http", "listen": f"{host}:{node.http_port}"}
+                    for name, host in [("one", "localhost"), ("two", "127.0.0.1")]]
+            refuses(node, "Address already in use", "--set", "apis=" + json.dumps(apis))
             Path("data/node.json").rename("node.json")
             refuses(node, "no node.json")
             Path("node.json").rename("data/node.json")

@@ -138,7 +138,8 @@ TestServer::TestServer(const std::string& name) {
   node::runtime::ApiUse api;
   api.plugin = {FakeApi::table(), runtime_host(), "kvstore.api-fake", "0", "", "{}"};
   api.name = "fake";
-  api.listen_address = "fake:" + std::to_string(g_port++);
+  // The slash keeps the server from looking the name up.
+  api.listen_address = "fake/api:" + std::to_string(g_port++);
   options.apis.push_back(std::move(api));
 }
 

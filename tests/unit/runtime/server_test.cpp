@@ -52,7 +52,7 @@ TEST_CASE_FIXTURE(Trio, "three servers replicate, and any of them takes any requ
     CHECK(node->get("k299") == "v");
   }
   Answer hint = b.put("k", "v", 20'000, KVS_CALL_NO_FORWARD).wait();
-  if (hint.status == KVS_E_NOT_LEADER) CHECK(hint.leader_api_address.rfind("fake:", 0) == 0);
+  if (hint.status == KVS_E_NOT_LEADER) CHECK(hint.leader_api_address.rfind("fake/api:", 0) == 0);
   CHECK(status(c)["members"].size() == 3);
 }
 
