@@ -26,8 +26,13 @@ add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
   # Precompiled headers require the first two sloppiness settings.  The last ignores LANG.
-  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros,locale
-    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} ${KVS_CCACHE})
+  set(KVS_CCACHE_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros,locale)
+  # ccache 4.7 leaves a path with a space in the dependency files that it stores.  Another checkout
+  # that used them would miss changes to its own sources.
+  if(NOT CMAKE_SOURCE_DIR MATCHES " ")
+    list(APPEND KVS_CCACHE_LAUNCHER CCACHE_BASEDIR=${CMAKE_SOURCE_DIR})
+  endif()
+  list(APPEND KVS_CCACHE_LAUNCHER ${KVS_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
 endif()
