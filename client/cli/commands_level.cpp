@@ -9,8 +9,19 @@ namespace {
 int run_level_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
-  if (options.format == Format::kJson) return print_json_text(options, io, status->json);
   const Json document = Json::parse(status->json, nullptr, false);
+  if (!document.contains("feature_level_held_by")) {
+    return fail(options, io,
+                {client::ErrorKind::kRefused, "unsupported",
+                 "the version of " + status->node_id +
+                     " is too old to report this: ask an upgraded member"});
+  }
+  if (options.format == Format::kJson) {
+    Json levels;
+    for (const char* name : {"feature_level", "feature_level_max", "feature_level_held_by"})
+      levels[name] = document.value(name, Json());
+    return print_json_text(options, io, levels.dump());
+  }
   Table table({"LEVEL", "ALL SUPPORT", "HELD BY"});
   table.add({{field_text(document, "feature_level")},
              {field_text(document, "feature_level_max")},
@@ -21,7 +32,12 @@ int run_level_status(const Options& options, client::Client& client, Io& io) {
 
 int run_level_raise(const Options& options, client::Client& client, Io& io) {
   const auto response = client.raise_feature_level();
-  if (!response) return fail(options, io, response.error());
+  if (!response) {
+    client::Error error = response.error();
+    if (error.http_status == 404 || error.http_status == 501)
+      error.message = "the server or its leader has an older version: upgrade all members first";
+    return fail(options, io, error);
+  }
   const Json document = Json::parse(*response, nullptr, false);
   if (!document.contains("feature_level")) {
     return fail(options, io,
