@@ -9,6 +9,16 @@
 #include <fmt/format.h>
 
 namespace kvstore::node::runtime {
+namespace {
+
+// An IPv6 socket also accepts IPv4 connections, by Linux's default.
+bool covers(const boost::asio::ip::address& a, const boost::asio::ip::address& b) {
+  if (a.is_unspecified() && (a.is_v6() || b.is_v4())) return true;
+  return a == b || (b.is_v4() &&
+                    a == boost::asio::ip::make_address_v6(boost::asio::ip::v4_mapped, b.to_v4()));
+}
+
+}  // namespace
 
 Status ListenCheck::add(const std::string& address) {
   using boost::asio::ip::tcp;
@@ -31,10 +41,8 @@ Status ListenCheck::add(const std::string& address) {
       !probe.set_option(tcp::acceptor::reuse_address(true), error))
     error = probe.bind(endpoint, error);
   const auto overlaps = [&](const tcp::endpoint& other) {
-    const bool has_wildcard =
-        other.address().is_unspecified() || endpoint.address().is_unspecified();
-    return other.port() == endpoint.port() && other.protocol() == endpoint.protocol() &&
-           (has_wildcard || other == endpoint);
+    return other.port() == endpoint.port() && (covers(other.address(), endpoint.address()) ||
+                                               covers(endpoint.address(), other.address()));
   };
   if (endpoint.port() != 0 && std::ranges::any_of(taken_, overlaps))
     error = boost::asio::error::address_in_use;

@@ -168,7 +168,7 @@ Status Server::Impl::start_parts() {
   if (!holdings) return holdings.status();
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
-  if (Status s = stores.claim(options, fresh, restore.has_value()); !s.ok()) return s;
+  if (Status s = stores.claim(options, fresh, restore || restart_options); !s.ok()) return s;
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
@@ -275,6 +275,7 @@ Status Server::Impl::finish_first_start() {
   }
   if (!fresh) return Status();
   if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
+  if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 

@@ -16,7 +16,7 @@ namespace kvstore::node::runtime {
 class StoreOpener {
  public:
   // Changes no existing file. `is_fresh`: there is no node.json, so the stores may be created.
-  // `restores`: they will be filled from a snapshot file.
+  // `restores`: a snapshot file waits, and an interrupted restore may have created them.
   Status claim(const ServerOptions& options, bool is_fresh, bool restores);
   Status open(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log,
               plugin::StateStore* state);

@@ -176,6 +176,18 @@ def test_a_held_level_rises_only_on_request():
             wait_for("the level in node.json", lambda: recorded_level() == highest)
 
 
+def test_a_killed_restore_continues_with_initial_members():
+    with unpacked("790e437/snapshot") as expected:
+        node = prepared_node(expected)
+        # The log exists by then, and the state is still empty.
+        assert not start_traced(node, "-P", Path("data/state/ENGINE.tmp").absolute(), "-e",
+                                "inject=openat:signal=KILL:when=2")
+        node.arguments.remove("--bootstrap")
+        node.flags = ["--initial-members", f"{node.name}={node.raft_address}"]
+        with node.running():
+            check_contents(node, expected)
+
+
 def test_a_newer_restore_plan_is_refused():
     with unpacked("13035e6c/snapshot") as expected:
         node = prepared_node(expected)
