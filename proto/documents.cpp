@@ -46,12 +46,14 @@ Document single_value(const Message& message, const Field* field) {
   }
 }
 
-// Only messages are repeated in kvstore.proto.
+// Only messages and strings are repeated in kvstore.proto.
 Document repeated_value(const Message& message, const Field* field) {
   const Reflection& access = *message.GetReflection();
   Document list = Document::array();
   for (int i = 0; i < access.FieldSize(message, field); ++i) {
-    list.push_back(to_document(access.GetRepeatedMessage(message, field, i)));
+    list.push_back(field->type() == Field::TYPE_STRING
+                       ? Document(access.GetRepeatedString(message, field, i))
+                       : to_document(access.GetRepeatedMessage(message, field, i)));
   }
   if (!field->is_map()) return list;
   std::map<std::string, Document> sorted;
@@ -142,8 +144,13 @@ void merge(const Document& document, const std::string& parent, bool is_strict, 
     } else if (field->is_repeated()) {
       expect(value.is_array(), path, "must be a list");
       for (size_t i = 0; i < value.size(); ++i) {
-        merge(value[i], path + "[" + std::to_string(i) + "]", is_strict,
-              access.AddMessage(message, field));
+        const std::string element = path + "[" + std::to_string(i) + "]";
+        if (field->type() == Field::TYPE_STRING) {
+          expect(value[i].is_string(), element, "must be a string");
+          access.AddString(message, field, value[i].get<std::string>());
+        } else {
+          merge(value[i], element, is_strict, access.AddMessage(message, field));
+        }
       }
     } else if (field->type() == Field::TYPE_MESSAGE) {
       merge(value, path, is_strict, access.MutableMessage(message, field));

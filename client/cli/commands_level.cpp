@@ -10,7 +10,7 @@ int run_level_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
   const Json document = Json::parse(status->json, nullptr, false);
-  if (!document.contains("feature_level_held_by")) {
+  if (!document.contains("feature_level_max")) {
     return fail(options, io,
                 {client::ErrorKind::kRefused, "unsupported",
                  "the version of " + status->node_id +

@@ -45,7 +45,9 @@ def test_every_member_reports_a_hold():
             run(*client, "put", "key", "value")
             run(*client, "get", "key")
             level = node.status()["members"][0]["feature_level_max"]
-            equal(run(*client, "feature-level", "status").split()[-3:], [str(level)] * 2 + ["node2"])
+            for way in client, [client[0], "--protocol", "grpc", "--server", node.address]:
+                row = run(*way, "feature-level", "status").split()[-3:]
+                equal(row, [str(level)] * 2 + ["node2"])
             equal(run(*client, "feature-level", "raise"), f"OK feature level {level} (was {level})")
 
 

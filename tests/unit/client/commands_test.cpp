@@ -247,7 +247,9 @@ TEST_CASE("feature-level status and raise") {
   CHECK(run_with(held, {"feature-level", "status"}).out ==
         "LEVEL  ALL SUPPORT  HELD BY\n"
         "3      7            a,b\n");
-  CHECK(run_with(json_reply(200, R"({"node":{"node_id":"n1"},"members":[]})"),
+  // The gRPC transport turns a missing list into an empty one.
+  CHECK(run_with(json_reply(200, R"({"node":{"node_id":"n1"},"members":[],
+                                    "feature_level_held_by":[]})"),
                  {"feature-level", "status"})
             .err.find("too old") != std::string::npos);
   CHECK(run_with(error_reply(501, "unsupported", false, "no"), {"feature-level", "raise"})
