@@ -14,7 +14,7 @@ namespace kvstore::node::runtime {
 class ListenCheck {
  public:
   // IO if no socket can be bound to "host:port", or if it overlaps an address that was added
-  // before. Never listens, so no client can connect.
+  // before. No client can connect, except for a moment if two addresses have the same port.
   Status add(const std::string& address);
 
  private:
