@@ -28,10 +28,13 @@ Status ListenCheck::add(const std::string& address) {
   if (!parsed) return Status();  // the plugin has accepted another form
   boost::asio::io_context loop(1);
   boost::system::error_code error;
+  // Like Poco, which the plugins use: a name stands only for the families that this host has.
+  boost::asio::ip::make_address(parsed->host, error);
+  const auto flags = error ? tcp::resolver::address_configured : tcp::resolver::numeric_host;
   const auto found = tcp::resolver(loop).resolve(parsed->host, std::to_string(parsed->port),
-                                                 tcp::resolver::numeric_service, error);
+                                                 flags | tcp::resolver::numeric_service, error);
   if (error) return Status();  // the plugin may give the name a meaning of its own
-  // Like Poco, which the plugins use: the lowest address, and IPv4 before IPv6.
+  // Poco then takes the lowest address, and IPv4 before IPv6.
   const tcp::endpoint endpoint =
       *std::min_element(found.begin(), found.end(),
                         [](const auto& a, const auto& b) { return a.endpoint() < b.endpoint(); });

@@ -12,22 +12,21 @@ from harness import equal, spawn, wait_for
 sys.path.append(str(Path(__file__).parents[1] / "docs"))
 from page import isolation
 
-HOSTS = "127.0.0.3 both\n127.0.0.2 both\n127.0.0.9 remote\n10.9.9.9 remote\n"
-SETUP = """ip link set lo up; mount --bind hosts /etc/hosts
-echo "$0" >/proc/sys/net/ipv6/bindv6only; exec "$@" """
+HOSTS = "127.0.0.3 both\n127.0.0.2 both\n127.0.0.9 remote\n10.9.9.9 remote\nfd00::5 remote\n"
 
 
-def server(expected, hosts, v6_only=0):
+def server(expected, hosts, setup=":"):
     Path("hosts").write_text(HOSTS)
     apis = [{"name": f"api{i}", "plugin": "api-http", "listen": f"{host}:8081"}
             for i, host in enumerate(hosts)]
-    return [*isolation(), "env", "RESOLV_MULTI=on", "sh", "-ec", SETUP, v6_only, SERVER,
+    script = f'ip link set lo up; mount --bind hosts /etc/hosts; {setup}; exec "$0" "$@"'
+    return [*isolation(), "env", "RESOLV_MULTI=on", "sh", "-ec", script, SERVER,
             *expected["server_args"], "--set", "apis=" + json.dumps(apis)]
 
 
-def starts(hosts, v6_only=0):
+def starts(hosts, setup=":"):
     with unpacked("13035e6c/log-file-state-leveldb") as expected, open("log", "w") as log:
-        process = spawn(server(expected, hosts, v6_only), stderr=log)
+        process = spawn(server(expected, hosts, setup), stderr=log)
         wait_for("the start or the refusal",
                  lambda: process.poll() is not None or "ready api" in Path("log").read_text())
         process.kill()
@@ -37,7 +36,8 @@ def starts(hosts, v6_only=0):
 
 def test_separate_addresses_start():
     starts(["0.0.0.0", "[::1]"])
-    starts(["0.0.0.0", "[::]"], v6_only=1)
+    starts(["0.0.0.0", "[::]"], "echo 1 >/proc/sys/net/ipv6/bindv6only")
+    starts(["remote"], "ip address add fd00::5/128 dev lo nodad")  # a host without IPv4
     starts(["both", "127.0.0.3"])
 
 
