@@ -6,7 +6,8 @@ use warnings;
 use JSON::Validator;
 use Mojo::JSON qw(decode_json encode_json);
 
-open(my $print, '-|', $ARGV[0]) or die "$ARGV[0]: $!\n";
+# Perl would split a single argument at its spaces.
+open(my $print, '-|', 'env', $ARGV[0]) or die "$ARGV[0]: $!\n";
 my $text = do { local $/; <$print> };
 close($print) or die "$ARGV[0] failed\n";
 
