@@ -195,10 +195,18 @@ void Node::on_state_synced(raft::LogId durable) {
   if (!failed()) log_.on_state_synced(durable);
 }
 
-void Node::on_disk_space(uint64_t free_bytes) {
+void Node::on_disk_space(uint64_t free_bytes, uint64_t needed_bytes) {
   if (failed()) return;
-  const bool became_low = reserve_.on_disk_space(free_bytes);
+  count_unapplied_bytes();
+  const bool became_low = reserve_.on_disk_space(free_bytes, needed_bytes);
   if (became_low) log_.sync_state(ctx_.now_ms());  // a sync allows log compaction
+}
+
+// A burst of writes can exceed the reserve between two reports of the free space.
+void Node::count_unapplied_bytes() {
+  const bool became_low =
+      reserve_.on_unapplied_bytes(compaction_.bytes_after(ctx_.applied().index));
+  if (became_low) log_.sync_state(ctx_.now_ms());
 }
 
 void Node::on_state_hash(const kv::StateHash& hash) {
@@ -268,6 +276,7 @@ bool Node::process_output() {
     log_.on_appended(write.entries);
     ctx_.ports().log->write(std::move(write));
   }
+  if (!out.log_writes.empty()) count_unapplied_bytes();
   reads_.publish_local_reads();
   messages_.send(std::move(out.messages));
   if (out.configuration_changed) on_configuration_changed();

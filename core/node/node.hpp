@@ -87,9 +87,10 @@ class Node {
   void on_loaded(raft::EntriesLoaded loaded);
   void on_applied(const AppliedReport& report);
   void on_state_synced(raft::LogId durable);
-  // Reports the free disk space. While any member has less than Options::disk_reserve_bytes, the
-  // leader rejects requests that may grow the state with NO_SPACE.
-  void on_disk_space(uint64_t free_bytes);
+  // Reports the free disk space, and how much of it the stores need. While any member has less
+  // than Options::disk_reserve_bytes available, the leader rejects requests that may grow the state
+  // with NO_SPACE.
+  void on_disk_space(uint64_t free_bytes, uint64_t needed_bytes = 0);
   // Reports the size of the state store's files.
   void on_state_bytes(uint64_t bytes) { status_.set_state_bytes(bytes); }
 
@@ -142,6 +143,7 @@ class Node {
  private:
   std::vector<Verb> verbs();
   bool process_output();
+  void count_unapplied_bytes();
   void record_applied(const AppliedReport& report);
   void on_role_changed();
   void on_configuration_changed();

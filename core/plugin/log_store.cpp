@@ -148,6 +148,11 @@ Result<uint64_t> LogStore::term(uint64_t index) const {
   return term;
 }
 
+uint64_t LogStore::disk_bytes_needed() const {
+  KVS_ASSERT(is_open());
+  return needed_bytes_of(handle_->table->get_extension(handle_->log, KVS_DISK_SPACE_ID));
+}
+
 Result<std::string> LogStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;

@@ -58,6 +58,8 @@ class LogStore {
   Result<uint64_t> term(uint64_t index) const;
   // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
+  // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]
+  uint64_t disk_bytes_needed() const;
 
  private:
   struct Handle;

@@ -51,4 +51,10 @@ kvs_status open_storage(const Table** table, const kvs_host* host, const Storage
   return open_instance(table, host, all.raw, checked, contract, out, err);
 }
 
+// Calls the extension kvs_disk_space. Returns 0 if there is none.
+inline uint64_t needed_bytes_of(const void* extension) {
+  const auto* space = static_cast<const kvs_disk_space*>(extension);
+  return space != nullptr && KVS_HAS(space, needed_bytes) ? space->needed_bytes(space->ctx) : 0;
+}
+
 }  // namespace kvstore::plugin

@@ -130,7 +130,11 @@ constexpr kvs_log_api kTable = {
     .format = {},
     .open = open,
     .close = close,
-    .get_extension = [](kvs_log*, const char*) noexcept -> const void* { return nullptr; },
+    .get_extension = [](kvs_log* handle, const char* id) noexcept -> const void* {
+      // Another extension could bypass the encryption.
+      if (std::string_view(id) != KVS_DISK_SPACE_ID) return nullptr;
+      return self(handle).table->get_extension(self(handle).inner, id);
+    },
     .write = write,
     .compact = pass<&kvs_log_api::compact>,
     .reset = pass<&kvs_log_api::reset>,

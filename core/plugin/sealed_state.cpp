@@ -262,7 +262,11 @@ constexpr Api kTable = {
     .format = {},
     .open = open,
     .close = pass_and_free<&Api::close>,
-    .get_extension = [](kvs_state*, const char*) noexcept -> const void* { return nullptr; },
+    .get_extension = [](kvs_state* handle, const char* id) noexcept -> const void* {
+      // Another extension could bypass the encryption.
+      if (std::string_view(id) != KVS_DISK_SPACE_ID) return nullptr;
+      return self(handle).table->get_extension(self(handle).inner, id);
+    },
     .write = write,
     .sync = pass<&Api::sync>,
     .get_many = get_many,

@@ -374,6 +374,11 @@ Result<Restore> StateStore::restore() {
   return Restore(handle_.get(), restore);
 }
 
+uint64_t StateStore::disk_bytes_needed() const {
+  KVS_ASSERT(is_open());
+  return needed_bytes_of(handle_->table->get_extension(handle_->state, KVS_DISK_SPACE_ID));
+}
+
 Result<std::string> StateStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;

@@ -82,6 +82,8 @@ class StateStore final : public kv::Store {
   Result<Restore> restore();
   // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
+  // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]
+  uint64_t disk_bytes_needed() const;
 
  private:
   std::unique_ptr<StateHandle> handle_;

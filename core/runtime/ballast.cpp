@@ -20,7 +20,7 @@ void Ballast::release() {
 
 void Ballast::on_free_space(uint64_t free_bytes) {
   if (held_ && free_bytes < bytes_ / 4) {
-    KVS_LOG(kError, "disk", "only {} MiB are free: released {} MiB by deleting {}",
+    KVS_LOG(kError, "disk", "only {} MiB are available: released {} MiB by deleting {}",
             free_bytes >> 20, bytes_ >> 20, path_);
     release();
   } else if (!held_ && bytes_ > 0 && free_bytes >= reserve_bytes_ + reserve_bytes_ / 8 + bytes_) {

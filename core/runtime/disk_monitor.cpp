@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "base/log.hpp"
+
 namespace kvstore::node::runtime {
 
 Result<uint64_t> free_bytes_of(const std::string& path) {
@@ -19,6 +21,14 @@ Result<uint64_t> free_bytes_of(const std::string& path) {
     return Status(Code::kIo, path + ": " + std::strerror(errno));
   }
   return uint64_t{info.f_bavail} * info.f_frsize;
+}
+
+void warn_if_full(const std::string& path) {
+  constexpr uint64_t kFullBytes = 8 << 20;
+  const Result<uint64_t> free = free_bytes_of(path);
+  if (!free || *free >= kFullBytes) return;
+  KVS_LOG(kWarn, "disk", "only {} KiB are free in {}: the start may wait until there is more space",
+          *free >> 10, path);
 }
 
 uint64_t used_bytes_of(const std::string& path) {

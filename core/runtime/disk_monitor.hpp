@@ -16,6 +16,9 @@ namespace kvstore::node::runtime {
 // Free bytes for unprivileged users on the file system of `path` (statvfs(3), f_bavail).
 Result<uint64_t> free_bytes_of(const std::string& path);
 
+// Logs a warning if the disk is so full that opening a store may wait for space.
+void warn_if_full(const std::string& path);
+
 // Total size of the files below `path`. Files created or deleted concurrently may be missed.
 uint64_t used_bytes_of(const std::string& path);
 

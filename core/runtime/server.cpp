@@ -171,6 +171,7 @@ Status Server::Impl::start_parts() {
   if (Status s = stores.claim(options, fresh, restore || restart_options); !s.ok()) return s;
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
+  warn_if_full(options.data_dir);
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
   if (Status s = stores.open(options, keys, &log_store, &state_store); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
@@ -388,19 +389,21 @@ void Server::Impl::start_threads() {
     metrics->update(*node, *engine, clock.now_ms());
     engine->after_round(*node);
   });
-  disk_monitor.start({options.data_dir + "/log", options.data_dir + "/state"},
-                     [this](const DiskUse& use) {
-                       ballast.on_free_space(use.free_bytes);
-                       const uint64_t reserve = options.node.disk_reserve_bytes;
-                       const bool is_low = use.free_bytes < reserve + reserve / 8;
-                       engine->set_disk_low(is_low);
-                       if (is_low) release_idle_views(&engine->view_holders());
-                       raft_thread.post([this, use] {
-                         metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
-                         node->on_disk_space(use.free_bytes);
-                         node->on_state_bytes(use.used_bytes[1]);
-                       });
-                     });
+  disk_monitor.start(
+      {options.data_dir + "/log", options.data_dir + "/state"}, [this](const DiskUse& use) {
+        const uint64_t reserve = options.node.disk_reserve_bytes;
+        const uint64_t needed = log_store.disk_bytes_needed() + state_store.disk_bytes_needed();
+        const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
+        ballast.on_free_space(available);
+        const bool is_low = available < reserve + reserve / 8;
+        engine->set_disk_low(is_low);
+        if (is_low) release_idle_views(&engine->view_holders());
+        raft_thread.post([this, use, needed] {
+          metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
+          node->on_disk_space(use.free_bytes, needed);
+          node->on_state_bytes(use.used_bytes[1]);
+        });
+      });
   threads_running = true;
 }
 

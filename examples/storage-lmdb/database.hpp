@@ -202,7 +202,7 @@ class Database {
       try {
         return try_write(change);
       } catch (const sdk::Error& error) {
-        if (error.sys_errno() != ENOSPC || !space.again()) throw;
+        if (!space.again_after(error.sys_errno())) throw;
       }
     }
   }

@@ -63,7 +63,7 @@ void BlockFile::write(uint64_t at, const BlockBuffer& data) {
         ::pwrite(fd_.get(), data.data() + done, size - done, static_cast<off_t>(at + done));
     if (n >= 0) {
       done += static_cast<size_t>(n);
-    } else if (errno != EINTR && (errno != ENOSPC || !space.again(size - done))) {
+    } else if (errno != EINTR && !space.again_after(errno, size - done)) {
       throw sdk::system_error("write", path_, errno);
     }
   }
@@ -80,8 +80,9 @@ void BlockFile::read(uint64_t at, BlockBuffer* out) const {
     const ssize_t n =
         ::pread(fd_.get(), out->data() + done, size - done, static_cast<off_t>(at + done));
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0 && errno == EIO) {
-      throw sdk::Error(KVS_E_CORRUPT, "cannot read " + path_ + ": " + std::strerror(EIO), EIO);
+    if (n < 0 && sdk::is_data_loss(errno)) {
+      const int error = errno;
+      throw sdk::Error(KVS_E_CORRUPT, "cannot read " + path_ + ": " + std::strerror(error), error);
     }
     if (n < 0) throw sdk::system_error("read", path_, errno);
     done += static_cast<size_t>(n);

@@ -30,6 +30,8 @@ constexpr uint64_t kExtendBytes = 256u << 10;
 constexpr uint64_t kSmallFrameBytes = 64u << 10;
 // Nothing is preallocated on a disk with less free space.
 constexpr uint64_t kExtendFreeBytesMin = 32u << 20;
+// A smaller segment is not closed early, and none is with less free space.
+constexpr uint64_t kEarlyCloseBytesMin = 1u << 20;
 
 // Returns the segment numbers in ascending order.  Removes files that do not belong to the log.
 std::vector<uint32_t> list_segments(const std::string& dir) {
@@ -254,6 +256,11 @@ void Log::compact(const kvs_log_id& upto) {
     add({RecordKind::kBase, 0, 0, 0, 0, 0, upto.term, upto.index}, {});
   }
   flush();
+  remove_dead_segments();
+  // The active segment cannot be removed, and a nearly full disk may get no writes that fill it.
+  const uint64_t free = sdk::free_bytes(path_);
+  if (free < kEarlyCloseBytesMin || tail_end() < std::max(kEarlyCloseBytesMin, free / 16)) return;
+  begin_segment();
   remove_dead_segments();
 }
 

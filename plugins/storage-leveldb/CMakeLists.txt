@@ -3,7 +3,7 @@ find_library(LEVELDB_LIBRARY leveldb REQUIRED)
 find_package(Threads REQUIRED)
 
 kvs_add_plugin(NAME storage-leveldb
-  SOURCES plugin.cpp options.cpp env.cpp torn_tail.cpp files.cpp reclaimer.cpp write_batch.cpp database.cpp log.cpp state.cpp state_batch.cpp
+  SOURCES plugin.cpp options.cpp env.cpp torn_tail.cpp files.cpp reclaimer.cpp space_budget.cpp write_batch.cpp database.cpp log.cpp state.cpp state_batch.cpp
           change_buffer.cpp layers.cpp write_back.cpp
   LINK ${LEVELDB_LIBRARY} isal Threads::Threads nlohmann_json::nlohmann_json)
 kvs_warnings(storage-leveldb)

@@ -4,11 +4,15 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <utility>
 
 #include <kvstore/sdk/guard.hpp>
 
 namespace kvstore::storage_leveldb {
 namespace {
+
+// The disk space is measured after writes of this many bytes.
+constexpr uint64_t kMeasureBytes = 512u << 10;
 
 bool mentions_errno(const std::string& message, int sys_errno) {
   return message.find(std::strerror(sys_errno)) != std::string::npos;
@@ -48,7 +52,7 @@ void Database::HostLogger::Logv(const char* format, std::va_list args) {
 
 Database::Database(const kvs_host* host, const std::string& dir, const Options& options,
                    bool create, bool waits_for_space)
-    : logger_(host) {
+    : logger_(host), write_buffer_bytes_(options.write_buffer_bytes) {
   env_.wait_for_space(waits_for_space);
   leveldb::Options o;
   o.env = &env_;
@@ -71,7 +75,8 @@ Database::Database(const kvs_host* host, const std::string& dir, const Options& 
   leveldb::Status status = leveldb::DB::Open(o, dir, &db);
   db_.reset(db);
   check(status);
-  reclaimer_ = std::make_unique<Reclaimer>(db, dir, &writes_);
+  space_ = std::make_unique<SpaceBudget>(db, cache_.get(), dir, options);
+  reclaimer_ = std::make_unique<Reclaimer>(db, space_.get(), &writes_);
 }
 
 Database::~Database() {
@@ -84,6 +89,19 @@ void Database::write(WriteBatch* batch, bool sync) {
   std::lock_guard lock(writes_);
   check(db_->Write(options, batch->raw()));
   reclaimer_->on_write(batch->written());
+  limit_memtable(batch->bytes());
+}
+
+// Stores the memtable early if the disk is nearly full.  LevelDB's own limit is fixed at open.
+void Database::limit_memtable(uint64_t written_bytes) {
+  unmeasured_bytes_ += written_bytes;
+  if (unmeasured_bytes_ < kMeasureBytes) return;
+  memtable_bytes_ += std::exchange(unmeasured_bytes_, 0);
+  space_->measure();
+  const uint64_t limit = space_->memtable_bytes_max();
+  if (limit == write_buffer_bytes_ || memtable_bytes_ < limit) return;
+  memtable_bytes_ = 0;
+  check(db_->Write({}, nullptr));
 }
 
 void Database::skip_wal() {

@@ -16,6 +16,7 @@
 #include "env.hpp"
 #include "options.hpp"
 #include "reclaimer.hpp"
+#include "space_budget.hpp"
 #include "write_batch.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -69,11 +70,14 @@ class Database {
   std::unique_ptr<leveldb::Iterator> iterate(const Snapshot* snapshot);
   // See SafeEnv.
   void wait_for_space(bool on) { env_.wait_for_space(on); }
+  const SpaceBudget& space() const { return *space_; }
   leveldb::DB& raw() { return *db_; }
   // Returns a numeric LevelDB property, or 0 if the property is unknown.
   uint64_t property(const char* name);
 
  private:
+  void limit_memtable(uint64_t written_bytes);
+
   // Forwards LevelDB's messages to the host at debug level.
   class HostLogger : public leveldb::Logger {
    public:
@@ -91,6 +95,10 @@ class Database {
   std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::DB> db_;
   std::mutex writes_;  // held during each write, see Reclaimer
+  const uint64_t write_buffer_bytes_;
+  uint64_t unmeasured_bytes_ = 0;
+  uint64_t memtable_bytes_ = 0;  // written since limit_memtable() last started a memtable
+  std::unique_ptr<SpaceBudget> space_;
   std::unique_ptr<Reclaimer> reclaimer_;
 };
 

@@ -103,7 +103,7 @@ class WalRecord {
   Status set_synced(uint64_t bytes) {
     const std::string text = record_text(name_, bytes);
     const ssize_t n = ::pwrite(fd_.get(), text.data(), text.size(), 0);
-    if (n >= 0 || errno == ENOSPC) return Status::OK();
+    if (n >= 0 || sdk::is_out_of_space(errno)) return Status::OK();
     return Status::IOError(name_ + ": cannot record its size", std::strerror(errno));
   }
 

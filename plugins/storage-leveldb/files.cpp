@@ -36,6 +36,7 @@ class Reader : public leveldb::RandomAccessFile {
       const auto at = static_cast<off_t>(offset + size);
       const ssize_t got = ::pread(fd_.get(), scratch + size, n - size, at);
       if (got < 0 && errno == EINTR) continue;
+      if (got < 0 && !sdk::is_data_loss(errno)) return error_of(name_, errno);
       if (got < 0) {
         // Written data that cannot be read any more is damage, not a transient failure.
         return Status::Corruption(name_ + ": cannot read at offset " + std::to_string(offset),
@@ -95,7 +96,7 @@ class Writer : public leveldb::WritableFile {
         if (!begun.ok()) return begun;
       }
       if (error == 0 || error == EINTR) continue;
-      if (error == ENOSPC && space.again(data.size())) continue;
+      if (space.again_after(error, data.size())) continue;
       return error_of(name_, error);
     }
     return Status::OK();

@@ -34,6 +34,7 @@ class Log {
   // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
+  uint64_t disk_bytes_needed() const noexcept { return db_->space().needed_bytes(0); }
 
  private:
   // Obsolete entries begin..end of one epoch that have not been deleted yet.

@@ -5,8 +5,6 @@
 #include <ctime>
 #include <utility>
 
-#include <kvstore/sdk/file.hpp>
-
 #include <pthread.h>
 
 #include "database.hpp"
@@ -16,6 +14,7 @@ namespace {
 
 // Less garbage than this is not worth reclaiming.
 constexpr uint64_t kGarbageBytesMin = 16u << 20;
+constexpr uint64_t kScarceGarbageBytesMin = 1u << 20;
 // The database is checked every kCheckIntervalMs.  It is quiet if less than kQuietBytes were
 // written in each of the last kQuietChecks intervals.
 constexpr uint64_t kCheckIntervalMs = 1000;
@@ -45,8 +44,8 @@ std::chrono::nanoseconds processor_time() {
 
 }  // namespace
 
-Reclaimer::Reclaimer(leveldb::DB* db, std::string dir, std::mutex* writes)
-    : db_(db), dir_(std::move(dir)), writes_(writes) {
+Reclaimer::Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes)
+    : db_(db), space_(space), writes_(writes) {
   thread_ = std::thread([this] { run(); });
 }
 
@@ -73,6 +72,7 @@ bool Reclaimer::wait(uint64_t ms) {
 void Reclaimer::run() {
   pthread_setname_np(pthread_self(), "leveldb-reclaim");
   while (wait(kCheckIntervalMs)) {
+    space_->measure();
     if (!due(stored("", kLastKey))) continue;
     std::vector<Written::Range> ranges;
     uint64_t deletions = 0;
@@ -88,7 +88,8 @@ void Reclaimer::run() {
 }
 
 bool Reclaimer::due(uint64_t stored_bytes) {
-  const bool scarce = sdk::free_bytes(dir_) < stored_bytes / 2;
+  const uint64_t free_bytes = space_->free_bytes();
+  const bool scarce = free_bytes < stored_bytes / 2 + 4 * space_->needed_bytes(0);
   std::lock_guard lock(mutex_);
   const uint64_t fresh = written_.put_bytes - std::exchange(bytes_seen_, written_.put_bytes);
   quiet_checks_ = fresh < kQuietBytes ? quiet_checks_ + 1 : 0;
@@ -101,6 +102,8 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
   const uint64_t garbage = written_.deletions * average;
   if (written_.deletions >= kDeletionsMax && Clock::now() >= rests_until_) return true;
+  // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
+  if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;
   return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) &&
          (scarce || quiet_checks_ >= kQuietChecks);
 }
@@ -116,6 +119,7 @@ void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {
   uint64_t smallest = UINT64_MAX;
   for (int idle = 0; idle < kIdleRounds; ++idle) {
     if (!wait(kRoundMs)) return;
+    space_->measure();
     const uint64_t now = stored("", kLastKey);
     if (now < smallest) idle = 0;
     smallest = std::min(smallest, now);

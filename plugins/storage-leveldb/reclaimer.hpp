@@ -22,6 +22,7 @@
 
 #include <leveldb/db.h>
 
+#include "space_budget.hpp"
 #include "write_batch.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -34,8 +35,8 @@ class Reclaimer {
   // This many deletions trigger a run, regardless of their size.
   static constexpr uint64_t kDeletionsMax = 50'000;
 
-  // `dir` is the database directory.  The caller must hold `writes` during each non-empty write.
-  Reclaimer(leveldb::DB* db, std::string dir, std::mutex* writes);
+  // Keeps `space` up to date.  The caller must hold `writes` during each non-empty write.
+  Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes);
   Reclaimer(const Reclaimer&) = delete;
   Reclaimer& operator=(const Reclaimer&) = delete;
   ~Reclaimer();
@@ -58,7 +59,7 @@ class Reclaimer {
   bool wait(uint64_t ms);
 
   leveldb::DB* db_;
-  const std::string dir_;
+  SpaceBudget* const space_;
   std::mutex* const writes_;
 
   std::mutex mutex_;

@@ -41,6 +41,7 @@ class State {
   kvs_log_id sync() { return write_back_.sync(); }
   kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   std::string stats();
+  uint64_t disk_bytes_needed() const noexcept { return write_back_.disk_bytes_needed(); }
 
   Layers view() const { return write_back_.view(); }
 

@@ -12,8 +12,7 @@
 namespace kvstore::storage_leveldb {
 
 WriteBack::WriteBack(uint64_t buffer_bytes, sdk::FailureLatch* latch)
-    : buffer_bytes_(buffer_bytes),
-      pinned_bytes_max_(std::max(kPinnedBytesMin, kPinnedBuffersMax * buffer_bytes)),
+    : pinned_bytes_max_(std::max(kPinnedBytesMin, kPinnedBuffersMax * buffer_bytes)),
       latch_(latch),
       thread_([this] { run(); }) {}
 
@@ -43,6 +42,7 @@ void WriteBack::attach(std::shared_ptr<Database> db, const kvs_log_id& applied, 
   wait_for_flush(lock, rotated_);
   std::swap(layers_, layers);
   rotated_ = flushed_ = layers_.sequence;
+  active_bytes_ = 0;
   writer_ = std::this_thread::get_id();
 }
 
@@ -56,10 +56,15 @@ void WriteBack::write(const sdk::Batch& batch) {
     if (!batch.meta.empty()) layers_.meta = std::make_shared<std::string>(batch.meta);
     layers_.applied = batch.at;
     ++layers_.sequence;
+    active_bytes_ = buffer.bytes();
     writer_ = std::this_thread::get_id();
   });
   latch_->check();
-  if (buffer.bytes() >= buffer_bytes_ || buffer.range_count() >= kRangesMax) rotate();
+  if (is_full(layers_) || buffer.range_count() >= kRangesMax) rotate();
+}
+
+bool WriteBack::is_full(const Layers& layers) {
+  return layers.active->bytes() >= layers.db->space().memtable_bytes_max() / 2;
 }
 
 kvs_log_id WriteBack::sync() {
@@ -94,6 +99,7 @@ void WriteBack::rotate() {
   queued_ = layers_;
   layers_.previous = std::exchange(layers_.active, std::move(fresh));
   rotated_ = layers_.sequence;
+  flushing_bytes_ = std::exchange(active_bytes_, 0);
   lock.unlock();
   changed_.notify_all();
 }
@@ -115,6 +121,7 @@ void WriteBack::run() {
     const kvs_status status = latch_->write(nullptr, [&] { store(std::move(layers)); });
     lock.lock();
     if (status == KVS_OK) flushed_ = sequence;
+    flushing_bytes_ = 0;
     changed_.notify_all();
   }
 }
@@ -125,7 +132,7 @@ void WriteBack::store(Layers layers) {
   layers.previous.reset();
   // Under heavy load the data soon reaches a table anyway.  Under light load, a table for each sync
   // would cost much more than the write-ahead file.
-  if (layers.active->bytes() >= buffer_bytes_) layers.db->skip_wal();
+  if (is_full(layers)) layers.db->skip_wal();
   write_changes(*layers.db, layers.active->net_changes(), layers.applied, *layers.meta);
   std::shared_ptr<const Snapshot> snapshot = std::make_shared<Snapshot>(layers.db->raw());
   std::lock_guard lock(mutex_);
@@ -135,6 +142,11 @@ void WriteBack::store(Layers layers) {
 Layers WriteBack::current() const {
   std::lock_guard lock(mutex_);
   return layers_;
+}
+
+uint64_t WriteBack::disk_bytes_needed() const {
+  std::lock_guard lock(mutex_);
+  return layers_.db->space().needed_bytes(active_bytes_ + flushing_bytes_);
 }
 
 Layers WriteBack::view() const {

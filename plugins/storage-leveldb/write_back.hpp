@@ -31,7 +31,7 @@ class WriteBack {
   static constexpr uint64_t kPinnedBuffersMax = 32;
   static constexpr uint64_t kPinnedBytesMin = 256u << 20;
 
-  // A buffer is flushed when it reaches `buffer_bytes`.
+  // A buffer is flushed at half the size of a memtable.  That is at most `buffer_bytes`.
   WriteBack(uint64_t buffer_bytes, sdk::FailureLatch* latch);
   // Syncs the remaining writes, unless the disk is full or the latch is set.
   ~WriteBack();
@@ -47,15 +47,17 @@ class WriteBack {
   // Like current(), for a reader that may keep the result.  Throws BUSY if other such readers keep
   // too much memory, except on the writer's thread.
   Layers view() const;
+  // See kvs_disk_space.
+  uint64_t disk_bytes_needed() const;
 
  private:
+  static bool is_full(const Layers& layers);
   void flush();
   void rotate();
   void wait_for_flush(std::unique_lock<std::mutex>& lock, uint64_t sequence);
   void run();
   void store(Layers layers);
 
-  const uint64_t buffer_bytes_;
   const uint64_t pinned_bytes_max_;
   sdk::FailureLatch* const latch_;
   std::atomic<uint64_t> pinned_bytes_{0};  // of the buffers that only views keep
@@ -67,6 +69,8 @@ class WriteBack {
   std::optional<Layers> queued_;  // its active buffer is to be flushed
   uint64_t rotated_ = 0;          // the last batch that is not in the active buffer
   uint64_t flushed_ = 0;          // the last batch in the database
+  uint64_t active_bytes_ = 0;
+  uint64_t flushing_bytes_ = 0;
   std::thread::id writer_;
   bool stopping_ = false;
   std::thread thread_;

@@ -1,5 +1,6 @@
 #include "generation.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 
@@ -15,6 +16,8 @@ namespace {
 constexpr const char* kFile = "/state.db";
 // Free pages to release in one step.
 constexpr uint64_t kShrinkPages = 1024;
+// The size of the database is read again after writes of this many bytes.
+constexpr uint64_t kMeasureBytes = 1u << 20;
 // Maximum time to wait for open views before a truncating checkpoint.  New views block meanwhile.
 constexpr std::chrono::milliseconds kCheckpointWait{50};
 
@@ -193,6 +196,19 @@ void Generation::write(const sdk::Batch& batch) {
     for (const kvs_kv_op& op : batch.ops) apply(op);
     put_applied(batch);
   });
+  for (const kvs_kv_op& op : batch.ops) unmeasured_bytes_ += op.key.len + op.value.len;
+  if (unmeasured_bytes_ >= kMeasureBytes) measure();
+}
+
+// The caller holds `writer_mutex_`.
+void Generation::measure() {
+  unmeasured_bytes_ = 0;
+  database_bytes_ = writer_->pragma("page_count") * writer_->pragma("page_size");
+}
+
+uint64_t Generation::checkpoint_growth() const {
+  const uint64_t bytes = database_bytes_;
+  return bytes - std::min(bytes, file_bytes(""));
 }
 
 void Generation::sync() {
@@ -220,6 +236,7 @@ bool Generation::shrink() {
   for (bool any = false;; any = true) {
     std::lock_guard lock(writer_mutex_);
     if (!writer_->shrink(kShrinkPages)) return any;
+    measure();
   }
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -72,10 +73,13 @@ class Generation {
   StateReaderPool& readers() { return *readers_; }
   sdk::GenerationDir& dir() { return dir_; }
   uint64_t file_bytes(const char* suffix) const;
+  // Returns how much the next checkpoint adds to the database file.
+  uint64_t checkpoint_growth() const;
 
  private:
   void apply(const kvs_kv_op& op);
   void put_applied(const sdk::Batch& batch);
+  void measure();
   bool shrink();
   void checkpoint(bool empty_file);
 
@@ -88,6 +92,8 @@ class Generation {
   std::unique_ptr<PairWriter> pairs_;
   Statement put_mark_, put_meta_, select_value_;
   uint64_t syncs_ = 0;
+  uint64_t unmeasured_bytes_ = 0;
+  std::atomic<uint64_t> database_bytes_{0};  // including the pages in the write-ahead file
 
   std::mutex checkpoint_mutex_;  // guards the checkpoint connection
   std::unique_ptr<Connection> checkpointer_;

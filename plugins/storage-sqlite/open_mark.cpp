@@ -109,7 +109,7 @@ void OpenMark::before(const Held& next) {
 void OpenMark::synced(const Held& now) {
   const std::string text = text_of(now);
   // If the disk is full, the previous record is kept.
-  if (::pwrite(fd_.get(), text.data(), text.size(), 0) < 0 && errno != ENOSPC)
+  if (::pwrite(fd_.get(), text.data(), text.size(), 0) < 0 && !sdk::is_out_of_space(errno))
     throw sdk::system_error("write", path_, errno);
   held_ = now;
 }

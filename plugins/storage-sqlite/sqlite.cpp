@@ -35,8 +35,10 @@ kvs_status status_of(int code, int sys_errno) {
       // A short read means that a page of the database is missing.
       if (code == SQLITE_IOERR_SHORT_READ || code == SQLITE_IOERR_CORRUPTFS) return KVS_E_CORRUPT;
       // Data that was written but cannot be read is also corrupt.
-      if (code == SQLITE_IOERR_READ) return KVS_E_CORRUPT;
-      // The index of the write-ahead file could not grow.  A failed COMMIT does not report errno.
+      if (code == SQLITE_IOERR_READ && sdk::is_data_loss(sys_errno)) return KVS_E_CORRUPT;
+      // A failed sync must not be taken for a full disk, because that would be retried.
+      if (code == SQLITE_IOERR_FSYNC) return KVS_E_IO;
+      // The index of the write-ahead file could not grow.
       if (code == SQLITE_IOERR_SHMSIZE) return KVS_E_NO_SPACE;
       return sdk::status_of_errno(sys_errno);
     case SQLITE_CANTOPEN:
@@ -48,6 +50,12 @@ kvs_status status_of(int code, int sys_errno) {
     default:
       return KVS_E_INTERNAL;
   }
+}
+
+// Call directly after the failure.  SQLite reports an exhausted quota as a write error.
+bool is_full(int code) {
+  return code == SQLITE_FULL || code == SQLITE_IOERR_SHMSIZE ||
+         (code == SQLITE_IOERR_WRITE && errno == EDQUOT);
 }
 
 // Returns true if the error means that the database lacks an expected table or column.
@@ -170,13 +178,16 @@ void Connection::rollback() noexcept {
 
 // Waits if `error` means that the disk is full.  Rethrows it otherwise.
 void Connection::wait_for_space(const sdk::Error& error, sdk::SpaceWait* space) {
-  if (error.code() != KVS_E_NO_SPACE || !space->again()) throw error;
+  const int cause = error.sys_errno() == EDQUOT ? EDQUOT : ENOSPC;
+  if (error.code() != KVS_E_NO_SPACE || !space->again_after(cause)) throw error;
   // The database may already have room for the pages of the write-ahead file.
   sqlite3_wal_checkpoint_v2(db_, nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, nullptr);
 }
 
 void Connection::fail(int code, const char* what) {
-  const int sys_errno = db_ != nullptr ? sqlite3_system_errno(db_) : 0;
+  // sqlite3_system_errno() is not updated by a failed COMMIT or checkpoint.
+  const bool has_errno = (code & 0xFF) == SQLITE_IOERR;
+  const int sys_errno = has_errno ? errno : db_ != nullptr ? sqlite3_system_errno(db_) : 0;
   const char* message = db_ != nullptr ? sqlite3_errmsg(db_) : sqlite3_errstr(code);
   std::string text = std::string("sqlite: cannot ") + what + ": " + message;
   if ((code & 0xFF) == SQLITE_IOERR || (code & 0xFF) == SQLITE_CANTOPEN) {
@@ -212,7 +223,7 @@ void Connection::set_full_sync(bool full) {
 // Pages stay in the write-ahead file if a reader or a full disk prevents copying them.
 bool Connection::checkpoint(int mode) {
   int code = sqlite3_wal_checkpoint_v2(db_, nullptr, mode, nullptr, nullptr);
-  if (code != SQLITE_OK && code != SQLITE_BUSY && code != SQLITE_FULL) fail(code, "checkpoint");
+  if (code != SQLITE_OK && code != SQLITE_BUSY && !is_full(code)) fail(code, "checkpoint");
   return code == SQLITE_OK;
 }
 
@@ -255,7 +266,7 @@ bool Connection::shrink(uint64_t pages_max) {
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";
   const int code = sqlite3_exec(db_, vacuum.c_str(), nullptr, nullptr, nullptr);
   // Moving pages needs space, too.  On a full disk the vacuum is rolled back, and retried later.
-  if (code == SQLITE_FULL || code == SQLITE_IOERR_SHMSIZE) return false;
+  if (is_full(code)) return false;
   if (code != SQLITE_OK) fail(code, vacuum.c_str());
   return true;
 }

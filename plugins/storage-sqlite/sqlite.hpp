@@ -94,6 +94,7 @@ class Connection {
   // false if it did nothing.  The file shrinks at the next checkpoint.
   bool shrink(uint64_t pages_max);
   [[noreturn]] void fail(int code, const char* what);
+  uint64_t pragma(const char* name);
   sqlite3* raw() { return db_; }
 
  private:
@@ -104,7 +105,6 @@ class Connection {
   void run(sqlite3_stmt** prepared, const char* sql);
   void wait_for_space(const sdk::Error& error, sdk::SpaceWait* space);
   bool checkpoint(int mode);
-  uint64_t pragma(const char* name);
 
   const std::string path_;
 

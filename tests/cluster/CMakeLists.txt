@@ -11,6 +11,8 @@ add_executable(cluster_test
   faults/proxy_network.cpp faults/fault_cluster.cpp faults/nemesis.cpp faults/roster.cpp faults/workload.cpp
   faults/damage.cpp
   faults/damage_test.cpp
+  faults/errno_test.cpp
+  faults/filling_test.cpp
   faults/machine_test.cpp
   faults/page_cache_test.cpp
   faults/random_test.cpp

@@ -31,7 +31,7 @@ fuzz_part(fuzz_thrift
 kvs_unchecked_enums(fuzz_thrift)
 fuzz_part(fuzz_storage
   SOURCES storage_targets.cpp ${plugins}/storage-leveldb/database.cpp ${plugins}/storage-leveldb/env.cpp
-    ${plugins}/storage-leveldb/files.cpp ${plugins}/storage-leveldb/reclaimer.cpp ${plugins}/storage-leveldb/torn_tail.cpp
+    ${plugins}/storage-leveldb/files.cpp ${plugins}/storage-leveldb/reclaimer.cpp ${plugins}/storage-leveldb/space_budget.cpp ${plugins}/storage-leveldb/torn_tail.cpp
     ${plugins}/storage-leveldb/options.cpp ${plugins}/storage-leveldb/change_buffer.cpp ${plugins}/storage-leveldb/state_batch.cpp
     ${plugins}/storage-leveldb/write_batch.cpp
   INCLUDE ${plugins}/storage-leveldb

@@ -35,6 +35,15 @@ TEST_CASE("trailing entries and entries not durable in the state are kept") {
   CHECK(upto(long_tail, log, 100) == raft::Index{50});  // the base: nothing to drop
 }
 
+TEST_CASE("the policy knows the size of the entries after an index") {
+  CompactionPolicy policy(1'000, 256 << 20);
+  for (uint64_t i = 10; i <= 100; i += 10) policy.on_appended({i}, 1 << 20);
+  CHECK(policy.bytes_after({70}) == 3 << 20);
+  CHECK(policy.bytes_after({69}) == 4 << 20);
+  CHECK(policy.bytes_after({100}) == 0);
+  CHECK(policy.bytes_after({101}) == 0);
+}
+
 TEST_CASE("large entries shorten the retained tail") {
   raft::RaftLog log = log_of(100);
   CompactionPolicy policy(1'000, 10 << 20);

@@ -116,6 +116,16 @@ TEST_CASE_FIXTURE(PartFixture, "DiskReserve: recovers only well above the reserv
   CHECK_FALSE(reserve.space_low());
 }
 
+TEST_CASE_FIXTURE(PartFixture, "DiskReserve: grows with what accepted writes still need") {
+  const uint64_t bytes = ctx.options().disk_reserve_bytes;
+  CHECK_FALSE(reserve.on_disk_space(bytes, bytes / 2));
+  CHECK(reserve.on_disk_space(2 * bytes, 2 * bytes));
+  CHECK(reserve.shortage().ends_with("(256 MiB) plus 384 MiB for pending writes and compactions"));
+  CHECK_FALSE(reserve.on_disk_space(2 * bytes, bytes));
+  CHECK_FALSE(reserve.space_low());
+  CHECK(reserve.on_unapplied_bytes(bytes / 2));
+}
+
 TEST_CASE_FIXTURE(PartFixture, "DiskReserve: rejects growth and throttles deletes") {
   lead();
   reserve.on_disk_space(1);

@@ -12,6 +12,13 @@ void CompactionPolicy::on_appended(raft::Index last, uint64_t bytes) {
   }
 }
 
+uint64_t CompactionPolicy::bytes_after(raft::Index index) const {
+  const auto next = std::ranges::lower_bound(marks_, index, {}, &Mark::index);
+  if (next == marks_.end()) return 0;
+  if (next->index == index || next == marks_.begin()) return total_bytes_ - next->bytes;
+  return total_bytes_ - std::prev(next)->bytes;
+}
+
 raft::Index CompactionPolicy::start_of_trailing_bytes(raft::Index first) const {
   for (auto it = marks_.rbegin(); it != marks_.rend(); ++it) {
     if (total_bytes_ - it->bytes > trailing_bytes_) return std::max(first, it->index);

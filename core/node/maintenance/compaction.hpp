@@ -23,6 +23,8 @@ class CompactionPolicy {
 
   // Records that entries up to `last` were appended, `bytes` in total since the previous call.
   void on_appended(raft::Index last, uint64_t bytes);
+  // Returns the approximate size of the entries after `index` that were appended since startup.
+  uint64_t bytes_after(raft::Index index) const;
 
   // Keeps the entries after `from` for `peer` until release() or `until_ms`, whichever is first.
   // Used while a snapshot is streamed to the peer, and afterwards while the peer catches up.

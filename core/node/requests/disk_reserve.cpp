@@ -62,18 +62,42 @@ Effect effect_of(Bytes encoded) {
 
 }  // namespace
 
-bool DiskReserve::on_disk_space(uint64_t free_bytes) {
+bool DiskReserve::on_disk_space(uint64_t free_bytes, uint64_t needed_bytes) {
   free_bytes_ = free_bytes;
+  needed_bytes_ = needed_bytes;
+  return update();
+}
+
+bool DiskReserve::on_unapplied_bytes(uint64_t bytes) {
+  unapplied_bytes_ = bytes;
+  return update();
+}
+
+// An unapplied put will write its value, and move the previous one to the history.
+uint64_t DiskReserve::available() const {
+  return available_bytes(free_bytes_, needed_bytes_ + 2 * unapplied_bytes_,
+                         ctx_.options().disk_reserve_bytes);
+}
+
+std::string DiskReserve::shortage() const {
+  const uint64_t excess_mib = (free_bytes_ - available()) >> 20;
+  return fmt::format(
+      "{} MiB are free, less than limits.disk_reserve_bytes ({} MiB){}", free_bytes_ >> 20,
+      ctx_.options().disk_reserve_bytes >> 20,
+      excess_mib == 0 ? ""
+                      : fmt::format(" plus {} MiB for pending writes and compactions", excess_mib));
+}
+
+bool DiskReserve::update() {
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
   // Hysteresis: recover only somewhat above the reserve, to avoid flapping.
-  const bool low = free_bytes < (space_low_ ? reserve + reserve / 8 : reserve);
+  const bool low = available() < (space_low_ ? reserve + reserve / 8 : reserve);
   if (low == space_low_) return false;
   space_low_ = low;
   if (low) {
-    KVS_LOG(kError, "node", "low disk space: {} MiB free, less than disk_reserve_bytes ({} MiB)",
-            free_bytes >> 20, reserve >> 20);
+    KVS_LOG(kError, "node", "low disk space: {}", shortage());
   } else {
-    KVS_LOG(kInfo, "node", "disk space recovered: {} MiB free", free_bytes >> 20);
+    KVS_LOG(kInfo, "node", "disk space recovered: {} MiB free", free_bytes_ >> 20);
   }
   ctx_.step(raft::DiskSpace{low});
   return low;
@@ -104,7 +128,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
   const uint64_t room = reserve / 4;
   const bool waited = ctx_.now_ms() >= last_deletion_ms_ + kReleaseMsMax;
-  if (free_bytes_ >= reserve - room || waited) free_before_deletions_ = free_bytes_;
+  if (available() >= reserve - room || waited) free_before_deletions_ = free_bytes_;
   const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_;
   const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
                        ctx_.applied().history_bytes <= reserve / 8;

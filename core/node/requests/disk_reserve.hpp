@@ -7,6 +7,7 @@
 // * A range delete whose history might not fit is rejected, so that the client splits it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -15,14 +16,26 @@
 
 namespace kvstore::node {
 
+// Returns the free space that counts towards the reserve. Half of the reserve is for the accepted
+// writes, which need `needed_bytes`, and half for deletes. A greater need counts as used space.
+inline uint64_t available_bytes(uint64_t free_bytes, uint64_t needed_bytes, uint64_t reserve) {
+  const uint64_t excess = needed_bytes - std::min(needed_bytes, reserve / 2);
+  return free_bytes - std::min(free_bytes, excess);
+}
+
 class DiskReserve {
  public:
   explicit DiskReserve(Context& ctx) : ctx_(ctx) {}
 
-  // Records the free space of this node's disk. Returns true if it has just become low.
-  bool on_disk_space(uint64_t free_bytes);
+  // Records the free space of this node's disk, and how much of it the stores still need. Returns
+  // true if the space has just become low.
+  bool on_disk_space(uint64_t free_bytes, uint64_t needed_bytes = 0);
+  // The same for the size of the log entries that are not applied yet.
+  bool on_unapplied_bytes(uint64_t bytes);
   uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
   bool space_low() const { return space_low_; }
+  // Says why the space is low.
+  std::string shortage() const;
   // The current size limit of the history.
   uint64_t history_bytes_max() const;
 
@@ -35,11 +48,15 @@ class DiskReserve {
   void throttle_copies(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
 
  private:
+  bool update();
+  uint64_t available() const;
   std::string members_low_on_space() const;
 
   Context& ctx_;
 
   uint64_t free_bytes_ = UINT64_MAX;
+  uint64_t needed_bytes_ = 0;
+  uint64_t unapplied_bytes_ = 0;
   bool space_low_ = false;
   raft::Index last_deletion_;  // proposed while a disk was nearly full
   uint64_t last_deletion_ms_ = 0;

@@ -47,10 +47,7 @@ void Health::check(ControlPtr control) const {
                               "old copy of its disk?) and does not count toward a quorum: remove "
                               "it, empty its data directory and add it again"
                             : "");
-  report("space", reserve_.space_low()
-                      ? fmt::format("{} MiB are free, less than limits.disk_reserve_bytes",
-                                    reserve_.free_bytes() >> 20)
-                      : "");
+  report("space", reserve_.space_low() ? reserve_.shortage() : "");
   // A node that is low on space still serves reads and deletes, so it stays ready.
   checks["space"]["required"] = false;
   if (ctx_.options().certificate_problem) {

@@ -78,15 +78,10 @@ TEST_CASE("deletes-work-on-full-disks-sqlite") {
 
 // Another process fills the disks completely: writes wait, no node exits, and killed nodes start.
 void fill_to_the_end(const std::string& engine) {
-  Flags settings;
-  if (engine == "default") {  // scale the defaults down to the small reserve
-    settings = {"state.options.write_buffer_bytes=4194304", "state.options.max_file_bytes=1048576"};
-  }
   FaultCluster faults("full-to-the-end", {.engines = {engine, engine, engine},
                                           .network = false,
                                           .disk_bytes = uint64_t{192} << 20,
-                                          .disk_reserve_bytes = uint64_t{32} << 20,
-                                          .settings = settings});
+                                          .disk_reserve_bytes = uint64_t{32} << 20});
   constexpr int kKeys = 60;
   for (int i = 0; i < kKeys; ++i) {
     faults.cluster().put("k/" + std::to_string(i), pattern(500'000, static_cast<uint32_t>(i)));

@@ -57,6 +57,10 @@ typedef struct kvs_io_faults {
    * started. path_part does not apply. */
   uint32_t lookup_delay_ms;
   uint64_t lookups;
+
+  /* If n > 0, the nth pread from now fails with read_errno. Counts down to 0. */
+  int32_t read_errno;
+  int64_t reads_until_failure;
 } kvs_io_faults;
 
 #endif

@@ -83,6 +83,7 @@ void IoFaults::set_speed(int64_t permille) {
 void IoFaults::clear() {
   fail_syncs(0, 0);
   fail_writes(0, 0);
+  fail_read(0, 0);
   delay_syncs(std::chrono::microseconds(0));
   kill_at_sync(0);
   pretend_syncs(false);

@@ -39,6 +39,11 @@ class IoFaults {
   void aim_at(const std::filesystem::path& part);
   void fail_syncs(int error, int64_t count);
   void fail_writes(int error, int64_t count);
+  // Fails the nth pread from now. 0 disables this.
+  void fail_read(int error, int64_t nth) {
+    set(control_->read_errno, error);
+    set(control_->reads_until_failure, nth);
+  }
   void stall(bool on) { set(control_->stalled, on ? 1 : 0); }
   void pretend_syncs(bool on) { set(control_->pretend_sync, on ? 1 : 0); }
   void shorten_writes(bool on) { set(control_->short_writes, on ? 1 : 0); }

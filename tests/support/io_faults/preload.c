@@ -156,6 +156,23 @@ ssize_t pwrite64(int fd, const void* data, size_t bytes, off64_t offset) {
   return write_fails(fd) ? -1 : written(fd, next(fd, data, shortened(fd, bytes), offset));
 }
 
+static bool read_fails(int fd) {
+  if (g_control == NULL || LOAD(reads_until_failure) <= 0 || !is_concerned(fd)) return false;
+  if (__atomic_sub_fetch(&g_control->reads_until_failure, 1, __ATOMIC_ACQ_REL) != 0) return false;
+  errno = LOAD(read_errno);
+  return true;
+}
+
+ssize_t pread(int fd, void* data, size_t bytes, off_t offset) {
+  NEXT(pread)
+  return read_fails(fd) ? -1 : next(fd, data, bytes, offset);
+}
+
+ssize_t pread64(int fd, void* data, size_t bytes, off64_t offset) {
+  NEXT(pread64)
+  return read_fails(fd) ? -1 : next(fd, data, bytes, offset);
+}
+
 ssize_t writev(int fd, const struct iovec* parts, int count) {
   NEXT(writev)
   return write_fails(fd) ? -1 : next(fd, parts, count);

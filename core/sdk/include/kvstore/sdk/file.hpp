@@ -22,6 +22,17 @@
 
 namespace kvstore::sdk {
 
+// Returns true for a full disk and for an exhausted quota.
+inline bool is_out_of_space(int sys_errno) {
+  return sys_errno == ENOSPC || sys_errno == EDQUOT;
+}
+
+// Returns true if a read that fails with this errno has lost data: the device cannot read it, or
+// the file system has found damage.  Other errors, such as ENOMEM, say nothing about the file.
+inline bool is_data_loss(int sys_errno) {
+  return sys_errno == EIO || sys_errno == EBADMSG || sys_errno == EUCLEAN;
+}
+
 // Maps errno to a status: NO_SPACE for a full disk or quota, NO_MEMORY for exhausted memory or file
 // descriptors, and IO otherwise.
 inline kvs_status status_of_errno(int sys_errno) {
@@ -62,12 +73,15 @@ class SpaceWait {
 
   // Call after a write of `bytes` failed with ENOSPC.  Sleeps briefly and returns true if the write
   // should be retried.  A disk that shows free space may have been full during the write, so it
-  // gets a few more attempts.  After that, the write hit another limit, such as a quota, which may
-  // be permanent.  `bytes` matters because a direct write fails entirely if only part of it fits.
-  bool again(uint64_t bytes = 0) {
+  // gets a few more attempts.  After that, the write hit another limit, which may be permanent.
+  // `bytes` matters because a direct write fails entirely if only part of it fits.
+  bool again(uint64_t bytes = 0) { return again_after(ENOSPC, bytes); }
+
+  // The same for any errno.  An exhausted quota counts as a full disk, whatever the disk shows.
+  bool again_after(int sys_errno, uint64_t bytes = 0) {
     constexpr uint64_t kFullBytes = 1u << 20;
-    if (waits_ != nullptr && !waits_->load()) return false;
-    const bool is_full = free_bytes(path_) < kFullBytes + bytes;
+    if (!is_out_of_space(sys_errno) || (waits_ != nullptr && !waits_->load())) return false;
+    const bool is_full = sys_errno == EDQUOT || free_bytes(path_) < kFullBytes + bytes;
     failures_with_space_ = is_full ? 0 : failures_with_space_ + 1;
     if (failures_with_space_ > kRetriesWithSpace) return false;
     std::this_thread::sleep_for(std::chrono::milliseconds(is_full ? 50 : 10));
@@ -88,7 +102,7 @@ inline int open_when_space(const std::string& path, int flags, mode_t mode,
   int fd = -1;
   do {
     fd = ::open(path.c_str(), flags | O_CLOEXEC, mode);
-  } while (fd < 0 && errno == ENOSPC && space.again());
+  } while (fd < 0 && space.again_after(errno));
   return fd;
 }
 inline void rename_when_space(const std::string& from, const std::string& to,
@@ -96,7 +110,7 @@ inline void rename_when_space(const std::string& from, const std::string& to,
   const std::string dir = std::filesystem::path(to).parent_path();
   SpaceWait space(dir, waits);
   while (::rename(from.c_str(), to.c_str()) != 0) {
-    if (errno != ENOSPC || !space.again()) throw system_error("rename to", to, errno);
+    if (!space.again_after(errno)) throw system_error("rename to", to, errno);
   }
 }
 
@@ -172,7 +186,7 @@ inline void write_all(const Fd& fd, const std::string& path, std::string_view co
     const int error = errno;
     if (n >= 0) {
       content.remove_prefix(static_cast<size_t>(n));
-    } else if (error != EINTR && !(error == ENOSPC && space.again(content.size()))) {
+    } else if (error != EINTR && !space.again_after(error, content.size())) {
       throw system_error("write", path, error);
     }
   }

@@ -62,7 +62,7 @@ class CommitSpace {
     constexpr off_t kBytes = 1 << 20;
     const Fd fd(::open(path_.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644));
     // Some file systems do not support preallocation.
-    if (fd.get() < 0 || (::fallocate(fd.get(), 0, 0, kBytes) != 0 && errno == ENOSPC)) {
+    if (fd.get() < 0 || (::fallocate(fd.get(), 0, 0, kBytes) != 0 && is_out_of_space(errno))) {
       throw system_error("create", path_, errno);
     }
   }

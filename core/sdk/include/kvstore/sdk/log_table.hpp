@@ -16,6 +16,7 @@
 //     kvs_status read(uint64_t first, sdk::EntrySink& out);  // OK, COMPACTED or END
 //     kvs_status term(uint64_t index, uint64_t* term);       // OK, COMPACTED or END
 //     std::string stats();                                   // optional; a JSON object
+//     uint64_t disk_bytes_needed() noexcept;                 // optional; see kvs_disk_space
 //   };
 //
 // log.h describes each function.  The table validates all arguments before it calls the class.
@@ -145,6 +146,7 @@ struct LogHandle {
 
   FailureLatch latch;
   Log log;
+  const DiskSpace disk_space{log};
 };
 
 }  // namespace detail
@@ -169,7 +171,9 @@ constexpr kvs_log_api log_table(kvs_storage_format format = {}) {
     return guard(err, [&] { *out = reinterpret_cast<kvs_log*>(new Handle(host, options)); });
   };
   t.close = [](kvs_log* l) noexcept { delete &Handle::of(l); };
-  t.get_extension = [](kvs_log*, const char*) noexcept -> const void* { return nullptr; };
+  t.get_extension = [](kvs_log* l, const char* id) noexcept {
+    return Handle::of(l).disk_space.extension(id);
+  };
   t.write = [](kvs_log* l, const kvs_log_write* w, kvs_error* err) noexcept {
     return Handle::of(l).latch.write(err, [&] { Handle::of(l).write(copy_options(w)); });
   };

@@ -45,5 +45,27 @@ kvs_status deliver_stats(Store& store, kvs_slice_sink sink, void* ctx) noexcept 
   });
 }
 
+// The extension kvs_disk_space of a store.  It is offered if the store has disk_bytes_needed().
+class DiskSpace {
+ public:
+  template <typename Store>
+  explicit DiskSpace(Store& store) {
+    if constexpr (requires { store.disk_bytes_needed(); }) {
+      static_assert(noexcept(store.disk_bytes_needed()), "disk_bytes_needed() must be noexcept");
+      table_.struct_size = sizeof table_;
+      table_.ctx = &store;
+      table_.needed_bytes = [](void* ctx) noexcept -> uint64_t {
+        return static_cast<Store*>(ctx)->disk_bytes_needed();
+      };
+    }
+  }
+  const void* extension(std::string_view id) const noexcept {
+    return id == KVS_DISK_SPACE_ID && table_.needed_bytes != nullptr ? &table_ : nullptr;
+  }
+
+ private:
+  kvs_disk_space table_{};
+};
+
 }  // namespace detail
 }  // namespace kvstore::sdk

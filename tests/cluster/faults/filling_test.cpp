@@ -1,0 +1,146 @@
+// Goal: with the default settings, a cluster refuses puts before any disk is really full, and
+// deletes alone make it accept puts again, also after a restart.
+// Method: three real nodes on loop disks are filled with large values under scattered keys, which
+// makes LevelDB's compactions as large as they get. KVS_DISK_MIB chooses another size of the disks.
+#include <algorithm>
+#include <atomic>
+#include <cstdlib>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "faults/fault_cluster.hpp"
+#include "faults/machine.hpp"
+
+namespace kvstore::test::filling_test {
+namespace {
+
+constexpr uint64_t kMiB = 1 << 20;
+constexpr size_t kValueBytes = 500'000;
+constexpr size_t kClients = 12;
+
+std::string path_of(uint32_t number) {
+  return "/api/v1/kv/" + std::to_string(number * 2654435761u);
+}
+
+// Records the least free space of any disk, until it is destroyed.
+class FreeSpaceWatch {
+ public:
+  explicit FreeSpaceWatch(FaultCluster& faults)
+      : thread_([this, &faults](const std::stop_token& stop) {
+          while (!stop.stop_requested()) {
+            for (size_t i = 0; i < faults.size(); ++i)
+              least_ = std::min(least_.load(), faults.disk(i).free_bytes());
+            std::this_thread::sleep_for(std::chrono::milliseconds(10));
+          }
+        }) {}
+  uint64_t least_bytes() const { return least_; }
+
+ private:
+  std::atomic<uint64_t> least_{UINT64_MAX};
+  std::jthread thread_;
+};
+
+// Puts the keys from `*next` on, until every client has had 30 failures in a row.
+void fill(FaultCluster& faults, std::atomic<uint32_t>* next) {
+  const std::string value = pattern(kValueBytes, 1);
+  std::atomic<size_t> refused{0};
+  std::vector<std::jthread> clients;
+  for (size_t i = 0; i < kClients; ++i) {
+    clients.emplace_back([&, node = &faults.node(i % faults.size())] {
+      std::string path = path_of((*next)++);
+      int status = 0;
+      for (int failures = 0; failures < 30;) {
+        status = node->http("PUT", path, value).status;
+        failures = status == 200 ? 0 : failures + 1;
+        if (status == 200) path = path_of((*next)++);
+        if (status == 507) std::this_thread::sleep_for(std::chrono::milliseconds(100));
+      }
+      if (status == 507) ++refused;
+    });
+  }
+  clients.clear();
+  REQUIRE(refused == kClients);
+}
+
+// Deletes every other key, so that no table becomes empty.
+void delete_half(FaultCluster& faults, uint32_t count) {
+  constexpr uint32_t kKeysPerBatch = 10;
+  for (uint32_t first = 0; first < count; first += 2 * kKeysPerBatch) {
+    std::string ops;
+    for (uint32_t i = 0; i < kKeysPerBatch; ++i) {
+      const std::string path = path_of(first + 2 * i);
+      ops += (i == 0 ? "" : ",");
+      ops += R"({"op":"delete","key":")" + path.substr(path.rfind('/') + 1) + "\"}";
+    }
+    faults.cluster().wait_until("a delete", [&] {
+      return faults.node(0)
+                 .http("POST", "/api/v1/txn", R"({"then":[)" + ops + "]}", kJson)
+                 .status == 200;
+    });
+  }
+}
+
+void delete_all(FaultCluster& faults, uint64_t keys_per_request) {
+  const std::string path = "/api/v1/kv?all=true&limit=" + std::to_string(keys_per_request);
+  for (bool empty = false; !empty;) {
+    faults.cluster().wait_until("a delete", [&] {
+      const HttpAnswer answer = faults.node(0).http("DELETE", path);
+      empty = answer.status == 200 && contains(answer.body, R"("deleted":0)");
+      return answer.status == 200;
+    });
+  }
+}
+
+void wait_for_puts(FaultCluster& faults) {
+  faults.cluster().wait_until("puts to resume", [&] {
+    return faults.node(1).http("PUT", "/api/v1/kv/after", "value").status == 200;
+  });
+}
+
+void fill_and_recover(const std::string& engine, uint64_t disk_mib, uint64_t reserve_mib) {
+  if (const char* chosen = std::getenv("KVS_DISK_MIB")) disk_mib = std::stoull(chosen);
+  FaultCluster faults("filling", {.engines = {engine, engine, engine},
+                                  .network = false,
+                                  .disk_bytes = disk_mib * kMiB,
+                                  .disk_reserve_bytes = reserve_mib * kMiB});
+  const FreeSpaceWatch watch(faults);
+  std::atomic<uint32_t> keys{0};
+  fill(faults, &keys);
+  const uint64_t stored_mib = (keys - kClients) * kValueBytes / kMiB;
+  delete_half(faults, keys);
+  wait_for_puts(faults);
+
+  fill(faults, &keys);
+  for (size_t i = 0; i < faults.size(); ++i) faults.node(i).kill();
+  for (size_t i = 0; i < faults.size(); ++i) faults.node(i).start();
+  delete_all(faults, reserve_mib / 4);
+  wait_for_puts(faults);
+  faults.settle();
+  CHECK(faults.cluster().get(faults.node(2), "after") == "value");
+  MESSAGE(disk_mib, " MiB took ", stored_mib,
+          " MiB of values; least free space: ", watch.least_bytes() / kMiB, " MiB");
+  CHECK(watch.least_bytes() >= kMiB);
+}
+
+TEST_CASE("filled-disks-recover-by-deletes") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover("default", 512, 256);
+}
+TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover("default", 160, 32);
+}
+TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes-leveldb") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover("leveldb", 160, 32);
+}
+TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes-sqlite") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover("sqlite", 160, 32);
+}
+
+}  // namespace
+}  // namespace kvstore::test::filling_test
