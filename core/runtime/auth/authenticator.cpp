@@ -156,9 +156,11 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   if (!kv::auth::is_valid_password(password)) return wrong_password();
 
   const kv::auth::User* user = rules.user(name);
+  const std::string hash = user != nullptr ? user->password_hash : "";
+  // A wrong password may be the correct one of the next hash.
   PasswordAttempt attempt{client_network(address), std::string(name),
-                          hmac_sha256(fingerprint_key_, pair),
-                          user != nullptr ? user->password_hash : ""};
+                          hmac_sha256(fingerprint_key_, hash + '\0' + pair), hash,
+                          std::string(client_host(address))};
   const PasswordAttempts::Outcome outcome = attempts_.begin(attempt, parts_.now_ms());
   if (outcome.kind == PasswordAttempts::Outcome::kRemembered && user != nullptr)
     return identify_caller(rules, {user->number, user->generation}, "password");
@@ -172,6 +174,7 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
     return out;
   }
   out.may_become_valid = true;
+  if (outcome.kind == PasswordAttempts::Outcome::kKnownWrong) return out;
   out.unverified = std::make_shared<UnverifiedPassword>(
       UnverifiedPassword{std::move(attempt), std::string(password)});
   return out;
@@ -182,7 +185,7 @@ bool Authenticator::verify(const UnverifiedPassword& password) {
   const bool correct =
       password_matches(password.password, hash.empty() ? unknown_user_hash_ : hash) &&
       !hash.empty();
-  attempts_.finish(password.attempt, correct);
+  attempts_.finish(password.attempt, correct, parts_.now_ms());
   return correct;
 }
 

@@ -14,6 +14,11 @@ std::string attempts_key(const std::string& network, Bytes user) {
   return (std::to_string(network.size()) + ':' + network).append(user);
 }
 
+// No key of a network begins with this letter.
+std::string host_key(const PasswordAttempt& attempt) {
+  return attempts_key('h' + attempt.host, attempt.user);
+}
+
 }  // namespace
 
 std::string client_network(Bytes address) {
@@ -29,51 +34,84 @@ std::string client_network(Bytes address) {
 }
 
 PasswordAttempts::Outcome PasswordAttempts::begin(const PasswordAttempt& attempt, uint64_t now_ms) {
-  const std::string key = attempts_key(attempt.network, attempt.user);
-  const auto is_this = [&](Bytes other) { return secrets_equal(other, attempt.fingerprint); };
   std::lock_guard lock(mutex_);
-  Entry* user = find(key);
-  const bool remembers =
-      user != nullptr && !user->correct.empty() && user->correct_hash == attempt.hash;
+  Entry* user = find(user_key(attempt));
+  const bool remembers = user != nullptr && user->remembers(attempt.hash);
   if (user != nullptr) {
-    if (std::ranges::any_of(user->unverified, is_this)) return {Outcome::kNeedsHash};
+    const auto guess = user->find_guess(attempt.fingerprint);
+    const bool is_counted = guess != user->guesses.end();
+    if (is_counted && !guess->is_verified) return {Outcome::kNeedsHash};
     if (now_ms < user->until_ms) return {Outcome::kDelayed, user->until_ms - now_ms};
-    if (remembers && is_this(user->correct)) return {Outcome::kRemembered};
+    if (is_counted) return {Outcome::kKnownWrong};
+    if (remembers && secrets_equal(user->correct, attempt.fingerprint)) {
+      remember(host_key(attempt), attempt);
+      return {Outcome::kRemembered};
+    }
   }
-  Entry* network = find_or_add(attempts_key(attempt.network, ""));
-  const uint64_t until_ms = std::max(network->until_ms, now_ms) + kNetworkIntervalMs;
-  const uint64_t limit_ms = now_ms + kNetworkBurst * kNetworkIntervalMs;
-  if (until_ms > limit_ms) {
+  const Entry* network = find(attempts_key(attempt.network, ""));
+  const uint64_t limit_ms = now_ms + (kNetworkBurst - 1) * kNetworkIntervalMs;
+  if (network != nullptr && network->until_ms > limit_ms) {
     // The response reveals that the guess differs from the remembered password.
     if (remembers) count_failure(user, now_ms);
-    return {Outcome::kDelayed, until_ms - limit_ms};
+    return {Outcome::kDelayed, network->until_ms - limit_ms};
   }
-  network->until_ms = until_ms;
-  user = find_or_add(key);
-  count_failure(user, now_ms);
-  if (user->unverified.size() == kUnverifiedMax) user->unverified.erase(user->unverified.begin());
-  user->unverified.push_back(attempt.fingerprint);
+  if (remembers) count_guess(user, attempt, now_ms);
   return {Outcome::kNeedsHash};
 }
 
-void PasswordAttempts::finish(const PasswordAttempt& attempt, bool correct) {
+void PasswordAttempts::finish(const PasswordAttempt& attempt, bool correct, uint64_t now_ms) {
   std::lock_guard lock(mutex_);
-  Entry* user = find_or_add(attempts_key(attempt.network, attempt.user));
-  const bool was_counted = std::erase(user->unverified, attempt.fingerprint) != 0;
-  if (!correct) return;
-  user->correct = attempt.fingerprint;
-  user->correct_hash = attempt.hash;
-  if (!was_counted) return;
-  // Only this attempt is taken back.  Otherwise each login would give an attacker new guesses.
-  user->failures -= std::min(user->failures, 1u);
-  user->until_ms = 0;
-  if (Entry* network = find(attempts_key(attempt.network, "")))
-    network->until_ms -= std::min(network->until_ms, kNetworkIntervalMs);
+  const std::string key = user_key(attempt);
+  Entry* user = find_or_add(key);
+  const auto guess = user->find_guess(attempt.fingerprint);
+  const bool is_counted = guess != user->guesses.end();
+  if (!correct) {
+    if (!is_counted) count_guess(user, attempt, now_ms);
+    user->find_guess(attempt.fingerprint)->is_verified = true;
+    return;
+  }
+  // bcrypt ignores the end of a long password, so one that differs may still be correct.  Only this
+  // attempt is taken back.  Otherwise each login would give an attacker new guesses.
+  if (is_counted) {
+    user->guesses.erase(guess);
+    user->failures -= std::min(user->failures, 1u);
+    user->until_ms = 0;
+    if (Entry* network = find(attempts_key(attempt.network, "")))
+      network->until_ms -= std::min(network->until_ms, kNetworkIntervalMs);
+  }
+  remember(key, attempt);
+  remember(host_key(attempt), attempt);
 }
 
 size_t PasswordAttempts::size() const {
   std::lock_guard lock(mutex_);
   return entries_.size();
+}
+
+std::vector<PasswordAttempts::Guess>::iterator PasswordAttempts::Entry::find_guess(
+    Bytes fingerprint) {
+  return std::ranges::find_if(
+      guesses, [&](const Guess& guess) { return secrets_equal(guess.fingerprint, fingerprint); });
+}
+
+std::string PasswordAttempts::user_key(const PasswordAttempt& attempt) {
+  const Entry* host = find(host_key(attempt));
+  if (host != nullptr && host->remembers(attempt.hash)) return host->key;
+  return attempts_key(attempt.network, attempt.user);
+}
+
+void PasswordAttempts::remember(const std::string& key, const PasswordAttempt& attempt) {
+  Entry* entry = find_or_add(key);
+  entry->correct = attempt.fingerprint;
+  entry->correct_hash = attempt.hash;
+}
+
+void PasswordAttempts::count_guess(Entry* user, const PasswordAttempt& attempt, uint64_t now_ms) {
+  count_failure(user, now_ms);
+  if (user->guesses.size() == kGuessesMax) user->guesses.erase(user->guesses.begin());
+  user->guesses.push_back({attempt.fingerprint});
+  Entry* network = find_or_add(attempts_key(attempt.network, ""));
+  network->until_ms = std::max(network->until_ms, now_ms) + kNetworkIntervalMs;
 }
 
 void PasswordAttempts::count_failure(Entry* user, uint64_t now_ms) {

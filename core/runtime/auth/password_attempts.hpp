@@ -1,9 +1,11 @@
 // Limits password guessing, and remembers correct passwords so that they need only one hash.
 //
 // Both are kept per user name and source network, so an attacker cannot lock out clients in other
-// networks.  A remembered password would let an attacker test guesses without a hash.  An attempt
-// therefore counts as a failure from its beginning, and a delay also applies to a remembered
-// password.
+// networks.  A host that has sent the current password is counted apart from its network.
+//
+// Only wrong passwords count, and each only once.  A remembered password would let an attacker test
+// guesses without a hash.  A password that differs from it therefore counts before its hash, and a
+// delay also applies to a remembered password.
 // Concurrency: [any-thread].
 #pragma once
 
@@ -30,8 +32,9 @@ std::string client_network(Bytes address);
 struct PasswordAttempt {
   std::string network;
   std::string user;
-  std::string fingerprint;  // a MAC of the user name and the password
+  std::string fingerprint;  // a MAC of the user name, the password and `hash`
   std::string hash;         // the user's current hash; empty if there is none
+  std::string host;
 };
 
 class PasswordAttempts {
@@ -48,35 +51,48 @@ class PasswordAttempts {
   static constexpr size_t kEntriesMax = 32'768;
 
   struct Outcome {
-    enum Kind : uint8_t { kRemembered, kNeedsHash, kDelayed } kind;
+    enum Kind : uint8_t { kRemembered, kNeedsHash, kDelayed, kKnownWrong } kind;
     uint64_t retry_after_ms = 0;
   };
-  // Until finish(), repeating the same attempt is free.
+  // Repeating the same attempt is free.  Call it again directly before the hash, and compute one
+  // hash at a time, because an earlier one may begin a delay.
   Outcome begin(const PasswordAttempt& attempt, uint64_t now_ms);
   // Reports the result of the hash.
-  void finish(const PasswordAttempt& attempt, bool correct);
+  void finish(const PasswordAttempt& attempt, bool correct, uint64_t now_ms);
 
   // Increases when a delay begins.  A cached kRemembered is valid only while this is unchanged.
   uint64_t delays() const { return delays_.load(); }
   size_t size() const;
 
  private:
-  static constexpr size_t kUnverifiedMax = 8;
+  static constexpr size_t kGuessesMax = 8;
 
-  // For a user in a network, or for a network.
+  struct Guess {
+    std::string fingerprint;
+    bool is_verified = false;  // a hash has shown that it is wrong
+  };
+  // For a user in a network or on a host, or for a network.
   struct Entry {
     std::string key;
     // User: the end of the delay.  Network: when the whole burst is available again.
     uint64_t until_ms = 0;
     uint64_t failed_ms = 0;
     uint32_t failures = 0;
-    std::vector<std::string> unverified;  // fingerprints between begin() and finish()
-    std::string correct;                  // the remembered fingerprint
-    std::string correct_hash;             // the hash that it matched
+    std::vector<Guess> guesses;  // the latest that were counted
+    std::string correct;         // the remembered fingerprint
+    std::string correct_hash;    // the hash that it matched
+
+    bool remembers(const std::string& hash) const {
+      return !correct.empty() && correct_hash == hash;
+    }
+    std::vector<Guess>::iterator find_guess(Bytes fingerprint);
   };
 
   Entry* find(const std::string& key);
   Entry* find_or_add(const std::string& key);
+  std::string user_key(const PasswordAttempt& attempt);
+  void remember(const std::string& key, const PasswordAttempt& attempt);
+  void count_guess(Entry* user, const PasswordAttempt& attempt, uint64_t now_ms);
   void count_failure(Entry* user, uint64_t now_ms);
 
   mutable std::mutex mutex_;

@@ -62,6 +62,39 @@ def test_a_flood_of_wrong_passwords_costs_few_hashes():
               codes[429, "too_many_logins"])
 
 
+def test_a_host_with_the_old_password_does_not_lock_out_the_new_one():
+    with secured() as cluster:
+        node = cluster[0]
+        ok(node, "PUT", "/kv/app/a", b"1")
+        equal(outcome(node, APP, *READ, source="127.0.1.1"), "ok")
+        ok(node, "PUT", "/auth/users/app", {"password": "new"})
+        hashes = node.metric(HASHES)
+        for host in range(2, 14):
+            old = {outcome(node, APP, *READ, source="127.0.1.1") for _ in range(10)}
+            new = outcome(node, basic("app", "new"), *READ, source=f"127.0.1.{host}")
+            equal((new, old), ("ok", {"login_failed"}))
+        equal(node.metric(HASHES) - hashes, 2)
+
+
+def test_correct_logins_wait_their_turn():
+    """The followers are paused until all logins have been sent, so that they wait together."""
+    with secured(3, {"limits.request_timeout_ms": 1000 * TIMEOUT}) as cluster:
+        node, others = cluster.leader(), cluster.followers()
+        ok(node, "PUT", "/kv/app/a", b"1")
+        for route in READ, ("POST", "/auth/login"):
+            clients = {f"{route[0]}{number}": Client(node, None) for number in range(130)}
+            for user, client in clients.items():
+                ok(node, "PUT", f"/auth/users/{user}", {"password": user, "roles": ["app"]})
+                client.authorization = basic(user, user)
+            for other in others:
+                other.pause()
+            for user, client in clients.items():
+                client.start(*route, {"user": user, "password": user} if "POST" in route else None)
+            for other in others:
+                other.resume()
+            equal(Counter(client.receive()[0] for client in clients.values()), {200: 130})
+
+
 def test_an_unknown_user_costs_the_same_hash():
     with secured(settings=DEFAULT_COST) as cluster:
         node, times, bodies = cluster[0], {"app": [], "nobody": []}, []

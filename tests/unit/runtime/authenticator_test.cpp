@@ -65,8 +65,8 @@ struct Users {
       {[this] { return now_ms; }, [this] { return now_ms; }, [] { return "cluster"; }}, 1};
 };
 
-PasswordAttempt guess(int number, std::string user = "alice", std::string network = "net") {
-  return {std::move(network), std::move(user), std::to_string(number), "hash"};
+PasswordAttempt guess(int number, std::string user = "alice", const std::string& network = "net") {
+  return {network, std::move(user), std::to_string(number), "hash", network + " host"};
 }
 
 TEST_CASE("a token with any changed or missing character is not authentic") {
@@ -199,6 +199,39 @@ TEST_CASE_FIXTURE(Users, "a remembered password does not allow unlimited guesses
   CHECK(log_in("alice", "secret").status.ok());
 }
 
+TEST_CASE_FIXTURE(Users, "a repeated wrong password counts once, until it becomes correct") {
+  for (int i = 0; i < 200; ++i) {
+    for (const char* user : {"alice", "nobody"})
+      REQUIRE(log_in(user, i % 2 == 0 ? "old" : "next").status.reason() == Reason::kLoginFailed);
+    if (i % 50 == 49) CHECK(log_in("alice", "secret").status.ok());
+  }
+  CHECK(hashes == 7);  // alice's two wrong ones count again when her host is counted apart
+  CHECK(identify(basic_credential("alice", "next")).may_become_valid);
+  set_password("next", 2);
+  CHECK(log_in("alice", "next").status.ok());
+}
+
+TEST_CASE_FIXTURE(Users, "a neighbour's guesses do not delay a host that knows the password") {
+  REQUIRE(log_in("alice", "secret").status.ok());
+  address = "10.0.0.2:1";
+  for (int i = 0; i < 5; ++i) log_in("alice", std::to_string(i));
+  CHECK(log_in("alice", "secret").status.reason() == Reason::kTooManyLogins);
+  address = "10.0.0.1:2";
+  CHECK(log_in("alice", "secret").status.ok());
+  // An earlier password earns a host no guesses of its own.
+  set_password("new", 2);
+  CHECK(log_in("alice", "guess").status.reason() == Reason::kTooManyLogins);
+}
+
+TEST_CASE_FIXTURE(Users, "waiting passwords count only when their hash shows that they are wrong") {
+  for (int i = 0; i < 200; ++i) {
+    REQUIRE(identify(basic_credential("alice", std::to_string(i))).unverified);
+    REQUIRE(identify(basic_credential(std::to_string(i), "x")).unverified);
+  }
+  for (int i = 0; i < 200; ++i) log_in("alice", std::to_string(i));
+  CHECK(hashes == PasswordAttempts::kFailuresBeforeDelay);
+}
+
 TEST_CASE_FIXTURE(Users, "tokens that share a cache slot keep their own users") {
   int wrong = 0;
   for (size_t i = 0; i < 3 * Authenticator::kCacheSlots; ++i) {
@@ -215,7 +248,7 @@ TEST_CASE("the delay doubles up to a minute, and is forgotten") {
   int n = 0;
   const auto fail = [&] {
     REQUIRE(attempts.begin(guess(++n), now_ms).kind == Outcome::kNeedsHash);
-    attempts.finish(guess(n), false);
+    attempts.finish(guess(n), false, now_ms);
   };
   for (int i = 0; i < 4; ++i) fail();
   for (const uint64_t seconds : {1u, 2u, 4u, 8u, 16u, 32u, 60u, 60u}) {
@@ -223,11 +256,13 @@ TEST_CASE("the delay doubles up to a minute, and is forgotten") {
     CHECK(attempts.begin(guess(n), now_ms).retry_after_ms == seconds * 1'000);
     now_ms += seconds * 1'000;
   }
-  // A login gives the attacker no new guesses.
-  CHECK(attempts.begin(guess(0), now_ms).kind == Outcome::kNeedsHash);
-  CHECK(attempts.begin(guess(0), now_ms).kind == Outcome::kNeedsHash);
-  attempts.finish(guess(0), true);
-  CHECK(attempts.begin(guess(0), now_ms).kind == Outcome::kRemembered);
+  // A neighbour's login gives the attacker no new guesses.
+  PasswordAttempt login = guess(0);
+  login.host = "neighbour";
+  CHECK(attempts.begin(login, now_ms).kind == Outcome::kNeedsHash);
+  CHECK(attempts.begin(login, now_ms).kind == Outcome::kNeedsHash);
+  attempts.finish(login, true, now_ms);
+  CHECK(attempts.begin(login, now_ms).kind == Outcome::kRemembered);
   fail();
   CHECK(attempts.begin(guess(0), now_ms).retry_after_ms == 60'000);
   now_ms += PasswordAttempts::kForgetFailuresMs;
@@ -238,13 +273,16 @@ TEST_CASE("a network has a limit for all user names together") {
   PasswordAttempts attempts;
   for (int i = 0; i < 200; ++i) {  // correct passwords do not count
     REQUIRE(attempts.begin(guess(0, fmt::format("good{}", i)), 1).kind == Outcome::kNeedsHash);
-    attempts.finish(guess(0, fmt::format("good{}", i)), true);
+    attempts.finish(guess(0, fmt::format("good{}", i)), true, 1);
   }
   uint64_t hashes = 0;
-  for (int i = 0; i < 1'000; ++i)
-    hashes += attempts.begin(guess(1, std::to_string(i)), 1).kind == Outcome::kNeedsHash;
+  for (int i = 0; i < 1'000; ++i) {
+    if (attempts.begin(guess(1, std::to_string(i)), 1).kind != Outcome::kNeedsHash) continue;
+    attempts.finish(guess(1, std::to_string(i)), false, 1);
+    ++hashes;
+  }
   CHECK(hashes == PasswordAttempts::kNetworkBurst);
-  CHECK(attempts.size() == 200 + hashes + 1);
+  CHECK(attempts.size() == 400 + hashes + 1);
   CHECK(attempts.begin(guess(1), 1).retry_after_ms == PasswordAttempts::kNetworkIntervalMs);
   CHECK(attempts.begin(guess(1, "alice", "other"), 1).kind == Outcome::kNeedsHash);
   CHECK(attempts.begin(guess(0, "good0"), 1).kind == Outcome::kRemembered);
@@ -256,9 +294,9 @@ TEST_CASE("a network has a limit for all user names together") {
 
 TEST_CASE("the table of attempts is bounded, and keeps the entries in use") {
   PasswordAttempts attempts;
-  attempts.finish(guess(0), true);
+  attempts.finish(guess(0), true, 1);
   for (size_t i = 0; i < PasswordAttempts::kEntriesMax; ++i) {
-    attempts.begin(guess(1, "alice", std::to_string(i)), 1);
+    attempts.finish(guess(1, "alice", std::to_string(i)), false, 1);
     if (i % 1'000 == 0) CHECK(attempts.begin(guess(0), 1).kind == Outcome::kRemembered);
   }
   CHECK(attempts.size() == PasswordAttempts::kEntriesMax);
