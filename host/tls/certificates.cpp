@@ -117,6 +117,13 @@ const char* find_parsing_hazard(std::string_view message, bool is_tls_1_3) noexc
   return nullptr;
 }
 
+std::string key_id(const X509* certificate) {
+  unsigned char hash[EVP_MAX_MD_SIZE];
+  unsigned size = 0;
+  if (X509_pubkey_digest(certificate, EVP_sha256(), hash, &size) != 1) throw std::bad_alloc();
+  return {reinterpret_cast<const char*>(hash), size};
+}
+
 std::string_view contents(BIO* bio) {
   char* data = nullptr;
   const long size = BIO_get_mem_data(bio, &data);

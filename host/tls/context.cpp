@@ -103,13 +103,30 @@ bool set_certificates(SSL_CTX* ssl, const Material& material, uint32_t role) {
 
 Result<std::shared_ptr<const Context>> Context::make(const Policy* policy,
                                                      std::shared_ptr<const Material> material,
-                                                     uint64_t generation) {
+                                                     uint64_t generation,
+                                                     std::shared_ptr<const Context> next) {
   std::shared_ptr<Context> context(new Context(policy, std::move(material), generation));
   Status status = context->build(KVS_TLS_CLIENTS, &context->clients_);
   if (status.ok()) status = context->build(KVS_TLS_PEERS, &context->peers_);
   if (status.ok()) status = context->check_own_certificate();
   if (!status.ok()) return status;
+  if (next != nullptr) context->ca_ids_ = next->ca_ids_;
+  const Certificates& cas = context->material_->cas;
+  for (size_t i = 0; i < std::min(cas.size(), kAnnouncedCasMax); ++i)
+    context->ca_ids_ += key_id(cas[i].get());
+  context->next_ = std::move(next);
   return std::shared_ptr<const Context>(std::move(context));
+}
+
+bool Context::select_certificate(SSL* ssl, std::string_view peer_ca_ids) const noexcept {
+  if (next_ == nullptr || peer_ca_ids.find(next_->own_verdict_.ca_id) == peer_ca_ids.npos)
+    return true;
+  const Material& m = *next_->material_;
+  SSL_certs_clear(ssl);  // the new key may have another type
+  bool ok = SSL_use_cert_and_key(ssl, m.chain[0].get(), m.key.get(), nullptr, 1) == 1;
+  for (size_t i = 1; i < m.chain.size(); ++i)
+    ok = ok && SSL_add1_chain_cert(ssl, m.chain[i].get()) == 1;
+  return ok;
 }
 
 uint32_t Context::flags(uint32_t role) const {
@@ -130,6 +147,7 @@ Status Context::build(uint32_t role, Part* out) const {
   out->ssl = own(SSL_CTX_new(TLS_method()));
   SSL_CTX* const ssl = out->ssl.get();
   Session::set_callbacks(ssl);
+  if (role == KVS_TLS_PEERS) Session::announce_cas(ssl);
   if (set_protocol(ssl, flags(role)) && set_resumption(ssl, role) &&
       set_certificates(ssl, *material_, role)) {
     return Status();
@@ -192,6 +210,7 @@ Verdict Context::verify_chain(Side side, const Certificates& chain) const {
     if (i + 1 < count) verdict.not_after = std::min(verdict.not_after, not_after(one));
     verdict.ca_not_after = not_after(one);
   }
+  verdict.ca_id = key_id(sk_X509_value(path, sk_X509_num(path) - 1));
   return verdict;
 }
 
@@ -219,6 +238,10 @@ Verdict Context::identify(uint32_t role, X509* certificate) const {
 
 Verdict Context::verify(Side side, const Certificates& chain) const {
   Verdict verdict = verify_chain(side, chain);
+  if (!verdict.ok() && verdict.error != X509_V_ERR_CERT_REVOKED && next_ != nullptr &&
+      side != Side::kClient) {
+    if (Verdict by_next = next_->verify_chain(side, chain); by_next.ok()) verdict = by_next;
+  }
   if (!verdict.ok()) return verdict;
   Verdict identity = identify(role_of(side), chain[0].get());
   if (!identity.ok()) return identity;

@@ -23,6 +23,7 @@ struct Verdict {
   std::string principal;
   int64_t not_after = 0;     // the earliest expiry below the CA
   int64_t ca_not_after = 0;  // the expiry of the CA
+  std::string ca_id;         // see key_id()
 
   bool ok() const { return error == X509_V_OK; }
 };
@@ -33,9 +34,11 @@ struct Verdict {
 class Context {
  public:
   // Checks this node's own chain and identity.  `policy` must outlive the context.
+  // `next` has new files that must wait for a quorum.  It is used only with peers; see README.md.
   static Result<std::shared_ptr<const Context>> make(const Policy* policy,
                                                      std::shared_ptr<const Material> material,
-                                                     uint64_t generation);
+                                                     uint64_t generation,
+                                                     std::shared_ptr<const Context> next = nullptr);
 
   // Checks the chain, its validity period, the revocation lists and the identity.
   Verdict verify(Side side, const Certificates& chain) const;
@@ -48,6 +51,11 @@ class Context {
   const std::shared_ptr<const Material>& material() const { return material_; }
   uint64_t generation() const { return generation_; }
   const Verdict& own_verdict() const { return own_verdict_; }
+  const std::shared_ptr<const Context>& next() const { return next_; }
+  // Returns the concatenated key_id() of the CAs that are trusted for peers.
+  const std::string& ca_ids() const { return ca_ids_; }
+  // Makes a connection present next()'s certificate, if the peer's ca_ids() include its CA.
+  bool select_certificate(SSL* ssl, std::string_view peer_ca_ids) const noexcept;
 
  private:
   struct Part {
@@ -69,6 +77,8 @@ class Context {
   const uint64_t generation_;
   Part clients_, peers_;
   Verdict own_verdict_;
+  std::shared_ptr<const Context> next_;
+  std::string ca_ids_;
 };
 
 }  // namespace kvstore::host::tls

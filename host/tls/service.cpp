@@ -78,7 +78,8 @@ struct Service::Impl {
         ca_expiry(expiry_metric(metrics, "ca.crt")),
         client_ca_expiry(expiry_metric(metrics, "client-ca.crt")) {}
 
-  Result<bool> load_changes(int64_t now);
+  Result<bool> load_changes(int64_t now, std::shared_ptr<const Context>* waiting);
+  void set_next(std::shared_ptr<const Context> next);
   void install(std::shared_ptr<const Context> context, int64_t now);
   void reload(int64_t now, bool requested);
 
@@ -91,8 +92,9 @@ struct Service::Impl {
   std::string last_failure;
 };
 
-// Returns true if the files have changed and are now in use.
-Result<bool> Service::Impl::load_changes(int64_t now) {
+// Returns true if the files have changed and are now in use.  Sets *waiting if they have a new
+// certificate, and only the reload check has refused them.
+Result<bool> Service::Impl::load_changes(int64_t now, std::shared_ptr<const Context>* waiting) {
   const Result<Files> files = read_files(shared.policy.config);
   if (!files) return files.status();
   const std::shared_ptr<const Context> current = shared.registry.context();
@@ -104,10 +106,26 @@ Result<bool> Service::Impl::load_changes(int64_t now) {
   if (!context) return context.status();
   if (reload_check) {
     const Status status = reload_check(shared.registry.judge_peers(**context));
-    if (!status.ok()) return status;
+    if (!status.ok()) {
+      const X509* const offered = (*context)->material()->chain[0].get();
+      if (X509_cmp(offered, current->material()->chain[0].get()) != 0) *waiting = *context;
+      return status;
+    }
   }
   install(std::move(*context), now);
   return true;
+}
+
+// The new generation makes the transport replace its connections.
+void Service::Impl::set_next(std::shared_ptr<const Context> next) {
+  const auto digest = [](const auto& of) { return of != nullptr ? of->material()->digest : ""; };
+  const std::shared_ptr<const Context> current = shared.registry.context();
+  if (digest(next) == digest(current->next())) return;
+  Result<std::shared_ptr<const Context>> context =
+      Context::make(&shared.policy, current->material(), generation + 1, std::move(next));
+  if (!context) return;  // it has expired, so the peers end its connections and the check passes
+  ++generation;
+  shared.registry.set_context(std::move(*context));
 }
 
 void Service::Impl::install(std::shared_ptr<const Context> context, int64_t now) {
@@ -125,7 +143,9 @@ void Service::Impl::install(std::shared_ptr<const Context> context, int64_t now)
 }
 
 void Service::Impl::reload(int64_t now, bool requested) {
-  const Result<bool> changed = load_changes(now);
+  std::shared_ptr<const Context> waiting;
+  const Result<bool> changed = load_changes(now, &waiting);
+  set_next(std::move(waiting));
   const std::string previous = std::exchange(last_failure, changed.status().message());
   if (!changed) {
     reloads_failed.add(1);
@@ -157,7 +177,8 @@ Status Service::load() {
       CRYPTO_secure_malloc_init(kSecureHeapBytes, kSecureBlockBytesMin) == 0) {
     return {Code::kNoMemory, "cannot allocate OpenSSL's secure heap"};
   }
-  return impl_->load_changes(std::time(nullptr)).status();
+  std::shared_ptr<const Context> waiting;
+  return impl_->load_changes(std::time(nullptr), &waiting).status();
 }
 
 const kvs_tls* Service::table() const {
@@ -174,8 +195,8 @@ void Service::refresh(int64_t now, bool requested) {
   if (now >= impl_->next_day) {
     // A new context has new ticket keys.  A stolen key thus reveals at most one day of sessions.
     const std::shared_ptr<const Context> current = impl_->shared.registry.context();
-    Result<std::shared_ptr<const Context>> fresh =
-        Context::make(&impl_->shared.policy, current->material(), impl_->generation);
+    Result<std::shared_ptr<const Context>> fresh = Context::make(
+        &impl_->shared.policy, current->material(), impl_->generation, current->next());
     impl_->install(fresh ? std::move(*fresh) : current, now);
   }
   impl_->shared.registry.end_invalid(now);

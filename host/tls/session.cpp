@@ -22,6 +22,9 @@ constexpr size_t kOutputBytesMax = 4 * kWriteBytesMax;
 // These limit the time of one call of read(), whatever the other side sends.
 constexpr int kRecordsPerReadMax = 64;
 constexpr int kControlMessagesPerReadMax = 32;
+// A TLS extension from the range for private use.  Older nodes ignore it.  The standard extension
+// certificate_authorities has only names, and a new CA often has the name of the old one.
+constexpr unsigned kCaIdsExtension = 0xff4b;
 
 Session* session_of(const SSL* ssl) {
   return static_cast<Session*>(SSL_get_app_data(ssl));
@@ -88,6 +91,26 @@ void Session::set_callbacks(SSL_CTX* context) {
         if (type != SSL3_RT_HANDSHAKE || is_sent != 0) return;
         session->on_handshake_message({static_cast<char*>(const_cast<void*>(data)), size});
       });
+}
+
+void Session::announce_cas(SSL_CTX* context) {
+  const auto add = [](SSL* ssl, unsigned, unsigned, const unsigned char** out, size_t* size, X509*,
+                      size_t, int*, void*) {
+    const std::string& ids = session_of(ssl)->context_->ca_ids();
+    *out = as_bytes(ids);
+    *size = ids.size();
+    return 1;
+  };
+  const auto parse = [](SSL* ssl, unsigned, unsigned, const unsigned char* ids, size_t size, X509*,
+                        size_t, int* alert, void*) {
+    *alert = SSL_AD_INTERNAL_ERROR;
+    return session_of(ssl)->context_->select_certificate(ssl, sdk::view({ids, size})) ? 1 : 0;
+  };
+  constexpr unsigned kMessages = SSL_EXT_CLIENT_HELLO | SSL_EXT_TLS1_3_CERTIFICATE_REQUEST;
+  if (SSL_CTX_add_custom_ext(context, kCaIdsExtension, kMessages, add, nullptr, nullptr, parse,
+                             nullptr) != 1) {
+    throw std::bad_alloc();
+  }
 }
 
 const BIO_METHOD* Session::bio_method() {

@@ -26,6 +26,8 @@ class Session {
  public:
   // Connects an OpenSSL context to the sessions that will use it.
   static void set_callbacks(SSL_CTX* ssl);
+  // Makes both sides send their Context::ca_ids() before the other selects its certificate.
+  static void announce_cas(SSL_CTX* ssl);
 
   // `protocols` is in the wire format of ALPN.  `server_name` is used for kDialledPeer.
   Session(Registry* registry, const HandshakeMetrics* metrics, Side side, int fd,

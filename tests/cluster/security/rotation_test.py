@@ -5,11 +5,15 @@ step waits until the threads have made progress.
 """
 import contextlib
 import itertools
+import ssl
 import subprocess
 import threading
 
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import rsa
+
 from harness import BUILD, TIMEOUT, Cluster, equal, prefix, wait_for
-from pki import read_certificate, write
+from pki import Certificate, Pki, read_certificate, write
 
 SETTINGS = {"transport.options": {"backoff_max_ms": 100}, "tls.reload_ms": 3_600_000}
 RELOADS = 'kvstore_tls_reloads_total{result="%s"}'
@@ -175,3 +179,57 @@ def test_ca_is_rotated_under_load():
             equal([served_by(node) for node in cluster.nodes], serials)
         load.check(cluster[0].using())  # reads the new CA
         equal(terms(), first_terms)
+
+
+QUICK = SETTINGS | {"tls.reload_ms": 200}
+
+
+def wait_for_connections(cluster):
+    for node in cluster.nodes:
+        wait_for("all connections", lambda: node.metric("kvstore_peer_connected") == 2)
+
+
+def served_certificate(node):
+    pem = ssl.get_server_certificate(("127.0.0.1", node.http_port), timeout=TIMEOUT)
+    return x509.load_pem_x509_certificate(pem.encode())
+
+
+def test_new_files_arrive_on_all_nodes_at_once():
+    """The new files accept none of the old certificates."""
+    pki = Pki()
+    ca = Certificate(pki.ca.subject.rfc4514_string().removeprefix("CN="))  # with the same name
+    intermediate = Certificate("intermediate", ca)
+    with Cluster(3, pki=pki, settings=QUICK) as cluster:
+        def replace(name, content, key):
+            for node in cluster.nodes:
+                new = pki.node_certificate(node.name, issuer=intermediate, key=key)
+                write(node.tls_dir / name, content)
+                new.install(node.tls_dir, "node")
+            for node in cluster.nodes:
+                wait_for(f"{node.name} to load {name}", lambda: (
+                    served_certificate(node) == read_certificate(node.tls_dir / "node.crt")))
+            cluster.use(tls=cluster[0].tls_dir)
+            wait_for_connections(cluster)
+            wait_for("a write", lambda: cluster[0].kv.Put(key=b"a"))
+
+        replace("ca.crt", ca.pem(), rsa.generate_private_key(65537, 2048))
+        old = [node.tls_dir / "node.crt" for node in cluster.nodes]
+        replace("crl.pem", pki.crl(*old, issuer=intermediate), None)
+
+
+def test_files_that_no_quorum_shares_are_refused():
+    with Cluster(3, pki=Pki(), settings=QUICK) as cluster:
+        old = [served_certificate(node) for node in cluster.nodes]
+        for node in cluster.nodes[:2]:
+            own = Pki()
+            write(node.tls_dir / "ca.crt", own.ca.pem())
+            own.node_certificate(node.name).install(node.tls_dir, "node")
+            wait_for("the refusal", lambda: "which is not a quorum" in node.log())
+        cluster[2].restart()
+        wait_for_connections(cluster)
+        for node in cluster.nodes[:2]:
+            refusals = node.metric(RELOADS % "failed")
+            wait_for("more checks", lambda: node.metric(RELOADS % "failed") > refusals + 2)
+            equal(node.metric(RELOADS % "ok") or 0, 0)
+        equal([served_certificate(node) for node in cluster.nodes], old)
+        wait_for("a write", lambda: cluster[0].kv.Put(key=b"a"))

@@ -103,7 +103,7 @@ TEST_CASE("a refused reload is logged once and tried again") {
   Link late(other, node);  // its handshake starts before the reload
   answer = Status();
   node.service.refresh(std::time(nullptr), false);
-  CHECK(material(node).generation == 2);
+  CHECK(material(node).generation == 3);  // 2 offered the new certificate to peers
   CHECK(link.acceptor.write("x").status == KVS_E_UNAUTHENTICATED);
   CHECK(late.shake_hands() == KVS_E_UNAUTHENTICATED);
 }
