@@ -134,15 +134,20 @@ groups:
           summary: "{{ $labels.instance }} could not write {{ $value }} log lines in 15 minutes"
           action: "Check that its stderr is being read and that the disk holding log_file has free space."
           runbook: docs/operations.md#kvstoreloglinesdropped
+      # A short-lived certificate is reported only in the last quarter and tenth of its lifetime.
       - alert: KvstoreCertificateExpiresSoon
-        expr: kvstore_tls_certificate_not_after_seconds - time() < 30 * 86400
+        expr: |
+          kvstore_tls_certificate_not_after_seconds - time() < 30 * 86400
+          unless kvstore_tls_certificate_not_after_seconds - time() > kvstore_tls_certificate_lifetime_seconds / 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 30 days"
           action: "Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart."
           runbook: docs/operations.md#kvstorecertificateexpiressoon
       - alert: KvstoreCertificateExpiresVerySoon
-        expr: kvstore_tls_certificate_not_after_seconds - time() < 7 * 86400
+        expr: |
+          kvstore_tls_certificate_not_after_seconds - time() < 7 * 86400
+          unless kvstore_tls_certificate_not_after_seconds - time() > kvstore_tls_certificate_lifetime_seconds / 10
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than 7 days; its connections will then fail"

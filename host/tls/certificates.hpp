@@ -73,6 +73,9 @@ int64_t to_seconds(const ASN1_TIME* time);
 inline int64_t not_after(const X509* certificate) {
   return to_seconds(X509_get0_notAfter(certificate));
 }
+inline int64_t lifetime(const X509* certificate) {
+  return not_after(certificate) - to_seconds(X509_get0_notBefore(certificate));
+}
 // Returns a time such as "2027-01-31T12:00:00Z".
 std::string time_text(int64_t seconds);
 

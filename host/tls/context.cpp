@@ -203,12 +203,15 @@ Verdict Context::verify_chain(Side side, const Certificates& chain) const {
   }
   const STACK_OF(X509)* path = X509_STORE_CTX_get0_chain(check);
   Verdict verdict;
-  verdict.not_after = not_after(chain[0].get());
   for (int i = 0, count = sk_X509_num(path); i < count; ++i) {
     X509* const one = sk_X509_value(path, i);
     if (is_revoked(one)) return refusal(X509_V_ERR_CERT_REVOKED, one);
-    if (i + 1 < count) verdict.not_after = std::min(verdict.not_after, not_after(one));
+    if (i == 0 || (i + 1 < count && not_after(one) < verdict.not_after)) {
+      verdict.not_after = not_after(one);
+      verdict.lifetime = lifetime(one);
+    }
     verdict.ca_not_after = not_after(one);
+    verdict.ca_lifetime = lifetime(one);
   }
   verdict.ca_id = key_id(sk_X509_value(path, sk_X509_num(path) - 1));
   return verdict;

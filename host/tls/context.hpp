@@ -21,9 +21,10 @@ struct Verdict {
   int error = X509_V_OK;  // selects the TLS alert
   std::string problem;    // after an error: "the certificate ..."
   std::string principal;
-  int64_t not_after = 0;     // the earliest expiry below the CA
-  int64_t ca_not_after = 0;  // the expiry of the CA
-  std::string ca_id;         // see key_id()
+  int64_t not_after = 0;                  // the earliest expiry below the CA
+  int64_t ca_not_after = 0;               // the expiry of the CA
+  std::string ca_id;                      // see key_id()
+  int64_t lifetime = 0, ca_lifetime = 0;  // of the certificates with these two expiries
 
   bool ok() const { return error == X509_V_OK; }
 };

@@ -33,29 +33,65 @@ plugin::Metric reload_metric(const kvs_metrics* table, const char* result) {
           "Attempts to load changed TLS files.", fmt::format(R"(result="{}")", result)};
 }
 
-plugin::Metric expiry_metric(const kvs_metrics* table, const char* file) {
-  return {table, KVS_METRIC_GAUGE, "kvstore_tls_certificate_not_after_seconds",
-          "Expiry of a certificate since the Unix epoch.", fmt::format(R"(file="{}")", file)};
+struct ExpiryMetrics {
+  ExpiryMetrics(const kvs_metrics* table, const char* file)
+      : not_after(table, KVS_METRIC_GAUGE, "kvstore_tls_certificate_not_after_seconds",
+                  "Expiry of a certificate since the Unix epoch.",
+                  fmt::format(R"(file="{}")", file)),
+        lifetime(table, KVS_METRIC_GAUGE, "kvstore_tls_certificate_lifetime_seconds",
+                 "Length of the validity period of a certificate.",
+                 fmt::format(R"(file="{}")", file)) {}
+
+  void set(const Expiry& expiry) const {
+    if (expiry.not_after == 0) {
+      not_after.hide();
+      lifetime.hide();
+    } else {
+      not_after.set(static_cast<uint64_t>(expiry.not_after));
+      lifetime.set(static_cast<uint64_t>(expiry.lifetime));
+    }
+  }
+
+  plugin::Metric not_after, lifetime;
+};
+
+Expiry certificate_expiry(const Context& context) {
+  const Verdict& own = context.own_verdict();
+  return {context.material()->cert_path, own.not_after, own.lifetime};
 }
 
-// Returns the time at which no client CA is valid any more, or 0 if there is no such file.
-int64_t client_ca_not_after(const Material& material) {
-  int64_t latest = 0;
-  for (const Owned<X509>& ca : material.client_cas) latest = std::max(latest, not_after(ca.get()));
+Expiry ca_expiry(const Context& context) {
+  const Verdict& own = context.own_verdict();
+  return {context.material()->ca_path, own.ca_not_after, own.ca_lifetime};
+}
+
+// Returns the expiry of the last client CA.  Its time is 0 if there is no such file.
+Expiry client_ca_expiry(const Context& context) {
+  Expiry latest;
+  for (const Owned<X509>& ca : context.material()->client_cas) {
+    if (not_after(ca.get()) > latest.not_after)
+      latest = {"", not_after(ca.get()), lifetime(ca.get())};
+  }
   return latest;
 }
 
+// Issuers of short-lived certificates renew them when a half or a third of the lifetime is left, so
+// a fixed threshold alone would report them all the time.
+bool is_near(const Expiry& expiry, int64_t now, int64_t seconds, int64_t lifetime_divisor) {
+  return expiry.not_after != 0 &&
+         expiry.not_after - now < std::min(seconds, expiry.lifetime / lifetime_divisor);
+}
+
 void warn_of_expiry(const Context& context, int64_t now) {
-  const auto warn = [now](const std::string& what, int64_t time) {
-    if (time == 0 || time - now >= kWarningSeconds) return;
-    KVS_LOG(kWarn, "tls", "{} {} at {}: renew it", what, time > now ? "expires" : "expired",
-            time_text(time));
+  const auto warn = [now](const char* what, const Expiry& expiry) {
+    if (!is_near(expiry, now, kWarningSeconds, 4)) return;
+    KVS_LOG(kWarn, "tls", "{}{} {} at {}: renew it", what, expiry.path,
+            expiry.not_after > now ? "expires" : "expired", time_text(expiry.not_after));
   };
-  const Material& material = *context.material();
-  warn("the certificate in " + material.cert_path, context.own_verdict().not_after);
-  warn("the CA in " + material.ca_path, context.own_verdict().ca_not_after);
-  warn("the CA for clients", client_ca_not_after(material));
-  for (const Owned<X509_CRL>& crl : material.crls) {
+  warn("the certificate in ", certificate_expiry(context));
+  warn("the CA in ", ca_expiry(context));
+  warn("the CA for clients", client_ca_expiry(context));
+  for (const Owned<X509_CRL>& crl : context.material()->crls) {
     const int64_t due = to_seconds(X509_CRL_get0_nextUpdate(crl.get()));
     if (due == 0 || due > now) continue;
     KVS_LOG(kWarn, "tls", "a revocation list is overdue since {} and stays in use: renew it",
@@ -74,9 +110,9 @@ struct Service::Impl {
         table(make_table(&shared)),
         reloads_ok(reload_metric(metrics, "ok")),
         reloads_failed(reload_metric(metrics, "failed")),
-        cert_expiry(expiry_metric(metrics, "node.crt")),
-        ca_expiry(expiry_metric(metrics, "ca.crt")),
-        client_ca_expiry(expiry_metric(metrics, "client-ca.crt")) {}
+        cert_metrics(metrics, "node.crt"),
+        ca_metrics(metrics, "ca.crt"),
+        client_ca_metrics(metrics, "client-ca.crt") {}
 
   Result<bool> load_changes(int64_t now, std::shared_ptr<const Context>* waiting);
   void set_next(std::shared_ptr<const Context> next);
@@ -85,7 +121,8 @@ struct Service::Impl {
 
   Shared shared;
   const kvs_tls table;
-  const plugin::Metric reloads_ok, reloads_failed, cert_expiry, ca_expiry, client_ca_expiry;
+  const plugin::Metric reloads_ok, reloads_failed;
+  const ExpiryMetrics cert_metrics, ca_metrics, client_ca_metrics;
   ReloadCheck reload_check;
   uint64_t generation = 0;
   int64_t next_day = 0;  // the time of the next daily work
@@ -131,13 +168,9 @@ void Service::Impl::set_next(std::shared_ptr<const Context> next) {
 void Service::Impl::install(std::shared_ptr<const Context> context, int64_t now) {
   generation = context->generation();
   next_day = now + kDaySeconds;
-  cert_expiry.set(static_cast<uint64_t>(context->own_verdict().not_after));
-  ca_expiry.set(static_cast<uint64_t>(context->own_verdict().ca_not_after));
-  if (const int64_t time = client_ca_not_after(*context->material()); time != 0) {
-    client_ca_expiry.set(static_cast<uint64_t>(time));
-  } else {
-    client_ca_expiry.hide();
-  }
+  cert_metrics.set(certificate_expiry(*context));
+  ca_metrics.set(ca_expiry(*context));
+  client_ca_metrics.set(client_ca_expiry(*context));
   warn_of_expiry(*context, now);
   shared.registry.set_context(std::move(context));
 }
@@ -206,16 +239,18 @@ std::optional<Expiry> Service::expiry() const {
   const auto context = impl_ != nullptr ? impl_->shared.registry.context() : nullptr;
   if (context == nullptr) return std::nullopt;
   const Verdict& own = context->own_verdict();
-  if (own.ca_not_after < own.not_after)
-    return Expiry{context->material()->ca_path, own.ca_not_after};
-  return Expiry{context->material()->cert_path, own.not_after};
+  return own.ca_not_after < own.not_after ? ca_expiry(*context) : certificate_expiry(*context);
 }
 
 std::string Service::expiry_problem(int64_t now) const {
-  const std::optional<Expiry> next = expiry();
-  if (!next || next->not_after - now >= kDaySeconds) return "";
-  return fmt::format("the certificate in {} {} at {}: renew it", next->path,
-                     next->not_after > now ? "expires" : "expired", time_text(next->not_after));
+  const auto context = impl_ != nullptr ? impl_->shared.registry.context() : nullptr;
+  if (context == nullptr) return "";
+  for (const Expiry& next : {certificate_expiry(*context), ca_expiry(*context)}) {
+    if (!is_near(next, now, kDaySeconds, 10)) continue;
+    return fmt::format("the certificate in {} {} at {}: renew it", next.path,
+                       next.not_after > now ? "expires" : "expired", time_text(next.not_after));
+  }
+  return "";
 }
 
 }  // namespace kvstore::host::tls

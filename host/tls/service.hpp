@@ -31,6 +31,7 @@ using ReloadCheck = std::function<Status(const std::vector<PeerCertificate>& pee
 struct Expiry {
   std::string path;       // the file that contains the certificate
   int64_t not_after = 0;  // seconds since the Unix epoch
+  int64_t lifetime = 0;   // in seconds
 };
 
 // Owns the certificates and replaces them when their files change.
@@ -62,7 +63,8 @@ class Service {
 
   // Returns the earliest expiry in this node's chain, including its CA.  [any-thread]
   std::optional<Expiry> expiry() const;
-  // Describes that expiry if it is less than a day after `now`, or returns "".  [any-thread]
+  // Describes a certificate or CA with less than a day and less than a tenth of its lifetime left
+  // at `now`, or returns "".  [any-thread]
   std::string expiry_problem(int64_t now) const;
 
  private:

@@ -54,6 +54,10 @@ tests:
       - {series: 'kvstore_tls_certificate_not_after_seconds{instance="a",file="node.crt"}', values: '518400x40'}
       - {series: 'kvstore_tls_certificate_not_after_seconds{instance="b",file="ca.crt"}', values: '2505600x40'}
       - {series: 'kvstore_tls_certificate_not_after_seconds{instance="c",file="node.crt"}', values: '2678400x40'}
+      - {series: 'kvstore_tls_certificate_lifetime_seconds{instance="a",file="node.crt"}', values: '31536000x40'}
+      # This one is valid for a day, and half of it is left.
+      - {series: 'kvstore_tls_certificate_not_after_seconds{instance="d",file="node.crt"}', values: '45000x40'}
+      - {series: 'kvstore_tls_certificate_lifetime_seconds{instance="d",file="node.crt"}', values: '86400x40'}
       - {series: 'kvstore_tls_reloads_total{instance="a",result="failed"}', values: '0x20 1x20'}
       - {series: 'kvstore_tls_reloads_total{instance="b",result="failed"}', values: '0+6x40'}
     alert_rule_test:

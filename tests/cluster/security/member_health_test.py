@@ -30,7 +30,7 @@ def wait_for_health(node, **expected):
 def test_faults_of_other_members():
     pki = Pki()
     cluster = Cluster(3, pki=pki)
-    cluster[1].settings["tls.dir"] = str(pki.node("node2", days=0.5))
+    cluster[1].settings["tls.dir"] = str(pki.node("node2", days=0.5, age=364))
     cluster[2].settings["limits.disk_reserve_bytes"] = RESERVE_MAX
     is_full = shutil.disk_usage(cluster.dir).free < RESERVE_MAX
     with cluster:

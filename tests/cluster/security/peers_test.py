@@ -283,8 +283,9 @@ def test_health_is_degraded_before_a_certificate_expires():
     pki = Pki()
     with Cluster(pki=pki) as cluster:
         node = cluster[0]
-        for days, expected in ((0.9, "degraded"), (1.1, "ok")):
-            pki.node_certificate(node.name, days=days).install(node.tls_dir, "node")
+        for age, days, expected in ((364, 0.9, "degraded"), (364, 1.1, "ok"), (0.001, 0.999, "ok"),
+                                    (0.95, 0.05, "degraded")):
+            pki.node_certificate(node.name, age=age, days=days).install(node.tls_dir, "node")
             node.reload()
             status, body = node.http("GET", "/health")
             equal((status, json.loads(body)["status"]), (200, expected))

@@ -46,16 +46,17 @@ class Certificate:
     """A certificate with its key.  Without an issuer, it is self-signed.
 
     `names` are URIs, IP addresses and host names.  Without `usages`, it is a CA.  With negative
-    `days`, it has expired.
+    `days`, it has expired.  It has been valid for `age` days.
     """
 
-    def __init__(self, common_name, issuer=None, *, names=(), usages=(), days=365, key=None):
+    def __init__(self, common_name, issuer=None, *, names=(), usages=(), days=365, age=1,
+                 key=None):
         self.key, self.issuer = key or ec.generate_private_key(ec.SECP256R1()), issuer
         self.subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
         signer = issuer or self
         builder = x509.CertificateBuilder(
             signer.subject, self.subject, self.key.public_key(), x509.random_serial_number(),
-            _in_days(min(days, 0) - 1), _in_days(days))
+            _in_days(min(days, 0) - age), _in_days(days))
         builder = builder.add_extension(x509.BasicConstraints(not usages, None), True)
         if usages:
             builder = builder.add_extension(x509.ExtendedKeyUsage(list(usages)), False)

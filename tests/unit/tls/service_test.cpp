@@ -69,8 +69,8 @@ TEST_CASE("the private key is in the secure heap") {
 
 TEST_CASE("expiry is logged once a day from 30 days before") {
   CapturedLog log;
-  Node node("n1", {}, 32);
-  const int64_t now = std::time(nullptr);
+  Node node("n1", {}, 132);
+  const int64_t now = std::time(nullptr) + 100 * kDay;
   node.service.refresh(now + kDay, false);
   CHECK(log.lines.empty());
   for (int hour = 0; hour < 48; ++hour) node.service.refresh(now + 3 * kDay + hour * 3600, false);
@@ -78,6 +78,20 @@ TEST_CASE("expiry is logged once a day from 30 days before") {
   CHECK(log.lines[1].find("/node.crt expires at 20") != std::string::npos);
   CHECK(node.service.expiry()->not_after == host::tls::not_after(node.certificate.x509.get()));
   CHECK(material(node).generation == 1);
+}
+
+TEST_CASE("a short-lived certificate is reported only near the end of its lifetime") {
+  CapturedLog log;
+  const Node brief("n1", {}, 1), usual("n1");  // the first is valid for 48 hours
+  const auto is_degraded = [](const Node& node, int64_t hours_left) {
+    return !node.service.expiry_problem(node.service.expiry()->not_after - hours_left * 3600)
+                .empty();
+  };
+  CHECK(log.lines.empty());
+  CHECK_FALSE(is_degraded(brief, 5));
+  CHECK(is_degraded(brief, 4));
+  CHECK_FALSE(is_degraded(usual, 25));
+  CHECK(is_degraded(usual, 23));
 }
 
 TEST_CASE("a refused reload is logged once and tried again") {
