@@ -1,7 +1,7 @@
 kvs_library(kvstore_node
   SOURCES context.cpp identity.cpp membership.cpp membership_policy.cpp node.cpp
           outgoing_snapshot.cpp raft_messages.cpp
-          auth/documents.cpp auth/verbs.cpp
+          auth/documents.cpp auth/session_sharing.cpp auth/verbs.cpp
           leases/lease_clock.cpp leases/leases.cpp namespaces/namespace_verbs.cpp
           maintenance/compaction.cpp maintenance/hash_comparer.cpp maintenance/history_compactor.cpp
           maintenance/history_retention.cpp maintenance/log_compactor.cpp

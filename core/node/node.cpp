@@ -24,6 +24,7 @@ std::vector<Verb> Node::verbs() {
       {"admin.raise-level", Verb::kLeader, bind_front(&LevelRaiser::raise, &level_)},
       {"admin.hash", Verb::kLeader, bind_front(&HashComparer::compare, &hashes_)},
       {kHashAtVerb, Verb::kPeer, bind_front(&HashComparer::hash_at, &hashes_)},
+      {kSessionsVerb, Verb::kPeer, bind_front(&SessionSharing::receive, &sessions_)},
       // The access check before this handler is the verb's only purpose.
       {"auth.ticket", Verb::kLocal, [](ControlPtr call) { call->finish(Code::kOk, {}, "{}"); }},
       {"lease.grant", Verb::kLeader, bind_front(&Leases::grant, &leases_)},
@@ -67,6 +68,7 @@ void Node::tick() {
   reads_.tick(now_ms, no_leader);
   health_.tick(now_ms, no_leader);
   hashes_.expire(now_ms);
+  sessions_.tick(now_ms);
 
   changes_.tick(now_ms);
   for (ControlPtr& report : dialer_.search_members(now_ms)) router_.control(std::move(report));
@@ -129,6 +131,7 @@ void Node::on_connected(raft::NodeId peer) {
   peers_.set_connected(peer, true);
   if (is_provisional(peer)) return;
   peers_.on_heard(peer, ctx_.now_ms());
+  sessions_.on_connected(peer);
   ctx_.step(raft::PeerConnected{peer});
   // The voters of a new cluster elect their first leader without waiting for a timeout.
   if (raft().log().last().index.value == 1 && !raft().leader()) ctx_.step(raft::Campaign{});

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "node/auth/session_sharing.hpp"
 #include "node/context.hpp"
 #include "node/leases/lease_clock.hpp"
 #include "node/leases/leases.hpp"
@@ -69,6 +70,8 @@ class Node {
   void submit(std::vector<ProposalPtr> proposals);
   void read(std::vector<ReadPtr> reads) { router_.read(std::move(reads)); }
   void control(ControlPtr control);
+  // `store` must stay valid while the node is driven.
+  void share_sessions(SessionStore* store) { sessions_.set_store(store); }
 
   // ---- transport
   void on_message(raft::NodeId from, const SharedBytes& payload);
@@ -182,6 +185,7 @@ class Node {
   HistoryCompactor history_{ctx_, proposer_, reserve_, level_check_};
   HashComparer hashes_{ctx_, proposer_, forwarder_};
   PeriodicTasks tasks_{ctx_, proposer_};
+  SessionSharing sessions_{ctx_, forwarder_};
 
   Health health_{ctx_, peers_, formation_, claim_, reserve_};
   StatusReport status_{ctx_, peers_, changes_, reserve_, health_, forwarder_};

@@ -381,6 +381,7 @@ void Server::Impl::start_threads() {
         raft_thread.post([this, hash] { node->on_state_hash(hash); });
       },
       [this](const Status& why) { fatal(why); });
+  node->share_sessions(engine->gate().sessions());
   apply_thread->start();
   snapshots->start(node.get());
   host.open_for_peers(node.get(),

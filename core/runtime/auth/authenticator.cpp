@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include "base/codec.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/auth/passwords.hpp"
 #include "runtime/auth/tokens.hpp"
@@ -21,6 +22,8 @@ namespace {
 constexpr Bytes kUserPrincipal = "user:";
 constexpr size_t kBasicBytesMax =
     (kv::auth::kNameBytesMax + 1 + kv::auth::kPasswordBytesMax + 2) / 3 * 4;
+// A session is extended at most this often per lifetime, so most calls take no lock.
+constexpr uint64_t kExtensionsPerLifetime = 16;
 
 struct CachedCredential {
   uint64_t authenticator = 0;
@@ -109,15 +112,35 @@ Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call&
       (slot.expires_ms == 0 || parts_.wall_ms() < slot.expires_ms))
     return identify_caller(rules, slot.caller, slot.via);
 
+  const uint64_t wall_ms = parts_.wall_ms();
   uint64_t expires_ms = 0;
+  const std::optional<Bytes> session = sdk::after_scheme(text, "session");
   Identified out =
       basic ? identify_password(rules, *basic, address)
-            : identify_token(rules, sdk::after_scheme(text, "bearer").value_or(text), &expires_ms);
-  if (expires_ms != 0 && parts_.wall_ms() >= expires_ms)
+      : session
+          ? identify_and_extend(rules, *session, &expires_ms)
+          : identify_token(rules, sdk::after_scheme(text, "bearer").value_or(text), &expires_ms);
+  if (expires_ms != 0 && wall_ms >= expires_ms)
     return unidentified("the token has expired: get a new one", Reason::kInvalidToken);
   // The size limit excludes a credential that is padded with spaces.
   if (out.status.ok() && text.size() < 2 * kBasicBytesMax)
     slot = {serial_, std::string(text), std::string(host), delays, expires_ms, out.caller, out.via};
+  return out;
+}
+
+Identified Authenticator::identify_and_extend(const kv::auth::Rules& rules, Bytes token,
+                                              uint64_t* expires_ms) {
+  Identified out = identify_token(rules, token, expires_ms);
+  if (*expires_ms == 0 || !token.starts_with(kSessionPrefix)) return out;
+  const uint64_t id = read_be64(seal::sha256(token).data()), wall_ms = parts_.wall_ms();
+  *expires_ms = std::max(*expires_ms, sessions_.expires_ms(id));
+  if (!out.status.ok() || wall_ms >= *expires_ms) return out;
+  const uint64_t step_ms = parts_.session_ms / kExtensionsPerLifetime;
+  if (*expires_ms + step_ms <= wall_ms + parts_.session_ms) {
+    *expires_ms = wall_ms + parts_.session_ms;
+    sessions_.extend({id, out.caller.user, *expires_ms});
+  }
+  *expires_ms -= parts_.session_ms - step_ms;  // when the next extension is due
   return out;
 }
 

@@ -14,6 +14,7 @@
 
 #include "kv/auth/rules.hpp"
 #include "runtime/auth/password_attempts.hpp"
+#include "runtime/auth/session_table.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -44,6 +45,7 @@ class Authenticator {
     std::function<uint64_t()> now_ms;         // monotonic
     std::function<uint64_t()> wall_ms;        // Unix time
     std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
+    uint64_t session_ms = 0;                  // the time by which use extends a session
   };
   static constexpr size_t kCacheSlots = 1'024;  // per thread
 
@@ -54,8 +56,11 @@ class Authenticator {
   // Computes one hash, also for an unknown user, and remembers a correct password.
   bool verify(const UnverifiedPassword& password);
 
+  SessionTable* sessions() { return &sessions_; }
+
  private:
-  // These two set *expires_ms if the credential expires.
+  // These three set *expires_ms if the credential must be checked again at that time.
+  Identified identify_and_extend(const kv::auth::Rules& rules, Bytes token, uint64_t* expires_ms);
   Identified identify_token(const kv::auth::Rules& rules, Bytes token, uint64_t* expires_ms) const;
   Identified identify_key(const kv::auth::Rules& rules, Bytes key, uint64_t* expires_ms) const;
   Identified identify_password(const kv::auth::Rules& rules, Bytes encoded, Bytes address);
@@ -65,6 +70,7 @@ class Authenticator {
   const std::string fingerprint_key_;
   const std::string unknown_user_hash_;
   PasswordAttempts attempts_;
+  SessionTable sessions_;
 };
 
 }  // namespace kvstore::node::runtime

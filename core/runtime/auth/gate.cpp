@@ -71,9 +71,10 @@ Gate::Gate(Parts parts, AuthOptions options)
       options_(std::move(options)),
       serial_(next_gate_serial()),
       metrics_(parts_.metrics),
-      authenticator_({[this] { return parts_.clock->now_ms(); },
-                      [this] { return parts_.clock->wall_ms(); }, parts_.cluster_id},
-                     options_.hash_cost),
+      authenticator_(
+          {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
+           parts_.cluster_id, options_.session_ms},
+          options_.hash_cost),
       catching_up_(parts_.catching_up),
       waiting_(queue_budgets(kUnitsMax, kSourceUnitsMax)),
       blocked_(queue_budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax)),

@@ -125,6 +125,7 @@ class Gate {
   void hash(const kv::auth::Caller& caller, std::string password, uint64_t deadline_ms,
             std::function<void(Result<std::string>)> done);
 
+  SessionTable* sessions() { return authenticator_.sessions(); }
   const Parts& parts() const { return parts_; }
   const AuthOptions& options() const { return options_; }
   const AuthMetrics& metrics() const { return metrics_; }

@@ -19,7 +19,7 @@ Status etcd_error(Code code, std::string_view text);
 Status translate(const EngineError& error);
 // Refreshes call.node().  Throws "no leader" if there is none and the client requires one.
 Task<> admit(Call& call);
-inline constexpr Protocol kProtocol{translate, admit};
+inline constexpr Protocol kProtocol{translate, admit, /*extends_sessions=*/true};
 
 // [loop]
 void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header);

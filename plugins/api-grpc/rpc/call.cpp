@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/auth_scheme.hpp>
+
 #include "rpc/engine.hpp"
 #include "rpc/request_metrics.hpp"
 
@@ -57,6 +59,9 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
 }
 
 void Call::start(const Method& method) {
+  std::string& text = metadata_.credential;
+  if (method.protocol.extends_sessions && !text.empty() && !sdk::after_scheme(text, "basic"))
+    text = "Session " + std::string(sdk::after_scheme(text, "bearer").value_or(text));
   run(shared_from_this(), method);
 }
 

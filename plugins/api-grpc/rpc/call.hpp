@@ -57,6 +57,7 @@ struct Metadata {
 struct Protocol {
   Status (*translate)(const EngineError& error);
   Task<> (*admit)(Call& call);  // runs before each handler; may be null
+  bool extends_sessions = false;
 };
 
 struct Method {
@@ -131,7 +132,7 @@ class Call : public std::enable_shared_from_this<Call> {
 
   Scheduler* const scheduler_;
   Stream* const stream_;  // invalid once cancelled
-  const Metadata metadata_;
+  Metadata metadata_;     // constant after start()
   std::atomic<bool> is_cancelled_{false};
   std::atomic<bool> is_posted_{false};
   std::atomic<uint64_t> reserved_bytes_{0};

@@ -62,7 +62,7 @@ struct Users {
   std::string principal, address = "10.0.0.1:1";
   int hashes = 0;
   Authenticator authenticator{
-      {[this] { return now_ms; }, [this] { return now_ms; }, [] { return "cluster"; }}, 1};
+      {[this] { return now_ms; }, [this] { return now_ms; }, [] { return "cluster"; }, 1'600}, 1};
 };
 
 PasswordAttempt guess(int number, std::string user = "alice", const std::string& network = "net") {
@@ -131,6 +131,55 @@ TEST_CASE_FIXTURE(Users, "a cached token expires, and is revoked") {
   set_password("new", 2);
   CHECK(identify(token).status.reason() == Reason::kInvalidToken);
   CHECK(identify(key).status.ok());
+}
+
+TEST_CASE_FIXTURE(Users, "use extends a session until it is idle or revoked") {
+  const auto log_in = [&] {
+    return make_session_token({kAlice, 1, now_ms + 1'600}, kSecret, "cluster");
+  };
+  const auto use = [&](const std::string& token) {
+    return identify("Session " + token).status.ok();
+  };
+  const std::string token = log_in(), unused = log_in(), key = make_service_key(9, kSecret);
+  put(kv::auth::ServiceKey{9, kAlice, seal::sha256(key), now_ms + 1'600, ""});
+  CHECK(use(token));
+  CHECK(authenticator.sessions()->changes_after(0).encoded.empty());
+  for (const uint64_t idle_ms : {99u, 1'500u, 1'599u, 1u, 98u, 1'500u, 100u}) {
+    now_ms += idle_ms;
+    CHECK(use(token));
+    CHECK(use(key) == (now_ms < 1'001'600));
+  }
+  CHECK_FALSE(use(unused));
+  CHECK_FALSE(identify("Bearer " + token).status.ok());
+  CHECK_FALSE(identify(token).status.ok());
+
+  Users other;
+  other.now_ms = now_ms;
+  CHECK_FALSE(other.identify("Session " + token).status.ok());
+  CHECK(other.authenticator.sessions()->merge(authenticator.sessions()->changes_after(0).encoded));
+  CHECK(other.identify("Session " + token).status.ok());
+  other.set_password("new", 2);
+  CHECK(other.identify("Session " + token).status.reason() == Reason::kInvalidToken);
+
+  now_ms += 1'600;
+  for (int i = 0; i < 2; ++i) CHECK_FALSE(use(token));
+}
+
+TEST_CASE("the table of sessions is bounded, and one user cannot displace the others") {
+  SessionTable table, copy;
+  table.extend({0, 1, 10});
+  for (uint64_t id = 1; id <= SessionTable::kSessionsMax; ++id) table.extend({id, 2, 20});
+  table.extend({0, 1, 5});
+  size_t messages = 0;
+  for (auto next = table.changes_after(0); !next.encoded.empty();
+       next = table.changes_after(next.position), ++messages)
+    CHECK(copy.merge(next.encoded));
+  CHECK(messages == SessionTable::kSessionsMax / SessionTable::kChangesMax);
+  CHECK(std::vector{copy.expires_ms(0), copy.expires_ms(1), copy.expires_ms(2)} ==
+        std::vector<uint64_t>{10, 0, 20});
+  CHECK_FALSE(copy.merge("short"));
+  copy.expire(20);
+  CHECK(copy.changes_after(0).encoded.empty());
 }
 
 TEST_CASE_FIXTURE(Users, "only an authentic token may become valid with newer rules") {
