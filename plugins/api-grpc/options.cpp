@@ -52,7 +52,11 @@ const char kOptionsSchema[] = R"json({
       "description": "Origins of web pages that may use the JSON gateway, as in api-http."},
     "allowed_hosts": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^[^/:]+$", "maxLength": 300},
-      "description": "Host names that clients of the JSON gateway may use, as in api-http."}
+      "description": "Host names that clients of the JSON gateway may use, as in api-http."},
+    "open_member_list": {"type": "boolean", "default": false,
+      "description": "Serve etcd's MemberList without a user while auth is on, unless it is linearizable. Patroni 3.0.2 needs this."},
+    "lease_refusals_in_body": {"type": "boolean", "default": false,
+      "description": "The JSON gateway refuses a lease keep-alive without a valid token with status 200 and the error in the body. Patroni 3.0.2 then logs in again."}
   }
 })json";
 
@@ -102,6 +106,8 @@ Options parse_options(const kvs_api_options& api) {
   for (const std::string& origin : options.allowed_origins) net::check_origin(origin);
   options.allowed_hosts = given.strings("allowed_hosts");
   for (const std::string& host : options.allowed_hosts) net::check_host(host);
+  options.open_member_list = given.boolean("open_member_list", false);
+  options.lease_refusals_in_body = given.boolean("lease_refusals_in_body", false);
   given.reject_unknown();
   return options;
 }

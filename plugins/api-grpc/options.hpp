@@ -35,6 +35,9 @@ struct Options {
   std::vector<std::string> allowed_origins;
   std::vector<std::string> allowed_hosts;
 
+  bool open_member_list = false;
+  bool lease_refusals_in_body = false;
+
   // As in etcd, a request slightly over the limit still reaches its handler, which rejects it.
   uint64_t message_bytes_max() const { return max_request_bytes + (512 << 10); }
 };

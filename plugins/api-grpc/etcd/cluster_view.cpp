@@ -1,6 +1,7 @@
 #include "etcd/cluster_view.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -41,6 +42,18 @@ ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api
   return view;
 }
 
+Task<ClusterView> view_cluster_as(Call& call, std::optional<kvs_call> caller) {
+  nlohmann::json request = nlohmann::json::object();
+  // Anyone can cause the plugin's own call, so it must not wait for the leader.
+  if (!caller) request["local"] = true;
+  const nlohmann::json status = co_await control(call, caller, "cluster.status", request);
+  ClusterView view = to_cluster_view(status, call.context().options.name);
+  // Clients compare the header with the rest of the response.
+  call.node().member_id = view.self;
+  call.node().term = std::max(call.node().term, view.term);
+  co_return std::move(view);
+}
+
 }  // namespace
 
 uint64_t member_id_of(const nlohmann::json& member) {
@@ -48,13 +61,11 @@ uint64_t member_id_of(const nlohmann::json& member) {
 }
 
 Task<ClusterView> view_cluster(Call& call) {
-  const nlohmann::json request = nlohmann::json::object();
-  const nlohmann::json status = co_await control(call, "cluster.status", request);
-  ClusterView view = to_cluster_view(status, call.context().options.name);
-  // Clients compare the header with the rest of the response.
-  call.node().member_id = view.self;
-  call.node().term = std::max(call.node().term, view.term);
-  co_return std::move(view);
+  return view_cluster_as(call, engine_call(call));
+}
+
+Task<ClusterView> view_cluster_openly(Call& call) {
+  return view_cluster_as(call, kOwnCall);
 }
 
 Task<ClusterView> view_cluster_linearizably(Call& call) {

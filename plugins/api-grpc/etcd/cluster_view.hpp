@@ -38,5 +38,7 @@ uint64_t member_id_of(const nlohmann::json& member);
 Task<ClusterView> view_cluster(Call& call);
 // Like view_cluster(), but includes every acknowledged change.  Needs a quorum.
 Task<ClusterView> view_cluster_linearizably(Call& call);
+// Returns this node's list.  Needs no user.
+Task<ClusterView> view_cluster_openly(Call& call);
 
 }  // namespace kvstore::grpc::etcd

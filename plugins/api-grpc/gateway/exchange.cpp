@@ -15,6 +15,13 @@ Status translate_probe_error(const EngineError& error) {
   return etcd::translate(error);
 }
 
+// Patroni 3.0.2 demotes its primary after an HTTP error from a keep-alive.  After a response
+// without a TTL, it logs in again and takes a new lease.  A missing token is an invalid argument.
+bool is_lease_refusal(const Method& method, const Status& status) {
+  return method.path == "/etcdserverpb.Lease/LeaseKeepAlive" &&
+         (status.code == Code::kUnauthenticated || status.code == Code::kInvalidArgument);
+}
+
 }  // namespace
 
 // Holds what a probe uses, because its handler may outlive the exchange.
@@ -75,7 +82,8 @@ void Exchange::send_encoded(std::string response) {
 void Exchange::finish(const Status& status) {
   is_finished_ = true;
   const auto encode = method_->streams_responses ? encode_stream_error : encode_error;
-  if (writer_->is_streaming()) {
+  if (writer_->is_streaming() ||
+      (call_->context().options.lease_refusals_in_body && is_lease_refusal(*method_, status))) {
     if (status.code != Code::kOk) writer_->write_line(encode(status));
     writer_->end_stream();
   } else if (status.code != Code::kOk) {

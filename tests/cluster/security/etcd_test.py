@@ -9,6 +9,7 @@ import json
 import etcd3
 import grpc
 
+from accounts import Load
 from guarded import ROOT_PASSWORD, call, guarded, may, succeed
 from harness import TIMEOUT, Cluster, Etcd, Stream, basic, equal, fails, prefix, wait_for
 from pki import Pki
@@ -246,6 +247,57 @@ def test_watches_outlive_their_session():
             succeed(node.root, "POST", "/auth/logout")
             with fails("UNAVAILABLE", "etcdserver: invalid auth token"):
                 stream.receive()
+
+
+def test_use_extends_a_token_on_all_members():
+    with guarded(size=3, settings={"auth.session_ms": 4000}) as node:
+        user = node.user(may("read", prefix="app/"), password="a").user
+        used, idle = (node.anonymous.auth.Authenticate(name=user, password="a").token
+                      for _ in range(2))
+        session = [("token", used)]
+        lease = node.anonymous.lease.LeaseGrant(TTL=600, metadata=session).ID
+
+        def read(member, token):
+            body = {"key": "YXBwL2E="}
+            return member.request("POST", "/v3/kv/range", body, {"Authorization": token})[0]
+
+        with Stream(node.anonymous.lease.LeaseKeepAlive, session) as stream:
+            def renew():
+                stream.send(ID=lease)
+                equal(stream.receive().TTL, 600)
+
+            with Load([renew]):
+                # kvstore's own API neither extends a token nor honours an extension.
+                wait_for("the first lifetime to end", lambda: call(
+                    node.anonymous, "GET", "/auth", None, {"Authorization": idle})[0] == 401)
+                equal([read(member, token) for token in (used, idle)
+                       for member in node.cluster.nodes], [200] * 3 + [401] * 3)
+                restarted = node.cluster.followers()[-1]
+                restarted.restart()
+                wait_for("the sessions to arrive", lambda: read(restarted, used) == 200)
+            succeed(node.root, "PUT", f"/auth/users/{user}", {"password": "b"})
+            equal([read(member, used) for member in node.cluster.nodes], [401] * 3)
+            with fails("UNAUTHENTICATED", "etcdserver: invalid auth token"):
+                renew()
+
+
+def test_options_for_patroni():
+    def post(path, body, token=None):
+        status, text = node.anonymous.request("POST", "/v3/" + path, body,
+                                              token and {"Authorization": token})
+        return status, json.loads(text)
+
+    with guarded() as node:
+        equal([post(path, {})[0] for path in ("cluster/member/list", "lease/keepalive")], [400] * 2)
+    with guarded(options={"open_member_list": True, "lease_refusals_in_body": True}) as node:
+        for token, refusal in (None, "user name is empty"), ("old", "invalid auth token"):
+            (member,) = post("cluster/member/list", {}, token)[1]["members"]
+            equal(member["clientURLs"], [f"http://{node.root.address}"])
+            status, body = post("lease/keepalive", {"ID": node.ownerless_lease}, token)
+            equal((status, body["error"]["message"]), (200, "etcdserver: " + refusal))
+        for path, body in (("cluster/member/list", {"linearizable": True}), ("maintenance/status", {}),
+                           ("cluster/member/remove", {"ID": member["ID"]}), ("lease/leases", {})):
+            equal(post(path, body)[1]["message"], "etcdserver: user name is empty")
 
 
 def test_the_go_client_logs_in_again():
