@@ -199,7 +199,7 @@ def test_bad_files_keep_the_old_certificate():
     with tls_node({"tls.reload_ms": 3_600_000}) as (node, pki):
         folder, old_serial = node.tls_dir, served_serial(node)
         connection = open_connection(node, pki.user("app"))
-        new = pki.node_certificate("node1", days=9)
+        new = pki.node_certificate("node1", days=9, age=356)
         cases = [("node.key", new.key_pem()[:100], "node.key contains no complete private key"),
                  ("node.crt", new.pem(), "node.key is not the key of"),
                  ("ca.crt", pki.ca.pem() + pki.ca.pem()[:200], "certificate number 2 is damaged"),
