@@ -1,0 +1,61 @@
+// Writes the lines of an export, and defines the marks by which `import` detects a truncated one.
+//
+// Each line is one key.  The first line has a start mark, and the last has an end mark with the
+// number of keys.  The marks are whitespace before the closing brace, so that no JSON parser sees
+// them: programs that expect a key on each line work, and jq removes the marks when it filters.
+#pragma once
+
+#include <bit>
+#include <cstdint>
+#include <ostream>
+#include <string>
+#include <string_view>
+
+#include "json_out.hpp"
+
+namespace kvstore::cli {
+
+inline constexpr std::string_view kExportStartMark = " \t ";
+
+// The start mark, followed by `keys` in binary: a tab is 1 and a space is 0.
+inline std::string export_end_mark(uint64_t keys) {
+  std::string mark(kExportStartMark);
+  for (uint64_t bit = std::bit_floor(keys); bit != 0; bit >>= 1) mark += keys & bit ? '\t' : ' ';
+  return mark;
+}
+
+// Holds back one line, because only finish() can tell which is the last.
+class ExportWriter {
+ public:
+  explicit ExportWriter(std::ostream& out) : out_(out) {}
+
+  // Returns false if the stream has failed.
+  bool add(const client::Item& item) {
+    print_held(keys_ == 1 ? kExportStartMark : "");
+    held_ = item_document(item, /*with_value=*/true).dump();
+    ++keys_;
+    return out_.good();
+  }
+
+  // Prints the last line, with the end mark if `complete`.  Returns false if the stream has failed.
+  bool finish(bool complete) {
+    print_held(complete ? export_end_mark(keys_) : std::string(keys_ == 1 ? kExportStartMark : ""));
+    return out_.flush().good();
+  }
+
+  uint64_t keys() const { return keys_; }
+
+ private:
+  void print_held(std::string_view mark) {
+    if (held_.empty()) return;
+    held_.pop_back();
+    out_ << held_ << mark << "}\n";
+    held_.clear();
+  }
+
+  std::ostream& out_;
+  std::string held_;
+  uint64_t keys_ = 0;
+};
+
+}  // namespace kvstore::cli
