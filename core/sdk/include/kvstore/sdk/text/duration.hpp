@@ -1,4 +1,4 @@
-// The duration syntax of the API and the command line.
+// The duration syntax of the API, the command line and the configuration.
 #pragma once
 
 #include <cstdint>
@@ -6,41 +6,42 @@
 #include <string_view>
 
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/quantity.hpp>
 
 namespace kvstore::sdk {
 
 inline constexpr uint64_t kDurationMaxMs = uint64_t{24} * 3600 * 1000;
 
-// Returns 0 for an unknown unit.
+// Returns 0 for an unknown unit.  Units are in lower case, because "1M" is a month elsewhere.
 inline uint64_t duration_unit_ms(std::string_view unit) {
-  if (unit.empty() || unit == "s") return 1000;
-  if (unit == "ms") return 1;
-  if (unit == "m") return 60 * 1000;
-  if (unit == "h") return 3600 * 1000;
+  if (unit.size() > 2 && unit.ends_with('s')) unit.remove_suffix(1);  // plural
+  if (unit == "ms" || unit == "msec") return 1;
+  if (unit.empty() || unit == "s" || unit == "sec" || unit == "second") return 1000;
+  if (unit == "m" || unit == "min" || unit == "minute") return 60'000;
+  if (unit == "h" || unit == "hr" || unit == "hour") return 3'600'000;
+  if (unit == "d" || unit == "day") return 86'400'000;
+  if (unit == "w" || unit == "week") return 604'800'000;
   return 0;
 }
 
-// Parses "250ms", "2s", "1.5s", "5m", "1h" or a number of seconds, and returns milliseconds.
-// Returns nullopt if the duration is malformed or exceeds `max_ms`, which is at most 100 years.
+// Parses "250ms", "1.5s", "5min", "7d", "1h30m", "1 h 30 min" or a number of seconds, and returns
+// milliseconds.  Returns nullopt if the duration is malformed or exceeds `max_ms`.
 inline std::optional<uint64_t> parse_duration_ms(std::string_view text,
                                                  uint64_t max_ms = kDurationMaxMs) {
-  const size_t digits = text.find_first_not_of("0123456789.");
-  const std::string_view number = text.substr(0, digits);
-  const uint64_t unit =
-      duration_unit_ms(digits == std::string_view::npos ? std::string_view() : text.substr(digits));
-  const size_t point = number.find('.');
-  const auto whole = parse_number<uint64_t>(number.substr(0, point));
-  if (unit == 0 || !whole || *whole > max_ms) return std::nullopt;
-  uint64_t ms = *whole * unit;
-  if (point != std::string_view::npos) {
-    const std::string_view decimals = number.substr(point + 1);
-    const auto fraction = parse_number<uint64_t>(decimals);
-    if (!fraction || decimals.size() > 6) return std::nullopt;
-    uint64_t scale = 1;
-    for (size_t i = 0; i < decimals.size(); ++i) scale *= 10;
-    ms += *fraction * unit / scale;
+  if (!has_unit(text)) return scale_number(text, 1000, max_ms);
+  uint64_t ms = 0;
+  // Each unit must be smaller than the one before it.
+  for (uint64_t previous = UINT64_MAX; !text.empty();) {
+    const std::string_view number = take_number(&text);
+    const std::string_view name = text.substr(0, text.find_first_of("0123456789 "));
+    const uint64_t unit = duration_unit_ms(name);
+    const auto part = scale_number(number, unit, max_ms - ms);
+    if (!part || name.empty() || unit >= previous) return std::nullopt;
+    ms += *part;
+    previous = unit;
+    text.remove_prefix(name.size());
+    if (text.starts_with(' ')) text.remove_prefix(1);
   }
-  if (ms > max_ms) return std::nullopt;
   return ms;
 }
 

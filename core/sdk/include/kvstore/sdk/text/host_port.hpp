@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include <kvstore/sdk/text/ascii.hpp>
 
@@ -28,6 +29,8 @@ inline std::optional<HostPort> parse_host_port(std::string_view text,
     if (error != nullptr) *error = reason;
     return std::nullopt;
   };
+  if (text.starts_with("http://")) return fail("remove http://, because this is not a URL");
+  if (text.starts_with("https://")) return fail("remove https://, because this is not a URL");
   const size_t colon = text.rfind(':');
   if (colon == text.npos || text.ends_with(']')) return fail("the port is missing");
   std::string_view host = text.substr(0, colon);
@@ -45,6 +48,18 @@ inline std::optional<HostPort> parse_host_port(std::string_view text,
   const auto port = parse_number<uint16_t>(text.substr(colon + 1));
   if (!port) return fail("the port is not a number from 0 to 65535");
   return HostPort{std::string(host), *port};
+}
+
+// Splits a list such as "a:1, b:2" at its commas.  Drops blanks around an item, and empty items.
+inline std::vector<std::string> split_addresses(std::string_view text) {
+  std::vector<std::string> items;
+  for (size_t begin = 0; begin < text.size();) {
+    const size_t end = std::min(text.find(',', begin), text.size());
+    const std::string_view item = trim(text.substr(begin, end - begin));
+    if (!item.empty()) items.emplace_back(item);
+    begin = end + 1;
+  }
+  return items;
 }
 
 }  // namespace kvstore::sdk
