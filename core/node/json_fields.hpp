@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "base/status.hpp"
@@ -21,8 +23,7 @@ inline Status invalid_argument(std::string message) {
 class JsonFields {
  public:
   explicit JsonFields(const std::string& text)
-      : json_(text.empty() ? nlohmann::json::object()
-                           : nlohmann::json::parse(text, nullptr, false)) {
+      : json_(text.empty() ? nlohmann::json::object() : sdk::parse_json<nlohmann::json>(text)) {
     if (!json_.is_object()) error_ = "the arguments are not a JSON object";
   }
 

@@ -5,6 +5,8 @@
 #include <fstream>
 #include <sstream>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -34,7 +36,7 @@ Result<std::vector<raft::Holding>> read_holdings(const std::string& data_dir) {
   if (!std::filesystem::exists(path, error)) return holdings;
   std::stringstream text;
   text << std::ifstream(path).rdbuf();  // unlike the parser, this does not throw on a read error
-  nlohmann::json file = nlohmann::json::parse(text.str(), nullptr, /*allow_exceptions=*/false);
+  nlohmann::json file = sdk::parse_json<nlohmann::json>(text.str());
   bool valid = file.is_object();
   if (valid) {
     const nlohmann::json checksum = file[kChecksumKey];

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include "kv/commands/validate.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
@@ -93,13 +95,9 @@ Document permission_document(const kv::auth::Permission& permission) {
 }  // namespace
 
 Arguments::Arguments(const std::string& json) {
-  // The parser needs no stack, but copying a deeply nested value does.
-  const auto is_shallow = [this](int depth, auto, const auto&) {
-    if (depth > 4) fail("the arguments are nested too deeply");
-    return depth <= 4;
-  };
-  json_ = nlohmann::json::parse(json.empty() ? "{}" : json, is_shallow, false);
-  if (!json_.is_object()) fail("the arguments are not a JSON object");
+  // A parser callback would take quadratic time for a list of objects.
+  json_ = sdk::parse_json<nlohmann::json>(json.empty() ? "{}" : json, {.depth_max = 5});
+  if (!json_.is_object()) fail("the arguments are not a JSON object, or are nested too deeply");
 }
 
 void Arguments::fail(std::string message) {

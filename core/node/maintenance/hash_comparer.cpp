@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
@@ -27,7 +29,7 @@ void HashComparer::compare(ControlPtr control) {
 }
 
 void HashComparer::hash_at(ControlPtr control) {
-  json args = json::parse(control->json, nullptr, /*allow_exceptions=*/false);
+  json args = sdk::parse_json<json>(control->json);
   auto index = args.is_object() ? args.find("index") : args.end();
   if (!args.is_object() || index == args.end() || !index->is_number_unsigned()) {
     control->finish(Code::kInvalid, "'index' is required and must be a non-negative integer");

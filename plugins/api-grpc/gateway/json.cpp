@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <google/protobuf/util/json_util.h>
 #include <nlohmann/json.hpp>
 
@@ -12,35 +14,31 @@ namespace {
 
 namespace util = google::protobuf::util;
 
-// Each element costs far more time and memory than its two or three bytes of text.
-constexpr size_t kJsonElementsMax = 16384;
+// Each element costs far more time and memory than its two or three bytes of text.  protobuf
+// accepts 100 nested objects, and every second one may be in an array.
+constexpr sdk::JsonLimits kJsonLimits{.depth_max = 160, .elements_max = 16384};
+// protobuf continues after a wrong element, and formats the whole path to each of them.
+constexpr size_t kJsonDepthSumMax = 8 * kJsonLimits.elements_max;
 // protobuf's error messages quote the offending value.
 constexpr size_t kJsonErrorBytesMax = 300;
 
 // Returns the length of the object at the start of `text`, without validating its content.
 size_t object_length(std::string_view text) {
   if (text.front() != '{') throw Status(Code::kInvalidArgument, "the body must be a JSON object");
-  size_t depth = 0, elements = 0;
-  bool in_string = false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if (in_string) {
-      if (c == '\\') ++i;
-      in_string = c != '"';
-    } else if (c == '"') {
-      in_string = true;
-    } else if (c == '\'') {  // protobuf would accept it as the start of a string
-      throw Status(Code::kInvalidArgument, "JSON strings need double quotes");
-    } else if (c == '}' && --depth == 0) {
-      return i + 1;
-    } else if (c == '{' || c == '[' || c == ',') {
-      if (c == '{') ++depth;
-      if (++elements > kJsonElementsMax) {
-        throw Status(Code::kInvalidArgument, "etcdserver: request is too large");
-      }
-    }
-  }
-  throw Status(Code::kInvalidArgument, "the JSON object is incomplete");
+  size_t depth_sum = 0;
+  const sdk::JsonExtent object = sdk::scan_json(text, kJsonLimits, [&](size_t i, size_t depth) {
+    // protobuf would accept it as the start of a string.
+    if (text[i] == '\'') throw Status(Code::kInvalidArgument, "JSON strings need double quotes");
+    if (text[i] == ',' || text[i] == '{' || text[i] == '[') depth_sum += depth;
+  });
+  using End = sdk::JsonExtent::End;
+  if (object.end == End::kIncomplete)
+    throw Status(Code::kInvalidArgument, "the JSON object is incomplete");
+  if (object.end == End::kTooLarge)
+    throw Status(Code::kInvalidArgument, "etcdserver: request is too large");
+  if (object.end == End::kTooDeep || depth_sum > kJsonDepthSumMax)
+    throw Status(Code::kInvalidArgument, "the JSON object is nested too deeply");
+  return object.bytes;
 }
 
 // Throws if `value`, a message of this type or an array of them, contains an unknown enum name.
@@ -81,7 +79,7 @@ void parse_with_unknown_fields(std::string_view object, Message* message) {
                  why.substr(0, kJsonErrorBytesMax) +
                      (why.ends_with("TYPE_BYTES") ? ": keys and values must be in base64" : ""));
   }
-  const auto document = nlohmann::json::parse(object, nullptr, /*allow_exceptions=*/false);
+  const auto document = sdk::parse_json<nlohmann::json>(object, kJsonLimits);
   if (document.is_discarded()) throw Status(Code::kInvalidArgument, "the body is not valid JSON");
   check_enum_names(document, *message->GetDescriptor());
 }

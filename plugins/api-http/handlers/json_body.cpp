@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/json_input.hpp>
 
 #include "handlers/kv_common.hpp"
 #include "text/json_text.hpp"
@@ -14,32 +15,16 @@ using nlohmann::json;
 
 namespace {
 
-// Copying or printing a document is recursive, so its depth must be bounded.
-constexpr int kDocumentDepthMax = 8;
-
-bool has_depth_within(const json& value, int levels) {
-  if (!value.is_structured()) return true;
-  return levels > 0 && std::all_of(value.begin(), value.end(), [levels](const json& element) {
-           return has_depth_within(element, levels - 1);
-         });
-}
+constexpr sdk::JsonLimits kDocumentLimits{.depth_max = 8};
 
 }  // namespace
 
 json parse_document(const Request& request, std::initializer_list<std::string_view> known) {
-  json document;
-  try {
-    document = json::parse(request.body);
-  } catch (const json::parse_error& e) {
-    throw bad_request("the body is not valid JSON (at byte " + std::to_string(e.byte) + ")");
-  } catch (const json::out_of_range&) {
-    throw bad_request("the body has a number that is out of range");
-  }
+  std::string error;
+  auto parsed = sdk::read_json<json>(request.body, "the body", &error, kDocumentLimits);
+  if (!parsed) throw bad_request(error);
+  json document = std::move(*parsed);
   if (!document.is_object()) throw bad_request("the body must be a JSON object");
-  if (!has_depth_within(document, kDocumentDepthMax)) {
-    throw bad_request("the body has more than " + std::to_string(kDocumentDepthMax) +
-                      " levels of nesting");
-  }
   for (const auto& [name, value] : document.items()) {
     if (std::find(known.begin(), known.end(), name) == known.end()) {
       throw bad_request("unknown field \"" + to_utf8(name) + "\"");

@@ -11,6 +11,10 @@ namespace kvstore::http {
 namespace {
 
 constexpr size_t kPartBytes = 1 << 20;
+// A JSON body may have this many bytes for each byte of the value (base64, written as \u0041), and
+// this many others.  Otherwise whitespace could continue without end.
+constexpr uint64_t kJsonBytesPerByteMax = 8;
+constexpr uint64_t kJsonOtherBytesMax = 4 << 20;
 
 // Runs on the exchange's thread. Completions post their work to that thread.
 class PutUpload : public std::enable_shared_from_this<PutUpload> {
@@ -47,6 +51,12 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
     value_bytes_ += part_.size() - before;
     const uint64_t limit = context_.config.max_value_bytes;
     if (value_bytes_ > limit) throw too_large("the value", limit, "max_value_bytes");
+    body_bytes_ += bytes.size();
+    if (body_bytes_ > value_bytes_ * kJsonBytesPerByteMax + kJsonOtherBytesMax) {
+      throw ApiError(
+          413, "too_large",
+          "the body has more than " + std::to_string(kJsonOtherBytesMax) + " bytes of whitespace");
+    }
   }
 
   void decode_end() {
@@ -110,6 +120,7 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
   std::optional<PutBodyParser> parser_;  // set for JSON; otherwise the body is the value
   Upload upload_;
   std::string part_;  // decoded and not yet written
+  uint64_t body_bytes_ = 0;
   uint64_t value_bytes_ = 0;
   uint64_t total_bytes_ = 0;  // size of the value; 0: unknown
   bool writing_ = false;

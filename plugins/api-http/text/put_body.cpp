@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/secret.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include "text/json_text.hpp"
@@ -78,6 +79,13 @@ bool PutBodyParser::step(char c, std::string* value) {
   const bool in_string = state_ == State::kName || state_ == State::kKey ||
                          state_ == State::kValue || state_ == State::kText;
   if (in_string) return string_char(c, value);
+  if (offset_ == mark_bytes_ && offset_ < sdk::kByteOrderMark.size()) {
+    if (c == sdk::kByteOrderMark[offset_]) {
+      ++mark_bytes_;
+      return true;
+    }
+    if (offset_ != 0) return fail("the body is not a JSON object", kHint);
+  }
   return is_space(c) || structural(c);
 }
 

@@ -59,8 +59,9 @@ class PutBodyParser {
   uint32_t hex_left_ = 0;  // digits of \uXXXX still to come
   uint32_t unit_ = 0;      // the code unit being parsed
   uint32_t high_surrogate_ = 0;
-  uint64_t offset_ = 0;  // offset of the current character, for messages
-  std::string name_;     // name of the current field
+  uint64_t offset_ = 0;      // offset of the current character, for messages
+  uint64_t mark_bytes_ = 0;  // bytes of a leading byte-order mark
+  std::string name_;         // name of the current field
   std::string key_;
   bool has_key_ = false;
   bool has_value_ = false;
