@@ -14,6 +14,7 @@
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include "host/config_fields.hpp"
+#include "host/config_values.hpp"
 #include "host/json_check.hpp"
 #include "host/key_source.hpp"
 #include "host/log_levels.hpp"
@@ -28,6 +29,8 @@ std::string_view config_schema() {
 }
 
 namespace {
+
+constexpr size_t kConfigBytesMax = size_t{4} << 20;
 
 const JsonSchema& schema() {
   static const JsonSchema* const parsed =
@@ -289,8 +292,11 @@ Status check_document(const Json& document, const std::string& source) {
   return Status();
 }
 
-// Validates a partial document.  Other sources may supply the missing keys.
-Status check_part(Json document, const std::string& source) {
+// Converts the units of a partial document and validates it.  Other sources may supply the missing
+// keys.
+Status check_part(Json* part, const std::string& source) {
+  if (Status s = read_units(schema().json(), "", part); !s.ok()) return bad(source, s.message());
+  Json document = *part;
   if (document.is_object() && !document.contains("node_id")) document["node_id"] = "unnamed";
   if (Status status = check_document(document, source); !status.ok()) return status;
   Status each = check_each(read_config(document));
@@ -388,12 +394,41 @@ Result<Json> with_value(Json document, const std::string& path, const Json& valu
   return document;
 }
 
+struct Assignment {
+  std::string source, path, value;
+};
+
+Status apply_assignment(const Assignment& assignment, Json* document) {
+  const auto& [source, path, value] = assignment;
+  const Json text = value;
+  Json parsed = text;
+  if (Json::accept(value)) {
+    Result<Json> strict = parse_json(value, "the value");
+    if (!strict) return bad(source, strict.status().message());
+    parsed = std::move(*strict);
+  } else if (const auto number = sdk::parse_number<uint64_t>(value)) {
+    // JSON has no leading zeros.  Only a plugin knows whether its option is a number.
+    if (path.find(".options.") == path.npos) parsed = *number;
+  }
+  Result<Json> changed = with_value(*document, path, parsed);
+  if (!changed) return bad(source, path + ": " + changed.status().message());
+  const Status status = check_part(&*changed, source);
+  if (!status.ok()) {
+    // A name such as 123 parses as a number, so try it as a string too.
+    changed = with_value(*document, path, text);
+    if (parsed.is_string() || !changed || !check_part(&*changed, source).ok()) return status;
+  }
+  *document = std::move(*changed);
+  return Status();
+}
+
 }  // namespace
 
 struct ConfigBuilder::Document {
   Json json = Json::object();
   std::map<std::string, std::string> sources;  // where each top-level key was last set
   std::optional<uint16_t> grpc_port;           // of the API that finish() adds
+  std::vector<Assignment> deferred;            // to keys of that API
 
   void note(const Json& keys, const std::string& source) {
     for (const auto& [key, unused] : keys.items()) sources[key] = source;
@@ -409,16 +444,23 @@ ConfigBuilder::~ConfigBuilder() {
   delete document_;
 }
 
-Status ConfigBuilder::add_file(const std::string& path) {
+Status ConfigBuilder::add_file(const std::string& name) {
+  Json expanded = name;
+  std::vector<std::string> unused;
+  if (Status status = expand_paths("file", &expanded, &unused); !status.ok()) return status;
+  const std::string path = expanded.get<std::string>();
   std::ifstream in(path, std::ios::binary);
   if (!in) {
     Code code = errno == ENOENT ? Code::kNotFound : Code::kIo;
     return Status(code, path + ": cannot be read: " + std::strerror(errno));
   }
-  std::ostringstream text;
-  text << in.rdbuf();
-  if (in.bad() || !text) return Status(Code::kIo, path + ": cannot be read; is it a file?");
-  return add_text(path, text.str());
+  std::string text(kConfigBytesMax + 1, '\0');
+  in.read(text.data(), static_cast<std::streamsize>(text.size()));
+  if (in.bad()) return Status(Code::kIo, path + ": cannot be read; is it a file?");
+  text.resize(static_cast<size_t>(in.gcount()));
+  if (text.size() > kConfigBytesMax)
+    return bad(path, "has more than " + std::to_string(kConfigBytesMax) + " bytes");
+  return add_text(path, text);
 }
 
 Status ConfigBuilder::add_text(const std::string& source, std::string_view json) {
@@ -427,7 +469,7 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
   if (!parsed->is_object()) return bad(source, "/: must be a JSON object { ... }");
   if (Status status = check_format(*parsed, source); !status.ok()) return status;
   if (Status status = expand(&*parsed, source); !status.ok()) return status;
-  if (Status status = check_part(*parsed, source); !status.ok()) return status;
+  if (Status status = check_part(&*parsed, source); !status.ok()) return status;
   document_->json.merge_patch(*parsed);
   document_->note(*parsed, source);
   return Status();
@@ -435,23 +477,15 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
 
 Status ConfigBuilder::set(const std::string& source, const std::string& path,
                           std::string_view value) {
-  Json text = std::string(value);
   if (!sdk::is_utf8(path) || !sdk::is_utf8(value)) return bad(source, "is not valid UTF-8");
-  Json parsed = Json::parse(value, nullptr, /*allow_exceptions=*/false);
-  if (parsed.is_discarded() || parsed == text) parsed = text;
-  Result<Json> changed = with_value(document_->json, path, parsed);
-  if (!changed) return bad(source, path + ": " + changed.status().message());
-  Status status = check_part(*changed, source);
-  if (!status.ok() && !parsed.is_string()) {
-    // A name such as 123 parses as a number, so try it as a string too.
-    Result<Json> as_text = with_value(document_->json, path, text);
-    if (as_text && check_part(*as_text, source).ok()) {
-      changed = std::move(as_text);
-      status = Status();
-    }
+  const Assignment assignment{source, path, std::string(value)};
+  // A later source may still ask for the gRPC API, which finish() appends to the list.
+  const size_t apis = document_->json.value("apis", default_apis()).size();
+  if (path.starts_with("apis." + std::to_string(apis) + '.')) {
+    document_->deferred.push_back(assignment);
+  } else if (Status status = apply_assignment(assignment, &document_->json); !status.ok()) {
+    return status;
   }
-  if (!status.ok()) return status;
-  document_->json = std::move(*changed);
   document_->sources[path.substr(0, path.find('.'))] = source;
   return Status();
 }
@@ -490,7 +524,16 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   Json merged = document_->json;
   if (document_->grpc_port) add_grpc_api(*document_->grpc_port, &merged);
   if (merged.value("compatibility", "") == "etcd") merged = with_etcd_defaults(merged);
+  for (const Assignment& assignment : document_->deferred) {
+    if (Status status = apply_assignment(assignment, &merged); !status.ok()) return status;
+    if (!document_->grpc_port) continue;
+    Json& listen = merged["apis"].back()["listen"];
+    listen = with_port(listen, *document_->grpc_port);
+  }
+  std::vector<std::string> warnings;
+  if (Status status = expand_paths("", &merged, &warnings); !status.ok()) return status;
   Config config = read_config(merged);
+  config.warnings = std::move(warnings);
   fill_names(&config);
   for (const auto& [key, check] : kConstraints) {
     if (Status s = check(config); !s.ok()) return bad(document_->source_of(key), s.message());
@@ -563,16 +606,16 @@ Status validate_options(std::string_view schema_text, std::string_view options_j
                         const std::string& where) {
   Result<JsonSchema> parsed = JsonSchema::parse(schema_text);
   if (!parsed) return parsed.status();
-  Result<Json> options = parse_json(options_json.empty() ? "{}" : options_json);
+  Result<Json> options = parse_json(options_json.empty() ? "{}" : options_json, "the text");
   if (!options) return bad(where, options.status().message());
   return parsed->check(*options, where);
 }
 
 Result<sdk::HostPort> parse_address(std::string_view text) {
-  if (auto address = sdk::parse_host_port(text)) return *address;
-  return Status(Code::kInvalid, '"' + std::string(text) +
-                                    "\" is not host:port with a port in 0..65535, e.g. "
-                                    "127.0.0.1:7001 or [::1]:7001");
+  std::string reason;
+  if (auto address = sdk::parse_host_port(text, &reason)) return *address;
+  return invalid('"' + std::string(text) +
+                 "\" is not host:port, such as 127.0.0.1:7001 or [::1]:7001: " + reason);
 }
 
 }  // namespace kvstore::host

@@ -173,7 +173,8 @@ class ConfigBuilder {
   Status add_file(const std::string& path);
   Status add_text(const std::string& source, std::string_view json);
   // Sets the key at a dotted path such as "raft.heartbeat_ms" or "apis.0.listen".  `value` is
-  // parsed as JSON; if that fails, it is treated as a string.
+  // parsed as JSON; if that fails, it is treated as a string.  Keys of the gRPC API that finish()
+  // adds are set and validated there.
   Status set(const std::string& source, const std::string& path, std::string_view value);
   // Sets the port of the first "api-http" API.  If there is none, adds one on loopback.
   Status set_http_port(const std::string& source, uint16_t port);

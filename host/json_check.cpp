@@ -5,6 +5,9 @@
 #include <numeric>
 #include <vector>
 
+#include <kvstore/sdk/text/json.hpp>
+#include <kvstore/sdk/text/json_input.hpp>
+
 #include <valijson/adapters/nlohmann_json_adapter.hpp>
 #include <valijson/schema.hpp>
 #include <valijson/schema_parser.hpp>
@@ -108,6 +111,11 @@ std::string explain_object(const Json& schema, const Json& value) {
   if (schema.value("additionalProperties", Json(true)) == Json(false)) {
     for (const auto& [key, unused] : value.items()) {
       if (std::find(known.begin(), known.end(), key) != known.end()) continue;
+      const size_t dot = key.find('.');
+      if (dot != key.npos && std::ranges::count(known, key.substr(0, dot)) != 0) {
+        return "unknown key \"" + key + "\"; write \"" + key.substr(0, dot) + "\": {\"" +
+               key.substr(dot + 1) + "\": ...}";
+      }
       std::string hint = nearest(key, known);
       if (!hint.empty()) return "unknown key \"" + key + "\"; did you mean \"" + hint + "\"?";
       if (known.empty()) return "unknown key \"" + key + "\"; remove it: no keys are allowed here";
@@ -129,6 +137,7 @@ std::string explain(const Json& schema, const Json& value) {
   std::string type = schema.contains("type") && schema["type"].is_string()
                          ? schema["type"].get<std::string>()
                          : "";
+  if (is_quantity(schema) && !value.is_string()) type = "integer";
   if (!type.empty() && !has_type(value, type)) {
     return "must be " + with_article(type) + range_text(schema) + ", got " + type_text(value) +
            ' ' + shown(value);
@@ -182,7 +191,7 @@ std::string describe(const Json& root_schema, const Json& root, const std::strin
 
 Result<JsonSchema> JsonSchema::parse(std::string_view text) {
   JsonSchema schema;
-  schema.json_ = Json::parse(text, nullptr, /*allow_exceptions=*/false);
+  schema.json_ = sdk::parse_json<Json>(text);
   if (!schema.json_.is_object()) return Status(Code::kInternal, "the schema is not a JSON object");
   try {
     valijson::Schema parsed;
@@ -214,27 +223,15 @@ Status JsonSchema::check(const Json& value, const std::string& root) const {
   }
 }
 
-Result<Json> parse_json(std::string_view text) {
-  try {
-    return Json::parse(text);
-  } catch (const Json::parse_error& e) {
-    size_t end = std::min<size_t>(e.byte == 0 ? 0 : e.byte - 1, text.size());
-    std::string_view before = text.substr(0, end);
-    auto line = 1 + std::count(before.begin(), before.end(), '\n');
-    size_t line_start = before.rfind('\n');
-    size_t column = before.size() - (line_start == before.npos ? 0 : line_start + 1) + 1;
-    std::string detail = e.what();
-    size_t colon = detail.rfind(": syntax error");
-    detail = colon == detail.npos ? "syntax error" : detail.substr(colon + 2);
-    size_t cut = detail.find(" - ");
-    if (cut != detail.npos) detail = detail.substr(cut + 3);
-    // The rest quotes the input, which may be a secret.
-    detail = detail.substr(0, detail.find("; last read: "));
-    return Status(Code::kInvalid, "line " + std::to_string(line) + ", column " +
-                                      std::to_string(column) + ": not valid JSON: " + detail);
-  } catch (const std::exception& e) {
-    return Status(Code::kInvalid, std::string("not valid JSON: ") + e.what());
-  }
+Result<Json> parse_json(std::string_view text, std::string_view subject) {
+  std::string error;
+  std::optional<Json> document = sdk::read_json<Json>(text, subject, &error);
+  if (!document) return invalid(error);
+  return std::move(*document);
+}
+
+bool is_quantity(const Json& schema) {
+  return schema.contains("type") && schema["type"] == Json::array({"integer", "string"});
 }
 
 std::string nearest(const std::string& word, const std::vector<std::string>& known) {

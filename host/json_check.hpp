@@ -28,8 +28,11 @@ class JsonSchema {
   Json json_;
 };
 
-// Parses JSON.  On a syntax error, returns kInvalid with the line and column.
-Result<Json> parse_json(std::string_view text);
+// Parses JSON.  On a syntax error or a repeated key, returns kInvalid with the line and column.
+Result<Json> parse_json(std::string_view text, std::string_view subject = "the file");
+
+// Returns true for the type that config/schema.json gives to durations and sizes.
+bool is_quantity(const Json& schema);
 
 // Returns the known word closest to a mistyped `word`, or "" if none is close.
 std::string nearest(const std::string& word, const std::vector<std::string>& known);

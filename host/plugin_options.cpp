@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 
+#include "host/config_values.hpp"
 #include "host/json_check.hpp"
 #include "host/loader.hpp"
 #include "host/secret_options.hpp"
@@ -19,7 +22,7 @@ constexpr uint64_t kOtherDescriptors = 128;
 template <typename Visit>
 void each_option(const PluginOptions& plugin, Visit visit) {
   // The loader reports invalid schemas.
-  const Json schema = Json::parse(plugin.schema, nullptr, /*allow_exceptions=*/false);
+  const Json schema = sdk::parse_json<Json>(plugin.schema);
   if (!schema.is_object() || !schema.contains("properties")) return;
   for (const auto& [name, option] : schema["properties"].items()) visit(name, option);
 }
@@ -123,7 +126,7 @@ bool flag_sets(std::string key, const std::string& pointer) {
 void hide_secrets(Config* config, Loader* loader) {
   for (const Placed& one : placed_options(config)) {
     const Result<PluginInfo> info = loader->inspect(*one.plugin);
-    const Json schema = info ? Json::parse(info->config_schema, nullptr, /*allow_exceptions=*/false)
+    const Json schema = info ? sdk::parse_json<Json>(info->config_schema)
                              : Json::parse(R"({"additionalProperties": {"writeOnly": true}})");
     const Json options = Json::parse(*one.options_json);
     if (!secret_pointers(schema, options).empty())
@@ -138,7 +141,7 @@ Status check_no_secret_flags(Config config, const std::vector<std::string>& flag
     if (options.empty()) continue;
     const Result<PluginInfo> info = loader->inspect(*one.plugin);
     if (!info) continue;  // the caller reports this when it loads the plugin
-    const Json schema = Json::parse(info->config_schema, nullptr, /*allow_exceptions=*/false);
+    const Json schema = sdk::parse_json<Json>(info->config_schema);
     for (const std::string& secret : secret_pointers(schema, options)) {
       for (const std::string& key : flag_keys) {
         if (!flag_sets(key, one.pointer + secret)) continue;
@@ -148,6 +151,19 @@ Status check_no_secret_flags(Config config, const std::vector<std::string>& flag
                         key, one.pointer, secret));
       }
     }
+  }
+  return Status();
+}
+
+Status read_option_units(Config* config, Loader* loader) {
+  for (const Placed& one : placed_options(config)) {
+    Json options = Json::parse(*one.options_json);
+    if (options.empty()) continue;
+    const Result<PluginInfo> info = loader->inspect(*one.plugin);
+    if (!info) continue;  // the caller reports this when it loads the plugin
+    const Json schema = sdk::parse_json<Json>(info->config_schema);
+    if (Status status = read_units(schema, one.pointer, &options); !status.ok()) return status;
+    *one.options_json = options.dump();
   }
   return Status();
 }

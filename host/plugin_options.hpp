@@ -30,6 +30,9 @@ struct PluginOptions {
 // Loads the configured plugins and returns their options.
 Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader);
 
+// Replaces durations and sizes with a unit, such as "30s", with the numbers that plugins expect.
+Status read_option_units(Config* config, Loader* loader);
+
 // Fills in the default for every option that is not set.
 void add_defaults(const std::vector<PluginOptions>& all);
 

@@ -388,6 +388,9 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
     return report_error(s.message(), kExitUsage);
   }
+  if (Status s = read_option_units(&config, loader); !s.ok()) {
+    return report_error(line.config_prefix + s.message(), kExitUsage);
+  }
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
   const bool serves = line.action == Action::kRun;
   Status status = serves ? fit_to_limits(&config, loader) : Status();

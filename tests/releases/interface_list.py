@@ -87,7 +87,8 @@ def fields(schema: Json, document: Json, path: str = "") -> Iterator[str]:
     """Lists the fields of a JSON schema as "a.b:type", and their choices as "a.b=choice"."""
     schema = resolve(schema, document)
     if path and schema.get("type") not in (None, "object"):
-        yield f"{path}:{schema['type']}"
+        types = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
+        yield from (f"{path}:{name}" for name in types)
     yield from (f"{path}={choice}" for choice in schema.get("enum", []))
     for name, child in schema.get("properties", {}).items():
         yield from fields(child, document, f"{path}.{name}".lstrip("."))

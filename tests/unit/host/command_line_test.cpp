@@ -168,6 +168,19 @@ TEST_CASE_FIXTURE(Fixture, "compatibility with etcd changes only defaults") {
   CHECK(c.limits.txn_bytes_max == 2 << 20);
 }
 
+TEST_CASE_FIXTURE(Fixture, "a setting reaches the gRPC API that a flag adds") {
+  for (const char* flag : {"--compatibility=etcd", "--grpc-port=2379"}) {
+    const auto line = parse({"--node-id=n", flag, "--http-address=127.0.0.2:1", "--set",
+                             "apis.1.options.max_txn_operations=1000"});
+    REQUIRE(line);
+    CHECK(line->config.apis.at(1).listen == "127.0.0.2:2379");
+    CHECK(line->config.apis.at(1).options_json == R"({"max_txn_operations":1000})");
+  }
+  environment["KVSTORE_SET"] = "apis.1.listen=127.0.0.3:5";
+  CHECK(parse({"--node-id=n", "--grpc-port=6"})->config.apis.at(1).listen == "127.0.0.3:6");
+  CHECK(fault({"--node-id=n"}).find("the key \"plugin\" is missing") != std::string::npos);
+}
+
 TEST_CASE_FIXTURE(Fixture, "usage errors") {
   CHECK(fault({}).find("/node_id: this node has no name; add --node-id NAME") == 0);
   CHECK(

@@ -87,7 +87,10 @@ TEST_CASE("the README describes every key of the schema as it is, and no other")
     CAPTURE(key);
     REQUIRE(rows.count(key) == 1);
     const Row& row = rows[key];
-    CHECK(row.type == schema["type"].get<std::string>());
+    CHECK(row.type ==
+          (schema["type"].is_array() ? schema["type"][0] : schema["type"]).get<std::string>());
+    const bool has_unit = key.find("_ms") != key.npos || key.find("bytes") != key.npos;
+    CHECK(schema["type"].is_array() == has_unit);
     CHECK(row.meaning == schema["description"].get<std::string>());
     if (schema.contains("default")) {
       CHECK(Json::parse(row.fallback) == schema["default"]);

@@ -3,9 +3,13 @@
 // Method: small documents through ConfigBuilder; messages are compared as a whole.
 #include "host/config.hpp"
 
+#include <cstdlib>
+#include <filesystem>
 #include <string>
 
 #include <doctest/doctest.h>
+
+#include "support/temp_dir.hpp"
 
 namespace kvstore::config_test {
 using host::Config;
@@ -95,7 +99,7 @@ TEST_CASE("settings reach into roles and lists that the file does not mention") 
         "--set: node_id.x: \"x\" is under a key that is not an object");
   CHECK(set_fault("raft..x", "1") == "--set: raft..x: the key has an empty component");
   CHECK(set_fault("raft.heartbeat_ms", "soon") ==
-        "--set: /raft/heartbeat_ms: must be an integer 10..10000, got a string \"soon\"");
+        "--set: /raft/heartbeat_ms: invalid duration \"soon\"; use a value such as 500ms or 24h");
 }
 
 TEST_CASE("history.keep accepts only its two modes") {
@@ -247,6 +251,78 @@ TEST_CASE("options of a plugin are checked against its schema") {
         "x/list/1: must be 0..9, got 12");
   CHECK(host::validate_options("[", "{}", "x").code() == Code::kInternal);
   CHECK(host::validate_options(R"({"type": "bogus"})", "{}", "x").code() == Code::kInternal);
+}
+
+TEST_CASE("a file that is not plain JSON is refused with the cause and the line") {
+  using namespace std::string_literals;
+  const std::pair<std::string, const char*> cases[] = {
+      {"{\"auth\": {\"required\": true},\n \"auth\": {}}",
+       "line 2, column 2: the key \"auth\" appears twice"},
+      {R"({"log": {"options": {"a": [{"b": 1, "\u0062": 2}]}}})", "the key \"b\" appears twice"},
+      {"{\n// name\n}", "line 2, column 1: not valid JSON: JSON has no comments"},
+      {"# name\n{}", "JSON has no comments"},
+      {"{\"peers\": [\"a:1\",\n]}", "line 2, column 1: not valid JSON: remove the trailing comma"},
+      {"{'node_id': 'n'}", "double quotes"},
+      {"{\xE2\x80\x9Cnode_id", "typographic quote"},
+      {"{\"data_dir\": \"caf\xE9/\"}", "save it as UTF-8"},
+      {"# name\nnode_id: n\n", "the file must be JSON, not YAML"},
+      {"\xFF\xFE{\0}\0"s, "the file is UTF-16"},
+      {"{\0}\0"s, "the file is UTF-16"},
+      {"\x1F\x8B\x08", "gzip"},
+      {"\xEF\xBB\xBF\r\n", "the file is empty"},
+      {R"({"history.keep_ms": 1})", R"(write "history": {"keep_ms": ...})"},
+      {"{\"x\":" + std::string(100'000, '[') + std::string(100'000, ']') + '}', "64 levels"},
+  };
+  for (const auto& [text, cause] : cases) {
+    const std::string message = fault(text);
+    CAPTURE(message);
+    CHECK(message.find(cause) != message.npos);
+  }
+  CHECK(fault(R"({"$schema": "a:\"[", "node_id": "n", "log": {"options": {"node_id": 1}}})") == "");
+  CHECK(set_fault("auth", R"({"required":true,"required":false})").find("twice") !=
+        std::string::npos);
+  CHECK(ConfigBuilder().add_file("/dev/zero").message() ==
+        "/dev/zero: has more than 4194304 bytes");
+}
+
+TEST_CASE("durations and sizes may have a unit") {
+  const Config c = with("history", R"({"keep_ms": "24h", "bytes_max": "1GiB"})");
+  CHECK(c.history.keep_ms == 86'400'000);
+  CHECK(c.history.bytes_max == 1 << 30);
+  CHECK(with("auth.stale_ms_max", "1m30s").auth.stale_ms_max == 90'000);
+  CHECK(with("raft.heartbeat_ms", "\"50\"").raft.heartbeat_ms == 50);
+  CHECK(with("audit.files_max", "010").audit.files_max == 10);
+  CHECK(with("node_id", "010").node_id == "010");
+  CHECK(set_fault("raft.heartbeat_ms", "1h") ==
+        "--set: /raft/heartbeat_ms: must be 10..10000, got 3600000");
+  for (const char* wrong : {"1.5", "1GiB", "-1s", ""})
+    CHECK(set_fault("history.keep_ms", wrong) != "");
+  CHECK(set_fault("history.bytes_max", "1G").find("invalid size") != std::string::npos);
+}
+
+TEST_CASE("a path may begin with the home directory") {
+  const test::TempDir folder;
+  const auto before = std::filesystem::current_path();
+  std::filesystem::current_path(folder.path());
+  ::setenv("HOME", "/home/ann", 1);
+  CHECK(with("data_dir", "~/kv").data_dir == "/home/ann/kv");
+  CHECK(with("tls.dir", "~").tls.dir == "/home/ann");
+  CHECK(with("audit.file", "~/a~").audit.file == "/home/ann/a~");
+  CHECK(with("encryption.key", "file:~/k").encryption.key == "file:/home/ann/k");
+  CHECK(with("apis.0.options", R"({"ui_dir":"~/ui","x":"~/"})").apis[0].options_json ==
+        R"({"ui_dir":"/home/ann/ui","x":"~/"})");
+  for (const char* path : {"~bob/kv", "$HOME/kv"})
+    CHECK(set_fault("data_dir", path).starts_with("/data_dir: cannot expand"));
+  // An earlier version has put the node's data there.
+  std::filesystem::create_directories("~/kv");
+  CHECK(with("data_dir", "~/kv").data_dir == "~/kv");
+  CHECK(with("data_dir", "~/kv").warnings.size() == 1);
+  std::filesystem::current_path(before);
+}
+
+TEST_CASE("an address with a scheme is refused with the remedy") {
+  CHECK(set_fault("initial_members.0", "n=http://127.0.0.1:1").find("remove http://") !=
+        std::string::npos);
 }
 
 TEST_CASE("changed keys are named") {
