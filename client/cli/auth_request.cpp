@@ -1,5 +1,7 @@
 #include "auth_request.hpp"
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include "exit_code.hpp"
 #include "lib/percent.hpp"
 
@@ -22,7 +24,7 @@ int run_auth_request(const Options& options, client::Client& client, Io& io,
   const auto response = client.auth_json(request.method, request.path, body);
   if (!response) return fail(options, io, response.error());
   if (options.format == Format::kJson) return print_json_text(options, io, *response);
-  print(Json::parse(*response, nullptr, false));
+  print(sdk::parse_json<Json>(*response));
   return kExitDone;
 }
 

@@ -10,6 +10,7 @@
 #include "import_reader.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
+#include "spool.hpp"
 #include "value_io.hpp"
 
 namespace kvstore::cli {
@@ -21,6 +22,12 @@ constexpr size_t kImportKeysMax = 1000;
 constexpr uint64_t kImportBytesMax = uint64_t{5} << 19;
 // Larger values are sent in separate requests.
 constexpr uint64_t kImportValueBytesMax = uint64_t{1} << 20;
+// A pipe with more bytes is imported as it arrives.
+constexpr uint64_t kSpoolBytesMax = uint64_t{1} << 30;
+// Covers the revisions that etcd creates after the dump, for example when leases expire.
+constexpr uint64_t kEtcdRevisionGap = 1'000'000;
+constexpr const char* kEmptyInput =
+    "the input is empty: check that the export succeeded and found keys";
 
 // Estimates an entry's size in a request body, where keys and values are base64.
 uint64_t body_bytes(const ImportEntry& entry) {
@@ -61,7 +68,24 @@ class ImportWriter {
     return true;
   }
 
-  uint64_t done() const { return done_; }  // the number of the last completed entry
+  // Raises the cluster's revision to `target`, unless it is already above `used`.
+  bool raise_revision(uint64_t used, uint64_t target) {
+    const auto status = client_.status();
+    if (!status) return fail_with(status.error());
+    if (status->revision > used) return true;
+    const auto raised = client_.bump_revision(target);
+    if (raised) {
+      raised_ = target;
+      return true;
+    }
+    client::Error error = raised.error();
+    error.message = "cannot raise the revision to " + std::to_string(target) + ": " +
+                    error.message + "; to import without raising it, pass --revision 1";
+    return fail_with(std::move(error));
+  }
+
+  uint64_t raised() const { return raised_; }  // the new revision, or 0
+  uint64_t done() const { return done_; }      // the number of the last completed entry
   uint64_t written() const { return written_; }
   uint64_t kept() const { return kept_; }
   const std::optional<client::Error>& error() const { return error_; }
@@ -99,17 +123,20 @@ class ImportWriter {
   std::vector<client::Operation> puts_;
   uint64_t bytes_ = 0;  // encoded size of puts_
   uint64_t last_ = 0;   // the number of the last entry in puts_
-  uint64_t done_ = 0, written_ = 0, kept_ = 0;
+  uint64_t done_ = 0, written_ = 0, kept_ = 0, raised_ = 0;
   std::optional<client::Error> error_;
 };
 
 class Import {
  public:
   Import(const Options& options, client::Client& client, Io& io)
-      : options_(options), io_(io), writer_(options, client) {}
+      : options_(options),
+        io_(io),
+        writer_(options, client),
+        rules_{options.force, options.list.keys_only} {}
 
   int run() {
-    if (options_.file == "-") return write(io_.in, 0);
+    if (options_.file == "-") return import_stream(io_.in);
     errno = 0;
     std::ifstream file(options_.file, std::ios::binary);
     std::error_code status;
@@ -117,7 +144,7 @@ class Import {
     if (!file.is_open() || errno == EISDIR) {
       return fail_locally(options_, io_, file_error(options_.file));
     }
-    if (!std::filesystem::is_regular_file(options_.file, status)) return write(file, 0);
+    if (!std::filesystem::is_regular_file(options_.file, status)) return import_stream(file);
     const uint64_t bytes = std::filesystem::file_size(options_.file, status);
     if (auto error = check(file, bytes)) return fail_locally(options_, io_, *error);
     file.clear();
@@ -126,36 +153,69 @@ class Import {
   }
 
  private:
+  int import_stream(std::istream& source) {
+    Spool spool(source);
+    std::istream in(&spool);
+    if (const Status stored = spool.fill(kSpoolBytesMax); !stored.ok()) {
+      io_.err << "The input is imported without being checked first: " << stored.message() << '\n';
+      return write(in, 0);
+    }
+    if (auto error = check(in, spool.bytes())) return fail_locally(options_, io_, *error);
+    in.clear();
+    spool.rewind();
+    return write(in, spool.bytes());
+  }
+
   // Validates the whole file first, so that an invalid file changes nothing.
   std::optional<std::string> check(std::istream& in, uint64_t bytes) {
     Progress progress(io_, "checking");
     progress.set_total(bytes, "bytes");
-    ImportReader reader(in);
+    ImportReader reader(in, rules_);
     auto error = reader.read([&](const ImportEntry&) {
       progress.update(reader.bytes());
       return true;
     });
-    if (error) return options_.file + ": " + *error + "; nothing was written";
+    if (!error && reader.entries() == 0) error = kEmptyInput;
+    const std::string name = options_.file == "-" ? "standard input" : options_.file;
+    if (error) return name + ": " + *error + "; nothing was written";
+    etcd_revision_ = reader.etcd_revision();
     return std::nullopt;
+  }
+
+  // Otherwise a key could get a revision that a client of etcd still holds for an older value, and
+  // that client's comparison would succeed.
+  bool raise_revision(uint64_t etcd_revision) {
+    if (options_.revision != 0)
+      return options_.revision == 1 ||
+             writer_.raise_revision(options_.revision - 1, options_.revision);
+    return etcd_revision == 0 ||
+           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap);
   }
 
   // bytes: 0 if unknown.
   int write(std::istream& in, uint64_t bytes) {
     Progress progress(io_, "import");
     progress.set_total(bytes, "bytes");
-    ImportReader reader(in);
+    ImportReader reader(in, rules_);
     auto problem = reader.read([&](ImportEntry& entry) {
       progress.update(reader.bytes(), std::to_string(writer_.done()) + " entries done");
+      if (entry.number == 1 && !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
+        return false;
       if (entry.number <= options_.skip) return true;
       if (entry.flags != 0) ++flagged_;
       if (entry.lease == 0) return writer_.add(entry);
       ++leased_;
       return true;
     });
-    if (!problem && reader.bytes() == 0)
-      problem = "the input is empty: check that the export succeeded and found keys";
-    const bool all = !writer_.error() && writer_.flush() && !problem;
+    if (!problem && reader.entries() == 0) problem = kEmptyInput;
+    const bool all = !writer_.error() && !problem && writer_.flush();
     progress.finish();
+    if (writer_.raised() != 0) io_.err << "The revision was raised to " << writer_.raised() << '\n';
+    if (all && reader.exported() != 0 && reader.exported() != reader.entries()) {
+      io_.err << "Lines were removed or added: the export had "
+              << count_text(reader.exported(), "key") << ", and the input has " << reader.entries()
+              << '\n';
+    }
     if (all) return report();
     const client::Error error =
         writer_.error() ? *writer_.error()
@@ -187,7 +247,8 @@ class Import {
   const Options& options_;
   Io& io_;
   ImportWriter writer_;
-  uint64_t leased_ = 0, flagged_ = 0;
+  const ImportReader::Rules rules_;
+  uint64_t leased_ = 0, flagged_ = 0, etcd_revision_ = 0;
 };
 
 int run_import(const Options& options, client::Client& client, Io& io) {
@@ -206,6 +267,13 @@ void add_import_command(CLI::App& app, Options& options) {
       ->required()
       ->type_name("PATH");
   command.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
+  command.add_flag("--allow-partial", options.force,
+                   "Accept an export without its last line, or an etcd dump made with --limit");
+  command.add_flag("--keys-only", options.list.keys_only,
+                   "Accept an etcd dump in which no key has a value, and write empty values");
+  add_number(command, "--revision", options.revision,
+             "First raise the cluster's revision to at least N; 1 leaves it unchanged (default: "
+             "above the revision of an etcd dump)");
   add_number(command, "--skip", options.skip,
              "Skip the first N entries, to resume an interrupted import")
       ->capture_default_str();

@@ -2,6 +2,7 @@
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
+#include "export_lines.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "value_io.hpp"
@@ -113,10 +114,12 @@ int list_all(const Options& options, client::Client& client, Io& io) {
   Progress progress(quiet, "list");
   progress.set_total(0, "keys");
   uint64_t count = 0;
+  ExportWriter writer(io.out);
   const auto result = client.stream(options.list, [&](const client::Item& item) {
     progress.update(++count);
     if (options.format == Format::kJson) {
-      io.out << item_document(item, !options.list.keys_only).dump() << '\n';
+      if (!options.list.keys_only) return writer.add(item);
+      io.out << item_document(item, /*with_value=*/false).dump() << '\n';
     } else if (options.list.keys_only) {
       io.out << escape(item.key) << '\n';
     } else {
@@ -126,7 +129,7 @@ int list_all(const Options& options, client::Client& client, Io& io) {
     return io.out.good();
   });
   progress.finish();
-  io.out.flush();
+  writer.finish(/*complete=*/static_cast<bool>(result));
   return result ? kExitDone : fail(options, io, result.error());
 }
 

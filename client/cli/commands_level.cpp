@@ -1,4 +1,6 @@
 // feature-level status, raise.
+#include <kvstore/sdk/text/json.hpp>
+
 #include "auth_request.hpp"
 #include "command.hpp"
 #include "exit_code.hpp"
@@ -9,7 +11,7 @@ namespace {
 int run_level_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
-  const Json document = Json::parse(status->json, nullptr, false);
+  const Json document = sdk::parse_json<Json>(status->json);
   if (!document.contains("feature_level_max")) {
     return fail(options, io,
                 {client::ErrorKind::kRefused, "unsupported",
@@ -38,7 +40,7 @@ int run_level_raise(const Options& options, client::Client& client, Io& io) {
       error.message = "the server or its leader has an older version: upgrade all members first";
     return fail(options, io, error);
   }
-  const Json document = Json::parse(*response, nullptr, false);
+  const Json document = sdk::parse_json<Json>(*response);
   if (!document.contains("feature_level")) {
     return fail(options, io,
                 {client::ErrorKind::kUnknownOutcome, "malformed_response",

@@ -1,4 +1,7 @@
 // The txn command.
+#include <kvstore/sdk/text/json.hpp>
+#include <kvstore/sdk/text/json_input.hpp>
+
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -40,7 +43,7 @@ std::string summary_of(const client::OperationResult& result, const std::string&
 }
 
 void print_table(const client::TxnResult& txn, Io& io) {
-  const Json document = Json::parse(txn.json, nullptr, false);
+  const Json document = sdk::parse_json<Json>(txn.json);
   io.out << (txn.succeeded ? "OK" : "a comparison failed: the else branch ran") << ", revision "
          << txn.revision << '\n';
   if (txn.results.empty()) return;
@@ -65,6 +68,9 @@ int run_txn(const Options& options, client::Client& client, Io& io) {
   std::string error;
   const auto document = read_document(options, io, &error);
   if (!document) return fail_locally(options, io, error);
+  if (!sdk::read_json<nlohmann::json>(*document, "the file", &error))
+    return fail_locally(options, io,
+                        (options.file == "-" ? "standard input" : options.file) + ": " + error);
   const auto result = client.txn_json(*document, options.request);
   if (!result) return fail(options, io, result.error());
   if (options.format == Format::kJson) {

@@ -7,6 +7,7 @@
 
 #include <bit>
 #include <cstdint>
+#include <optional>
 #include <ostream>
 #include <string>
 #include <string_view>
@@ -22,6 +23,14 @@ inline std::string export_end_mark(uint64_t keys) {
   std::string mark(kExportStartMark);
   for (uint64_t bit = std::bit_floor(keys); bit != 0; bit >>= 1) mark += keys & bit ? '\t' : ' ';
   return mark;
+}
+
+// Returns the number of keys if `blanks` is an end mark, 0 for a start mark, and otherwise nullopt.
+inline std::optional<uint64_t> parse_export_mark(std::string_view blanks) {
+  if (!blanks.starts_with(kExportStartMark)) return std::nullopt;
+  uint64_t keys = 0;
+  for (const char c : blanks.substr(kExportStartMark.size())) keys = keys * 2 + (c == '\t');
+  return blanks == export_end_mark(keys) ? std::optional(keys) : std::nullopt;
 }
 
 // Holds back one line, because only finish() can tell which is the last.

@@ -5,6 +5,7 @@
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json_input.hpp>
 
 #include <kvstore.pb.h>
 #include <nlohmann/json.hpp>
@@ -17,9 +18,6 @@ namespace {
 
 using google::protobuf::Message;
 using v1::Document;
-
-// Documents are processed recursively.
-constexpr int kDocumentDepthMax = 64;
 
 struct Route {
   std::string_view http_method;
@@ -49,6 +47,7 @@ constexpr Route kRoutes[] = {
     {"GET", "/health", "Health"},
     {"GET", "/metrics", "Metrics"},
     {"POST", "/admin/compact", "Compact"},
+    {"POST", "/admin/bump-revision", "BumpRevision"},
     {"POST", "/admin/snapshot", "TakeSnapshot"},
     {"GET", "/admin/snapshot", "SaveSnapshot"},
     {"POST", "/auth/login", "Login"},
@@ -144,18 +143,20 @@ void adapt_object(Document& object) {
   }
 }
 
+void adapt_objects(Document& value) {
+  if (!value.is_structured()) return;
+  for (Document& element : value) adapt_objects(element);
+  if (value.is_object()) adapt_object(value);
+}
+
 Document parse_body(const ValueSource& body) {
-  const auto on_event = [](int depth, Document::parse_event_t event, Document& value) {
-    if (depth > kDocumentDepthMax) throw std::invalid_argument("the document is nested too deeply");
-    if (event == Document::parse_event_t::object_end) adapt_object(value);
-    return true;
-  };
-  std::string text;
-  const bool was_read = read_source(body, 0, body.bytes, &text);
-  Document document = Document::parse(text, on_event, /*allow_exceptions=*/false);
-  if (!was_read || document.is_discarded())
-    throw std::invalid_argument("the document is not valid JSON");
-  return document;
+  std::string text, error;
+  if (!read_source(body, 0, body.bytes, &text))
+    throw std::invalid_argument("the document cannot be read");
+  auto document = sdk::read_json<Document>(text, "the document", &error);
+  if (!document) throw std::invalid_argument(error);
+  adapt_objects(*document);
+  return std::move(*document);
 }
 
 std::unique_ptr<Message> new_message(const google::protobuf::Descriptor* type) {

@@ -1,4 +1,6 @@
 // Client calls for sessions, users, roles and service keys.
+#include <kvstore/sdk/text/json.hpp>
+
 #include "client_impl.hpp"
 #include "credentials.hpp"
 
@@ -33,12 +35,12 @@ Result<std::string> Client::request_json(const std::string& method, const std::s
                                          std::string_view document) {
   Call call = method == "GET" ? read_call(target) : write_call(method, target);
   // POST creates sessions and service keys.
-  const Json fields = Json::parse(document, nullptr, false);
+  const Json fields = sdk::parse_json<Json>(document);
   call.request.has_secret = method == "POST" || !get_string(fields, "password").empty() ||
                             !get_string(fields, "password_hash").empty();
   auto response = document.empty() ? impl_->run(call) : impl_->run_text(call, document);
   if (!response) return response.error();
-  if (!Json::parse(response->http.body, nullptr, false).is_object()) {
+  if (!sdk::parse_json<Json>(response->http.body).is_object()) {
     return malformed(*response, "JSON object");
   }
   return std::move(response->http.body);

@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include "client_impl.hpp"
 
 namespace kvstore::client {
@@ -37,7 +39,7 @@ Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const Val
 Result<TakenSnapshot> Client::take_snapshot() {
   auto response = impl_->run(read_call(kApi + "/admin/snapshot", "POST"));
   if (!response) return response.error();
-  const Json document = Json::parse(response->http.body, nullptr, false);
+  const Json document = sdk::parse_json<Json>(response->http.body);
   TakenSnapshot taken;
   for (auto [name, field] :
        {std::pair{"index", &taken.index}, std::pair{"term", &taken.term},

@@ -132,8 +132,15 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
 }
 
 Result<CompactResult> Client::compact(uint64_t revision) {
-  auto response =
-      impl_->run_json(write_call("POST", kApi + "/admin/compact"), {{"revision", revision}});
+  return discard_history("/admin/compact", revision);
+}
+
+Result<CompactResult> Client::bump_revision(uint64_t revision) {
+  return discard_history("/admin/bump-revision", revision);
+}
+
+Result<CompactResult> Client::discard_history(const char* path, uint64_t revision) {
+  auto response = impl_->run_json(write_call("POST", kApi + path), {{"revision", revision}});
   if (!response) return response.error();
   const auto document = parse_object(response->http.body);
   if (!document) return malformed(*response, "compaction result");

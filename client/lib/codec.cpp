@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 namespace kvstore::client {
 namespace {
@@ -119,7 +120,7 @@ std::optional<Change> read_change(const Json& line) {
 }
 
 std::optional<Json> parse_object(const std::string& text) {
-  Json document = Json::parse(text, nullptr, false);
+  Json document = sdk::parse_json<Json>(text);
   if (!document.is_object()) return std::nullopt;
   return document;
 }

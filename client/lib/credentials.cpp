@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include "json.hpp"
 
 namespace kvstore::client {
@@ -64,7 +66,7 @@ Credentials::State Credentials::acquire(TimePoint deadline, const CancelState* c
 }
 
 std::optional<Token> Credentials::finish_login(std::string_view response) {
-  const Json document = Json::parse(response, nullptr, false);
+  const Json document = sdk::parse_json<Json>(response);
   const Token token{get_string(document, "token"), get_number(document, "expires_ms")};
   const std::chrono::milliseconds ttl(std::min(get_number(document, "ttl_ms"), kSessionMsMax));
   const std::lock_guard lock(mutex_);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 namespace kvstore::client {
 namespace {
@@ -62,7 +63,7 @@ Error error_of(const Json& error, int status, bool is_write) {
 
 ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
   if (response.is_from_login) is_write = false;
-  const Json document = Json::parse(response.body, nullptr, false);
+  const Json document = sdk::parse_json<Json>(response.body);
   const Json* error = document.is_object() ? find_object(document, "error") : nullptr;
   ErrorResponse out = read_non_api_error(response, is_write);
   if (error != nullptr) {

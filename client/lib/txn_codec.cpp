@@ -1,6 +1,7 @@
 #include "txn_codec.hpp"
 
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include "codec.hpp"
 #include "percent.hpp"
@@ -185,7 +186,7 @@ Json batch_document(const std::vector<Operation>& operations) {
 }
 
 bool txn_writes(std::string_view text) {
-  const Json document = Json::parse(text, nullptr, false);
+  const Json document = sdk::parse_json<Json>(text);
   if (!document.is_object()) return true;
   for (const char* branch : {"then", "else"}) {
     const Json* operations = find_array(document, branch);

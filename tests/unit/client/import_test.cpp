@@ -3,7 +3,9 @@
 #include <fstream>
 
 #include "cli_fixture.hpp"
+#include "export_lines.hpp"
 #include "import_reader.hpp"
+#include "spool.hpp"
 
 namespace kvstore::test::import_test {
 namespace {
@@ -13,10 +15,10 @@ struct Reading {
   std::string error;    // empty: none
 };
 
-Reading read(const std::string& text) {
+Reading read(const std::string& text, const cli::ImportReader::Rules& rules = {}) {
   std::istringstream in(text);
   Reading out;
-  cli::ImportReader reader(in);
+  cli::ImportReader reader(in, rules);
   const auto error = reader.read([&](const cli::ImportEntry& entry) {
     out.entries += std::to_string(entry.number) + " " + entry.key + "=" + entry.value;
     if (entry.ttl.count() != 0) out.entries += " ttl " + std::to_string(entry.ttl.count());
@@ -97,6 +99,88 @@ TEST_CASE("bad entries are reported with their position") {
   CHECK(read("key,value\n").error.find("entry 1, byte ") == 0);
 }
 
+TEST_CASE("other forms of the exports") {
+  for (
+      const char* text :
+      {R"([{"key":"a","value":"MQ==","create_revision":2}])", R"({"key":"a","text":"1"})",
+       R"({"header":{"revision":"4"},"kvs":[{"key":"YQ==","version":"1","value":"MQ=="}],"count":"1"})",
+       R"({"kvs":[{"key":"YQ==","value":"MQ=="}],"count":9})",  // filtered with jq
+       R"([{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":7,"ModifyIndex":7}])"}) {
+    CHECK(read(text).entries + read(text).error == "1 a=1; ");
+  }
+  CHECK(read(R"([{"Key":"a/","Value":null,"Session":"adf4"}])").entries == "1 a/= lease 1; ");
+}
+
+TEST_CASE("inputs that would be misread are refused with the cause") {
+  const std::string kvs = R"({"kvs":[{"key":"YQ==","value":"MQ=="}],)";
+  const std::string page = kvs + R"("more":true,"count":2})";
+  const std::string keys_only = R"({"kvs":[{"key":"YQ=="}]})";
+  const std::pair<std::string, const char*> cases[] = {
+      {page, "the dump has 1 of 2 keys"},
+      {page + kvs + R"("count":7})", "the dump has 1 of 2 keys"},
+      {kEtcd + keys_only, "no entry has a value"},
+      {kList + R"({"key":"a","key":"b"})", "line 4, column 16: the key \"key\" appears twice"},
+      {kvs + R"("kvs":[]})", "appears twice"},
+      {R"({"key":"a","value":"","text":"1"})", "two values"},
+      {R"({"key":"a","key_base64":"Yg==","value":""})", "two keys"},
+      {R"({"key":"YQ==",)" + kVersions + R"(,"value":"MQ=="})", "an entry of etcd"},
+      {R"({"header":)" + std::string(100, '['), "nested too deeply"},
+      {"\x1F\x8B\x08", "gzip"},
+      {"a\n1\n", "etcdctl get --prefix"},
+      {std::string(300'000, '\n') + R"({"key":"a",})", "line 300001, column 12"},
+  };
+  for (const auto& [text, cause] : cases) {
+    const std::string error = read(text).error;
+    CAPTURE(error);
+    CHECK(error.find(cause) != error.npos);
+  }
+  CHECK(read(page + kvs + R"("count":1})").error == "");
+  CHECK(read(page, {.allow_partial = true}).error == "");
+  CHECK(read(keys_only, {.allow_keys_only = true}).entries == "1 a=; ");
+  CHECK(read(R"({"key":")" + std::string(1 << 20, 'k'), {.entry_bytes_max = 9}).error ==
+        "entry 1 has more than 9 bytes");
+}
+
+TEST_CASE("a marked export is refused wherever it is cut") {
+  for (int keys = 1; keys <= 5; ++keys) {
+    std::ostringstream out;
+    cli::ExportWriter writer(out);
+    client::Item item;
+    item.key = "k";
+    for (int i = 0; i < keys; ++i) writer.add(item);
+    writer.finish(/*complete=*/true);
+    const std::string text = out.str();
+    CHECK(read(text + text).error == "");
+    for (size_t length = 1; length < text.size() - 1; ++length)
+      CHECK(read(text.substr(0, length)).error != "");
+    // The first mark lies on each side of the end of the reader's buffer.
+    const std::string first = text.substr(0, text.find('\n'));
+    for (size_t rest = 0; keys == 2 && rest < 5; ++rest)
+      CHECK(read(std::string((256 << 10) - first.size() + rest, '\n') + first).error != "");
+  }
+}
+
+TEST_CASE("a stream that exceeds the spool loses no byte") {
+  std::string text;
+  for (int i = 0; i < 150'000; ++i) text += std::to_string(i);
+  std::istringstream source(text);
+  cli::Spool spool(source);
+  CHECK(!spool.fill(300'000).ok());
+  CHECK(std::string(std::istreambuf_iterator<char>(&spool), {}) == text);
+}
+
+TEST_CASE("a malformed transaction file is not sent") {
+  ScriptedServer server([](const SeenRequest&) { return json_reply(200, "{}"); });
+  const auto error = [&](const char* text) {
+    return run_cli({"--server", server.url(), "txn", "-"}, text).err;
+  };
+  CHECK(error("{\"then\": [{},\n]}")
+            .find("line 2, column 1: not valid JSON: remove the trailing comma") !=
+        std::string::npos);
+  CHECK(error(R"({"then": [], "then": []})").find("appears twice") != std::string::npos);
+  CHECK(server.requests().empty());
+}
+
 // Answers a batch as a server that has the key "old" (b2xk in base64).
 Reply batch_reply(const SeenRequest& request) {
   const auto document = nlohmann::json::parse(request.body);
@@ -145,15 +229,20 @@ TEST_CASE("a bad file changes nothing, and a bad stream says how to continue") {
   CHECK(result.err.find("entry 1501, byte ") != std::string::npos);
   CHECK(result.err.find("nothing was written") != std::string::npos);
   CHECK(server.requests().empty());
+  CHECK(run_cli({"--server", server.url(), "import", "-"}, input).code == 5);
+  CHECK(server.requests().empty());
+  ::setenv("TMPDIR", "/nowhere", 1);
   result = run_cli({"--server", server.url(), "import", "-"}, input);
+  ::unsetenv("TMPDIR");
   CHECK(result.code == 5);
+  CHECK(result.err.find("without being checked") != std::string::npos);
   CHECK(result.err.find("entry 1501, byte ") != std::string::npos);
-  CHECK(result.err.find("--skip 1500") != std::string::npos);
+  CHECK(result.err.find("--skip 1000") != std::string::npos);
 }
 
 TEST_CASE("keys of leases are left out and counted") {
   ScriptedServer server(batch_reply);
-  const auto result = run_cli({"--server", server.url(), "import", "-"}, kEtcd);
+  const auto result = run_cli({"--server", server.url(), "import", "-", "--revision=1"}, kEtcd);
   CHECK(result.code == 0);
   CHECK(result.out == "OK 2 keys written\n");
   CHECK(result.err == "1 keys were skipped: they belong to leases in the source cluster\n");

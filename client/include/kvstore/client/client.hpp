@@ -121,6 +121,8 @@ class Client {
 
   // Discards the history before `revision`, which must be at least 1.
   Result<CompactResult> compact(uint64_t revision);
+  // Raises the store's revision to `revision` and discards all history.  Fails if it is higher.
+  Result<CompactResult> bump_revision(uint64_t revision);
 
   // Streams a point-in-time snapshot of one node's state to `sink`, using bounded memory.
   // "kvstore-client snapshot restore" can create a new cluster from the resulting file.  The
@@ -173,6 +175,7 @@ class Client {
                                       std::string_view document = {});
 
  private:
+  Result<CompactResult> discard_history(const char* path, uint64_t revision);
   Result<std::string> request_json(const std::string& method, const std::string& target,
                                    std::string_view document);
 
