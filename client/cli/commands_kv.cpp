@@ -1,4 +1,6 @@
 // put, get, list, delete.
+#include <filesystem>
+
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -138,6 +140,13 @@ int run_put(const Options& options, client::Client& client, Io& io) {
   const auto input = options.file.empty() ? ValueInput::of(options.value)
                                           : ValueInput::open(options.file, io.in, error);
   if (!input) return fail_locally(options, io, error);
+  // Consul's client would read the file.
+  if (std::error_code ignored; options.value.starts_with('@') &&
+                               std::filesystem::is_regular_file(options.value.substr(1), ignored)) {
+    io.err << "The value is the text " << escape(options.value)
+           << ". To store the file's content, use --file " << escape(options.value.substr(1))
+           << '\n';
+  }
   const auto result = put_with_progress(options, input->source(), client, io);
   if (!result) return fail(options, io, result.error());
   if (options.format == Format::kJson) {

@@ -164,6 +164,14 @@ TEST_CASE("list") {
   CHECK(json["items"][1]["value"].is_null());
 }
 
+TEST_CASE("put stores @FILE as text, and mentions --file if that file exists") {
+  const Reply reply = json_reply(200, R"({"key":"k","revision":3})");
+  const auto result = run_with(reply, {"put", "k", "@/proc/self/exe"});
+  CHECK(result.code == 0);
+  CHECK(result.err.find("use --file /proc/self/exe") != std::string::npos);
+  CHECK(run_with(reply, {"put", "k", "@/nowhere"}).err == "");
+}
+
 TEST_CASE("list --all prints lines as they come") {
   const Reply reply =
       json_reply(200,
