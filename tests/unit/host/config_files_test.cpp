@@ -133,9 +133,10 @@ TEST_CASE("the output of --print-config parses to the same configuration") {
   INFO(status.to_string());
   REQUIRE(status.ok());
   CHECK(host::to_json(again.finish("/elsewhere/bin").value()) == printed);
-  // Every key of the schema is in it, except for the shorthand.
+  // Every key of the schema is in it, except for the shorthand and "$schema".
   Json shown = Json::parse(printed);
   for (const auto& [key, unused] : schema_keys()) {
+    if (key == "$schema") continue;
     if (key.find("[]") != key.npos || key.starts_with("storage.")) continue;
     CAPTURE(key);
     std::string pointer = '/' + key;

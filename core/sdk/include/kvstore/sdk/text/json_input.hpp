@@ -28,18 +28,24 @@ struct TextPosition {
   }
 };
 
-namespace json_input {
-
-inline constexpr std::string_view kBlank = " \t\r\n";
-
-// Returns what a text that begins with `head` is instead of JSON, or "" if it looks like JSON.
-inline std::string other_format(std::string_view head) {
+// Returns "is UTF-16; ..." or the like if a file that begins with `head` is not plain text, or "".
+inline std::string explain_encoding(std::string_view head) {
   if (head.starts_with("\x1F\x8B")) return "is compressed with gzip; decompress it first";
   if (head.starts_with("PK\3\4") || head.starts_with("\x28\xB5\x2F\xFD"))
     return "is compressed; decompress it first";
   const bool is_wide = head.size() >= 2 && (head[0] == '\0') != (head[1] == '\0');
   if (is_wide || head.starts_with("\xFF\xFE") || head.starts_with("\xFE\xFF"))
     return "is UTF-16; save it as UTF-8";
+  return "";
+}
+
+namespace json_input {
+
+inline constexpr std::string_view kBlank = " \t\r\n";
+
+// Returns what a text that begins with `head` is instead of JSON, or "" if it looks like JSON.
+inline std::string other_format(std::string_view head) {
+  if (std::string encoding = explain_encoding(head); !encoding.empty()) return encoding;
   if (head.starts_with(kByteOrderMark)) head.remove_prefix(kByteOrderMark.size());
   const size_t first = head.find_first_not_of(kBlank);
   if (first == head.npos) return "is empty";
