@@ -47,12 +47,6 @@ Secret::~Secret() {
   if (!bytes_.empty()) ::explicit_bzero(bytes_.data(), bytes_.size());
 }
 
-std::string_view Secret::line() const {
-  std::string_view text = view();
-  if (text.ends_with('\n')) text.remove_suffix(text.ends_with("\r\n") ? 2 : 1);
-  return text;
-}
-
 Result<std::string> resolve_file_name(const std::string& name) {
   constexpr std::string_view kPrefix = "credential:";
   if (!name.starts_with(kPrefix)) return name;

@@ -26,8 +26,6 @@ class Secret {
   ~Secret();
 
   std::string_view view() const { return {bytes_.data(), bytes_.size()}; }
-  // The same without one final "\n" or "\r\n".
-  std::string_view line() const;
 
  private:
   std::vector<char> bytes_;

@@ -1,4 +1,6 @@
 // user add, list, get, delete, passwd, grant, revoke.
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include "auth_request.hpp"
 #include "command.hpp"
 #include "credentials.hpp"
@@ -28,7 +30,8 @@ int put_user(const Options& options, client::Client& client, Io& io, Json body,
     const std::string& file = is_hash ? auth.password_hash_file : auth.new_password_file;
     const auto secret = file.empty() ? ask_new_password(auth.name) : read_secret(file, io);
     if (!secret) return fail(options, io, secret.error());
-    body[is_hash ? "password_hash" : "password"] = *secret;
+    body[is_hash ? "password_hash" : "password"] =
+        is_hash ? std::string(sdk::trim(*secret)) : *secret;
   }
   return run_auth_change(options, client, io, {"PUT", auth_path("users", auth.name), body},
                          "user " + auth.name + " " + outcome);

@@ -3,7 +3,10 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
+
+#include <kvstore/sdk/text/secret.hpp>
 
 #include <fcntl.h>
 #include <termios.h>
@@ -34,32 +37,57 @@ bool is_local(const std::string& command) {
 }
 
 // Returns the secret from the flag's file, from $NAME_FILE or from $NAME; "" if none is set.
-client::Result<std::string> find_secret(std::string file, const std::string& name, Io& io) {
+client::Result<std::string> find_secret(std::string file, const std::string& name, Io& io,
+                                        std::vector<std::string>* misread = nullptr) {
   if (file.empty()) file = variable((name + "_FILE").c_str());
   if (file.empty()) return variable(name.c_str());
-  return read_secret(file, io);
+  return read_secret(file, io, misread);
+}
+
+// Returns what older versions took for the password in `text`, where that differs from `password`.
+// The client kept a byte-order mark.  The server also kept all line ends but the last.
+std::vector<std::string> misread_passwords(std::string text, const std::string& password) {
+  std::vector<std::string> found;
+  if (text.starts_with(sdk::kByteOrderMark))
+    found.push_back(std::string(sdk::kByteOrderMark) + password);
+  if (text.ends_with('\n')) text.resize(text.size() - (text.ends_with("\r\n") ? 2 : 1));
+  if (text != (found.empty() ? password : found.front())) found.push_back(std::move(text));
+  return found;
 }
 
 }  // namespace
 
-client::Result<std::string> read_secret(const std::string& path, Io& io) {
+client::Result<std::string> read_secret(const std::string& path, Io& io,
+                                        std::vector<std::string>* misread) {
   errno = 0;
   std::ifstream file;
   if (path != "-") file.open(path, std::ios::binary);
   std::istream& in = path == "-" ? io.in : file;
   const std::string name = path == "-" ? "standard input" : path;
   if (!in) return secret_error(file_error(name));
-  std::string line;
-  for (char c = 0; in.get(c) && c != '\n';) {
-    line += c;
-    if (line.size() > kSecretBytesMax) {
+  std::string text, problem;
+  // Stop at the end of the secret's line, because a value may follow on standard input.
+  for (char c = 0; in.get(c);) {
+    text += c;
+    if (c == '\n' && sdk::parse_secret(text, &problem)) break;
+    if (text.size() > kSecretBytesMax) {
       return secret_error(name + ": the first line is longer than 4096 bytes");
     }
   }
   if (in.bad()) return secret_error(file_error(name));
-  if (line.ends_with('\r')) line.pop_back();
-  if (line.empty()) return secret_error(name + ": the first line is empty");
-  return line;
+  const auto line = sdk::parse_secret(text, &problem);
+  if (!line) return secret_error(name + " " + problem);
+  std::string secret(*line);
+  if (misread == nullptr) return secret;
+  // A pipe may stay open, so look for blank lines only in a file.
+  std::error_code ignored;
+  if (path != "-" && std::filesystem::is_regular_file(path, ignored)) {
+    while (text.size() < kSecretBytesMax && (in.peek() == '\r' || in.peek() == '\n')) {
+      text += static_cast<char>(in.get());
+    }
+  }
+  *misread = misread_passwords(std::move(text), secret);
+  return secret;
 }
 
 client::Result<std::string> prompt_secret(const std::string& prompt, const std::string& remedy) {
@@ -97,7 +125,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   if (!wants_password) {
     auto token = find_secret(security.token_file, "KVSTORE_TOKEN", io);
     if (!token) return token.error();
-    security.token = std::move(*token);
+    security.token = sdk::trim(*token);
     if (!security.token.empty()) return std::nullopt;
   }
   if (security.user.empty()) security.user = variable("KVSTORE_USER");
@@ -105,7 +133,8 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
     if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
   }
-  auto password = find_secret(security.password_file, "KVSTORE_PASSWORD", io);
+  auto password =
+      find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.misread_passwords);
   if (password && password->empty()) {
     password = prompt_secret("Password of " + escape(security.user) + ": ",
                              "pass --password-file or set KVSTORE_PASSWORD");
@@ -113,6 +142,24 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   if (!password) return password.error();
   security.password = std::move(*password);
   return std::nullopt;
+}
+
+client::Result<client::Client> create_client(Options* options, Io& io) {
+  SecurityOptions& security = options->security;
+  auto first = client::Client::create(options->client_options());
+  if (!first || security.misread_passwords.empty()) return first;
+  const auto token = first->token();
+  if (token || token.error().code != "login_failed") return first;
+  for (const std::string& password : security.misread_passwords) {
+    security.password = password;
+    auto other = client::Client::create(options->client_options());
+    if (!other || !other->token()) continue;
+    io.err << "kvstore-client: the stored password includes a byte-order mark or a line end of its "
+              "file, so it cannot be typed.  Set it again with 'user passwd "
+           << escape(security.user) << "'.\n";
+    return other;
+  }
+  return token.error();
 }
 
 }  // namespace kvstore::cli

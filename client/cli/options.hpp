@@ -34,6 +34,7 @@ struct SecurityOptions {
   // Set by load_credentials().
   client::TlsOptions tls;
   std::string password, token;
+  std::vector<std::string> misread_passwords;  // see read_secret()
 };
 
 // Options of the commands user, role and key.
@@ -135,8 +136,7 @@ struct Options {
   std::string title() const;
 };
 
-// Parses "500ms", "2s", "5m", "1h" or a number of seconds.  Returns nullopt if the text is invalid
-// or the duration is outside min..max.
+// Like sdk::parse_duration_ms().  Also returns nullopt if the duration is outside min..max.
 std::optional<std::chrono::milliseconds> parse_duration(
     std::string_view text, std::chrono::milliseconds min = std::chrono::milliseconds(1),
     std::chrono::milliseconds max = std::chrono::hours(1));

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/secret.hpp>
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -97,7 +98,11 @@ KeyPtr Key::random() {
 }
 
 Result<KeyPtr> Key::parse(Bytes text, const std::string& source) {
-  text = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
+  std::string problem;
+  const auto line = sdk::parse_secret(text, &problem);
+  if (!line && !sdk::trim(text).empty()) return invalid(source + " " + problem);
+  // Further lines stay in the text, so that a file with two keys is refused.
+  if (line) text = sdk::trim(text.substr(static_cast<size_t>(line->data() - text.data())));
   constexpr size_t kTextBytes = sdk::base64_length(kKeyBytes);
   uint8_t bytes[kKeyBytes + 1];  // OpenSSL also decodes the padding
   KeyPtr key;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <map>
 
+#include <kvstore/sdk/text/secret.hpp>
+
 #include "base/commit.hpp"
 #include "base/log.hpp"
 #include "host/secret_file.hpp"
@@ -74,6 +76,15 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
 }
 
+Result<std::string> hash_password_in(const std::string& file, uint64_t cost) {
+  const Result<Secret> content = read_secret_file(file);
+  if (!content) return content.status();
+  std::string problem;
+  const auto password = sdk::parse_secret(content->view(), &problem);
+  if (!password) return invalid(file + " " + problem);
+  return node::runtime::hash_password(*password, cost);
+}
+
 Status set_auth(const Config& config, ServerOptions* out) {
   const AuthConfig& c = config.auth;
   node::runtime::AuthOptions& auth = out->auth;
@@ -92,9 +103,7 @@ Status set_auth(const Config& config, ServerOptions* out) {
   }
   if (!c.required)
     return invalid("auth.root_password_file has no effect without auth.required: set both");
-  const Result<Secret> password = read_secret_file(c.root_password_file);
-  const Result<std::string> hash =
-      password ? node::runtime::hash_password(password->line(), c.hash_cost) : password.status();
+  const Result<std::string> hash = hash_password_in(c.root_password_file, c.hash_cost);
   if (!hash) return invalid("auth.root_password_file: " + hash.status().message());
   auth.root_password_hash = *hash;
   return Status();

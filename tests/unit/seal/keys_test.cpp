@@ -46,7 +46,7 @@ struct Files : test::TempDir {
 }  // namespace
 
 TEST_CASE_FIXTURE(Files, "a secret file must be private and small") {
-  CHECK(host::read_secret_file(write("s", "a b\r\n", 0440)).value().line() == "a b");
+  CHECK(host::read_secret_file(write("s", "a b\r\n", 0440)).value().view() == "a b\r\n");
   const std::string file = write("s", "secret", 0604);
   CHECK(host::read_secret_file(file).status().message() ==
         file + " is accessible to other users (mode 0604): run chmod 600 " + file);
