@@ -203,8 +203,9 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
        {std::pair{"--peers", "peers"}, std::pair{"--initial-members", "initial_members"}}) {
     auto setting = settings.find(flag(name), origin);
     if (!setting) continue;
-    const std::string list =
-        sdk::is_utf8(setting->value) ? Json(split(setting->value, ',')).dump() : setting->value;
+    const std::string list = sdk::is_utf8(setting->value)
+                                 ? Json(sdk::split_addresses(setting->value)).dump()
+                                 : setting->value;
     if (Status status = builder->set(setting->source, key, list); !status.ok()) return status;
   }
   if (auto setting = settings.find(flag("--http-address"), origin)) {

@@ -1,5 +1,8 @@
 #include "command.hpp"
 
+#include <kvstore/sdk/text/size.hpp>
+#include <kvstore/sdk/text/time.hpp>
+
 #include <fmt/format.h>
 
 namespace kvstore::cli {
@@ -32,9 +35,31 @@ std::chrono::milliseconds require_duration(const std::string& option, const std:
                      max.count()));
 }
 
+uint64_t require_time(const std::string& option, const std::string& text) {
+  const auto now_ms = std::chrono::system_clock::now().time_since_epoch() / 1ms;
+  if (const auto ms = sdk::parse_time_ms(text, static_cast<uint64_t>(now_ms))) return *ms;
+  reject(option, text, sdk::kNotATime);
+}
+
+CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& target,
+                      const std::string& help) {
+  const auto parse = [name, &target](const std::string& text) {
+    const auto bytes = sdk::parse_size_bytes(text);
+    if (!bytes) reject(name, text, "is not a size such as 4096, 64MiB or 1GB");
+    target = *bytes;
+  };
+  return app.add_option_function<std::string>(name, parse, help)->type_name("SIZE");
+}
+
+std::string without_leading_zeros(const std::string& text) {
+  const auto number = sdk::parse_number<uint64_t>(text);
+  return number ? std::to_string(*number) : text;
+}
+
 std::string check_whole_number(const std::string& text) {
   const bool digits = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
-  return digits ? "" : "'" + text + "' is not a whole number";
+  if (!digits) return "'" + text + "' is not a whole number";
+  return sdk::parse_number<uint64_t>(text) ? "" : "'" + text + "' is too large";
 }
 
 std::string check_lease_id(const std::string& text) {

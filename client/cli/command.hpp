@@ -32,18 +32,29 @@ void require(bool condition, const std::string& message);
                          const std::string& reason);
 std::chrono::milliseconds require_duration(const std::string& option, const std::string& text,
                                            std::chrono::milliseconds min, std::chrono::hours max);
+// Returns Unix milliseconds.
+uint64_t require_time(const std::string& option, const std::string& text);
 
 // Validators for CLI::Option::check().  They return the error, or "" if `text` is valid.
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
 std::string check_auth_name(const std::string& text);
 
+// For CLI::Option::transform().  CLI11 alone would read "010" as an octal number.
+std::string without_leading_zeros(const std::string& text);
+
 // Adds an unsigned option.  CLI11 alone would parse "-1" as a very large number.
 template <typename Target>
 CLI::Option* add_number(CLI::App& app, const std::string& name, Target& target,
                         const std::string& help) {
-  return app.add_option(name, target, help)->check(check_whole_number)->type_name("N");
+  return app.add_option(name, target, help)
+      ->transform(without_leading_zeros)
+      ->check(check_whole_number)
+      ->type_name("N");
 }
+
+CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& target,
+                      const std::string& help);
 
 template <typename Target>
 CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target,

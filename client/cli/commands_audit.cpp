@@ -262,37 +262,13 @@ int run_audit(const Options& options, client::Client&, Io& io) {
 
 // ---- options
 
-std::string format_time(time_t seconds) {
-  tm parts{};
-  char formatted[64];
-  gmtime_r(&seconds, &parts);
-  return {formatted, strftime(formatted, sizeof formatted, "%Y-%m-%dT%H:%M:%S", &parts)};
-}
-
-// Returns the time in the format of the records.
-std::string parse_time(const std::string& option, const std::string& given) {
-  const bool has_unit = given.find_first_not_of("0123456789") != std::string::npos;
-  if (const auto age = parse_duration(given, 1s, kTtlMax); age && has_unit) {
-    using Clock = std::chrono::system_clock;
-    return format_time(Clock::to_time_t(Clock::now() - *age)) + ".000Z";
-  }
-  const std::string midnight = "2000-01-01T00:00:00.000Z";
-  std::string time = given.substr(0, given.size() - (given.ends_with('Z') ? 1 : 0));
-  if (std::ranges::count(std::array<size_t, 4>{10, 16, 19, 23}, time.size()) != 0) {
-    time += midnight.substr(time.size());
-    tm parts{};
-    const bool is_valid = strptime(time.c_str(), "%Y-%m-%dT%H:%M:%S", &parts) != nullptr &&
-                          time.starts_with(format_time(timegm(&parts)) + ".") &&
-                          check_whole_number(time.substr(20, 3)).empty();
-    if (is_valid) return time;
-  }
-  reject(
-      option, given,
-      "is not a time: use UTC, such as 2026-03-01 or 2026-03-01T12:30:00Z, or an age such as 2h");
-}
-
+// Sets `time` in the format of the records.
 void add_time(CLI::App& app, const std::string& name, std::string& time, const std::string& help) {
-  const auto parse = [name, &time](const std::string& given) { time = parse_time(name, given); };
+  const auto parse = [name, &time](const std::string& given) {
+    const uint64_t ms = require_time(name, given);
+    time = utc_text(static_cast<std::time_t>(ms / 1000));
+    time.insert(time.size() - 1, fmt::format(".{:03}", ms % 1000));
+  };
   app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
 }
 
@@ -317,7 +293,7 @@ void add_audit_command(CLI::App& app, Options& options) {
       ->type_name("PREFIX")
       ->excludes(key);
   audit::add_time(command, "--since", filter.since,
-                  "Only from this time: UTC, such as 2026-03-01T12:30, or an age such as 2h");
+                  "Only from this time, such as 2026-03-01T12:30 (UTC) or an age such as 2h");
   audit::add_time(command, "--until", filter.until, "Only before this time");
   command.add_flag("--denied", filter.denied,
                    "Only requests that were refused, or would be if auth were on");

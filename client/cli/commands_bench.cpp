@@ -3,6 +3,7 @@
 #include <csignal>
 
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/size.hpp>
 
 #include <fmt/format.h>
 
@@ -167,13 +168,12 @@ CLI::Option* add_bounded(CLI::App& app, const std::string& name, Number& target,
       ->default_str(fmt::to_string(target));
 }
 
-// "256" or "256..4096".
+// "256" or "256..4KiB".
 void parse_value_bytes(const std::string& text, Config* config) {
   constexpr uint64_t kMax = uint64_t{64} << 20;
   const size_t dots = text.find("..");
-  const auto min = sdk::parse_number<uint64_t>(text.substr(0, dots));
-  const auto max =
-      dots == std::string::npos ? min : sdk::parse_number<uint64_t>(text.substr(dots + 2));
+  const auto min = sdk::parse_size_bytes(text.substr(0, dots));
+  const auto max = dots == std::string::npos ? min : sdk::parse_size_bytes(text.substr(dots + 2));
   if (!min || !max || *min > *max || *max > kMax) {
     reject("--value-bytes", text,
            "is not a size N or range MIN..MAX of sizes from 0 to " + std::to_string(kMax));

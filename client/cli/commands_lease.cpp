@@ -123,15 +123,17 @@ void add_lease_commands(CLI::App& app, Options& options) {
   const auto add_id = [&](CLI::App& command) {
     command.add_option("ID", options.lease_id, "The lease id")
         ->required()
+        ->transform(without_leading_zeros)
         ->check(check_lease_id)
         ->type_name("");
   };
   CLI::App& grant = add_command(lease, options, "grant", run_lease_grant, "Create a lease");
   add_duration(grant, "TTL", options.lifetime.ttl, kTtlMin, kTtlMax,
-               "Lifetime without a keepalive, 100ms to 8760h")
+               "Lifetime without a keepalive, 100ms to 365d")
       ->required()
       ->type_name("");
   grant.add_option("--id", options.lease_id, "Lease id (default: chosen by the server)")
+      ->transform(without_leading_zeros)
       ->check(check_lease_id)
       ->type_name("ID");
   CLI::App& keepalive = add_command(lease, options, "keepalive", run_lease_keepalive,

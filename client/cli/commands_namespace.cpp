@@ -74,8 +74,8 @@ void add_namespace_commands(CLI::App& app, Options& options) {
   };
   CLI::App& put = add("put", run_namespace_put, "Create a namespace, or replace both its limits");
   add_number(put, "--keys-max", options.keys_max, "Maximum number of keys (default: no limit)");
-  add_number(put, "--bytes-max", options.bytes_max,
-             "Maximum size of the keys and their values (default: no limit)");
+  add_size(put, "--bytes-max", options.bytes_max,
+           "Maximum size of the keys and their values, such as 1GiB (default: no limit)");
   add("get", run_namespace_get, "Show the quota and the usage of a namespace");
   add_command(group, options, "list", run_namespace_get, "List all namespaces");
   add("delete", run_namespace_delete, "Remove a quota; the keys stay");

@@ -25,7 +25,7 @@ void print_json_line(const client::Change& change, Io& io) {
   if (change.user_id != 0) line["user_id"] = change.user_id;
   if (change.expired) line["expired"] = true;
   if (change.more) line["more"] = true;
-  io.out << line.dump(-1, ' ', false, Json::error_handler_t::replace) << '\n';
+  io.out << escape_json(line.dump(-1, ' ', false, Json::error_handler_t::replace)) << '\n';
 }
 
 std::string shown(const client::Item& item) {
@@ -86,18 +86,13 @@ void add_watch_command(CLI::App& app, Options& options) {
   key->type_name("");
   command.add_option("--prefix", watch.prefix, "Watch keys with this prefix (default: all keys)")
       ->excludes(key);
-  command
-      .add_option("--from-revision", watch.from_revision,
-                  "Start at this revision; 0: new changes only")
-      ->check(check_whole_number)
-      ->type_name("N")
+  add_number(command, "--from-revision", watch.from_revision,
+             "Start at this revision; 0: new changes only")
       ->capture_default_str();
   command.add_flag("--prev", watch.with_prev, "Also print the previous value");
   command.add_flag("--origin", watch.with_origin,
                    "Also print the time and the user of each change");
-  command.add_option("--count", options.count, "Exit after N changes; 0: no limit")
-      ->check(check_whole_number)
-      ->type_name("N")
+  add_number(command, "--count", options.count, "Exit after N changes; 0: no limit")
       ->capture_default_str();
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 #include "base/commit.hpp"
 #include "command.hpp"
@@ -32,21 +33,11 @@ void add_completion_command(CLI::App& app, std::string& shell) {
       "zsh:  source <(kvstore-client completion zsh), after compinit");
 }
 
-std::vector<std::string> split_servers(const std::string& text) {
-  std::vector<std::string> out;
-  for (size_t begin = 0; begin <= text.size();) {
-    const size_t comma = std::min(text.find(',', begin), text.size());
-    if (comma > begin) out.push_back(text.substr(begin, comma - begin));
-    begin = comma + 1;
-  }
-  return out;
-}
-
 void add_program_options(CLI::App& app, Options& options) {
   app.set_version_flag("--version", std::string(kProgram) + " " + with_commit(KVS_VERSION));
   app.set_help_flag("--help,-h", "Print this help");
   const auto set_servers = [&options](const std::string& text) {
-    options.servers = split_servers(text);
+    options.servers = sdk::split_addresses(text);
   };
   app.add_option_function<std::string>("--server", set_servers,
                                        "Servers to try, separated by commas")

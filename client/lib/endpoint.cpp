@@ -53,6 +53,10 @@ Result<Endpoint> parse_endpoint(std::string_view text, bool default_tls) {
     rest.remove_prefix(scheme + 3);
   }
   if (!rest.empty() && rest.back() == '/') rest.remove_suffix(1);
+  if (const size_t path = rest.find('/'); path != rest.npos) {
+    if (rest.substr(path) != "/api/v1") return invalid(text, "remove the path after the port");
+    rest = rest.substr(0, path);
+  }
   std::string error;
   const auto address = sdk::parse_host_port(rest, &error);
   if (!address) return invalid(text, error);

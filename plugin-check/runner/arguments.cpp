@@ -39,13 +39,16 @@ unsigned core_count() {
   return static_cast<unsigned>(CPU_COUNT(&cores));
 }
 
-// Accepts a decimal number in least..most.
+// Accepts a decimal number in least..most.  Removes leading zeros, which mean octal to CLI11.
 CLI::Validator whole_number(uint64_t least, uint64_t most) {
-  const auto check = [=](const std::string& text) -> std::string {
+  const auto check = [=](std::string& text) -> std::string {
     uint64_t n = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), n);
     const bool whole = error == std::errc() && end == text.data() + text.size();
-    if (whole && n >= least && n <= most) return "";
+    if (whole && n >= least && n <= most) {
+      text = std::to_string(n);
+      return "";
+    }
     return "invalid value '" + text + "': use a number from " + std::to_string(least) + " to " +
            std::to_string(most);
   };
@@ -77,11 +80,11 @@ void declare(CLI::App& app, Arguments& a) {
   group = "Running";
   flag("--strict", a.strict, "Also fail if a SHOULD or PERF case fails");
   option("--seed", a.seed, "N", "Seed of the random cases (default: random)")
-      ->check(whole_number(0, UINT64_MAX));
+      ->transform(whole_number(0, UINT64_MAX));
   option("--jobs", a.jobs, "N", "Cases to run at once (default: the number of cores)")
-      ->check(whole_number(1, 1024));
+      ->transform(whole_number(1, 1024));
   option("--timeout", a.timeout_s, "SECONDS", "Time limit of each case (default: 120)")
-      ->check(whole_number(1, 86400));
+      ->transform(whole_number(1, 86400));
   option("--json", a.json, "FILE", "Also write the report to this file, as JSON");
   option("--dir", a.dir, "DIR", "Create the directories of the cases in this one");
   flag("--keep-dirs", a.keep_dirs, "Do not remove the directories of the cases");

@@ -1,5 +1,6 @@
 // Routes for namespaces. Each one calls a single control verb, which validates the fields.
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/size.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -39,8 +40,13 @@ void handle_namespace_get(Context& context, const Request& request, const Exchan
 }
 
 void handle_namespace_put(Context& context, const Request& request, const ExchangePtr& exchange) {
-  run_namespace_verb(context, request, exchange, "namespace.put",
-                     with_prefix(request, parse_document(request, {"keys_max", "bytes_max"})));
+  nlohmann::json quota = parse_document(request, {"keys_max", "bytes_max"});
+  if (const auto size = quota.find("bytes_max"); size != quota.end() && size->is_string()) {
+    const auto bytes = sdk::parse_size_bytes(size->get<std::string>());
+    if (!bytes) throw bad_request(R"(bytes_max: must be a size such as 4096, "64MiB" or "1GB")");
+    *size = *bytes;
+  }
+  run_namespace_verb(context, request, exchange, "namespace.put", with_prefix(request, quota));
 }
 
 void handle_namespace_delete(Context& context, const Request& request,

@@ -42,8 +42,12 @@ export function clock(timeMs) {
   return [time.getHours(), time.getMinutes(), time.getSeconds()].map(pad).join(":");
 }
 
+/** Includes the zone, so that the time can be pasted into a command. */
 export function dateTime(timeMs) {
   const time = new Date(timeMs);
   const date = [time.getFullYear(), time.getMonth() + 1, time.getDate()].map(pad).join("-");
-  return `${date} ${clock(timeMs)}`;
+  const minutes = Math.abs(time.getTimezoneOffset());
+  const offset = `${pad(Math.floor(minutes / 60))}:${pad(minutes % 60)}`;
+  const zone = minutes ? `${time.getTimezoneOffset() > 0 ? "-" : "+"}${offset}` : "UTC";
+  return `${date} ${clock(timeMs)} ${zone}`;
 }

@@ -310,7 +310,7 @@ TEST_CASE("durations") {
   CHECK(parse_duration("5m") == milliseconds(300'000));
   CHECK(parse_duration("1h") == milliseconds(3'600'000));
   for (const char* text :
-       {"", "0", "0ms", "-1s", "s", "1d", "61m", "3600001ms", "1 s", "99999999999999999999s"}) {
+       {"", "0", "0ms", "-1s", "s", "1d", "61m", "3600001ms", "1  s", "99999999999999999999s"}) {
     CAPTURE(text);
     CHECK_FALSE(parse_duration(text));
   }

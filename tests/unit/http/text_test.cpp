@@ -48,8 +48,8 @@ TEST_CASE("durations") {
   }
   CHECK(sdk::parse_duration_ms("8760h", kTtlMaxMs) == kTtlMaxMs);
   CHECK(!sdk::parse_duration_ms("8760.1h", kTtlMaxMs));
-  for (const char* bad : {"", "s", "ms", "-1s", "1x", "1 s", "1.s", ".5s", "1.2.3s", "25h", "1e3",
-                          "99999999999999999999", "1.1234567s", "5 m", "1sm"}) {
+  for (const char* bad : {"", "s", "ms", "-1s", "1x", "1  s", "1.s", ".5s", "1.2.3s", "25h", "1e3",
+                          "99999999999999999999", "1.1234567s", "5 M", "1sm"}) {
     CAPTURE(bad);
     CHECK(!sdk::parse_duration_ms(bad));
   }
