@@ -11,6 +11,9 @@
 #include <optional>
 #include <vector>
 
+#include <kvstore/sdk/text/control.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include <fcntl.h>
 #include <fmt/chrono.h>
 #include <poll.h>
@@ -40,8 +43,10 @@ std::string timestamp() {
 
 std::string in_quotes(std::string_view text) {
   std::string out = "\"";
-  for (char c : text) {
-    switch (c) {
+  for (size_t at = 0, length = 0; at < text.size(); at += std::max<size_t>(length, 1)) {
+    length = sdk::utf8_length(text.substr(at));
+    const std::string_view character = text.substr(at, std::max<size_t>(length, 1));
+    switch (text[at]) {
       case '"':
         out += "\\\"";
         break;
@@ -58,10 +63,10 @@ std::string in_quotes(std::string_view text) {
         out += "\\t";
         break;
       default:
-        if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-          out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
+        if (length != 0 && !sdk::control_code(character)) {
+          out += character;
         } else {
-          out += c;
+          for (char c : character) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
         }
     }
   }
@@ -71,12 +76,9 @@ std::string in_quotes(std::string_view text) {
 }  // namespace
 
 std::string logfmt_value(std::string_view text) {
-  if (text.empty()) return "\"\"";
-  for (char c : text) {
-    if (static_cast<unsigned char>(c) <= 0x20 || c == '"' || c == '\\' || c == '=' || c == 0x7f) {
-      return in_quotes(text);
-    }
-  }
+  std::string quoted = in_quotes(text);
+  const bool has_escapes = quoted.size() != text.size() + 2;
+  if (text.empty() || has_escapes || text.find_first_of(" =") != text.npos) return quoted;
   return std::string(text);
 }
 

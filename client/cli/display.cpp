@@ -4,17 +4,13 @@
 #include <cassert>
 #include <cstdint>
 
+#include <kvstore/sdk/text/control.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
+
+#include <fmt/format.h>
 
 namespace kvstore::cli {
 namespace {
-
-// ASCII controls, and the C1 controls that some terminals obey.
-bool is_control(std::string_view character) {
-  const auto first = static_cast<uint8_t>(character[0]);
-  if (character.size() == 1) return first < 0x20 || first == 0x7F;
-  return character.size() == 2 && first == 0xC2 && static_cast<uint8_t>(character[1]) < 0xA0;
-}
 
 std::string escape_byte(char c) {
   constexpr std::string_view kHex = "0123456789abcdef";
@@ -31,7 +27,7 @@ std::pair<std::string, size_t> show_next(std::string_view bytes) {
   const size_t length = sdk::utf8_length(bytes);
   if (length == 0) return {escape_byte(bytes[0]), 1};
   const std::string_view character = bytes.substr(0, length);
-  if (!is_control(character) && character != "\\") return {std::string(character), length};
+  if (!sdk::control_code(character) && character != "\\") return {std::string(character), length};
   std::string out;
   for (const char c : character) out += escape_byte(c);
   return {out, length};
@@ -48,9 +44,10 @@ bool is_text(std::string_view bytes, bool lines) {
   while (!bytes.empty()) {
     const size_t length = sdk::utf8_length(bytes);
     if (length == 0) return false;
-    const std::string_view character = bytes.substr(0, length);
-    const bool layout = character == "\n" || character == "\r" || character == "\t";
-    if (is_control(character) && !(lines && layout)) return false;
+    if (const auto code = sdk::control_code(bytes.substr(0, length))) {
+      const bool layout = *code == '\n' || *code == '\r' || *code == '\t';
+      if (!lines || !(layout || sdk::is_direction_mark(*code))) return false;
+    }
     bytes.remove_prefix(length);
   }
   return true;
@@ -63,6 +60,23 @@ std::string escape(std::string_view bytes) {
     const auto [shown, taken] = show_next(bytes);
     out += shown;
     bytes.remove_prefix(taken);
+  }
+  return out;
+}
+
+std::string escape_json(std::string_view json) {
+  std::string out;
+  out.reserve(json.size());
+  while (!json.empty()) {
+    const std::string_view character = json.substr(0, std::max<size_t>(sdk::utf8_length(json), 1));
+    // The encoder has escaped the ASCII controls in strings.  The others are indentation.
+    const uint32_t code = sdk::control_code(character).value_or(0);
+    if (code >= 0x7F) {
+      out += fmt::format("\\u{:04x}", code);
+    } else {
+      out += character;
+    }
+    json.remove_prefix(character.size());
   }
   return out;
 }

@@ -10,12 +10,16 @@
 
 namespace kvstore::cli {
 
-// Returns true for UTF-8 without control characters.  `lines` allows tabs and line breaks.
+// Returns true for UTF-8 without control characters.  `lines` allows tabs, line breaks and
+// direction marks.
 bool is_text(std::string_view bytes, bool lines);
 
 // Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
 // UTF-8.
 std::string escape(std::string_view bytes);
+
+// Replaces the control characters in encoded JSON with escapes that have the same meaning.
+std::string escape_json(std::string_view json);
 
 // Returns "1 key" or "2 keys" for the noun "key".
 std::string count_text(uint64_t count, const std::string& noun);

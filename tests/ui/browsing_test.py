@@ -40,10 +40,14 @@ def watch(browser, node):
     browser.click("button", "Watch this prefix")
     browser.find("heading", "Watch Live")
     put(node, "other", "")
-    put(node, "jobs/1", "queued")
+    put(node, "jobs/1", "queued\u202e")
     ok(node, "DELETE", "/kv/jobs/1")
     browser.see("Deleted", ("table", "Changes"))
-    browser.see("queued", ("table", "Changes"))
+    browser.see(r"queued\u202e", ("table", "Changes"))
+    for zone, shown in ("America/St_Johns", "08:30:00 -03:30"), ("UTC", "12:00:00 UTC"):
+        browser.devtools("Emulation.setTimezoneOverride", timezoneId=zone)
+        equal(browser.run("return import('./format.js').then((m) => m.dateTime(1772366400000))"),
+              "2026-03-01 " + shown)
     audit(browser, "watch")
 
     browser.click("button", "Pause")

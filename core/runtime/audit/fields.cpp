@@ -1,9 +1,9 @@
 #include "runtime/audit/fields.hpp"
 
 #include <algorithm>
-#include <optional>
 
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/control.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <fmt/format.h>
@@ -34,16 +34,6 @@ void add_name(Bytes name, std::string* out) {
   out->append(",\"").append(name).append("\":");
 }
 
-// Returns the code point if a terminal or a text tool may treat the character as a control.
-std::optional<unsigned> control_code(Bytes character) {
-  const auto first = static_cast<uint8_t>(character.front());
-  const auto last = static_cast<uint8_t>(character.back());
-  if (first < 0x20 || first == 0x7F || (first == 0xC2 && last < 0xA0)) return last;
-  // U+2028 to U+202E: separators of lines, and changes of the text direction.
-  if (character.starts_with("\xE2\x80") && last >= 0xA8 && last <= 0xAE) return 0x1F80u + last;
-  return std::nullopt;
-}
-
 void add_quoted(Bytes text, std::string* out) {
   out->push_back('"');
   while (true) {
@@ -57,7 +47,7 @@ void add_quoted(Bytes text, std::string* out) {
     const Bytes character = text.substr(0, sdk::utf8_length(text));
     if (character.empty()) {
       out->append("\\ufffd");
-    } else if (const std::optional<unsigned> code = control_code(character)) {
+    } else if (const auto code = sdk::control_code(character)) {
       out->append(fmt::format("\\u{:04x}", *code));
     } else {
       if (character.size() == 1) out->push_back('\\');

@@ -3,6 +3,8 @@
 // Strings always become text nodes: nothing here parses HTML.
 
 const SVG = "http://www.w3.org/2000/svg";
+// These can make a text read as another one, so they appear as escapes.
+const REORDERING = /[\u202a-\u202e\u2066-\u2069]/g;
 const drawn = new WeakMap(); // DOM node -> {id, node} that it shows
 let root, rootView, scheduled, created;
 
@@ -81,7 +83,7 @@ function create({ tag, attributes }) {
 function update(element, node, old) {
   if (node === old) return;
   if (!node.tag) {
-    element.data = node;
+    element.data = String(node).replace(REORDERING, (c) => `\\u${c.charCodeAt(0).toString(16)}`);
     return;
   }
   updateChildren(element, node.children);

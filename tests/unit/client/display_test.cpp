@@ -25,6 +25,14 @@ TEST_CASE("escape") {
   CHECK(escape("\xf4\x90\x80\x80") == "\\xf4\\x90\\x80\\x80");  // above U+10FFFF
 }
 
+TEST_CASE("characters that change the text direction are escaped") {
+  const std::string reverse = {'\xe2', '\x80', '\xae'}, mark = "\xe2\x80\x8f";
+  CHECK(escape(reverse + mark) == R"(\xe2\x80\xae\xe2\x80\x8f)");
+  CHECK_FALSE(is_text(reverse, true));
+  CHECK(is_text("שלום" + mark, true));
+  CHECK(escape_json("[\n\"ü" + reverse + "\x7f\"]") == "[\n\"ü\\u202e\\u007f\"]");
+}
+
 TEST_CASE("is_text and is_utf8") {
   CHECK(is_text("a\nb", true));
   CHECK_FALSE(is_text("a\nb", false));

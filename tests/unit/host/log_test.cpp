@@ -158,6 +158,8 @@ TEST_CASE("logfmt values are quoted when they must be") {
   CHECK(host::logfmt_value("") == "\"\"");
   CHECK(host::logfmt_value("a b") == "\"a b\"");
   CHECK(host::logfmt_value("a=b") == "\"a=b\"");
+  CHECK(host::logfmt_value("Grüße") == "Grüße");
+  CHECK(host::logfmt_value("\xc2\x9b\xe2\x80\xae\xff") == R"("\xc2\x9b\xe2\x80\xae\xff")");
 }
 
 }  // namespace kvstore::log_test
