@@ -21,7 +21,8 @@ namespace {
 
 constexpr size_t kStatusBytesMax = 1'000;  // systemd ignores messages above 4 KiB
 constexpr std::chrono::seconds kExtendInterval{1};
-constexpr std::string_view kExtendMessage = "EXTEND_TIMEOUT_USEC=90000000\nWATCHDOG=1";
+constexpr std::string_view kExtendMessage = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=90000000";
+constexpr std::string_view kWatchdogLine = "WATCHDOG=1\n";
 
 std::string_view variable(const char* name) {
   const char* value = std::getenv(name);
@@ -38,7 +39,8 @@ std::chrono::nanoseconds read_clock(clockid_t clock) {
 
 Notifier::Notifier() : address_(variable("NOTIFY_SOCKET")) {
   if (address_.empty()) return;
-  if (address_.size() <= sizeof(sockaddr_un::sun_path))
+  if ((address_[0] == '/' || address_[0] == '@') &&
+      address_.size() <= sizeof(sockaddr_un::sun_path))
     fd_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (fd_ < 0) {
     KVS_LOG(kWarn, "server", "cannot use NOTIFY_SOCKET={}: systemd gets no notifications",
@@ -48,7 +50,10 @@ Notifier::Notifier() : address_(variable("NOTIFY_SOCKET")) {
   const timeval limit{1, 0};
   ::setsockopt(fd_, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
   if (address_[0] == '@') address_[0] = '\0';  // an abstract address
-  if (const auto us = sdk::parse_number<uint64_t>(variable("WATCHDOG_USEC")); us && *us > 0)
+  // The watchdog of a parent process is not this server's to reset.  See sd_watchdog_enabled(3).
+  const std::string_view pid = variable("WATCHDOG_PID");
+  if (!pid.empty() && sdk::parse_number<pid_t>(pid) != ::getpid()) return;
+  if (const auto us = sdk::parse_number<int64_t>(variable("WATCHDOG_USEC")); us && *us > 0)
     watchdog_ = std::chrono::microseconds(*us);
 }
 
@@ -58,6 +63,7 @@ Notifier::~Notifier() {
 
 void Notifier::send(std::string_view message) const {
   if (!enabled()) return;
+  if (!watchdog_ && message.starts_with(kWatchdogLine)) message.remove_prefix(kWatchdogLine.size());
   sockaddr_un to{};
   to.sun_family = AF_UNIX;
   address_.copy(to.sun_path, sizeof to.sun_path);

@@ -28,6 +28,7 @@ class Notifier {
   std::optional<std::chrono::microseconds> watchdog() const { return watchdog_; }
 
   // Sends lines such as "READY=1".  Waits up to a second for room in the socket.  Logs a failure.
+  // Omits a first line "WATCHDOG=1" if there is no watchdog().
   void send(std::string_view message) const;
 
  private:

@@ -91,6 +91,14 @@ def test_the_watchdog_needs_the_raft_thread():
         server.until("WATCHDOG=1")
 
 
+def test_the_watchdog_of_another_process_is_left_alone():
+    own_pid = ["sh", "-c", 'WATCHDOG_PID=$$ exec "$@"', "sh"]
+    for wrapper, resets in (own_pid, True), ((), False):
+        with supervised(wrapper=wrapper, WATCHDOG_USEC="400000", WATCHDOG_PID=str(os.getpid())) as server:
+            messages = server.until("READY=1") + server.until("STATUS=")
+            equal(any("WATCHDOG=1" in message for message in messages), resets)
+
+
 def test_only_a_start_that_progresses_gets_more_time():
     slow_disk = ["strace", "-DD", "-o/dev/null", "-etrace=fsync", "-einject=fsync:delay_exit=2s"]
     with supervised(wrapper=slow_disk) as server:
