@@ -5,6 +5,7 @@ import time
 
 import raw_http2 as h2
 from harness import MIB, TIMEOUT, Cluster, equal, fails, pb, wait_for
+from protocol import messages
 from raw_http2 import PUT, RANGE, WATCH, Client, frame, framed, metric
 
 PUT_KEY = framed(pb.PutRequest(key=b"key", value=b"value"))
@@ -71,6 +72,18 @@ def test_invalid_requests():
         equal(metric(node, "request_seconds_count", 'method="etcdserverpb.KV/Range"'), 1)
 
 
+def test_a_second_request_message():
+    with Cluster() as (node,):
+        client = Client(node)
+        equal(client.call(PUT, PUT_KEY * 2).code, "INTERNAL")
+        equal(client.call(PUT, PUT_KEY + b"\0").code, "INTERNAL")
+        stream = client.start(PUT, PUT_KEY, end=False)
+        client.ping()
+        client.send(frame(h2.DATA, h2.END_STREAM, stream, PUT_KEY))
+        equal(client.finish(stream).code, "INTERNAL")
+        equal(node.kv.Range(key=b"key").count, 0)
+
+
 def test_pseudo_headers():
     with Cluster() as cluster:
         client, path = Client(cluster[0]), "/etcdserverpb.Maintenance/Status"
@@ -84,6 +97,20 @@ def test_deadlines():
         equal(client.call(PUT, PUT_KEY, fields={"grpc-timeout": "99999999H"}).code, "OK")
         watch = client.call(WATCH, WATCH_KEY, end=False, fields={"grpc-timeout": "100m"})
         equal(watch.code, "DEADLINE_EXCEEDED")
+        equal(client.call(PUT, end=False, fields={"grpc-timeout": "1m"}).code, "DEADLINE_EXCEEDED")
+
+
+def test_deadlines_without_a_quorum():
+    native = messages("kvstore.v1")
+    with Cluster(3) as cluster:
+        client = Client(cluster.leader())
+        for follower in cluster.followers():
+            follower.kill()
+        calls = {PUT: PUT_KEY, RANGE: GET_KEY,
+                 "/kvstore.v1.KvStore/Put": framed(native.PutRequest(key=b"k")),
+                 "/kvstore.v1.KvStore/Get": framed(native.GetRequest(key=b"k"))}
+        streams = [client.start(*call, fields={"grpc-timeout": "200m"}) for call in calls.items()]
+        equal([client.finish(stream).code for stream in streams], ["DEADLINE_EXCEEDED"] * 4)
 
 
 def test_message_size():
@@ -166,12 +193,15 @@ def test_shutdown():
         puts = busy.start_many(500, PUT, PUT_KEY)
         busy.ping()
         node.process.terminate()
+        idle.wait(lambda: len(idle.notices) >= 2)
+        idle.send(frame(h2.PING, h2.ACK, payload=idle.notices[1]))
         stuck.wait(lambda: stuck.goaway)
         stuck.start(PUT, framed(pb.PutRequest(key=b"late")))
         for client in (idle, busy, stuck):
             equal(client.wait_closed(), h2.NO_ERROR)
         equal(node.wait_exit(), 0)
-        equal((idle.goaway[0], busy.goaway[0], stuck.goaway[0]), (0, puts[-1], 3))
+        for client, last in (idle, 0), (busy, puts[-1]), (stuck, 3):
+            equal([notice for notice in client.notices if isinstance(notice, int)], [2**31 - 1, last])
         equal(busy.responses[watch].code, "UNAVAILABLE")
         codes = [busy.responses[stream].code for stream in puts]
         assert set(codes) <= {"OK", "UNAVAILABLE"}, codes

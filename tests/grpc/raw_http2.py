@@ -95,7 +95,8 @@ class Client:
         self.responses = collections.defaultdict(Response)
         self.ids = itertools.count(1, 2)
         self.pongs, self.closed = 0, False
-        self.goaway = None  # (last stream, error code)
+        self.goaway = None  # the latest (last stream, error code)
+        self.notices = []  # the GOAWAY frames as their last stream, and the PINGs as their payload
         self._input, self._decoder = bytearray(), hpack.Decoder()
         self._windows = collections.defaultdict(lambda: 256 << 10)
         if greet:
@@ -184,7 +185,10 @@ class Client:
             response.reset, response.ended = int.from_bytes(payload), True
         elif kind == WINDOW_UPDATE:
             self._windows[stream] += int.from_bytes(payload)
-        elif kind == PING:
+        elif kind == PING and flags & ACK:
             self.pongs += 1
+        elif kind == PING:
+            self.notices.append(payload)
         elif kind == GOAWAY:
             self.goaway = struct.unpack(">II", payload[:8])
+            self.notices.append(self.goaway[0])

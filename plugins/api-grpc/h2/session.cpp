@@ -35,6 +35,7 @@ class Http2Session final : public Session {
   size_t receive(std::string_view input, uint64_t now_ns) override;
   void send(std::string* output) override;
   void stop() override;
+  void stop_now() override;
   State state() const override;
   uint64_t due_ns() const override;
 
@@ -54,6 +55,8 @@ class Http2Session final : public Session {
   static constexpr int64_t kSettingsPerTick = 100;
   // PING and other frames without effect, in addition to one for each useful frame.
   static constexpr int64_t kOverheadFramesPerTick = 1000;
+  // How long the final GOAWAY waits for a client that does not acknowledge the PING before it.
+  static constexpr uint64_t kRoundTripNsMax = 100'000'000;
 
   const Options& options() const { return shared_.context->options; }
   Http2Stream* find(int32_t id) const {
@@ -80,6 +83,8 @@ class Http2Session final : public Session {
   std::map<int32_t, Http2Stream> streams_;
   int32_t last_stream_id_ = 0;  // the last that was accepted
   bool is_stopping_ = false;
+  bool has_final_goaway_ = false;
+  uint64_t goaway_due_ns_ = net::kNever;
   bool is_paused_ = false;
   bool has_failed_ = false;  // nghttp2 must not be used any more
   bool is_done_ = false;
@@ -160,6 +165,7 @@ size_t Http2Session::receive(std::string_view input, uint64_t now_ns) {
     header_due_ns_ = now_ns + kTickNs;
     if (!is_paused_) has_failed_ = true;
   }
+  if (now_ns >= goaway_due_ns_) stop_now();
   if (has_failed_) streams_.clear();
   start_handlers();
   return used;
@@ -209,8 +215,18 @@ void Http2Session::append_failure(std::string* output) const {
   }
 }
 
+// RFC 9113, section 6.8: a first GOAWAY tells the client to start no more calls.  The final one
+// follows a round trip later, when the calls that were under way have arrived.
 void Http2Session::stop() {
   if (std::exchange(is_stopping_, true) || has_failed_) return;
+  nghttp2_submit_shutdown_notice(shared_.library);
+  goaway_due_ns_ = shared_.context->host.now_ns() + kRoundTripNsMax;
+}
+
+void Http2Session::stop_now() {
+  is_stopping_ = true;
+  goaway_due_ns_ = net::kNever;
+  if (std::exchange(has_final_goaway_, true) || has_failed_) return;
   nghttp2_submit_goaway(shared_.library, NGHTTP2_FLAG_NONE, last_stream_id_, NGHTTP2_NO_ERROR,
                         nullptr, 0);
 }
@@ -222,7 +238,7 @@ Session::State Http2Session::state() const {
 
 uint64_t Http2Session::due_ns() const {
   if (has_failed_) return net::kNever;
-  return std::min(header_due_ns_, shared_.has_transfers ? tick_ns_ : net::kNever);
+  return std::min({header_due_ns_, goaway_due_ns_, shared_.has_transfers ? tick_ns_ : net::kNever});
 }
 
 // ---- Callbacks of nghttp2
@@ -253,7 +269,7 @@ int Http2Session::on_headers_begin(const nghttp2_frame* frame) {
   const int32_t id = frame->hd.stream_id;
   if (frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
     if (is_stopping_) {
-      // The GOAWAY promises that this stream is not processed, so the client will repeat it.
+      // This stream is not processed, so the client will repeat it on another connection.
       nghttp2_submit_rst_stream(shared_.library, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
       return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
@@ -288,6 +304,8 @@ int Http2Session::on_data(uint8_t, int32_t id, const uint8_t* data, size_t bytes
 
 int Http2Session::on_frame_received(const nghttp2_frame* frame) {
   header_due_ns_ = net::kNever;
+  const bool is_pong = frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0;
+  if (is_pong && is_stopping_) stop_now();
   if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) return 0;
   Http2Stream* const stream = find(frame->hd.stream_id);
   if (stream == nullptr) return 0;
@@ -298,6 +316,10 @@ int Http2Session::on_frame_received(const nghttp2_frame* frame) {
 
 int Http2Session::on_frame_sent(const nghttp2_frame* frame) {
   const int32_t id = frame->hd.stream_id;
+  // Submitted earlier, this PING would overtake the first GOAWAY.
+  if (frame->hd.type == NGHTTP2_GOAWAY && goaway_due_ns_ != net::kNever) {
+    return nghttp2_submit_ping(shared_.library, NGHTTP2_FLAG_NONE, nullptr);
+  }
   // To estimate the bandwidth, clients may send a PING for each DATA frame.
   if (frame->hd.type == NGHTTP2_DATA) --overhead_frames_;
   if (frame->hd.type == NGHTTP2_HEADERS && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 &&

@@ -20,6 +20,8 @@ constexpr uint64_t kCallBaseBytes = 3 << 10;
 constexpr uint64_t kSmallBufferBytes = 2 << 10;
 // A handler should wait while its stream has this much unsent output.
 constexpr size_t kStreamOutputBytes = 64 << 10;
+// A client that does not end its stream after the only request is still served, after this time.
+constexpr uint64_t kEndOfStreamWaitNs = 1'000'000'000;
 constexpr const char* kNoMemoryText = "not enough memory for this connection (max_memory_bytes)";
 
 // nghttp2 copies the name and the value when the field is submitted.
@@ -133,8 +135,12 @@ void Http2Stream::reset(nghttp2_error_code code) {
 
 bool Http2Stream::check_timeouts() {
   const uint64_t now_ns = shared_.now_ns;
+  if (phase_ == Phase::kRequest &&
+      now_ns >= std::min(start_due_ns_, headers_.metadata.deadline_ns)) {
+    notify_input();
+  }
   const bool is_receiving = phase_ == Phase::kRequest || (input_.size() != 0 && !has_message());
-  if (is_receiving && receive_timeout_.wait(now_ns) <= now_ns) {
+  if (is_receiving && !has_message() && receive_timeout_.wait(now_ns) <= now_ns) {
     fail_input(Status(Code::kUnavailable, "the message did not arrive in time (body_timeout_ms)"));
   }
   const bool is_sending = output_.size() != 0;
@@ -165,8 +171,16 @@ void Http2Stream::on_data(std::string_view data) {
   update_charge();
   receive_timeout_.on_transferred(shared_.now_ns, data.size());
   withheld_bytes_ += data.size();
-  if (has_message()) return notify_input();
-  open_window();
+  if (!has_message()) return open_window();
+  const uint64_t length = message_length(input_.view());
+  if (headers_.method->streams_requests || length > options().message_bytes_max()) {
+    return notify_input();
+  }
+  if (input_.size() > kPrefixBytes + length) {
+    return fail_input(Status(Code::kInternal, "the call has more than one request message"));
+  }
+  // Only the end of the stream shows that this message is the only one.
+  start_due_ns_ = std::min(start_due_ns_, shared_.now_ns + kEndOfStreamWaitNs);
 }
 
 void Http2Stream::on_input_end() {

@@ -101,6 +101,7 @@ class Http2Stream final : public Stream {
   Buffer input_;
   size_t withheld_bytes_ = 0;  // received, but not yet returned to the client's window
   bool has_input_ended_ = false;
+  uint64_t start_due_ns_ = net::kNever;  // when the handler starts, if the input has not ended
   std::optional<Status> input_error_;
   net::TransferTimeout receive_timeout_;
 

@@ -15,6 +15,10 @@ constexpr uint64_t kGuaranteedBytes = 16 << 10;
 // Takes about two milliseconds as JSON.
 constexpr uint64_t kEncodedOnLoopBytesMax = 256 << 10;
 
+Status deadline_exceeded() {
+  return {Code::kDeadlineExceeded, "context deadline exceeded"};
+}
+
 }  // namespace
 
 // A coroutine that frees itself.
@@ -51,6 +55,9 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
     status = Status(Code::kInternal, "internal error in " + method.path + ": " + error.what());
     self->context().host.log(KVS_LEVEL_ERROR, status.message);
   }
+  // The engine reports a deadline as a timeout, after which clients would retry.
+  const bool has_timed_out = status.code == Code::kUnavailable || status.code == Code::kUnknown;
+  if (has_timed_out && self->is_past_deadline()) status = deadline_exceeded();
   self->context().metrics->count(&method, status.code);
   self->context().metrics->observe(method, self->now_ns() - started_ns);
   self->release_memory();
@@ -84,11 +91,13 @@ Stream& Call::stream() const {
   return *stream_;
 }
 
+bool Call::is_past_deadline() const {
+  return metadata_.deadline_ns != net::kNever && context().host.now_ns() >= metadata_.deadline_ns;
+}
+
 void Call::check_active() const {
   stream();
-  if (metadata_.deadline_ns != net::kNever && context().host.now_ns() >= metadata_.deadline_ns) {
-    throw Status(Code::kDeadlineExceeded, "context deadline exceeded");
-  }
+  if (is_past_deadline()) throw deadline_exceeded();
 }
 
 void Call::check_running() const {

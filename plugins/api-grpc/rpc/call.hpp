@@ -127,6 +127,7 @@ class Call : public std::enable_shared_from_this<Call> {
   struct Sleep;
   static Detached run(std::shared_ptr<Call> self, const Method& method);
   Stream& stream() const;
+  bool is_past_deadline() const;
   void check_running() const;
   void on_wake();
 

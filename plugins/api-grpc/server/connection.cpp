@@ -36,17 +36,23 @@ void Connection::on_turn(uint32_t events) {
 }
 
 void Connection::on_stop() {
-  const bool was_idle = is_idle_ || phase_ == Phase::kNew;
+  lingers_ = !is_idle_ && phase_ != Phase::kNew;
   if (session_ != nullptr) {
     session_->stop();
     on_turn(0);
+  } else if (!lingers_) {
+    close();
   }
-  if (was_idle) close();
 }
 
 bool Connection::evict_idle(ServerLoop* owner) {
   if (owner->idle.empty()) return false;
-  owner->idle.front()->on_stop();
+  Connection* const oldest = owner->idle.front();
+  if (oldest->session_ != nullptr) {
+    oldest->session_->stop_now();
+    oldest->on_turn(0);
+  }
+  oldest->close();
   return true;
 }
 
@@ -107,6 +113,7 @@ bool Connection::serve() {
   // Continue until the socket would block, or until the session has been asked for more output.
   if (io == net::Socket::Io::kOk && (was_blocked || is_blocked)) wake();
   if (phase_ == Phase::kFlushing && !is_blocked) {
+    if (!lingers_) return false;
     socket_.end_sending();
     phase_ = Phase::kLingering;
     phase_due_ns_ = after_ms(kConnectionLingerMs);

@@ -73,6 +73,7 @@ class Connection final : public net::Channel {
   Phase phase_ = Phase::kNew;
   uint64_t phase_due_ns_ = net::kNever;
   bool is_idle_ = false;
+  bool lingers_ = true;  // false if it was idle at shutdown, so that no response can be lost
   std::list<Connection*>::iterator position_;  // in owner_->idle or owner_->busy
 };
 

@@ -50,6 +50,8 @@ class Session {
   virtual void send(std::string* output) = 0;
   // Stops accepting calls.  The session becomes kDone when those in progress have finished.
   virtual void stop() = 0;
+  // The same, without waiting for a response from the client.
+  virtual void stop_now() { stop(); }
 
   virtual State state() const = 0;
   // Returns the time of the next timeout, or net::kNever.
