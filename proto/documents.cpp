@@ -168,7 +168,7 @@ Document to_document(const Message& message) {
   for (int i = 0; i < message.GetDescriptor()->field_count(); ++i) {
     const Field* field = message.GetDescriptor()->field(i);
     const std::string& name = name_of(field);
-    if (name == "header") continue;
+    if (name == "header" || name == "value_omitted") continue;  // an omitted value is null
     if (field->is_repeated()) {
       out[name] = repeated_value(message, field);
     } else if (is_key(name)) {

@@ -129,8 +129,14 @@ def test_large_values():
         equal(joined(store.Export()), pairs)
         equal(joined(store.Export(reverse=True, limit=3)), pairs[:2:-1])
         equal(store.Get(key=b"3").item.value_bytes, 3 * MIB)
+        for key, value in pairs:
+            item = store.Get(key=key).item
+            assert (item.value, item.value_omitted) == ((value, False) if len(value) <= 3 * MIB else (b"", True))
+        equal([item.value_omitted for item in store.List(range={"key": b"2"}).items], [True])
+        assert not any(item.value_omitted for chunk in store.Export() for item in chunk.items)
         results = store.Batch(operations=[get(b"1")] * 4).results
         equal([result.items[0].value_bytes for result in results], [0, 0, 0, MIB])
+        equal([result.items[0].value_omitted for result in results], [False, False, False, True])
         for declared in None, 2 * MIB - 1, 2 * MIB + 1:
             invalid(store.Upload, pieces(b"x", bytes(2 * MIB), value_bytes=declared))
         refused("INVALID_ARGUMENT", "too_large", store.Upload, pieces(b"x", b"", value_bytes=2**40))

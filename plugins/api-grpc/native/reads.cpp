@@ -11,6 +11,8 @@ namespace kvstore::grpc::native {
 namespace {
 
 constexpr uint64_t kPageItemsMax = 1000;
+// By default, gRPC's libraries refuse a message above 4 MiB.
+constexpr uint64_t kGetValueBytesMax = 3 << 20;
 constexpr uint64_t kHeartbeatNs = 5000 * kMillisecondNs;
 
 kvs_read_options read_options_of(const v1::ReadOptions& options) {
@@ -39,12 +41,13 @@ Task<> send_chunk(Call& call, v1::Chunk* chunk) {
 // Reads a range at one revision, one chunk at a time.
 class ChunkReader {
  public:
-  // Borrows the request.
-  ChunkReader(Call& call, const v1::ListRequest& request, bool with_large_values)
+  // Borrows the request.  A value that is too large for its item follows in pieces, if it has at
+  // most `value_bytes_max`.
+  ChunkReader(Call& call, const v1::ListRequest& request, uint64_t value_bytes_max)
       : call_(call),
         engine_(*call.context().engine),
         request_(request),
-        with_large_values_(with_large_values),
+        value_bytes_max_(value_bytes_max),
         options_(read_options_of(request.read())),
         range_(range_of(request.range())),
         cursor_(request.cursor()),
@@ -130,7 +133,8 @@ class ChunkReader {
     v1::Item* copy = chunk_->add_items();
     copy_item(item, !request_.keys_only(), copy);
     chunk_bytes_ += sizeof *copy + item.key.len + item.value.len;
-    if (!with_large_values_ || !copy->has_value_bytes()) return true;
+    if (!copy->has_value_bytes() || item.value_bytes > value_bytes_max_) return true;
+    copy->clear_value_omitted();
     large_key_ = copy->key();
     large_bytes_ = item.value_bytes;
     offset_ = 0;
@@ -153,7 +157,7 @@ class ChunkReader {
   Call& call_;
   const kvs_engine& engine_;
   const v1::ListRequest& request_;
-  const bool with_large_values_;
+  const uint64_t value_bytes_max_;
   kvs_read_options options_;  // for the next reader
   const kvs_range range_;
   std::optional<Reader> reader_;
@@ -166,14 +170,13 @@ class ChunkReader {
   uint64_t chunk_bytes_ = 0;
 };
 
-Task<> read_key(Call& call, const v1::GetRequest& request, bool with_large_value,
-                v1::Chunk* chunk) {
+Task<> read_key(Call& call, const v1::GetRequest& request, bool is_streamed, v1::Chunk* chunk) {
   require(!request.key().empty(), "key: must not be empty");
   v1::ListRequest list;
   list.mutable_header()->set_timeout_ms(request.header().timeout_ms());
   list.mutable_range()->set_key(request.key());
   if (request.has_read()) *list.mutable_read() = request.read();
-  ChunkReader reader(call, list, with_large_value);
+  ChunkReader reader(call, list, is_streamed ? UINT64_MAX : kGetValueBytesMax);
   co_await reader.next(chunk);
   if (chunk->items().empty()) {
     v1::Error error = refusal(404, "not_found", "the key does not exist");
@@ -181,24 +184,30 @@ Task<> read_key(Call& call, const v1::GetRequest& request, bool with_large_value
     throw error;
   }
   while (!reader.is_done()) {
-    co_await send_chunk(call, chunk);
-    co_await reader.next(chunk);
+    if (is_streamed) {
+      co_await send_chunk(call, chunk);
+      co_await reader.next(chunk);
+    } else {
+      v1::Chunk piece;
+      co_await reader.next(&piece);
+      chunk->mutable_items(0)->mutable_value()->append(piece.data());
+    }
   }
 }
 
 Task<> handle_get(Call& call, const v1::GetRequest& request, v1::GetResponse* response) {
   v1::Chunk chunk;
-  co_await read_key(call, request, /*with_large_value=*/false, &chunk);
+  co_await read_key(call, request, /*is_streamed=*/false, &chunk);
   response->set_allocated_header(chunk.release_header());
   response->set_allocated_item(chunk.mutable_items()->ReleaseLast());
 }
 
 Task<> handle_download(Call& call, const v1::GetRequest& request, v1::Chunk* chunk) {
-  return read_key(call, request, /*with_large_value=*/true, chunk);
+  return read_key(call, request, /*is_streamed=*/true, chunk);
 }
 
 Task<> handle_list(Call& call, const v1::ListRequest& request, v1::ListResponse* response) {
-  ChunkReader reader(call, request, /*with_large_values=*/false);
+  ChunkReader reader(call, request, /*value_bytes_max=*/0);
   v1::Chunk chunk;
   co_await reader.next(&chunk);
   response->set_allocated_header(chunk.release_header());
@@ -207,7 +216,7 @@ Task<> handle_list(Call& call, const v1::ListRequest& request, v1::ListResponse*
 }
 
 Task<> handle_export(Call& call, const v1::ListRequest& request, v1::Chunk* chunk) {
-  ChunkReader reader(call, request, /*with_large_values=*/true);
+  ChunkReader reader(call, request, /*value_bytes_max=*/UINT64_MAX);
   co_await reader.next(chunk);
   while (!reader.is_done()) {
     co_await send_chunk(call, chunk);

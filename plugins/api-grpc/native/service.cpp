@@ -143,6 +143,7 @@ void copy_item(const kvs_item& item, bool with_value, v1::Item* out) {
   if (with_value &&
       (item.value.len < item.value_bytes || item.value_bytes > kInlineValueBytesMax)) {
     out->set_value_bytes(item.value_bytes);
+    out->set_value_omitted(true);
   } else if (with_value) {
     out->set_value(std::string(sdk::view(item.value)));
   }

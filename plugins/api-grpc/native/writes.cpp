@@ -354,6 +354,7 @@ class BatchRun {
       return call_.reserve_memory(bytes);
     item->set_allocated_value(nullptr);  // frees the memory, unlike clear_value()
     item->set_value_bytes(bytes);
+    item->set_value_omitted(true);
   }
 
   Call& call_;
