@@ -35,13 +35,15 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 7;
+inline constexpr uint32_t kFeatureLevelMax = 8;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
 inline constexpr uint32_t kAuthLevel = 6;
 // The feature level from which each change records its Origin.
 inline constexpr uint32_t kOriginLevel = 7;
+// The feature level from which each user has a share of the leases and of the stored results.
+inline constexpr uint32_t kSharesLevel = 8;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -211,7 +213,7 @@ struct RequestId {
 // Retention of stored results.  It affects the replicated state and must be equal on all nodes, so
 // only tests change it.
 struct RequestLimits {
-  uint64_t records_max = 100'000;               // at least 2; the oldest is dropped first
+  uint64_t records_max = 100'000;               // at least 2
   uint64_t keep_ms = uint64_t{24} * 3'600'000;  // measured in log time
 };
 

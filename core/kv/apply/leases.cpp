@@ -13,6 +13,10 @@ namespace {
 // When unconsumed changes outnumber the leases by this much, a full list replaces them.
 constexpr size_t kChangesSlack = 4096;
 constexpr uint64_t kKeysReadBytesMax = 1 << 20;
+// Shares apply when only this fraction of the limit is free.
+constexpr uint64_t kSharedFraction = 8;
+// A user who cannot write has no use for many leases, and gets this fraction of the free ones.
+constexpr uint64_t kNonWriterFraction = 256;
 
 LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
   return {id, lease.generation, lease.ttl_ms, lease.ending, lease.owner};
@@ -37,6 +41,7 @@ WriteOp erase(std::string key) {
 
 Status Leases::load(View& view) {
   leases_.clear();
+  counts_.clear();
   roll_back();
   ScanOptions options;
   options.table = kTableSystem;
@@ -48,7 +53,7 @@ Status Leases::load(View& view) {
     auto record = decode_lease(value);
     if (!id) record_status = id.status();
     if (!record) record_status = record.status();
-    if (record_status.ok()) leases_[*id] = *record;
+    if (record_status.ok()) insert(*id, *record);
     return record_status.ok();
   });
   changes_ = {true, {}};
@@ -61,6 +66,36 @@ const LeaseRecord* Leases::find(uint64_t id) const {
   return it == leases_.end() ? nullptr : &it->second;
 }
 
+// Returns BUSY unless one more lease or TTL may be created.
+Status Leases::check_room() const {
+  const uint64_t used = leases_.size() + created_ - removed_;
+  if (used >= leases_max_) return too_many(leases_max_);
+  // A TTL may always replace another, or a user at the limit could not keep keys alive.
+  if (holder_.user == 0 || created_ < removed_) return Status();
+  const auto counted = counts_.find(holder_.user);
+  const uint64_t held = (counted != counts_.end() ? counted->second : 0) + created_ - removed_;
+  const uint64_t free = leases_max_ - used;
+  if (holder_.is_writer ? free > leases_max_ / kSharedFraction || held < free
+                        : held * kNonWriterFraction < free)
+    return Status();
+  return {
+      Code::kBusy,
+      fmt::format("too many leases: this user{} has {} leases and keys with a TTL, and the rest "
+                  "of the limit of {} is reserved for other users",
+                  holder_.is_writer ? "" : ", who has no write permission,", held, leases_max_),
+      Reason::kTooManyLeases};
+}
+
+void Leases::insert(uint64_t id, const LeaseRecord& lease) {
+  leases_[id] = lease;
+  counts_[lease.owner]++;
+}
+
+void Leases::forget(uint64_t id) {
+  const auto lease = leases_.extract(id);
+  if (lease && --counts_[lease.mapped().owner] == 0) counts_.erase(lease.mapped().owner);
+}
+
 Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
                      std::vector<WriteOp>* ops) {
   if (grant.id == 0 || grant.id > kLeaseIdMax)
@@ -70,16 +105,17 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owne
   if (find(grant.id) != nullptr)
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
-  if (leases_.size() >= leases_max_) return too_many(leases_max_);
+  if (Status s = check_room(); !s.ok()) return s;
   const LeaseRecord lease{grant.ttl_ms, generation, false, owner};
-  leases_[grant.id] = lease;
+  insert(grant.id, lease);
   ops->push_back(put(lease_key(grant.id), encode_lease(lease)));
   note(to_change(grant.id, lease));
   return Status();
 }
 
 void Leases::remove(uint64_t id, std::vector<WriteOp>* ops) {
-  if (leases_.erase(id) == 0) return;
+  if (find(id) == nullptr) return;
+  forget(id);
   ops->push_back(erase(lease_key(id)));
   note({id, 0, 0, false});
 }
@@ -97,10 +133,10 @@ void Leases::mark_ending(uint64_t id, std::vector<WriteOp>* ops) {
 
 Status Leases::attach(const Op& op, uint64_t revision, Record* record, std::vector<WriteOp>* ops) {
   if (op.ttl_ms != 0) {
-    if (leases_.size() + created_ - removed_ >= leases_max_) return too_many(leases_max_);
+    if (Status s = check_room(); !s.ok()) return s;
     record->lease = private_lease_id(revision, created_++);
     record->ttl_ms = op.ttl_ms;
-    const LeaseRecord lease{op.ttl_ms, revision, false};
+    const LeaseRecord lease{op.ttl_ms, revision, false, holder_.user};
     ops->push_back(put(lease_key(record->lease), encode_lease(lease)));
     pending_.push_back(to_change(record->lease, lease));
   } else if (op.lease != 0) {
@@ -126,9 +162,9 @@ void Leases::detach(Bytes key, const Record& record, std::vector<WriteOp>* ops) 
 void Leases::commit() {
   for (const LeaseChange& change : pending_) {
     if (change.ttl_ms == 0)
-      leases_.erase(change.id);
+      forget(change.id);
     else
-      leases_[change.id] = {change.ttl_ms, change.generation, change.ending};
+      insert(change.id, {change.ttl_ms, change.generation, change.ending, change.owner});
     note(change);
   }
   roll_back();

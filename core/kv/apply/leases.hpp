@@ -24,6 +24,12 @@ struct LeaseChanges {
 // again for unconsumed changes.
 class Leases {
  public:
+  // The user whose share limits new leases and TTLs.
+  struct Holder {
+    uint64_t user = 0;  // 0: only `leases_max` applies
+    bool is_writer = false;
+  };
+
   explicit Leases(uint64_t leases_max = kLeasesMax) : leases_max_(leases_max) {}
 
   // Reloads the table from the view.
@@ -31,6 +37,9 @@ class Leases {
 
   const LeaseRecord* find(uint64_t id) const;
   size_t count() const { return leases_.size(); }
+
+  // Applies to the following commands.  A new TTL belongs to this user.
+  void set_holder(const Holder& holder) { holder_ = holder; }
 
   // Creates a lease.  Fails without effect with INVALID, CONFLICT or BUSY.
   Status grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
@@ -42,7 +51,7 @@ class Leases {
 
   // ---- transactional changes: applied by commit(), discarded by roll_back() Attaches the key to
   // the lease or TTL given in `op`, and sets both fields in *record.  Returns NOT_FOUND if the
-  // lease is missing or ending, and BUSY at `leases_max`.
+  // lease is missing or ending, and BUSY at `leases_max` or the holder's share.
   Status attach(const Op& op, uint64_t revision, Record* record, std::vector<WriteOp>* ops);
   // Detaches a key that is being overwritten or deleted.  `record` is its old version.
   void detach(Bytes key, const Record& record, std::vector<WriteOp>* ops);
@@ -52,10 +61,15 @@ class Leases {
   LeaseChanges take_changes();
 
  private:
+  Status check_room() const;
+  void insert(uint64_t id, const LeaseRecord& lease);
+  void forget(uint64_t id);
   void note(const LeaseChange& change);
 
   const uint64_t leases_max_;
   std::unordered_map<uint64_t, LeaseRecord> leases_;
+  std::unordered_map<uint64_t, uint64_t> counts_;  // of leases_, by owner
+  Holder holder_;
   LeaseChanges changes_;
   // Private leases created and removed by the current transaction.
   std::vector<LeaseChange> pending_;

@@ -37,6 +37,17 @@ std::string principal_of(uint64_t user) {
   return principal;
 }
 
+// The inverse of principal_of().  Returns 0 for any other principal.
+uint64_t user_of(Bytes principal) {
+  return principal.starts_with('\0') ? Decoder(principal.substr(1)).varint() : 0;
+}
+
+std::string user_dropped_key(uint64_t user) {
+  std::string key(kUserDroppedPrefix);
+  append_be64(&key, user);
+  return key;
+}
+
 // A single-key operation contains its key, so the stored result can omit it.
 bool names_key(const Op& op) {
   return op.range.kind == Range::Kind::kKey;
@@ -99,8 +110,10 @@ Requests::Requests(Store* store, const RequestLimits& limits) : store_(*store), 
 Status Requests::load(View& view) {
   begin_batch();
   if (Status s = load_dropped(view); !s.ok()) return s;
-  first_ = 1;
+  next_number_ = 1;
   kept_.clear();
+  by_age_.clear();
+  by_count_.clear();
   numbers_.clear();
   ScanOptions options;
   options.table = kTableSystem;
@@ -121,18 +134,34 @@ Status Requests::load_dropped(View& view) {
   const Status read = view.get(kTableSystem, kDroppedRequestsKey,
                                [&](Bytes bytes) { revision = decode_dropped_requests(bytes); });
   if (!read.ok() && read.code() != Code::kNotFound) return read;
-  if (revision) dropped_revision_ = *revision;
-  return revision.status();
+  if (!revision) return revision.status();
+  dropped_revision_ = *revision;
+  user_dropped_.clear();
+  const ScanOptions users{kTableSystem, std::string(kUserDroppedPrefix),
+                          prefix_successor(kUserDroppedPrefix)};
+  const Status scanned = view.scan(users, [&](Bytes key, Bytes bytes) {
+    key.remove_prefix(kUserDroppedPrefix.size());
+    revision = decode_dropped_requests(bytes);
+    if (key.size() != sizeof(uint64_t)) revision = corrupt("dropped requests key: wrong size");
+    if (revision) user_dropped_[read_be64(key.data())] = *revision;
+    return revision.ok();
+  });
+  return scanned.ok() ? revision.status() : scanned;
 }
 
 Status Requests::add(uint64_t number, const RequestRecord& record) {
-  if (kept_.empty()) first_ = number;
-  if (number != first_ + kept_.size())
+  if (number != next_number_ && count() != 0 && user_dropped_.empty())
     return Status(Code::kCorrupt, "request record numbers have a gap");
   const Result<uint64_t> revision = revision_of_result(record.result);
   if (!revision) return revision.status();
   const uint64_t hash = hash_of(name_of(record.principal, record.id));
-  kept_.push_back({hash, record.time_ms, *revision});
+  const uint64_t user = user_of(record.principal);
+  std::deque<Kept>& kept = kept_[user];
+  if (kept.empty()) by_age_.emplace(number, user);
+  by_count_.erase({kept.size(), user});
+  kept.push_back({number, hash, record.time_ms, *revision});
+  by_count_.emplace(kept.size(), user);
+  next_number_ = number + 1;
   numbers_.emplace(hash, number);
   return Status();
 }
@@ -184,8 +213,9 @@ void Requests::take(uint64_t number, Bytes stored, Status* record_status) {
   found_.emplace(number, &it->second);
 }
 
-bool Requests::may_be_dropped(const RequestId& request) const {
-  return request.revision != 0 && request.revision <= dropped_revision_;
+uint64_t Requests::dropped_revision(uint64_t user) const {
+  const auto own = user_dropped_.find(user);
+  return std::max(dropped_revision_, own != user_dropped_.end() ? own->second : 0);
 }
 
 const Requests::Named& Requests::named(Bytes principal, Bytes id) const {
@@ -206,13 +236,15 @@ Result<bool> Requests::deduplicate(const Txn& txn, const Sender& sender,
   const bool is_same = record->fingerprint == request.fingerprint;
   // While auth is on, a different request without a user does not occupy the id.
   if (found.number == 0 || (sender.auth_on && !is_own && !is_same)) {
-    if (!may_be_dropped(request)) return false;
+    const uint64_t dropped = dropped_revision(sender.user);
+    const bool may_be_dropped = request.revision != 0 && request.revision <= dropped;
+    if (!may_be_dropped) return false;
     result->set_status(
         {Code::kCompacted,
          fmt::format(
              "request ids up to revision {} have expired; this one may be among them, because its "
              "sender knew only revision {}",
-             dropped_revision_, request.revision)});
+             dropped, request.revision)});
     return true;
   }
   if (!is_same) {
@@ -233,12 +265,19 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
                           std::vector<WriteOp>* ops) {
   uint64_t dropped = 0;
   for (uint64_t removed = 0; removed < kRequestsRemovedMax && count() > 1; removed++) {
-    const uint64_t oldest_ms = kept_.front().time_ms;
+    const uint64_t oldest_user = by_age_.begin()->second;
+    const uint64_t oldest_ms = kept_.at(oldest_user).front().time_ms;
     const bool too_old = now_ms - std::min(now_ms, oldest_ms) >= limits_.keep_ms;
     if (!too_old && count() + room <= limits_.records_max) break;
-    // Senders report at least revision 1, even while the store is at 0.
-    dropped = std::max({dropped, kept_.front().revision, uint64_t{1}});
-    remove_oldest(ops);
+    const auto [most, user] = *by_count_.rbegin();
+    if (too_old || feature_level < kSharesLevel || user == 0 || most == 1) {
+      dropped = std::max(dropped, remove_oldest(oldest_user, ops));
+      continue;
+    }
+    const uint64_t revision = remove_oldest(user, ops);
+    user_dropped_[user] = revision;
+    ops->push_back({WriteOp::Kind::kPut, kTableSystem, user_dropped_key(user),
+                    encode_dropped_requests(revision)});
   }
   if (dropped <= dropped_revision_ || feature_level < kRequestRevisionLevel) return;
   dropped_revision_ = dropped;
@@ -246,20 +285,34 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
                   encode_dropped_requests(dropped_revision_)});
 }
 
-void Requests::remove_oldest(std::vector<WriteOp>* ops) {
-  const Kept& oldest = kept_.front();
-  ops->push_back({WriteOp::Kind::kDelete, kTableSystem, request_key(first_), {}});
+uint64_t Requests::remove_oldest(uint64_t user, std::vector<WriteOp>* ops) {
+  std::deque<Kept>& kept = kept_.at(user);
+  const Kept oldest = kept.front();
+  ops->push_back({WriteOp::Kind::kDelete, kTableSystem, request_key(oldest.number), {}});
   const auto [from, to] = numbers_.equal_range(oldest.hash);
-  numbers_.erase(std::find_if(from, to, [&](const auto& e) { return e.second == first_; }));
-  if (auto found = found_.extract(first_)) found.mapped()->number = 0;
-  kept_.pop_front();
-  first_++;
+  numbers_.erase(std::find_if(from, to, [&](const auto& e) { return e.second == oldest.number; }));
+  if (auto found = found_.extract(oldest.number)) found.mapped()->number = 0;
+  by_age_.erase({oldest.number, user});
+  by_count_.erase({kept.size(), user});
+  kept.pop_front();
+  if (!kept.empty()) {
+    by_age_.emplace(kept.front().number, user);
+    by_count_.emplace(kept.size(), user);
+  } else {
+    // A user's last result leaves only as the oldest of all.  Its revision is then recorded for
+    // everyone, and no gap precedes the remaining results because of this user.
+    kept_.erase(user);
+    if (user_dropped_.erase(user) != 0)
+      ops->push_back({WriteOp::Kind::kDelete, kTableSystem, user_dropped_key(user), {}});
+  }
+  // Senders report at least revision 1, even while the store is at 0.
+  return std::max<uint64_t>(oldest.revision, 1);
 }
 
 void Requests::keep(const Txn& txn, const Sender& sender, const CommandResult& result,
                     uint64_t now_ms, std::vector<WriteOp>* ops) {
   const RequestId& request = *txn.request;
-  const uint64_t number = first_ + kept_.size();
+  const uint64_t number = next_number_;
   const std::string encoded = encode_stored(txn, result);
   const std::string principal = sender.auth_on ? principal_of(sender.user) : request.principal;
   const RequestRecord record{now_ms, request.fingerprint, principal, request.id, encoded};

@@ -3,8 +3,10 @@
 
 #include <cstdint>
 #include <deque>
+#include <set>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "kv/records/system_records.hpp"
@@ -31,10 +33,12 @@ inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 // request's principal, for any sender, because a retry may then lose or gain its user.  A user's
 // request is looked up in both places, so that a retry is recognised after the mode has changed.
 //
-// Results are stored in arrival order, so they are added at one end of a key range and removed at
-// the other.  The newest is always kept, so the store determines the next number.  Memory holds
-// each result's id hash, time and revision (approximately 72 bytes), plus the results that the
-// current batch refers to.
+// From kSharesLevel, the user with the most results makes room for a new one.  The revision that
+// this drops is recorded for that user alone, so other users are not affected.
+//
+// Results are numbered in arrival order.  The newest is always kept, so the store determines the
+// next number.  Memory holds each result's number, id hash, time and revision (approximately 80
+// bytes), plus the results that the current batch refers to.
 class Requests {
  public:
   struct Sender {
@@ -67,12 +71,13 @@ class Requests {
   void keep(const Txn& txn, const Sender& sender, const CommandResult& result, uint64_t now_ms,
             std::vector<WriteOp>* ops);
 
-  uint64_t count() const { return kept_.size(); }
-  // The highest revision among the dropped results.
-  uint64_t dropped_revision() const { return dropped_revision_; }
+  uint64_t count() const { return numbers_.size(); }
+  // The highest revision among the dropped results that may have been this user's.
+  uint64_t dropped_revision(uint64_t user) const;
 
  private:
   struct Kept {
+    uint64_t number;
     uint64_t hash;
     uint64_t time_ms;
     uint64_t revision;
@@ -84,16 +89,20 @@ class Requests {
 
   Status load_dropped(View& view);
   const Named& named(Bytes principal, Bytes id) const;
-  bool may_be_dropped(const RequestId& request) const;
   Status add(uint64_t number, const RequestRecord& record);
-  void remove_oldest(std::vector<WriteOp>* ops);
+  // Removes the user's oldest result, and returns the revision to record as dropped.
+  uint64_t remove_oldest(uint64_t user, std::vector<WriteOp>* ops);
   void take(uint64_t number, Bytes stored, Status* failed);
 
   Store& store_;
   const RequestLimits limits_;
   uint64_t dropped_revision_ = 0;
-  uint64_t first_ = 1;     // number of the oldest result
-  std::deque<Kept> kept_;  // from first_ on
+  // Only for users who have results.  Without an entry, the numbers have no gaps.
+  std::unordered_map<uint64_t, uint64_t> user_dropped_;
+  uint64_t next_number_ = 1;
+  std::unordered_map<uint64_t, std::deque<Kept>> kept_;  // by user or 0, the oldest first
+  // The users of kept_, after the number of their oldest result and after their count of results.
+  std::set<std::pair<uint64_t, uint64_t>> by_age_, by_count_;
   // Numbers by the hash of the id.  Different ids may share one.
   std::unordered_multimap<uint64_t, uint64_t> numbers_;
   std::unordered_map<std::string, Named> named_;  // by name_of() principal and id

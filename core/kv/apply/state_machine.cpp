@@ -58,6 +58,13 @@ Origin origin_of(const DecodedCommand& decoded) {
   return {decoded.unix_time_ms, decoded.caller.user, end != nullptr && end->is_expiry()};
 }
 
+// Root has no share, and neither has anyone while auth is not on.
+Leases::Holder holder_of(const auth::Rules& rules, const Requests::Sender& sender) {
+  const auth::User* user = sender.auth_on ? rules.user(sender.user) : nullptr;
+  if (user == nullptr || rules.is_root(*user)) return {};
+  return {user->number, rules.is_writer(*user)};
+}
+
 }  // namespace
 
 struct StateMachine::Impl {
@@ -213,7 +220,7 @@ Status StateMachine::Impl::run_txn(const Txn& txn, const Requests::Sender& sende
       // Ensure that new requests can obtain a revision above that of every dropped result.
       uint64_t& revision = batch.machine().revision;
       if (result->code == Code::kCompacted)
-        revision = std::max(revision, requests.dropped_revision() + 1);
+        revision = std::max(revision, requests.dropped_revision(sender.user) + 1);
       txns.drop_uploads(txn);
       return Status();
     }
@@ -254,6 +261,8 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
   MachineRecord& machine = batch.machine();
   Command& command = p.decoded.command;
   txns.set_origin(batch.feature_level() >= kOriginLevel ? origin_of(p.decoded) : Origin());
+  leases.set_holder(batch.feature_level() >= kSharesLevel ? holder_of(*rules, sender)
+                                                          : Leases::Holder());
   if (auto* txn = std::get_if<Txn>(&command)) {
     if (Status s = run_txn(*txn, sender, p.first_slot, result); !s.ok()) return s;
   } else if (auto* part = std::get_if<UploadPart>(&command)) {

@@ -30,6 +30,7 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"lease.revoke", Need::kUser},
     // These also check whose record or which range they concern.
     {"auth.status", Need::kUser},
+    {"auth.check", Need::kUser},
     {"auth.logout", Need::kUser},
     {"auth.user.get", Need::kUser},
     {"auth.user.put", Need::kUser},
@@ -269,6 +270,13 @@ Result<const User*> Rules::authenticate(const Caller& caller) const {
 
 bool Rules::is_root(const User& user) const {
   return root_role_ != 0 && std::ranges::find(user.roles, root_role_) != user.roles.end();
+}
+
+bool Rules::is_writer(const User& user) const {
+  return is_root(user) || std::ranges::any_of(user.roles, [this](uint64_t number) {
+           const MergedRole* found = role(number);
+           return found != nullptr && !found->intervals[std::countr_zero(kWrite)].empty();
+         });
 }
 
 const KeyInterval* Rules::find_interval(const User& user, uint8_t access, Bytes key) const {

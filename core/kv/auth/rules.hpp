@@ -67,6 +67,8 @@ class Rules {
   Result<const User*> authenticate(const Caller& caller) const;
 
   bool is_root(const User& user) const;
+  // Returns true if the user may write at least one key.
+  bool is_writer(const User& user) const;
   // These return DENIED with a message that names the user and the missing permission.
   // `access` is one of kRead, kWrite and kGrant.  The user's roles together must cover the range.
   Status check_key(const User& user, uint8_t access, Bytes key) const;

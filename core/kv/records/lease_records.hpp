@@ -23,7 +23,7 @@ struct LeaseRecord {
   uint64_t ttl_ms = 0;
   uint64_t generation = 0;  // increases each time the id is reused
   bool ending = false;      // being revoked: accepts no keys, cannot be renewed
-  uint64_t owner = 0;       // the number of the user who granted it; 0: none
+  uint64_t owner = 0;       // the user who granted it or set the TTL; 0: none
   bool operator==(const LeaseRecord&) const = default;
 };
 inline constexpr Bytes kLeasePrefix = "lease/";

@@ -36,8 +36,8 @@ struct UploadRecord {
 };
 inline constexpr Bytes kUploadPrefix = "upload/";
 
-// Key request_key(number): the result of an executed request.  Records are numbered consecutively
-// from 1, in arrival order.
+// Key request_key(number): the result of an executed request.  Records are numbered from 1, in
+// arrival order.
 struct RequestRecord {
   uint64_t time_ms = 0;
   Fingerprint fingerprint;
@@ -48,6 +48,8 @@ inline constexpr Bytes kRequestPrefix = "request/";
 
 // Key "requests": the highest revision among the dropped results.
 inline constexpr Bytes kDroppedRequestsKey = "requests";
+// Key "requests/" + be64(user): the same for the results dropped to keep a user within a share.
+inline constexpr Bytes kUserDroppedPrefix = "requests/";
 
 // Key "feature": the feature level of the cluster.  Data without it has the lowest one.
 inline constexpr Bytes kFeatureKey = "feature";

@@ -5,6 +5,6 @@ kvs_test(kv_test LABEL unit
           lease_test.cpp level_test.cpp
   LINK kvstore_kv)
 
-kvs_test(kv_access_test LABEL unit SOURCES access_test.cpp LINK kvstore_kv)
+kvs_test(kv_access_test LABEL unit SOURCES access_test.cpp shares_test.cpp LINK kvstore_kv)
 kvs_test(kv_replay_test LABEL unit SOURCES replay_test.cpp LINK kvstore_kv kvstore_wire)
 kvs_test(kv_migration_test LABEL unit SOURCES history_checks.cpp migration_test.cpp LINK kvstore_migration)

@@ -89,7 +89,7 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   Status s =
       decode_handshake(*encode_handshake(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
-  CHECK(s.message() == "handshake: the peer has feature levels 8..10, this node has 3..7");
+  CHECK(s.message() == "handshake: the peer has feature levels 9..11, this node has 3..8");
   CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() ==
         Code::kIncompatible);
   s = decode_handshake(*encode_handshake(with_versions(1, 1))).status();
@@ -99,7 +99,8 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
 }
 
 TEST_CASE("an incompatible version is told even when the rest has another layout") {
-  std::string bytes = forged(with_versions(8, 9), [](std::string& b) { b.resize(12); });
+  std::string bytes =
+      forged(with_versions(kVersionMax + 1, kVersionMax + 2), [](std::string& b) { b.resize(12); });
   CHECK(decode_handshake(bytes).status().code() == Code::kIncompatible);
 }
 
