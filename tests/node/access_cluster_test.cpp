@@ -219,6 +219,24 @@ TEST_CASE("only its owner and root can use a lease, also after a failover") {
   CHECK(s.list(kBob) == std::vector<uint64_t>{1, 3, 5});
 }
 
+TEST_CASE("the leases of a deleted user end, but a short one not before its TTL") {
+  Secured s(13);
+  s.grant(kAlice, 1);
+  s.grant(kBob, 2);
+  s.grant(kBob, 3, 30'000);
+  REQUIRE(s.put(kBob, "app/leased", 2) == Code::kOk);
+  REQUIRE(s.put(kBob, "app/ttl", 0, 600'000) == Code::kOk);
+  kv::auth::Change deletion = rules_change(1, Mode::kOn);
+  deletion.deletes = {"auth/user/bob"};
+  s.cluster.caller = {kRootUser, 0, 0, 1};
+  REQUIRE(s.cluster.wait(s.cluster.propose(s.leader(), deletion)) == Code::kOk);
+  s.cluster.run_for(kSecond);
+  CHECK(s.list(kRootUser) == std::vector<uint64_t>{1, 3});
+  CHECK(s.cluster[s.leader()].list("app/").size() == 1);
+  s.cluster.run_for(30 * kSecond);
+  CHECK(s.list(kRootUser) == std::vector<uint64_t>{1});
+}
+
 TEST_CASE("another user's revocation does not reach the log") {
   Secured s(6);
   s.grant(kAlice, 1);

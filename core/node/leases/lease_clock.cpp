@@ -105,6 +105,20 @@ void LeaseClock::end_not_proposed(const std::vector<kv::LeaseRef>& leases) {
   }
 }
 
+void LeaseClock::expire_orphans(const kv::auth::Rules& rules, uint64_t ttl_ms) {
+  auto it = by_owner_.lower_bound({1, 0});
+  while (it != by_owner_.end()) {
+    const auto next_owner = by_owner_.lower_bound({it->first + 1, 0});
+    if (rules.user(it->first) != nullptr) it = next_owner;
+    for (; it != next_owner; ++it) {
+      Entry& entry = leases_.at(it->second);
+      if (entry.ttl_ms <= ttl_ms || entry.deadline_ms <= clock_ms_) continue;
+      entry.deadline_ms = clock_ms_;
+      look_at(it->second, entry);
+    }
+  }
+}
+
 void LeaseClock::hold(uint64_t id) {
   if (auto it = leases_.find(id); it != leases_.end()) ++it->second.holds;
 }

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "kv/apply/leases.hpp"
+#include "kv/auth/rules.hpp"
 
 namespace kvstore::node {
 
@@ -42,6 +43,9 @@ class LeaseClock {
   // renewed, unless end_not_proposed() reports that their LeaseEnd is in no log.
   std::vector<kv::LeaseRef> take_due(size_t max);
   void end_not_proposed(const std::vector<kv::LeaseRef>& leases);
+
+  // Makes the granted leases of deleted users expire now, unless their TTL is at most `ttl_ms`.
+  void expire_orphans(const kv::auth::Rules& rules, uint64_t ttl_ms);
 
   // Excludes a lease from take_due() while the caller revokes it.
   void hold(uint64_t id);

@@ -21,6 +21,9 @@ constexpr uint64_t kEndDeadlineMs = 60'000;
 constexpr uint64_t kEndsInFlightMax = 2;
 constexpr uint64_t kListMax = 1'000;
 constexpr uint64_t kKeysMax = 1'000;
+// A deleted user's lease with at most this TTL runs out as usual. It may guard a lock whose holder
+// is still working.
+constexpr uint64_t kOrphanTtlMsMax = 60'000;
 
 // Returns the lease id argument.
 Result<uint64_t> required_id(const Control& control) {
@@ -72,17 +75,27 @@ void Leases::maybe_begin_leading() {
   led_in_ = ctx_.raft().term();
   clock_.advance(ctx_.now_ms());
   clock_.begin_leading();
+  rules_seen_ = 0;
 }
 
 void Leases::expire(uint64_t now_ms) {
   maybe_begin_leading();
   clock_.advance(now_ms);
   if (!ctx_.leads() || !ctx_.raft().leader_ready() || ctx_.draining()) return;
+  expire_orphans();
   while (ends_in_flight_ < kEndsInFlightMax) {
     std::vector<kv::LeaseRef> due = clock_.take_due(kv::kLeaseEndMax);
     if (due.empty()) return;
     end_leases(std::move(due), now_ms + kEndDeadlineMs);
   }
+}
+
+// While auth is not on, other clients may still renew the leases of a deleted user.
+void Leases::expire_orphans() {
+  const kv::auth::RulesPtr& rules = ctx_.applied().rules;
+  if (rules == nullptr || rules->mode() != kv::auth::Mode::kOn) return;
+  if (std::exchange(rules_seen_, rules->revision()) != rules->revision())
+    clock_.expire_orphans(*rules, kOrphanTtlMsMax);
 }
 
 void Leases::end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms) {
@@ -222,17 +235,18 @@ const kv::auth::User* Leases::restricted_reader(const Control& control) const {
   return ctx_.applied().rules->check(*user, kv::auth::Need::kBackup, {}).ok() ? nullptr : user;
 }
 
-// Every user can get a lease without an owner, so it must show only keys that the user can read.
-Status Leases::check_readable(const Control& control, const LeaseClock::Lease& lease,
-                              const kv::LeaseKeys& keys) const {
+// Removes the keys that the user cannot read. The owner still gets the TTL, which a client that may
+// only write needs too. Any other user is refused.
+Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
+                               kv::LeaseKeys* keys) const {
   const kv::auth::User* user = restricted_reader(control);
-  if (user == nullptr || lease.owner != 0) return Status();
-  for (const std::string& key : keys.keys) {
-    if (ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok()) continue;
-    return {Code::kDenied, fmt::format("user '{}' has no read permission for a key of lease {}",
-                                       user->name, lease.id)};
-  }
-  return Status();
+  if (user == nullptr || keys->keys.empty()) return Status();
+  const size_t hidden = std::erase_if(keys->keys, [&](const std::string& key) {
+    return !ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok();
+  });
+  if (hidden == 0 || lease.owner != 0) return Status();
+  return {Code::kDenied, fmt::format("user '{}' has no read permission for a key of lease {}",
+                                     user->name, lease.id)};
 }
 
 void Leases::serve_keepalive(ControlPtr control) {
@@ -274,30 +288,39 @@ void Leases::serve_get(ControlPtr control) {
   if (status.ok() && restricted_reader(*control) != nullptr) status = check_owner(*control, id);
   if (status.ok() && (!lease || lease->ends)) status = kv::lease_not_found(id);
   if (!status.ok()) return reject(std::move(control), status);
+  read_keys(std::move(control), *lease, *after);
+}
+
+void Leases::read_keys(ControlPtr control, const LeaseClock::Lease& lease,
+                       const std::string& after) {
   const uint64_t number =
       held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ctx_.ports().state->read_lease_keys(
-      id, *after, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
+      lease.id, after, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
         ctx_.ports().executor->post([this, number, lease, keys = std::move(keys)] {
           ControlPtr call = held_.take(number);
           if (!call) return;
-          if (!keys) {
-            call->finish(keys.status().code(), keys.status().message());
-            return;
-          }
-          // The rules or the lease may have changed while the keys were read.
-          Status allowed = leader_.check(*call);
-          if (allowed.ok() && restricted_reader(*call) != nullptr)
-            allowed = check_owner(*call, lease->id);
-          if (allowed.ok()) allowed = check_readable(*call, *lease, *keys);
-          if (!allowed.ok()) return call->fail(allowed);
-          ordered_json out = to_json(*lease);
-          out["keys"] = ordered_json::array();
-          for (const std::string& key : keys->keys) out["keys"].push_back(key_json(key));
-          out["more_keys"] = keys->more;
-          call->finish(Code::kOk, {}, out.dump());
+          if (!keys) return call->finish(keys.status().code(), keys.status().message());
+          send_keys(std::move(call), lease, *keys);
         });
       });
+}
+
+void Leases::send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::LeaseKeys keys) {
+  const std::string last = keys.more ? keys.keys.back() : "";
+  // The rules or the lease may have changed while the keys were read.
+  Status allowed = leader_.check(*control);
+  if (allowed.ok() && restricted_reader(*control) != nullptr)
+    allowed = check_owner(*control, lease.id);
+  if (allowed.ok()) allowed = hide_unreadable(*control, lease, &keys);
+  if (!allowed.ok()) return control->fail(allowed);
+  // A client continues after the last key that it got, so only the last page may be empty.
+  if (keys.more && keys.keys.empty()) return read_keys(std::move(control), lease, last);
+  ordered_json out = to_json(lease);
+  out["keys"] = ordered_json::array();
+  for (const std::string& key : keys.keys) out["keys"].push_back(key_json(key));
+  out["more_keys"] = keys.more;
+  control->finish(Code::kOk, {}, out.dump());
 }
 
 // Fails a lease request and counts the reason.

@@ -39,6 +39,7 @@ class Leases {
   const LeaseClock& clock() const { return clock_; }
 
  private:
+  void expire_orphans();
   void end_leases(std::vector<kv::LeaseRef> due, uint64_t deadline_ms);
   void on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term term,
                        const ProposalOutcome& outcome);
@@ -47,12 +48,14 @@ class Leases {
   void confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr));
   Status check_owner(const Control& control, uint64_t id) const;
   const kv::auth::User* restricted_reader(const Control& control) const;
-  Status check_readable(const Control& control, const LeaseClock::Lease& lease,
-                        const kv::LeaseKeys& keys) const;
+  Status hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
+                         kv::LeaseKeys* keys) const;
   void serve_revoke(ControlPtr control);
   void serve_keepalive(ControlPtr control);
   void serve_list(ControlPtr control);
   void serve_get(ControlPtr control);
+  void read_keys(ControlPtr control, const LeaseClock::Lease& lease, const std::string& after);
+  void send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::LeaseKeys keys);
   void reject(ControlPtr control, const Status& why);
 
   Context& ctx_;
@@ -62,7 +65,8 @@ class Leases {
   HeldCalls& held_;
 
   LeaseClock clock_;
-  raft::Term led_in_;  // the term in which clock_ started
+  raft::Term led_in_;        // the term in which clock_ started
+  uint64_t rules_seen_ = 0;  // the revision of the rules at the last expire_orphans() in this term
   uint64_t ends_in_flight_ = 0;
   uint64_t id_seed_;
 };
