@@ -9,13 +9,15 @@
 namespace kvstore::kv {
 namespace {
 
+// The message omits the usage, which would reveal keys and sizes to a user who cannot read them.
 Status check_quota(Bytes prefix, const char* unit, uint64_t before, uint64_t after, uint64_t max) {
   if (max == 0 || after <= max || after <= before) return Status();
-  return {Code::kNoSpace,
-          fmt::format("namespace '{}' would have {} {}, but its quota is {}: delete keys or raise "
-                      "the quota",
-                      prefix, after, unit, max),
-          Reason::kQuotaExceeded};
+  return {
+      Code::kNoSpace,
+      fmt::format("namespace '{}' would have too many {} (its quota is {}): delete keys or raise "
+                  "the quota",
+                  prefix, unit, max),
+      Reason::kQuotaExceeded};
 }
 
 }  // namespace

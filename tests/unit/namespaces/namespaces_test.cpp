@@ -62,8 +62,9 @@ TEST_CASE("a write above a quota has no effect, and the net change counts") {
   const CommandResult refused = m.apply({put_ttl("b/2", "x", 1000), put("a/3", "")});
   CHECK(refused.code == Code::kNoSpace);
   CHECK(refused.reason == Reason::kQuotaExceeded);
-  CHECK(refused.message.starts_with("namespace 'a/' would have 3 keys, but its quota is 2"));
-  CHECK(m.apply({put("a/1", "xxx")}).message.starts_with("namespace 'a/' would have 13 bytes"));
+  CHECK(refused.message.starts_with("namespace 'a/' would have too many keys (its quota is 2)"));
+  CHECK(
+      m.apply({put("a/1", "xxx")}).message.starts_with("namespace 'a/' would have too many bytes"));
   CHECK(m.store.data().tables == before.tables);
   CHECK(m.apply({put("a/3", "xx"), del("a/1"), put("a0", "outside")}).code == Code::kOk);
   CHECK(stored(&m) == std::vector<Namespace>{{"a/", 2, 12, 2, 12}, {"b/", 0, 0, 1, 4}});
