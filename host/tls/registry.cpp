@@ -47,6 +47,7 @@ std::shared_ptr<const Context> Registry::context() const {
 
 void Registry::set_context(std::shared_ptr<const Context> context) {
   const std::lock_guard lock(mutex_);
+  if (groups_.empty()) enforced_generation_ = context->generation();
   context_.swap(context);
 }
 
@@ -75,6 +76,7 @@ void Registry::end_invalid(int64_t now) {
     }
     if (count != 0) KVS_LOG(kWarn, "tls", "closing {} connections: {}", count, verdict.problem);
   }
+  enforced_generation_ = context->generation();
 }
 
 std::vector<PeerCertificate> Registry::judge_peers(const Context& candidate) const {

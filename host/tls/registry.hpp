@@ -61,6 +61,8 @@ class Registry {
 
   // Ends the connections whose chain has expired or does not verify in the current context.
   void end_invalid(int64_t now);
+  // The newest generation that all open connections satisfy.  It follows that of context().
+  uint64_t enforced_generation() const { return enforced_generation_.load(); }
   // Verifies the chains of the connected peers in a context that is not in use yet.
   std::vector<PeerCertificate> judge_peers(const Context& candidate) const;
 
@@ -68,6 +70,7 @@ class Registry {
   mutable std::mutex mutex_;
   std::shared_ptr<const Context> context_;
   Groups groups_;
+  std::atomic<uint64_t> enforced_generation_{0};
 };
 
 }  // namespace kvstore::host::tls

@@ -76,7 +76,10 @@ kvs_status tls_principal(kvs_tls_session* s, kvs_slice_sink sink, void* sctx) no
 kvs_status tls_material(void* ctx, uint32_t role, kvs_tls_material_sink sink, void* sctx,
                         kvs_error* err) noexcept {
   return sdk::guard(err, [&] {
-    const std::shared_ptr<const Context> context = shared_for(ctx, role).registry.context();
+    const Registry& registry = shared_for(ctx, role).registry;
+    // A plugin that sees the new generation can no longer reach a client that it revokes.
+    const uint64_t generation = registry.enforced_generation();
+    const std::shared_ptr<const Context> context = registry.context();
     const Material& m = *context->material();
     const std::string chain = to_pem(m.chain), cas = to_pem(m.cas_of(role));
     const Owned<BIO> key = own(BIO_new(BIO_s_secmem()));
@@ -86,7 +89,7 @@ kvs_status tls_material(void* ctx, uint32_t role, kvs_tls_material_sink sink, vo
     }
     const kvs_tls_material material{.struct_size = sizeof material,
                                     .flags = context->flags(role),
-                                    .generation = context->generation(),
+                                    .generation = generation,
                                     .chain = sdk::slice(chain),
                                     .key = sdk::slice(contents(key.get())),
                                     .ca = sdk::slice(cas)};

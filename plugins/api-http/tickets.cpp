@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <map>
 #include <system_error>
 #include <utility>
 
@@ -36,7 +37,7 @@ std::string Tickets::issue(Holder holder, uint64_t now_ms) {
   std::string ticket = random_ticket();
   std::lock_guard lock(mutex_);
   expire(now_ms);
-  if (entries_.size() == kTicketsMax) entries_.pop_front();
+  if (entries_.size() == kTicketsMax) make_room();
   entries_.push_back({ticket, now_ms + kTtlMs, std::move(holder)});
   return ticket;
 }
@@ -51,6 +52,16 @@ std::optional<Tickets::Holder> Tickets::redeem(std::string_view ticket, uint64_t
   Holder holder = std::move(found->holder);
   entries_.erase(found);
   return holder;
+}
+
+void Tickets::make_room() {
+  std::map<std::string_view, size_t> counts;
+  const auto count_of = [&counts](const Entry& entry) -> size_t& {
+    const Holder& holder = entry.holder;
+    return counts[holder.credential.empty() ? holder.principal : holder.credential];
+  };
+  for (const Entry& entry : entries_) ++count_of(entry);
+  entries_.erase(std::ranges::max_element(entries_, {}, count_of));
 }
 
 void Tickets::expire(uint64_t now_ms) {

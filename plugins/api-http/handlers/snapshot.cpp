@@ -2,6 +2,8 @@
 // A ticket authorizes one download.
 #include <utility>
 
+#include <kvstore/abi/tls.h>
+
 #include "handlers/kv_common.hpp"
 #include "handlers/kv_read.hpp"
 #include "handlers/routes.hpp"
@@ -14,10 +16,41 @@ namespace {
 constexpr uint64_t kDefaultSyncMs = 60'000;
 constexpr uint64_t kSnapshotPieceBytes = 1 << 20;
 
+// Returns a number that changes when the host reloads its TLS files, which may revoke certificates.
+uint64_t tls_generation(const sdk::Host& host) {
+  const auto* tls = static_cast<const kvs_tls*>(host.raw()->get_extension(host.raw(), KVS_TLS_ID));
+  const auto take = [](void* out, const kvs_tls_material* material) noexcept -> kvs_status {
+    *static_cast<uint64_t*>(out) = material->generation;
+    return KVS_OK;
+  };
+  uint64_t generation = 0;
+  kvs_error error = sdk::make_error();
+  const kvs_status status =
+      tls != nullptr ? tls->material(tls->ctx, KVS_TLS_CLIENTS, take, &generation, &error) : KVS_OK;
+  if (status != KVS_OK) throw error_from_status(status, error.message);
+  return generation;
+}
+
+ApiError invalid_ticket(const std::string& why) {
+  ApiError error =
+      error_from_status(KVS_E_UNAUTHENTICATED, why + ": get a new one with POST /auth/ticket");
+  error.code = "invalid_token";
+  return error;
+}
+
+// `generation` is Tickets::Holder::tls_generation.
+void check_certificate(const sdk::Host& host, uint64_t generation) {
+  if (generation != 0 && generation != tls_generation(host))
+    throw invalid_ticket("the node has loaded new certificates since it issued the ticket");
+}
+
 class SnapshotSource final : public BodySource {
  public:
-  SnapshotSource(const sdk::Host& host, Snapshot snapshot, std::string first)
-      : host_(host), snapshot_(std::move(snapshot)), first_(std::move(first)) {}
+  SnapshotSource(const sdk::Host& host, Snapshot snapshot, std::string first, uint64_t generation)
+      : host_(host),
+        snapshot_(std::move(snapshot)),
+        first_(std::move(first)),
+        tls_generation_(generation) {}
 
   // A failure closes the connection, and leaves the file without its end marker.
   kvs_status next(std::string* out) override {
@@ -26,6 +59,7 @@ class SnapshotSource final : public BodySource {
       return KVS_OK;
     }
     try {
+      check_certificate(host_, tls_generation_);
       return snapshot_.read(kSnapshotPieceBytes, out) ? KVS_OK : KVS_E_END;
     } catch (const ApiError& e) {
       host_.log(KVS_LEVEL_WARN, std::string("snapshot download failed: ").append(e.what()));
@@ -37,17 +71,19 @@ class SnapshotSource final : public BodySource {
   const sdk::Host& host_;
   Snapshot snapshot_;
   std::string first_;
+  const uint64_t tls_generation_;
 };
 
 // The verb only checks and audits the caller. The ticket never reaches the engine or its logs.
 void handle_ticket(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {});
   const kvs_call call = make_call(context, request, params);
+  Tickets::Holder holder{std::string(request.principal), std::string(sdk::view(call.credential))};
+  if (!holder.principal.empty()) holder.tls_generation = tls_generation(context.host());
   context.engine->control(
-      exchange, call, "auth.ticket", "{}",
-      [&context, exchange, caller = StreamCall(call)](const kvs_result&) {
-        const std::string ticket = context.tickets.issue({caller.principal, caller.credential},
-                                                         context.host().now_ns() / kNsPerMs);
+      exchange, call, "auth.ticket", "{}", [&context, exchange, holder](const kvs_result&) {
+        const std::string ticket =
+            context.tickets.issue(holder, context.host().now_ns() / kNsPerMs);
         Response response;
         response.body =
             "{\"ticket\":\"" + ticket + "\",\"ttl_ms\":" + std::to_string(Tickets::kTtlMs) + "}\n";
@@ -58,12 +94,9 @@ void handle_ticket(Context& context, const Request& request, const ExchangePtr& 
 
 Tickets::Holder redeem_ticket(Context& context, const std::string& ticket) {
   auto holder = context.tickets.redeem(ticket, context.host().now_ns() / kNsPerMs);
-  if (holder) return std::move(*holder);
-  ApiError error = error_from_status(
-      KVS_E_UNAUTHENTICATED,
-      "the ticket is used, expired or from another node: get a new one with POST /auth/ticket");
-  error.code = "invalid_token";
-  throw error;
+  if (!holder) throw invalid_ticket("the ticket is used, expired or from another node");
+  check_certificate(context.host(), holder->tls_generation);
+  return std::move(*holder);
 }
 
 // The reader's revision includes every write acknowledged before the request. The snapshot is taken
@@ -80,7 +113,7 @@ void handle_download(Context& context, const Request& request, const ExchangePtr
   }
   context.engine->read_open(
       exchange, call, options,
-      [&context, exchange, deadline_ns = call.deadline_ns,
+      [&context, exchange, deadline_ns = call.deadline_ns, generation = holder.tls_generation,
        stream = StreamCall(call)](Reader reader) {
         Snapshot snapshot = context.engine->snapshot_open(stream.make(deadline_ns));
         Response response;
@@ -95,8 +128,8 @@ void handle_download(Context& context, const Request& request, const ExchangePtr
             "Content-Disposition",
             "attachment; filename=\"kvstore-" + std::to_string(response.revision) + ".snapshot\"");
         response.set_header("Cache-Control", "no-store");
-        response.source =
-            std::make_unique<SnapshotSource>(context.host(), std::move(snapshot), std::move(first));
+        response.source = std::make_unique<SnapshotSource>(context.host(), std::move(snapshot),
+                                                           std::move(first), generation);
         exchange->respond(std::move(response));
       });
 }

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from guarded import call, guarded, succeed
 from harness import equal
-from pki import Pki
+from pki import Pki, write
 
 
 def ticket_of(client):
@@ -40,6 +40,18 @@ def test_one_download():
         equal(sorted((line["do"], line["via"]) for line in lines if line.get("user") == user.user),
               [(action, via) for action in ("auth.ticket", "snapshot")
                for via in ("certificate", "key")])
+
+
+def test_a_revoked_certificate():
+    pki = Pki()
+    with guarded(pki=pki) as node:
+        user = node.user(capabilities=["backup"])
+        revoked, valid = pki.user(user.user), pki.user(user.user)
+        of_certificate, of_key = ticket_of(node.anonymous.using(tls=revoked)), ticket_of(user)
+        write(node.root.tls_dir / "crl.pem", pki.crl(revoked / "client.crt"))
+        node.root.reload()
+        equal([download(node, of_certificate), download(node, of_key)], ["invalid_token", "ok"])
+        equal(download(node, ticket_of(node.anonymous.using(tls=valid))), "ok")
 
 
 def test_revocation():

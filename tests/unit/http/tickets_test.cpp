@@ -35,5 +35,12 @@ TEST_CASE("tickets: at the limit, a new ticket replaces the oldest") {
   for (size_t i = 0; i < all.size(); ++i) CHECK(tickets.redeem(all[i], 0).has_value() == (i != 0));
 }
 
+TEST_CASE("tickets: one holder cannot displace the tickets of another") {
+  Tickets tickets;
+  const std::string other = tickets.issue({"user:a", ""}, 0);
+  for (size_t i = 0; i < 2 * Tickets::kTicketsMax; ++i) tickets.issue({"user:b", ""}, 0);
+  CHECK(tickets.redeem(other, 0).has_value());
+}
+
 }  // namespace
 }  // namespace kvstore::http::tickets_test
