@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
@@ -64,6 +66,36 @@ Status no_such_role(const std::string& name) {
 
 Status above_limit(const std::string& owner, size_t max, const char* what) {
   return invalid_argument(owner + " can have at most " + std::to_string(max) + " " + what);
+}
+
+// Controls, and characters that are invisible or reorder text.  Some scripts need the joiners
+// U+200C and U+200D.  UTF-8 sorts like its code points.
+constexpr std::pair<Bytes, Bytes> kHiddenCharacters[] = {{"", "\x1f"},
+                                                         {"\x7f", "\u009f"},
+                                                         {"\u00ad", "\u00ad"},
+                                                         {"\u061c", "\u061c"},
+                                                         {"\u180e", "\u180e"},
+                                                         {"\u200b", "\u200b"},
+                                                         {"\xe2\x80\x8e", "\xe2\x80\x8f"},
+                                                         {"\u2028", "\xe2\x80\xae"},
+                                                         {"\u2060", "\u206f"},
+                                                         {"\ufeff", "\ufeff"},
+                                                         {"\ufff9", "\ufffb"},
+                                                         {"\U000e0000", "\U000e007f"}};
+
+// Only for new records, so that existing ones with such names stay usable.
+Status check_visible(const char* field, Bytes text) {
+  for (size_t at = 0; at < text.size();) {
+    const Bytes c = text.substr(at, sdk::utf8_length(text.substr(at)));
+    const auto has_c = [c](const auto& range) { return range.first <= c && c <= range.second; };
+    if (std::ranges::any_of(kHiddenCharacters, has_c)) {
+      return invalid_argument(std::string(field) +
+                              " has a control or invisible character at byte " +
+                              std::to_string(at) + ": remove it");
+    }
+    at += c.size();
+  }
+  return Status();
 }
 
 // These read `name` as the last argument, and return a copy of its record.
@@ -129,6 +161,21 @@ Result<Document> auth_status(VerbCall* call) {
   return out;
 }
 
+// check_verb() does the work.
+Result<Document> auth_check(VerbCall* call) {
+  call->arguments.permission();
+  if (Status s = call->arguments.finish(); !s.ok()) return s;
+  return Document::object();
+}
+
+Status check_permission(const Rules& rules, const User& user, const Permission& wanted) {
+  for (const uint8_t access : {kv::auth::kRead, kv::auth::kWrite, kv::auth::kGrant}) {
+    if ((wanted.access & access) == 0) continue;
+    if (Status s = rules.check_range(user, access, wanted.range); !s.ok()) return s;
+  }
+  return Status();
+}
+
 Result<Document> auth_set(VerbCall* call) {
   call->settings.mode = call->arguments.mode();
   call->arguments.boolean("force");  // for the runtime; see new_mode()
@@ -173,6 +220,7 @@ Result<Document> user_put(VerbCall* call) {
   if (old == nullptr && exists == true) return no_such_user(name);
   if (old != nullptr && exists == false)
     return Status(Code::kConflict, "the user '" + name + "' already exists", Reason::kUserExists);
+  if (Status s = check_visible("'name'", name); old == nullptr && !s.ok()) return s;
   User user = old != nullptr ? *old : User{name, call->settings.next_number++, 1, {}, {}};
   if (hash) user.password_hash = *hash;
   if (hash && old != nullptr) end_sessions(&user);
@@ -242,6 +290,7 @@ Result<Document> role_put(VerbCall* call) {
   if (old == nullptr && exists == true) return no_such_role(name);
   if (old != nullptr && exists == false)
     return Status(Code::kConflict, "the role '" + name + "' already exists", Reason::kRoleExists);
+  if (Status s = check_visible("'name'", name); old == nullptr && !s.ok()) return s;
   Role role = old != nullptr ? *old : Role{name, call->settings.next_number++, 0, {}};
   role.capabilities = capabilities.value_or(role.capabilities);
   if (permissions) {
@@ -312,6 +361,7 @@ Result<Document> key_create(VerbCall* call) {
   if (*user == nullptr) return invalid_argument("'user' is required without a login");
   if (label.size() > kv::auth::kNameBytesMax)
     return above_limit("'label'", kv::auth::kNameBytesMax, "bytes");
+  if (Status s = check_visible("'label'", label); !s.ok()) return s;
   if (ttl_ms > kKeyTtlMsMax) return invalid_argument("'ttl_ms' must be at most 100 years");
   const VerbInputs& inputs = call->inputs;
   if (call->rules.service_key(inputs.key_id) != nullptr)
@@ -409,6 +459,7 @@ constexpr const char* kGrantedRanges = "change permissions within a range that t
 
 constexpr RulesVerb kRulesVerbs[] = {
     {"auth.status", auth_status, always},
+    {"auth.check", auth_check},
     {"auth.set", auth_set},
     {"auth.logout", auth_logout, always},
     {"auth.user.put", user_put, sets_own_password, "change their own password"},
@@ -452,6 +503,7 @@ Status check_verb(const Rules& rules, const User& user, Bytes verb, const std::s
             "or ask root"};
   }
   Arguments arguments(json);
+  if (found->run == auth_check) return check_permission(rules, user, arguments.permission());
   if (found->allows != nullptr && found->allows(rules, user, &arguments)) return Status();
   return {Code::kDenied,
           "user '" + user.name + "' does not have the role 'root', and can only " + found->allowed};

@@ -7,6 +7,7 @@
 
 #include <kvstore/sdk/auth_code.hpp>
 #include <kvstore/sdk/guard.hpp>
+#include <kvstore/sdk/text/base64.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -456,9 +457,23 @@ Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
   raise_revision(&call.context().written_revision, pending.revision);
 }
 
-Task<Upload> upload(Call& call, std::string_view value) {
+Task<> check_writable(Call& call, kvs_call caller, std::string_view key) {
+  if (!has_identity(call)) co_return;  // the first part is refused
+  nlohmann::json request;
+  request["key_base64"] = sdk::base64_encode(key);
+  request["access"].push_back("write");
+  try {
+    co_await control(call, caller, "auth.check", request);
+  } catch (const EngineError& error) {
+    // The write itself reports any other problem.
+    if (error.status == KVS_E_DENIED || error.status == KVS_E_UNAUTHENTICATED) throw;
+  }
+}
+
+Task<Upload> upload(Call& call, std::string_view key, std::string_view value) {
   const kvs_engine& engine = *call.context().engine;
   const kvs_call caller = engine_call(call);
+  co_await check_writable(call, caller, key);
   kvs_upload* opened = nullptr;
   kvs_error error = sdk::make_error();
   check(engine.upload_open(engine.ctx, &caller, value.size(), &opened, &error), error);

@@ -104,8 +104,11 @@ Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
                 std::function<void(const kvs_result&)> on_result);
 
 // Keep it until the transaction that uses it has completed.
+// Throws if the caller may not write `key`.  Call it before a large value is replicated.
+Task<> check_writable(Call& call, kvs_call caller, std::string_view key);
+
 using Upload = std::unique_ptr<kvs_upload, void (*)(kvs_upload*)>;
-Task<Upload> upload(Call& call, std::string_view value);
+Task<Upload> upload(Call& call, std::string_view key, std::string_view value);
 // Appends at most kInlineValueBytesMax to an open upload.
 Task<> upload_part(Call& call, kvs_upload* target, std::string_view part);
 

@@ -48,7 +48,7 @@ API = {
     "GET /openapi.json": Row(ANYONE),
     "GET /stats": Row(USER),
     "GET /kv/{key}": Row(READ, at("/kv/k/planted-key")),
-    "PUT /kv/{key}": Row(WRITE, at("/kv/k/w", "v")),
+    "PUT /kv/{key}": Row(WRITE, at("/kv/k/w", "v"), "auth.check"),
     "DELETE /kv/{key}": Row(WRITE, lambda s: {"path": "/kv/" + s.key().decode()}),
     "GET /kv": Row(READ, at("/kv?prefix=k/")),
     "DELETE /kv": Row(WRITE, lambda s: {"path": "/kv?prefix=" + s.key().decode()}),

@@ -1,5 +1,6 @@
 // Goal: the auth verbs do what VERBS.md says, and give no user a way to gain permissions.
 // Method: runs verbs on rules in memory.
+#include "support/sample_rules.hpp"
 #include "unit/rules/fixture.hpp"
 
 namespace kvstore::test {
@@ -8,6 +9,28 @@ namespace {
 Json with_name(const char* name, Json fields = Json::object()) {
   fields["name"] = name;
   return fields;
+}
+
+TEST_CASE_FIXTURE(RulesFixture, "an existing name with a control character stays usable") {
+  const std::string name = "a\u009b";
+  CHECK(run("auth.user.put", {{"name", name}}).status().code() == Code::kInvalid);
+  apply(rules_change(0, kv::auth::Mode::kOff, kv::auth::User{name, 1, 1, "", {}},
+                     kv::auth::Role{name, 2, 0, {}}));
+  must("auth.role.put", {{"name", name}, {"capabilities", {"backup"}}});
+  must("auth.user.put", {{"name", name}, {"roles", {name}}, {"password", "p"}});
+  must("auth.key.create", Json::object(), name);
+  must("auth.user.delete", {{"name", name}});
+}
+
+TEST_CASE_FIXTURE(RulesFixture, "auth.check needs every listed access on the whole range") {
+  add("ann", {permit("write", "prefix", "a/")});
+  const auto check = [this](const Json& wanted) {
+    return run("auth.check", wanted, "ann").status().code();
+  };
+  CHECK(check(permit("write", "key", "a/1")) == Code::kOk);
+  CHECK(check(permit("write", "prefix", "a")) == Code::kDenied);
+  CHECK(check({{"access", {"read", "write"}}, {"key", "a/1"}}) == Code::kDenied);
+  CHECK(check({{"key", "a/1"}}) == Code::kInvalid);
 }
 
 TEST_CASE_FIXTURE(RulesFixture, "a user can manage only what is their own") {
