@@ -129,6 +129,7 @@ struct Read {
   uint64_t deadline_ms = 0;
   bool may_forward = true;
   Completion<ReadOutcome> done;
+  uint64_t limited_user = 0;  // has only a share of the waits for min_revision; 0: none
 
   void fail(Code code, std::string message, Reason reason = Reason::kNone) {
     ReadOutcome outcome;

@@ -18,6 +18,7 @@ struct kvs_blob {
   kvstore::node::runtime::Verdict verdict;
   kvstore::node::runtime::AuditRecord audit;  // finished before the first byte is delivered
   bool has_slot = false;                      // it counts against snapshot.downloads_max
+  kvstore::sdk::FairShare::Claim claim;
   std::unique_ptr<kvstore::kv::View> view;
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
   std::string piece;                                    // the part of the file being delivered
@@ -36,7 +37,7 @@ constexpr Access kSnapshotAccess{
 Status admit_blob(kvs_blob* b, Verdict verdict) {
   if (Status s = audit_verdict(b->audit, verdict); !s.ok()) return s;
   b->verdict = std::move(verdict);
-  b->has_slot = b->engine->blobs().try_acquire(0);
+  b->has_slot = b->engine->blobs().try_acquire(0, b->verdict.limited_user, &b->claim);
   if (b->has_slot) return Status();
   return {Code::kBusy, "too many snapshots are being downloaded (snapshot.downloads_max)"};
 }

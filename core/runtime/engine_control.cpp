@@ -15,10 +15,10 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr Bytes kReadingVerbs[] = {
-    "health",        "cluster.status", "cluster.members", "admin.hash",
-    "lease.get",     "lease.list",     "auth.status",     "auth.login",
-    "auth.user.get", "auth.user.list", "auth.role.get",   "auth.role.list",
-    "auth.key.list", "namespace.get",  "namespace.list",  "auth.ticket"};
+    "health",        "cluster.status", "cluster.members", "admin.hash",    "lease.get",
+    "lease.list",    "auth.status",    "auth.login",      "auth.user.get", "auth.user.list",
+    "auth.role.get", "auth.role.list", "auth.key.list",   "namespace.get", "namespace.list",
+    "auth.ticket",   "auth.check"};
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {
@@ -56,6 +56,7 @@ struct ControlRequest {
   bool from_plugin;  // a NULL call
   kvs_done done;
   void* user;
+  Budget::Claim claim = {};
 
   bool is_login() const { return verb == "auth.login"; }
 
@@ -70,7 +71,8 @@ struct ControlRequest {
 
   Status start(const Verdict& verdict) {
     Engine& engine = frontend->engine();
-    if (!engine.reads().try_acquire(0)) return {Code::kBusy, "too many requests are waiting"};
+    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
+      return {Code::kBusy, "too many requests are waiting"};
     auto control = std::make_unique<Control>();
     control->verb = verb;
     control->json = std::move(json);

@@ -4,6 +4,8 @@
 #include <atomic>
 #include <cstdint>
 
+#include <kvstore/sdk/fair_share.hpp>
+
 namespace kvstore::node::runtime {
 
 struct EngineLimits {
@@ -31,12 +33,18 @@ class Budget {
  public:
   Budget(uint64_t items_max, uint64_t bytes_max) : items_max_(items_max), bytes_max_(bytes_max) {}
 
+  // Keep it until release().
+  using Claim = sdk::FairShare::Claim;
+
   // Reserves one item. Returns false if it does not fit. An empty budget accepts an item of any
-  // size.
-  bool try_acquire(uint64_t bytes) {
+  // size. A `user` other than 0 must also stay within a share, and needs a `claim`.
+  bool try_acquire(uint64_t bytes, uint64_t user = 0, Claim* claim = nullptr) {
     uint64_t items = items_.fetch_add(1, std::memory_order_acq_rel);
     uint64_t held = bytes_.fetch_add(bytes, std::memory_order_acq_rel);
-    if (items < items_max_ && (held == 0 || held + bytes <= bytes_max_)) return true;
+    if (items < items_max_ && (held == 0 || held + bytes <= bytes_max_) &&
+        item_shares_.admit(user, 1, items + 1, claim) &&
+        byte_shares_.admit(user, bytes, held + bytes, claim))
+      return true;
     release(bytes);
     return false;
   }
@@ -50,6 +58,7 @@ class Budget {
  private:
   const uint64_t items_max_;
   const uint64_t bytes_max_;
+  sdk::FairShare item_shares_{items_max_}, byte_shares_{bytes_max_};
   std::atomic<uint64_t> items_{0};
   std::atomic<uint64_t> bytes_{0};
 };

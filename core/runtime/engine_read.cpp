@@ -1,5 +1,6 @@
 #include <chrono>
 #include <mutex>
+#include <optional>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -20,7 +21,10 @@ struct kvs_reader {
   kvstore::node::runtime::Engine* engine = nullptr;
   uint64_t wanted = 0;  // the requested revision; 0: the newest
   kvstore::node::runtime::Verdict verdict;
-  kvstore::node::runtime::AuditRecord audit;  // finished when the reader is closed
+  kvstore::node::runtime::AuditRecord audit;  // finished when it is full or the reader is closed
+  // Lines of refusals can be cut or suppressed, so the keys that were read must not share them.
+  std::optional<kvstore::node::runtime::AuditRecord> refusals;
+  kvstore::sdk::FairShare::Claim claim;
 
   std::mutex mutex;  // held while using the view; another thread may release an idle view
   std::unique_ptr<kvstore::kv::View> view;
@@ -107,12 +111,27 @@ Status open_view(kvs_reader* r) {
   return Status();
 }
 
+const AuditRecord& audit_for(kvs_reader* r, const Status& status) {
+  if (status.code() != Code::kDenied && status.code() != Code::kUnauthenticated) return r->audit;
+  if (!r->refusals) r->refusals = r->audit.fork();
+  return *r->refusals;
+}
+
+void finish_audit(const kvs_reader* r, const AuditRecord& audit) {
+  audit.would_refuse(r->verdict.would_refuse);
+  audit.finish(r->revision);
+}
+
 // Opens the view, and checks the access against rules that are at least as new.
 Status begin_read(kvs_reader* r, const Access& access) {
-  if (access.key != nullptr) r->audit.add_key(*access.key);
-  if (access.range != nullptr) r->audit.add(*access.range);
-  if (Status s = open_view(r); !s.ok()) return s;
-  return r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
+  if (r->audit.is_full()) finish_audit(r, std::exchange(r->audit, r->audit.fork()));
+  Status status = open_view(r);
+  if (status.ok())
+    status = r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
+  const AuditRecord& audit = audit_for(r, status);
+  if (access.key != nullptr) audit.add_key(*access.key);
+  if (access.range != nullptr) audit.add(*access.range);
+  return status;
 }
 
 // A key that is too long to exist must not reach the state plugin.
@@ -123,9 +142,9 @@ Status begin_key_read(kvs_reader* r, Bytes key) {
 
 // Reports a failed read. An unreadable or damaged state stops the node, because the next read might
 // silently return wrong data.
-kvs_status fail_read(const kvs_reader* r, const Status& status, kvs_error* err) {
+kvs_status fail_read(kvs_reader* r, const Status& status, kvs_error* err) {
   if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
-  return plugin::fill_error(err, r->audit.note(status));
+  return plugin::fill_error(err, audit_for(r, status).note(status));
 }
 
 Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
@@ -146,9 +165,13 @@ Status check_revision(const Engine& engine, uint64_t wanted) {
   return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
 }
 
+// Returns null if too many readers are open.
 kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
                         const AuditRecord& audit) {
+  Budget::Claim claim;
+  if (!engine->readers().try_acquire(0, verdict.limited_user, &claim)) return nullptr;
   auto* reader = new kvs_reader;
+  reader->claim = std::move(claim);
   reader->audit = audit;
   reader->verdict = verdict;
   reader->engine = engine;
@@ -175,11 +198,10 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
     code = readable.code();
     message = readable.message();
   }
-  if (code == Code::kOk && !engine.readers().try_acquire(0)) {
+  if (code == Code::kOk) reader = make_reader(&engine, wanted, *verdict, audit);
+  if (code == Code::kOk && reader == nullptr) {
     code = Code::kBusy;
     message = "too many reads are open";
-  } else if (code == Code::kOk) {
-    reader = make_reader(&engine, wanted, *verdict, audit);
   }
   kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
   r.revision = engine.parts().machine->revision();
@@ -200,23 +222,25 @@ struct ReadRequest {
   kvs_read_done done;
   void* user;
   kvs_reader** now;  // invalid once the request is deferred
+  Budget::Claim claim = {};
 
   Access access() const { return {.local_state = options.consistency == KVS_READ_STALE}; }
   uint64_t bytes() const { return 0; }
 
-  Status start(const Verdict& verdict) const {
+  Status start(const Verdict& verdict) {
     Engine& engine = frontend->engine();
     if (!verdict.deferred && engine.can_read_locally(options)) {
       if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
-      if (!engine.readers().try_acquire(0)) return {Code::kBusy, "too many reads are open"};
       *now = make_reader(&engine, options.revision, verdict, audit);
-      return Status();
+      return *now != nullptr ? Status() : Status(Code::kBusy, "too many reads are open");
     }
-    if (!engine.reads().try_acquire(0)) return {Code::kBusy, "too many reads are waiting"};
+    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
+      return {Code::kBusy, "too many reads are waiting"};
     auto read = std::make_unique<Read>();
     read->consistency = static_cast<Consistency>(options.consistency);
     read->max_staleness_ms = options.max_staleness_ms;
     read->min_revision = options.min_revision;
+    read->limited_user = verdict.limited_user;
     read->deadline_ms = deadline_ms;
     read->may_forward = (flags & KVS_CALL_NO_FORWARD) == 0;
     read->done = Completion<ReadOutcome>([r = *this, v = verdict](ReadOutcome&& outcome) mutable {
@@ -346,8 +370,8 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
 
 void engine_read_close(kvs_reader* r) noexcept {
   close_view(r);
-  r->audit.would_refuse(r->verdict.would_refuse);
-  r->audit.finish(r->revision);
+  finish_audit(r, r->audit);
+  if (r->refusals) r->refusals->finish(r->revision);
   r->engine->readers().release(0);
   delete r;
 }

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -26,6 +27,7 @@ struct kvs_upload {
   struct Owner {
     std::mutex mutex;
     std::optional<kvstore::kv::auth::Caller> caller;
+    std::atomic<bool> is_rejected{false};  // its last transaction had no effect
   };
   std::shared_ptr<Owner> owner = std::make_shared<Owner>();
   bool has_slot = false;  // it counts against limits.uploads_max, unless it was evicted
@@ -36,7 +38,7 @@ struct kvs_upload {
   bool used = false;  // a transaction refers to it, so the state machine owns the parts
 
   // Guarded by the mutex of Engine::open_uploads().
-  std::string client;        // its address without the port
+  std::string client;        // its limited user, or else its address without the port
   bool was_evicted = false;  // evicted by another upload
   uint64_t used_ms = 0;      // when the last chunk arrived
 };
@@ -74,28 +76,25 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, const A
   done(user, &r);
 }
 
-ProposalPtr make_proposal(Engine::Frontend* frontend, const kv::Command& command,
-                          const kv::auth::Caller& caller, uint64_t deadline_ms, uint32_t call_flags,
-                          std::function<void(const ProposalOutcome&)> done) {
+// Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
+Result<ProposalPtr> make_proposal(Engine::Frontend* frontend, const kv::Command& command,
+                                  const Verdict& verdict, uint64_t deadline_ms, uint32_t call_flags,
+                                  std::function<void(const ProposalOutcome&)> done) {
   auto proposal = std::make_unique<Proposal>();
-  proposal->command = kv::encode_command(command, caller);
+  proposal->command = kv::encode_command(command, verdict.caller);
   proposal->level = kv::required_level(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = (call_flags & KVS_CALL_NO_FORWARD) == 0;
   uint64_t bytes = proposal->command.size();
+  Budget::Claim claim;
+  if (!frontend->engine().proposals().try_acquire(bytes, verdict.limited_user, &claim))
+    return Status(Code::kBusy, "too many writes are waiting");
   proposal->done = Completion<ProposalOutcome>(
-      [frontend, bytes, done = std::move(done)](ProposalOutcome&& outcome) {
+      [frontend, bytes, claim, done = std::move(done)](ProposalOutcome&& outcome) {
         frontend->engine().proposals().release(bytes);
         done(outcome);
       });
   return proposal;
-}
-
-// Reserves budget for the proposal. On failure, returns BUSY without calling `done`.
-Status reserve(Engine& engine, Proposal* proposal) {
-  if (engine.proposals().try_acquire(proposal->command.size())) return Status();
-  proposal->done.drop();
-  return {Code::kBusy, "too many writes are waiting"};
 }
 
 bool is_complete(const kvs_upload& upload) {
@@ -195,10 +194,13 @@ std::optional<kv::auth::Caller> owner_of(const kvs_upload& upload) {
 void abort_upload(Engine::Frontend* frontend, uint64_t id, const kv::auth::Caller& owner,
                   uint32_t call_flags) {
   Engine& engine = frontend->engine();
-  ProposalPtr abort = make_proposal(frontend, kv::Command(kv::UploadAbort{id}), owner,
-                                    engine.gate().deadline_ms(kvs_call{}), call_flags,
-                                    [](const ProposalOutcome&) {});
-  if (reserve(engine, abort.get()).ok()) engine.parts().raft_thread->submit(std::move(abort));
+  // This must also work at the user's share, and after the credential was revoked.
+  Verdict unlimited;
+  unlimited.caller.user = owner.user;
+  Result<ProposalPtr> abort = make_proposal(frontend, kv::Command(kv::UploadAbort{id}), unlimited,
+                                            engine.gate().deadline_ms(kvs_call{}), call_flags,
+                                            [](const ProposalOutcome&) {});
+  if (abort) engine.parts().raft_thread->submit(std::move(*abort));
 }
 
 struct TxnRequest {
@@ -209,7 +211,7 @@ struct TxnRequest {
   uint32_t flags;
   kvs_done done;
   void* user;
-  std::vector<std::pair<uint64_t, kv::auth::Caller>> uploads = {};  // id and owner
+  std::vector<std::shared_ptr<kvs_upload::Owner>> uploads = {};
 
   Access access() const { return {.txn = &txn}; }
   uint64_t bytes() const { return kv::encode_txn(txn).size(); }
@@ -219,18 +221,21 @@ struct TxnRequest {
     // A cluster with an older member cannot check it.
     if (txn.request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
       txn.request->revision = 0;
-    ProposalPtr proposal = make_proposal(
-        frontend, kv::Command(std::move(txn)), verdict.caller, deadline_ms, flags,
-        [to = frontend, record = audit, fn = done, data = user](const ProposalOutcome& outcome) {
-          deliver(to, outcome, record, fn, data);
-        });
-    if (Status s = reserve(engine, proposal.get()); !s.ok()) return s;
-    engine.parts().raft_thread->submit(std::move(proposal), may_defer(flags, verdict));
+    Result<ProposalPtr> proposal =
+        make_proposal(frontend, kv::Command(std::move(txn)), verdict, deadline_ms, flags,
+                      [to = frontend, record = audit, fn = done, data = user,
+                       owners = uploads](const ProposalOutcome& outcome) {
+                        for (const auto& owner : owners)
+                          owner->is_rejected = outcome.committed == Committed::kNo;
+                        deliver(to, outcome, record, fn, data);
+                      });
+    if (!proposal) return proposal.status();
+    engine.parts().raft_thread->submit(std::move(*proposal), may_defer(flags, verdict));
     return Status();
   }
 
   void fail(const Verdict& verdict) const {
-    for (const auto& [id, owner] : uploads) abort_upload(frontend, id, owner, flags);
+    for (const auto& owner : uploads) owner->is_rejected = true;
     done(user, RefusalResult(verdict).get());
   }
 };
@@ -242,6 +247,9 @@ struct ChunkWait {
   ProposalOutcome outcome;
 };
 
+// The key is not known yet. A front end that knows it asks with the verb auth.check.
+constexpr Access kUploadAccess{.writes = true};
+
 struct ChunkRequest {
   Engine::Frontend* frontend;
   AuditRecord audit;
@@ -252,7 +260,7 @@ struct ChunkRequest {
   kvs_done done;
   void* user;
 
-  Access access() const { return {}; }
+  Access access() const { return kUploadAccess; }
   uint64_t bytes() const { return parts.size() * kv::kPartBytes; }
 
   Status start(const Verdict& verdict) {
@@ -277,17 +285,16 @@ struct ChunkRequest {
     // Without a part, the chunk is buffered until the part is full.
     if (parts.empty()) engine.gate().post([part_done] { part_done(ProposalOutcome{}); });
     for (kv::UploadPart& part : parts) {
-      ProposalPtr proposal = make_proposal(frontend, kv::Command(std::move(part)), verdict.caller,
-                                           deadline_ms, flags, part_done);
-      Status reserved = reserve(engine, proposal.get());
-      if (reserved.ok()) {
-        engine.parts().raft_thread->submit(std::move(proposal));
+      Result<ProposalPtr> proposal = make_proposal(frontend, kv::Command(std::move(part)), verdict,
+                                                   deadline_ms, flags, part_done);
+      if (proposal) {
+        engine.parts().raft_thread->submit(std::move(*proposal));
         continue;
       }
       // The chunk is partly consumed, so report the error through the completion.
       ProposalOutcome busy;
-      busy.code = reserved.code();
-      busy.message = reserved.message();
+      busy.code = proposal.status().code();
+      busy.message = proposal.status().message();
       engine.gate().post([part_done, busy] { part_done(busy); });
     }
     return Status();
@@ -320,9 +327,8 @@ kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, k
   // Do this first: the completion may run, and close the uploads, before admit() returns.
   std::vector<kvs_upload*> newly_used;
   for (kvs_upload* upload : uploads) {
-    if (std::exchange(upload->used, true)) continue;
-    newly_used.push_back(upload);
-    if (const auto owner = owner_of(*upload)) admitted.uploads.emplace_back(upload->id, *owner);
+    admitted.uploads.push_back(upload->owner);
+    if (!std::exchange(upload->used, true)) newly_used.push_back(upload);
   }
   const Status status = engine.gate().admit(*c, std::move(admitted));
   if (status.ok()) return KVS_OK;
@@ -349,7 +355,9 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
   upload->client = client_host(plugin::to_bytes(c->remote_address));
   upload->call.emplace(*c);
   // Only an admitted caller may take a slot. The first chunk reports a refusal.
-  if (const Verdict now = engine.gate().judge(*c, {}); now.status.ok() && !now.pending) {
+  const Verdict now = engine.gate().judge(*c, kUploadAccess);
+  if (now.limited_user != 0) upload->client = "user " + now.user;
+  if (now.status.ok() && !now.pending) {
     if (Status s = take_slot(upload.get()); !s.ok()) return plugin::fill_error(err, s);
   }
   *out = upload.release();
@@ -400,7 +408,7 @@ void engine_upload_close(kvs_upload* u) noexcept {
   unregister_upload(u);
   if (u->has_slot && !u->was_evicted) u->frontend->engine().uploads().release(0);
   const std::optional<kv::auth::Caller> owner = owner_of(*u);
-  if (owner && !u->used && u->next_part != 0)
+  if (owner && (!u->used || u->owner->is_rejected) && u->next_part != 0)
     abort_upload(u->frontend, u->id, *owner, u->call->get().flags);
 }
 

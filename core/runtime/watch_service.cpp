@@ -32,6 +32,7 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvs_watch_fn fn = nullptr;
   void* user = nullptr;
   kvstore::kv::WatchOptions options;
+  kvstore::sdk::FairShare::Claim claim;
   uint64_t id = 0;
   bool closed = false;                // guarded by the service's mutex
   std::optional<uint64_t> requested;  // likewise; the revision of a queued kProgress
@@ -152,21 +153,23 @@ void WatchService::await_live_scan(uint64_t revision) {
   });
 }
 
-Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn,
-                                    void* user, kvs_watch** out) {
+Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compacted,
+                                    uint64_t limited_user, kvs_watch_fn fn, void* user,
+                                    kvs_watch** out) {
   const uint64_t oldest = machine_->oldest_watchable();
   if (options.from_revision == 0) {
     options.from_revision = machine_->revision() + 1;
   } else if (options.from_revision < oldest && !allow_compacted) {
     return kv::changes_compacted(options.from_revision, oldest);
   }
-  if (watches_.fetch_add(1) >= watches_max_) {
-    watches_.fetch_sub(1);
-    return Status(
-        Code::kBusy,
-        fmt::format("the limit of {} open watches is reached (limits.watches_max)", watches_max_));
-  }
   auto watch = std::make_unique<kvs_watch>();
+  const uint64_t used = watches_.fetch_add(1) + 1;
+  if (used > watches_max_ || !shares_.admit(limited_user, 1, used, &watch->claim)) {
+    watches_.fetch_sub(1);
+    return Status(Code::kBusy,
+                  fmt::format("{}the limit of {} open watches is reached (limits.watches_max)",
+                              used > watches_max_ ? "" : "this user's share of ", watches_max_));
+  }
   watch->service = this;
   watch->fn = fn;
   watch->user = user;
@@ -217,6 +220,7 @@ void WatchService::request_progress(kvs_watch* watch) {
 void WatchService::close(kvs_watch* watch) {
   std::unique_lock lock(mutex_);
   watch->closed = true;
+  watch->claim.reset();
   watches_.fetch_sub(1);
   if (!running_) {
     lock.unlock();

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include <kvstore/abi/api.h>
+#include <kvstore/sdk/fair_share.hpp>
 
 #include "base/status.hpp"
 #include "kv/apply/state_machine.hpp"
@@ -50,10 +51,11 @@ class WatchService {
   void await_live_scan(uint64_t revision);
 
   // Opens a watch and sets *out before the first callback. A from_revision of 0 selects the changes
-  // after this call. Errors: BUSY at watches_max, COMPACTED, or CLOSED after cancel_all().
+  // after this call. Errors: BUSY at watches_max or at the share of `limited_user`, COMPACTED, or
+  // CLOSED after cancel_all().
   // With allow_compacted, the callback reports COMPACTED instead. Returns an id for admit().
-  Result<uint64_t> open(kv::WatchOptions options, bool allow_compacted, kvs_watch_fn fn, void* user,
-                        kvs_watch** out);
+  Result<uint64_t> open(kv::WatchOptions options, bool allow_compacted, uint64_t limited_user,
+                        kvs_watch_fn fn, void* user, kvs_watch** out);
   // Lets the watch deliver changes, or ends it with the verdict's status. It may already be closed.
   void admit(uint64_t id, Verdict verdict);
   void credit(kvs_watch* watch, uint32_t batches);
@@ -95,6 +97,7 @@ class WatchService {
 
   kv::StateMachine* const machine_;
   const uint64_t watches_max_;
+  sdk::FairShare shares_{watches_max_};
   const FatalFn fatal_;
   Gate* gate_ = nullptr;
   std::atomic<uint64_t> watches_{0};

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <utility>
 
+#include <kvstore/sdk/fair_share.hpp>
+
 #include "net/load.hpp"
 
 namespace kvstore::http {
@@ -28,6 +30,7 @@ class ConcurrencyLimit {
     if (gauge_ != nullptr) gauge_->enter();
     return true;
   }
+  sdk::FairShare& shares() { return shares_; }
   void release(uint64_t slots = 1) {
     used_.fetch_sub(slots, std::memory_order_relaxed);
     if (gauge_ != nullptr) gauge_->leave();
@@ -36,6 +39,7 @@ class ConcurrencyLimit {
  private:
   const uint64_t limit_;
   net::Load* const gauge_;
+  sdk::FairShare shares_{limit_};
   std::atomic<uint64_t> used_{0};
 };
 
@@ -45,22 +49,35 @@ class Permit {
   Permit() = default;
   explicit Permit(ConcurrencyLimit* limit, uint64_t slots = 1) : limit_(limit), slots_(slots) {}
   Permit(Permit&& other) noexcept
-      : limit_(std::exchange(other.limit_, nullptr)), slots_(other.slots_) {}
+      : limit_(std::exchange(other.limit_, nullptr)),
+        slots_(other.slots_),
+        claim_(std::move(other.claim_)) {}
   Permit& operator=(Permit&& other) noexcept {
     std::swap(limit_, other.limit_);
     std::swap(slots_, other.slots_);
+    std::swap(claim_, other.claim_);
     return *this;
   }
   ~Permit() { release(); }
 
+  // Acquires slots for a client. The permit is not held if they exceed the limit or its share.
+  static Permit acquire(ConcurrencyLimit* limit, uint64_t client, uint64_t slots = 1) {
+    if (!limit->try_acquire(slots)) return {};
+    Permit permit(limit, slots);
+    if (!limit->shares().admit(client, slots, limit->used(), &permit.claim_)) permit.release();
+    return permit;
+  }
+
   bool is_held() const { return limit_ != nullptr; }
   void release() {
     if (limit_ != nullptr) std::exchange(limit_, nullptr)->release(slots_);
+    claim_.reset();
   }
 
  private:
   ConcurrencyLimit* limit_ = nullptr;
   uint64_t slots_ = 0;
+  sdk::FairShare::Claim claim_;
 };
 
 }  // namespace kvstore::http

@@ -73,6 +73,14 @@ bool is_half_used(const ConcurrencyLimit& slots) {
   return slots.used() > slots.limit() / 2;
 }
 
+// Only the engine knows users, so each credential has a share. Returns 0 without one.
+uint64_t client_of(const Request& request) {
+  std::string_view name = request.header("Authorization");
+  name.remove_prefix(name.find_last_of(" \t") + 1);  // the scheme has many spellings
+  if (name.empty()) name = request.principal;
+  return name.empty() ? 0 : std::hash<std::string_view>()(name);
+}
+
 net::Load requests_of(const sdk::Host& host, std::string_view instance_name, const char* name,
                       uint64_t limit) {
   return net::Load(host, "kvstore_http_requests_open", "Requests in progress.", instance_name,
@@ -125,6 +133,7 @@ Service::Admission Service::admit(Request* request) {
     }
     if (match.route == nullptr) throw unknown(request->path, match);
     admission.route = match.route;
+    admission.client = client_of(*request);
     request->tail = match.tail;
     check_and_enter(*request, &admission);
   } catch (const ApiError& e) {
@@ -166,9 +175,8 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
     limit = {&watches_, "max_watches"};
   }
   if (limit.slots != nullptr) {
-    if (limit.slots->try_acquire()) {
-      admission->permit = Permit(limit.slots);
-    } else if (route.may_wait == nullptr || route.may_wait(request)) {
+    admission->permit = Permit::acquire(limit.slots, admission->client);
+    if (!admission->permit.is_held() && (route.may_wait == nullptr || route.may_wait(request))) {
       throw saturated(limit.option, limit.slots->limit());
     }
   }
@@ -188,11 +196,11 @@ void Service::reserve_body(const Route& route, const Request& request, Admission
 }
 
 void Service::reserve_bytes(uint64_t bytes, Admission* admission) {
-  if (!body_bytes_.try_acquire(bytes)) {
+  admission->body = Permit::acquire(&body_bytes_, admission->client, bytes);
+  if (!admission->body.is_held()) {
     throw saturated("max_body_bytes", body_bytes_.limit(),
                     " bytes of request and response bodies in progress (");
   }
-  admission->body = Permit(&body_bytes_, bytes);
 }
 
 void Service::bound_response(const Request& request, Admission* admission, Response* response) {

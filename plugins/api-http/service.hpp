@@ -36,6 +36,7 @@ class Service {
 
   struct Admission {
     const Route* route = nullptr;  // NULL: unknown path or method
+    uint64_t client = 0;           // whose share the permits use; 0: nobody's
     Permit permit, body;
     std::optional<Response> response;  // if set, send it instead of calling the handler
     std::string fields;                // headers for any response, each "Name: value\r\n"

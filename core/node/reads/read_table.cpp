@@ -1,5 +1,6 @@
 #include "node/reads/read_table.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace kvstore::node {
@@ -55,10 +56,19 @@ void ReadTable::add_confirmed(ReadPtr read, raft::Index index, raft::Term term) 
   }
 }
 
+// Within the last eighth of the limit, a user who holds as many slots as are free gets no more.
+bool ReadTable::may_wait_for_revision(uint64_t user) const {
+  if (by_revision_.size() >= revision_waiters_max_) return false;
+  const uint64_t free = revision_waiters_max_ - by_revision_.size();
+  if (user == 0 || free > revision_waiters_max_ / 8) return true;
+  const auto is_own = [user](const auto& entry) { return entry.second->limited_user == user; };
+  return static_cast<uint64_t>(std::ranges::count_if(by_revision_, is_own)) < free;
+}
+
 void ReadTable::settle(ReadPtr read, raft::LogId at) {
   if (read->min_revision <= revision_) {
     finish(std::move(read), at);
-  } else if (by_revision_.size() < revision_waiters_max_ || read->min_revision == 1) {
+  } else if (may_wait_for_revision(read->limited_user) || read->min_revision == 1) {
     // All early reads of a new cluster wait briefly for revision 1, so the limit excludes them.
     by_revision_.emplace(read->min_revision, std::move(read));
   } else {

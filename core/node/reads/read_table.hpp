@@ -40,6 +40,7 @@ class ReadTable {
 
  private:
   // Completes the read, or queues it until its min_revision is reached.
+  bool may_wait_for_revision(uint64_t user) const;
   void settle(ReadPtr read, raft::LogId at);
 
   struct Asked {

@@ -28,6 +28,8 @@ Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user,
   if (access.key != nullptr) return rules.check_key(user, kv::auth::kRead, *access.key);
   if (access.arguments != nullptr)
     return auth::check_verb(rules, user, access.action, *access.arguments, caller.service_key != 0);
+  if (access.writes && !rules.is_writer(user))
+    return {Code::kDenied, "user '" + user.name + "' has no write permission for any key"};
   return rules.check(user, access.need, access.action);
 }
 
@@ -135,6 +137,7 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
     verdict->caller = who.caller;
     verdict->user = who.user->name;
     verdict->via = who.via;
+    if (enforces(rules) && !rules.is_root(*who.user)) verdict->limited_user = who.user->number;
     verdict->pending = access.login;
   }
   // The response to a probe shows if its credential is valid, so a guess must be audited.

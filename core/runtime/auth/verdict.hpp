@@ -24,6 +24,7 @@ struct Access {
   kv::auth::Need need = kv::auth::Need::kUser;
   Bytes action = {};
 
+  bool writes = false;       // needs `write` on some key
   bool local_state = false;  // reads this node's state without a read barrier
   bool diagnostic = false;   // root's certificate suffices before the first administrator exists
   bool probe = false;        // identifies the caller, but is never refused
@@ -38,6 +39,8 @@ struct Verdict {
   kv::auth::Caller caller;
   std::string user;      // empty: anonymous
   const char* via = "";  // "session", "key", "password" or "certificate"
+  // The user's number if the user has only a share of each limit.  0: root, or auth is not on.
+  uint64_t limited_user = 0;
   // A refusal that is only audited: in Mode::kObserve, of a probe, or without a quorum.
   Status would_refuse;
 

@@ -5,6 +5,7 @@
 
 #include "handlers/kv_write.hpp"
 #include "handlers/stream_call.hpp"
+#include "text/json_text.hpp"
 #include "text/put_body.hpp"
 
 namespace kvstore::http {
@@ -77,6 +78,7 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
     if (upload_.raw() == nullptr) {
       if (ended_ && value_bytes_ <= kPartBytes) return;
       upload_ = context_.engine->upload_open(call_, total_bytes_);
+      if (!caller_.is_anonymous()) return check_writable();
     }
     const size_t bytes = std::min(part_.size(), kPartBytes);
     write(std::string_view(part_).substr(0, bytes));
@@ -85,14 +87,31 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
 
   void write(std::string_view part) {
     writing_ = true;
-    auto self = shared_from_this();
-    context_.engine->upload_write(exchange_, upload_, part, [self](const kvs_result&) {
-      self->exchange_->post([self] {
-        guarded(self->context_.host(), *self->exchange_, [&] {
-          self->writing_ = false;
-          self->flush();
-          self->resume();
+    context_.engine->upload_write(
+        exchange_, upload_, part,
+        [self = shared_from_this()](const kvs_result&) { self->end_write(); });
+  }
+
+  // Asks before the value is replicated. The write itself reports any problem but a refusal.
+  void check_writable() {
+    writing_ = true;
+    std::string wanted = R"({"access":["write"],)";
+    append_key(plan_.key, &wanted);
+    context_.engine->control_any(
+        exchange_, call_, "auth.check", wanted + "}",
+        [self = shared_from_this()](const kvs_result& result) {
+          if (result.status == KVS_E_DENIED || result.status == KVS_E_UNAUTHENTICATED)
+            throw error_from_result(result);
+          self->end_write();
         });
+  }
+
+  void end_write() {
+    exchange_->post([self = shared_from_this()] {
+      guarded(self->context_.host(), *self->exchange_, [&] {
+        self->writing_ = false;
+        self->flush();
+        self->resume();
       });
     });
   }
