@@ -4,6 +4,7 @@
 #include <chrono>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -32,7 +33,7 @@ constexpr ActionTraits kActionTraits[] = {{"txn", kAuditWrite},      {"read", kA
                                           {"snapshot", kAuditAdmin}, {"metrics", 0}};
 
 uint8_t event_of_verb(Bytes verb) {
-  if (verb == "health") return 0;
+  if (verb == "health" || verb == "auth.check") return 0;
   if (verb.ends_with(".get") || verb.ends_with(".list") || verb.ends_with(".status") ||
       verb == "cluster.members") {
     return kAuditRead;
@@ -75,6 +76,8 @@ struct AuditRecord::State {
   std::string fields;        // the line so far; it ends with the arguments or the open list `ops`
   size_t details_begin = 0;  // their offset in `fields`
   size_t op_count = 0;       // including those that are omitted
+  std::vector<std::string> further_ops;  // open lists of the omitted operations, for further lines
+  size_t outcome_begin = 0;              // the offset in `fields` of what all lines end with
   std::optional<kv::KeyInterval> last_read;
 
   void start(AuditLog* to, Bytes api, const kvs_call& call, Bytes action) {
@@ -91,11 +94,15 @@ struct AuditRecord::State {
   bool is_selected() const { return (log->options().events & event) != 0; }
 
   void add_op(const char* name, const kv::Range& range, uint64_t lease, bool is_else) {
-    if (++op_count > kAuditOpsMax) return;
-    fields.append(op_count == 1 ? R"(,"ops":[{"op":")" : R"(,{"op":")").append(name) += '"';
-    audit::add_range(range, log->options().hash_keys, &fields);
-    if (lease != 0) audit::add_number("lease", lease, &fields);
-    fields.append(is_else ? R"(,"else":true})" : "}");
+    const bool is_first = op_count % kAuditOpsMax == 0;
+    const bool is_omitted = ++op_count > kAuditOpsMax;
+    if (is_omitted && !is_selected()) return;
+    if (is_omitted && is_first) further_ops.emplace_back();
+    std::string& out = is_omitted ? further_ops.back() : fields;
+    out.append(is_first ? R"(,"ops":[{"op":")" : R"(,{"op":")").append(name) += '"';
+    audit::add_range(range, log->options().hash_keys, &out);
+    if (lease != 0) audit::add_number("lease", lease, &out);
+    out.append(is_else ? R"(,"else":true})" : "}");
   }
 
   // Adds the operations that write, or the others.  `branch` is that of the outermost transaction.
@@ -138,11 +145,13 @@ struct AuditRecord::State {
     if (!wanted) return wanted;
     if (op_count != 0) fields += ']';
     if (op_count > kAuditOpsMax) audit::add_number("omitted", op_count - kAuditOpsMax, &fields);
+    if (outcome != Code::kOk && outcome != Code::kIndeterminate) further_ops.clear();
     if (*wanted < AuditLog::Priority::kNormal &&
         fields.size() - details_begin > kRefusalDetailBytesMax) {
       fields.resize(details_begin);
       fields += R"(,"cut":true)";
     }
+    outcome_begin = fields.size();
     if (via != nullptr) {
       audit::add_text("user", user, &fields);
       audit::add_text("via", via, &fields);
@@ -159,6 +168,11 @@ struct AuditRecord::State {
     audit::add_number("ms", tenths / 10, &fields);
     fields.append(1, '.').push_back(static_cast<char>('0' + tenths % 10));
     log->add(fields, wanted);
+    for (const std::string& ops : further_ops) {
+      log->add(fields.substr(0, details_begin) + ops + R"(],"continued":true)" +
+                   fields.substr(outcome_begin),
+               wanted);
+    }
   }
 };
 
@@ -201,6 +215,23 @@ void AuditRecord::do_add(const kv::Range& range) const {
   }
   state_->last_read = std::move(keys);
   state_->add_op("get", range, 0, false);
+}
+
+bool AuditRecord::do_is_full() const {
+  return state_->op_count >= kAuditOpsMax && state_->is_selected();
+}
+
+AuditRecord AuditRecord::do_fork() const {
+  AuditRecord next;
+  next.state_ = std::make_shared<State>(*state_);
+  State& s = *next.state_;
+  s.fields.resize(s.details_begin);
+  s.op_count = 0;
+  s.further_ops.clear();
+  s.last_read.reset();
+  s.code = Code::kOk;
+  s.reason = Reason::kNone;
+  return next;
 }
 
 void AuditRecord::do_would_refuse(const Status& why) const {

@@ -58,6 +58,10 @@ class AuditRecord {
   void add_key(Bytes key) const {
     if (state_) do_add({kv::Range::Kind::kKey, std::string(key), {}});
   }
+  // Returns true if a line is wanted and has no room for more keys.
+  bool is_full() const { return state_ && do_is_full(); }
+  // Returns a record for another line of the same request, without keys and errors.
+  AuditRecord fork() const { return state_ ? do_fork() : AuditRecord(); }
   // Notes that the request would have been refused if auth were on.
   void would_refuse(const Status& why) const {
     if (state_) do_would_refuse(why);
@@ -98,6 +102,8 @@ class AuditRecord {
   void do_set_user(Bytes name, const char* via) const;
   void do_add(const kv::Txn& txn) const;
   void do_add(const kv::Range& range) const;
+  bool do_is_full() const;
+  AuditRecord do_fork() const;
   void do_would_refuse(const Status& why) const;
   Status do_admit() const;
   void do_note(const Status& status) const;

@@ -179,8 +179,12 @@ TEST_CASE_FIXTURE(Fixture, "long requests are shortened, and reads cannot hide a
   Json role = {{"permissions", std::vector(1001, Json{{"all", true}})}};
   for (int n = 0; n < 101; ++n) role["roles"].push_back(std::to_string(n));
   run_verb(&log, "auth.role.put", role.dump());
-  const std::vector<Json> lines = finish(&log);
-  REQUIRE(lines.size() == 3);
+  std::vector<Json> lines = finish(&log);
+  REQUIRE(lines.size() == 4);
+  CHECK(lines[1]["continued"] == true);
+  CHECK(lines[1]["ops"].size() == 5);
+  CHECK(lines[1]["status"] == "ok");
+  lines.erase(lines.begin() + 1);
   CHECK(lines[0]["ops"].size() == 16);
   CHECK(lines[0]["ops"][0]["key"] == "last");
   CHECK(lines[0]["omitted"] == 5);
