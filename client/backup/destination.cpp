@@ -16,8 +16,9 @@ Result<std::unique_ptr<Destination>> Destination::open(const std::string& text) 
   // "s3://bucket" must not become a local directory.
   const size_t colon = text.find(':');
   if (text.empty() || colon < text.find('/')) {
-    return invalid(fmt::format("invalid destination '{}': use a directory or rclone:REMOTE:PATH",
-                               colon == text.npos ? text : text.substr(0, colon + 1) + "..."));
+    return invalid(fmt::format(
+        "invalid destination '{}': use a directory or rclone:REMOTE:PATH",
+        colon == text.npos ? text : text.substr(0, text.find_first_of(":,") + 1) + "..."));
   }
   return {std::make_unique<Directory>(text)};
 }
@@ -36,7 +37,7 @@ Status Destination::put(const std::string& path, const ScratchFile& file) {
   Status status = write(part, file);
   if (status.ok()) status = read(part, compare);
   if (status.ok() && offset != file.bytes()) status = differs;
-  if (status.ok()) status = rename(part, path);
+  if (status.ok()) status = rename(part, path, file.bytes());
   // If this fails too, pruning removes the file later.
   if (!status.ok()) static_cast<void>(remove({part}));
   return status;

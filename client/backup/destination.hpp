@@ -33,6 +33,7 @@ class Destination {
   // Returns the files at the top and one folder below it, in any order.  A destination that does
   // not exist yet has none.
   virtual Result<std::vector<StoredFile>> list() = 0;
+  // NOT_FOUND only if the file is known not to exist.
   virtual Status read(const std::string& path, ByteSink sink) = 0;
   // Stores the file under a temporary name, reads it back, compares it and renames it.  A file with
   // the name `path` is therefore complete and durable.  Replaces an existing file.
@@ -48,9 +49,10 @@ class Destination {
   const std::atomic<bool>& cancelled() const { return cancelled_; }
 
  private:
-  // Both make their effect durable.  write() creates the folder if necessary.
+  // Both make their effect durable.  write() creates the folder if necessary.  `bytes` is the size
+  // of the file.
   virtual Status write(const std::string& path, const ScratchFile& file) = 0;
-  virtual Status rename(const std::string& from, const std::string& to) = 0;
+  virtual Status rename(const std::string& from, const std::string& to, uint64_t bytes) = 0;
 
   const std::string name_;
   std::atomic<bool> cancelled_{false};

@@ -42,7 +42,7 @@ Status Directory::list_folder(const std::string& folder, std::vector<StoredFile>
     if (folder.empty() && it->is_directory(gone)) {
       // Other folders, such as lost+found, may be unreadable.
       if (Status s = list_folder(path, out); !s.ok() && is_cluster_id(path)) return s;
-    } else if (const uint64_t bytes = it->file_size(gone); !gone) {
+    } else if (const uint64_t bytes = gone ? 0 : it->file_size(gone); !gone) {
       out->push_back({path, bytes});
     } else if (gone != std::errc::no_such_file_or_directory && gone != std::errc::is_a_directory &&
                gone != std::errc::not_supported &&
@@ -80,7 +80,7 @@ Status Directory::write(const std::string& path, const ScratchFile& file) {
   return Status();
 }
 
-Status Directory::rename(const std::string& from, const std::string& to) {
+Status Directory::rename(const std::string& from, const std::string& to, uint64_t) {
   const fs::path full = root_ / to;
   if (::rename((root_ / from).c_str(), full.c_str()) != 0) return file_error(full);
   return sync_folder(full.parent_path());

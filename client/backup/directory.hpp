@@ -17,7 +17,7 @@ class Directory final : public Destination {
 
  private:
   Status write(const std::string& path, const ScratchFile& file) override;
-  Status rename(const std::string& from, const std::string& to) override;
+  Status rename(const std::string& from, const std::string& to, uint64_t bytes) override;
   Status list_folder(const std::string& folder, std::vector<StoredFile>* out);
   // Like read_all(), but stops after cancel().
   Status copy(int fd, const std::string& name, ByteSink sink);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <set>
 
 #include <kvstore/sdk/text/ascii.hpp>
 
@@ -17,17 +18,39 @@ namespace kvstore::backup {
 namespace {
 
 constexpr int kCancelCheckMs = 100;
+// Secrets are recognized only in a whole message, which can repeat a very long argument.
+constexpr size_t kErrorOutputBytesMax = 1 << 20;
 constexpr size_t kErrorBytesMax = 2048;
 // Exit codes of rclone.
 constexpr int kFolderNotFound = 3, kFileNotFound = 4;
 
 constexpr auto kIgnoreOutput = [](Bytes) { return Status(); };
 
-// Removes the parameters from "REMOTE,NAME=VALUE,...:PATH".
+// Removes the parameters from "REMOTE,NAME=VALUE,...:PATH".  A quoted value may contain colons.
 std::string without_parameters(const std::string& remote) {
-  const size_t comma = remote.find(',');
-  if (comma > remote.find(':', 1)) return remote;
-  return remote.substr(0, comma) + remote.substr(remote.rfind(':'));
+  size_t end = remote.find_first_of(",:", 1);
+  const std::string name = remote.substr(0, end);
+  for (char quote = 0; end < remote.size() && (quote != 0 || remote[end] != ':'); ++end) {
+    if (remote[end] == quote) {
+      quote = 0;
+    } else if (quote == 0 && (remote[end] == '"' || remote[end] == '\'')) {
+      quote = remote[end];
+    }
+  }
+  return end < remote.size() ? name + remote.substr(end) : name;
+}
+
+// rclone repeats connection strings and URLs as quoted Go strings, also those from its own
+// configuration.  Cuts each one at its first ",NAME=", "?NAME=" or "//USER:PASSWORD@".
+std::string without_secrets(std::string text) {
+  for (size_t at = 0; (at = text.find_first_of(",?/", at)) != text.npos; ++at) {
+    const size_t stop = text.find_first_of("=@/ \"", at + 1);
+    if (stop == text.npos || text[stop] != (text[at] == '/' ? '@' : '=')) continue;
+    size_t end = stop;
+    while (end < text.size() && text[end] != '"') end += text[end] == '\\' ? 2u : 1u;
+    text.replace(at + 1, end - at - 1, "...");
+  }
+  return text;
 }
 
 struct Pipe {
@@ -43,7 +66,14 @@ struct Pipe {
 };
 
 // The child has its own process group, so that Ctrl-C does not end the last upload.
-Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, int in, int out, int err) {
+Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, bool has_bucket, int in, int out,
+                           int err) {
+  // Otherwise each upload to S3 needs the right to create the bucket.  An earlier value wins.
+  std::string no_check = "RCLONE_S3_NO_CHECK_BUCKET=true";
+  std::vector<char*> variables;
+  for (char** variable = environ; *variable != nullptr; ++variable) variables.push_back(*variable);
+  if (has_bucket) variables.push_back(no_check.data());
+  variables.push_back(nullptr);
   std::string program = "rclone";
   std::vector<char*> pointers{program.data()};
   for (std::string& argument : arguments) pointers.push_back(argument.data());
@@ -65,7 +95,8 @@ Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, int in, int out,
   ::posix_spawnattr_setsigmask(&attributes, &none);
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
   pid_t pid = 0;
-  const int error = ::posix_spawnp(&pid, "rclone", &actions, &attributes, pointers.data(), environ);
+  const int error =
+      ::posix_spawnp(&pid, "rclone", &actions, &attributes, pointers.data(), variables.data());
   ::posix_spawnattr_destroy(&attributes);
   ::posix_spawn_file_actions_destroy(&actions);
   if (error == 0) return pid;
@@ -91,7 +122,7 @@ Status read_pipes(int out, int err, const std::atomic<bool>& cancelled, ByteSink
         pipe.fd = -1;
       } else if (pipe.fd == err) {
         errors->append(piece);
-        errors->erase(0, errors->size() - std::min(errors->size(), kErrorBytesMax));
+        errors->erase(0, errors->size() - std::min(errors->size(), kErrorOutputBytesMax));
       } else if (Status s = output(piece); !s.ok()) {
         return s;
       }
@@ -100,9 +131,11 @@ Status read_pipes(int out, int err, const std::atomic<bool>& cancelled, ByteSink
   return Status();
 }
 
-std::string last_line(std::string text) {
+// The further lines of a message begin with a tab.
+std::string last_message(std::string text) {
   while (text.ends_with('\n')) text.pop_back();
-  return text.substr(text.rfind('\n') + 1);
+  for (size_t at = 0; (at = text.find("\n\t", at)) != text.npos;) text.replace(at, 2, " ");
+  return without_secrets(text.substr(text.rfind('\n') + 1)).substr(0, kErrorBytesMax);
 }
 
 }  // namespace
@@ -118,8 +151,9 @@ Status Rclone::run(const std::string& subject, std::vector<std::string> argument
   Pipe out, err;
   if (!out.open() || !err.open()) return file_error("a pipe for rclone");
   if (input != nullptr) ::lseek(input->fd(), 0, SEEK_SET);
-  const Result<pid_t> pid = spawn_rclone(arguments, input != nullptr ? input->fd() : -1,
-                                         out.write.get(), err.write.get());
+  const Result<pid_t> pid =
+      spawn_rclone(arguments, has_bucket_, input != nullptr ? input->fd() : -1, out.write.get(),
+                   err.write.get());
   if (!pid) return pid.status();
   out.write = Descriptor();
   err.write = Descriptor();
@@ -132,19 +166,31 @@ Status Rclone::run(const std::string& subject, std::vector<std::string> argument
   const int code = WIFEXITED(result) ? WEXITSTATUS(result) : 128 + WTERMSIG(result);
   return {code == kFolderNotFound || code == kFileNotFound ? Code::kNotFound : Code::kIo,
           fmt::format("{}/{}: rclone {} exited with {}: {}", name(), subject, arguments.front(),
-                      code, last_line(errors))};
+                      code, last_message(errors))};
 }
 
 Result<std::vector<StoredFile>> Rclone::list() {
+  Result<std::vector<StoredFile>> files = list_path("");
+  // A single "not found" from the storage must not make a backup look new.
+  if (files.status().code() == Code::kNotFound) files = list_path("");
+  if (files) has_bucket_ = true;
+  if (files.status().code() != Code::kNotFound) return files;
+  has_bucket_ = false;
+  return std::vector<StoredFile>();
+}
+
+Result<std::vector<StoredFile>> Rclone::list_path(const std::string& path) {
   std::string text;
   const auto append = [&](Bytes piece) {
     text += piece;
     return Status();
   };
-  const Status status = run(
-      "", {"lsf", "-R", "--max-depth=2", "--files-only", "--format=sp", "--", root_}, {}, append);
+  const Status status = run(path,
+                            {"lsf", "-R", "--max-depth=2", "--files-only", "--format=sp",
+                             "--no-traverse", "--", root_ + path},
+                            {}, append);
   // A listing that fails after some lines is incomplete.
-  if (!status.ok() && (status.code() != Code::kNotFound || !text.empty())) return status;
+  if (!status.ok()) return text.empty() ? status : Status(Code::kIo, status.message());
   std::vector<StoredFile> files;
   for (Bytes rest = text; !rest.empty();) {
     const Bytes line = rest.substr(0, rest.find('\n'));  // "SIZE;PATH"
@@ -162,10 +208,16 @@ Status Rclone::read(const std::string& path, ByteSink sink) {
     is_empty = false;
     return sink(piece);
   };
-  const Status status = run(path, {"cat", "--", root_ + path}, {}, forward);
-  // Object stores treat a missing file as an empty folder.
-  if (!status.ok() || !is_empty) return status;
-  return {Code::kNotFound, fmt::format("{}/{} is empty or does not exist", name(), path)};
+  const Status status = run(path, {"cat", "--no-traverse", "--", root_ + path}, {}, forward);
+  if (status.ok() ? !is_empty : status.code() != Code::kNotFound) return status;
+  // Only a listing tells a missing or empty file from a failed request.
+  const Result<std::vector<StoredFile>> files = list();
+  if (!files) return files.status();
+  const auto file = std::ranges::find(*files, path, &StoredFile::path);
+  if (file == files->end() && !files->empty())
+    return {Code::kNotFound, fmt::format("{}/{} does not exist", name(), path)};
+  if (file != files->end() && file->bytes == 0 && is_empty) return Status();
+  return not_done(path, "read");
 }
 
 Status Rclone::write(const std::string& path, const ScratchFile& file) {
@@ -173,8 +225,15 @@ Status Rclone::write(const std::string& path, const ScratchFile& file) {
              kIgnoreOutput);
 }
 
-Status Rclone::rename(const std::string& from, const std::string& to) {
-  return run(to, {"moveto", "--ignore-times", "--", root_ + from, root_ + to}, {}, kIgnoreOutput);
+Status Rclone::rename(const std::string& from, const std::string& to, uint64_t bytes) {
+  Status status =
+      run(to, {"moveto", "--ignore-times", "--", root_ + from, root_ + to}, {}, kIgnoreOutput);
+  if (!status.ok()) return status;
+  const Result<std::vector<StoredFile>> files = list_path(to);
+  if (!files) return files.status();
+  const bool is_there = files->size() == 1 && files->front().bytes == bytes &&
+                        to.ends_with("/" + files->front().path);
+  return is_there ? Status() : not_done(to, "stored");
 }
 
 Status Rclone::remove(const std::vector<std::string>& paths) {
@@ -182,8 +241,22 @@ Status Rclone::remove(const std::vector<std::string>& paths) {
   Result<ScratchFile> names = ScratchFile::create();
   if (!names) return names.status();
   if (Status s = names->append(fmt::format("{}\n", fmt::join(paths, "\n"))); !s.ok()) return s;
-  return run("", {"delete", "--files-from-raw=-", "--no-traverse", "--", root_}, &*names,
-             kIgnoreOutput);
+  Status status = run("", {"delete", "--files-from-raw=-", "--no-traverse", "--", root_}, &*names,
+                      kIgnoreOutput);
+  if (!status.ok()) return status;
+  const Result<std::vector<StoredFile>> files = list();
+  if (!files) return files.status();
+  const std::set<Bytes> removed(paths.begin(), paths.end());
+  for (const StoredFile& file : *files) {
+    if (removed.contains(file.path)) return not_done(file.path, "removed");
+  }
+  return Status();
+}
+
+Status Rclone::not_done(const std::string& path, const char* action) const {
+  return {Code::kIo, fmt::format("{}/{} was not {}: a request of rclone has failed, so check the "
+                                 "storage and the access rights",
+                                 name(), path, action)};
 }
 
 }  // namespace kvstore::backup

@@ -4,11 +4,12 @@ import json
 import os
 import struct
 import subprocess
+import sys
 import zlib
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import BUILD, TIMEOUT, spawn, wait_for
+from harness import BUILD, TIMEOUT, equal, spawn, wait_for
 
 CLIENT = BUILD / "bin/kvstore-client"
 # A loaded machine must not cause elections, unless a test wants them.
@@ -58,6 +59,16 @@ def new_key(path):
     path.touch(0o600)
     path.write_bytes(subprocess.check_output(["openssl", "rand", "-base64", "32"]))
     return path
+
+
+def with_small_disks(size, *folders):
+    """Returns a wrapper that runs a command with these folders as its own small file systems."""
+    unshare = ["unshare", "--map-root-user", "--mount"]
+    if subprocess.run([*unshare, "true"]).returncode != 0:
+        print("skipped: user namespaces are forbidden")
+        sys.exit(77)
+    mounts = "".join(f"mkdir -p {folder}; mount -t tmpfs -o size={size} x {folder}; " for folder in folders)
+    return [*unshare, "sh", "-ec", mounts + 'exec "$@"', "-"]
 
 
 class Agent:
@@ -113,6 +124,14 @@ class Agent:
 
     def wait_log(self, text, count=1):
         self.wait_until(f"'{text}' in the agent's log", lambda: self.log().count(text) >= count)
+
+    def exits_before(self, text):
+        """Waits until the log has the text, or the agent has failed."""
+        wait_for(f"'{text}' or an exit", lambda: self.process.poll() is not None or text in self.log())
+        if text in self.log():
+            return False
+        equal(self.wait_exit(), 5)
+        return True
 
     def catalog(self):
         """Returns the only cluster of `backup list`."""

@@ -241,6 +241,8 @@ TEST_CASE("the name of a destination has no secret") {
   const auto name = [](const char* text) { return Destination::open(text).value()->name(); };
   CHECK(name("rclone::s3,secret_access_key=x,endpoint='http://h:1':b/p") == "rclone::s3:b/p");
   CHECK(name("rclone:remote:a,b") == "rclone:remote:a,b");
+  CHECK(name("rclone:remote,pass='a'':b':c:d") == "rclone:remote:c:d");
+  CHECK(name("rclone:remote,pass='a:b") == "rclone:remote");
   CHECK(name("./a:b") == "./a:b");
   for (const char* text : {"", "s3://bucket", "remote:path", "rclone:path"})
     CHECK_FALSE(Destination::open(text).ok());
