@@ -107,6 +107,8 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   if (!changed.end()) *keys = count;
 
   plan.fingerprint = *copied;
+  plan.moment_revision = reader->revision();
+  plan.moment_time_ms = reader->time_ms();
   if (reader->changes() != 0) {
     const Result<uint32_t> checksum = changes.commit();
     if (!checksum) return checksum.status();
@@ -170,6 +172,8 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
                 {"revision", plan.revision}};
   if (plan.drops_users) document["drop_users"] = true;
   if (plan.if_new) document["if_new"] = true;
+  if (plan.moment_revision != 0)
+    document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
   const std::string changes = (dir / wire::kRestoreChangesName).string();
   if (plan.changes) {
     document["changes"] = {{"checksum", plan.changes->checksum},

@@ -32,15 +32,17 @@ struct RestorePlan {
   };
   std::optional<Changes> changes = {};
   bool if_new = false;  // the node may join an existing cluster instead
+  // Of several initial members, the one with the newest moment restores its files.
+  uint64_t moment_revision = 0, moment_time_ms = 0;
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no
 // changes, removes those of an earlier restore.
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan);
 
-// Calls reader->choose(), and writes all files for this moment.  Sets `fingerprint` and `changes`
-// of `plan`.  `key` is that of the backup.  Returns the number of keys, which is unknown if more
-// keys changed than restore::ChangedKeys can hold.
+// Calls reader->choose(), and writes all files for this moment.  Sets the fingerprint, the changes
+// and the moment of `plan`.  `key` is that of the backup.  Returns the number of keys, which is
+// unknown if more keys changed than restore::ChangedKeys can hold.
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
                                              const std::filesystem::path& dir, RestorePlan plan,
                                              Io& io);

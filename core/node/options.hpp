@@ -24,6 +24,7 @@ struct Options {
   // Set if the data directory holds a backup.  The node then creates no empty cluster.  It calls
   // this once instead, with the first configuration, and expects to be restarted.  May block.
   std::function<Status(const raft::Configuration&)> restore_cluster;
+  wire::BackupMoment backup;  // of that backup; see Bootstrap
   MembershipPolicy membership;
   // Describes a certificate that expires very soon, or returns "". Not set without TLS.
   std::function<std::string()> certificate_problem;

@@ -222,6 +222,27 @@ bool is_first_member(const ServerOptions& options) {
   return options.node.initial_members.front().name == options.name;
 }
 
+// Returns the moment that this node announces.  That of a manual restore on the first member is not
+// announced, because the operator may have chosen an old one.
+Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
+  if (!is_present(options.data_dir, wire::kRestorePlanName)) return wire::BackupMoment();
+  const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
+  std::ifstream in(path);
+  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  if (!plan.is_object()) return invalid(fmt::format("{} cannot be read: {}", path, kRestoreAgain));
+  if (is_first_member(options) && !plan.contains("if_new")) return wire::BackupMoment();
+  const auto number = [&](const char* name) -> uint64_t {
+    const nlohmann::json::json_pointer pointer(name);
+    return plan.contains(pointer) && plan[pointer].is_number_unsigned()
+               ? plan[pointer].get<uint64_t>()
+               : 0;
+  };
+  // The plans of earlier releases have no moment.
+  return wire::BackupMoment{
+      std::max({number("/moment/revision"), number("/changes/last"), uint64_t{1}}),
+      number("/moment/time_ms")};
+}
+
 Status holds_data(const std::string& what) {
   return {Code::kInvalid,
           fmt::format("the {} already contains data that is not from an earlier attempt to restore "
@@ -245,7 +266,10 @@ Status defer_restore(ServerOptions* options) {
     if (saved.ok()) options->on_restart_needed();
     return saved;
   };
-  // The other members never restore their files, so they need no key.
+  const Result<wire::BackupMoment> moment = read_moment(*options);
+  if (!moment) return moment.status();
+  options->node.backup = *moment;
+  // The other members need a key only if they turn out to have the newest backup.
   return is_first_member(*options) ? read_restore_header(*options).status() : Status();
 }
 

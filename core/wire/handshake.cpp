@@ -19,13 +19,14 @@ constexpr size_t kAddressBytesMin = 10;
 constexpr uint64_t kBootstrap = 1;
 constexpr uint64_t kMemberHashes = 4;
 constexpr uint64_t kHoldsLevel = 5;
+constexpr uint64_t kBackup = 6;
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
 }
 
 std::string encode_extension(const Handshake& handshake) {
-  std::string out, bootstrap, hashes;
+  std::string out, bootstrap, backup, hashes;
   Encoder e(&out);
   if (handshake.empty || handshake.initial_members != 0) {
     Encoder content(&bootstrap);
@@ -37,6 +38,13 @@ std::string encode_extension(const Handshake& handshake) {
   if (handshake.holds_level) {
     e.varint(kHoldsLevel);
     e.bytes(Bytes());
+  }
+  if (handshake.backup.revision != 0) {
+    Encoder content(&backup);
+    content.u64(handshake.backup.revision);
+    content.u64(handshake.backup.time_ms);
+    e.varint(kBackup);
+    e.bytes(backup);
   }
   for (uint64_t hash : handshake.member_hashes) Encoder(&hashes).u64(hash);
   if (hashes.empty()) return out;
@@ -56,6 +64,8 @@ void take_extension(Bytes extension, Handshake* handshake) {
       handshake->initial_members = content.u64();
     }
     if (tag == kHoldsLevel) handshake->holds_level = true;
+    if (tag == kBackup && content.remaining() >= 2 * sizeof(uint64_t))
+      handshake->backup = {content.u64(), content.u64()};
     while (tag == kMemberHashes && content.remaining() >= sizeof(uint64_t))
       handshake->member_hashes.push_back(content.u64());
   }

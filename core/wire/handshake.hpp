@@ -23,6 +23,13 @@ struct HandshakeMember {
   bool operator==(const HandshakeMember&) const = default;
 };
 
+// The state in the backup that an empty node holds for a restore.
+struct BackupMoment {
+  uint64_t revision = 0;  // 0: it has none, or it is not to be compared with others
+  uint64_t time_ms = 0;   // Unix time; 0: unknown
+  bool operator==(const BackupMoment&) const = default;
+};
+
 struct Handshake {
   ClusterId cluster{};
   uint64_t node = 0;
@@ -44,6 +51,7 @@ struct Handshake {
   uint64_t initial_members = 0;
   // Asks the leader not to raise the feature level automatically.  Older versions ignore it.
   bool holds_level = false;
+  BackupMoment backup;  // older versions omit it
   bool operator==(const Handshake&) const = default;
 };
 

@@ -44,12 +44,26 @@ Bootstrap::Bootstrap(const std::string& name, bool alone,
     if (std::none_of(initial_members.begin(), initial_members.end(), is_there))
       others_.push_back({"", address});
   }
+  members_ = initial_members;
   creator_ = initial_members.front().name;
   role_ = creator_ == name ? Role::kCreates : Role::kFollows;
 }
 
 uint64_t Bootstrap::list_hash() const {
   return has_backup_ ? with_backup(list_hash_) : list_hash_;
+}
+
+void Bootstrap::choose_creator(const Identity& self, const Contacts& contacts) {
+  uint64_t newest = 0;
+  for (const ListedNode& node : members_) {
+    const auto contact = contacts.find(provisional_id(node.address));
+    uint64_t revision = contact != contacts.end() ? contact->second.handshake.backup.revision : 0;
+    if (node.name == self.name) revision = self.backup.revision;
+    if (&node != &members_.front() && (newest == 0 || revision <= newest)) continue;
+    newest = revision;
+    creator_ = node.name;
+    role_ = creator_ == self.name ? Role::kCreates : Role::kFollows;
+  }
 }
 
 // Returns why this contact blocks the bootstrap, or "" if it is ready.
@@ -74,6 +88,13 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
   if (handshake.initial_members == with_backup(list_hash_)) {
     if (role_ == Role::kCreates && !has_backup_)
       return "has a backup to restore: restore it into this node, because it is the first one";
+    // One of the backups is from another cluster, or from an abandoned history.
+    if (role_ == Role::kCreates && self.backup.time_ms != 0 &&
+        handshake.backup.revision < self.backup.revision &&
+        handshake.backup.time_ms > self.backup.time_ms) {
+      return "has a backup with a lower revision but a later time: empty the directory of the node "
+             "with the wrong one, and restore again";
+    }
   } else if (handshake.initial_members != list_hash_) {
     return "has different initial_members, or lists them in a different order";
   }
@@ -101,6 +122,7 @@ Bootstrap::Decision Bootstrap::decide(const Identity& self, const Contacts& cont
       decision.ask_again.push_back(id);
   }
   if (role_ == Role::kJoins) return decision;
+  choose_creator(self, contacts);
   std::string problems;
   uint64_t oldest = UINT64_MAX, newest = 0;
   std::vector<MemberInfo> voters{{self.id, self.name, self.raft_address}};

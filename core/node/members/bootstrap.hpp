@@ -7,6 +7,10 @@
 // * all nodes in `peers` respond and do not belong to a cluster.
 // A new cluster is therefore never created next to surviving data or next to a peer's cluster.
 //
+// If the first node announces the moment of its backup, another node may have a newer one.  The
+// first of the nodes with the highest revision then takes its place.  A process never changes what
+// it announces, so all nodes agree on the creator.
+//
 // With `bootstrap`, a node creates a single-node cluster once every peer has responded and no peer
 // belongs to a cluster or is about to create one.
 #pragma once
@@ -69,12 +73,14 @@ class Bootstrap {
  private:
   enum class Role { kJoins, kFollows, kCreates, kCreatesAlone };
 
+  void choose_creator(const Identity& self, const Contacts& contacts);
   std::string problem_of(const Identity& self, bool is_peer, const Contact& contact,
                          uint64_t now_ms) const;
   std::string problem_at(const Identity& self, const ListedNode& node, const Contacts& contacts,
                          uint64_t now_ms) const;
 
   Role role_ = Role::kJoins;
+  std::vector<ListedNode> members_;
   std::string creator_;
   std::vector<ListedNode> others_;  // nodes that must also be ready
   uint64_t list_hash_ = 0;

@@ -26,6 +26,7 @@ Formation::Formation(Context& ctx, const PeerDirectory& peers, Dialer& dialer, V
       bootstrap_(ctx.identity().name, ctx.options().bootstrap, ctx.options().initial_members,
                  ctx.options().peers, ctx.options().restore_cluster != nullptr) {
   ctx_.mutable_identity().initial_members = bootstrap_.list_hash();
+  ctx_.mutable_identity().backup = ctx_.options().backup;
 }
 
 void Formation::tick(uint64_t now_ms) {

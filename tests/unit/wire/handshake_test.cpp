@@ -115,6 +115,17 @@ TEST_CASE("a hold of the feature level is a field that older versions skip") {
   CHECK(*decode_handshake(bytes) == holding);
 }
 
+TEST_CASE("the moment of a backup is a field that older versions skip") {
+  Handshake restoring = sample();
+  restoring.backup = {2, 3};
+  const std::string bytes = forged(sample(), [](std::string& b) {
+    b.pop_back();  // the empty extension
+    Encoder(&b).bytes(Bytes("\6\20\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0", 18));
+  });
+  CHECK(*encode_handshake(restoring) == bytes);
+  CHECK(*decode_handshake(bytes) == restoring);
+}
+
 TEST_CASE("trailing fields of a newer version are skipped") {
   std::string bytes = forged(with_versions(3, 4), [](std::string& b) {
     b.pop_back();  // the empty extension
