@@ -12,6 +12,7 @@
 #include <kvstore/sdk/text/base64.hpp>
 
 #include <fmt/format.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "child_process.hpp"
@@ -25,6 +26,8 @@ namespace {
 constexpr const char* kTrialProgram = "kvstore-server";
 constexpr std::chrono::milliseconds kTrialPollInterval{20};
 constexpr std::chrono::minutes kTrialCallTimeout{2};
+constexpr std::chrono::seconds kTrialSpaceInterval{1};
+constexpr size_t kTrialFreeBytesMin = 1 << 20;
 
 // A summary of a set of keys that does not depend on their order.
 struct KeyDigest {
@@ -111,6 +114,7 @@ class TrialServer {
   Status start(const std::string& key_file) {
     const std::filesystem::path password_file = dir_ / "password";
     std::error_code error;
+    if (log_.get() < 0) return backup::file_error("the log of the temporary server");
     if (!(std::ofstream(password_file) << password_ << std::flush))
       return backup::file_error(password_file);
     permissions(password_file, std::filesystem::perms::owner_read, error);
@@ -120,7 +124,7 @@ class TrialServer {
                                      "--bind-address=127.0.0.1:0",
                                      "--http-address=127.0.0.1:0",
                                      "--data-dir=" + data_dir().string(),
-                                     "--log-file=" + (dir_ / "log").string(),
+                                     "--log-file=" + log_path(),
                                      "--set=limits.disk_reserve_bytes=0",
                                      "--set=encryption.key=env:VERIFY_KEY",
                                      "--set=auth.required=true",
@@ -145,27 +149,40 @@ class TrialServer {
     options.user = "root";
     options.password = password_;
     for (options.servers.clear(); options.servers.empty();) {
-      if (DelayedSignals::has_arrived()) return Status(Code::kCancelled, "interrupted");
-      if (const std::optional<int> code = process_.reap())
-        return Status(Code::kIo, fmt::format("{} exited with status {}", kTrialProgram, *code));
-      std::this_thread::sleep_for(kTrialPollInterval);
+      if (Status s = pause(); !s.ok()) return s;
       if (std::string address = http_address(); !address.empty()) options.servers = {address};
     }
     auto made = client::Client::create(options);
     if (!made) return Status(Code::kInternal, made.error().message);
     // The server turns auth on shortly after it has started.
     const auto deadline = std::chrono::steady_clock::now() + kTrialCallTimeout;
-    while (!DelayedSignals::has_arrived() && !made->token() &&
-           std::chrono::steady_clock::now() < deadline)
-      std::this_thread::sleep_for(kTrialPollInterval);
+    while (!made->token() && std::chrono::steady_clock::now() < deadline) {
+      if (Status s = pause(); !s.ok()) return s;
+    }
     return std::move(*made);
   }
 
  private:
+  // Waits briefly.  Fails if further waiting is pointless.
+  Status pause() {
+    if (DelayedSignals::has_arrived()) return Status(Code::kCancelled, "interrupted");
+    if (const std::optional<int> code = process_.reap())
+      return Status(Code::kIo, fmt::format("{} exited with status {}", kTrialProgram, *code));
+    std::this_thread::sleep_for(kTrialPollInterval);
+    const auto now = std::chrono::steady_clock::now();
+    if (now < space_checked_ + kTrialSpaceInterval) return Status();
+    space_checked_ = now;
+    // On a full disk, the server waits for space.  Only a write also detects a quota.
+    Result<backup::ScratchFile> probe = backup::ScratchFile::create();
+    return probe ? probe->append(std::string(kTrialFreeBytesMin, 'x')) : probe.status();
+  }
+
+  std::string log_path() const { return fmt::format("/proc/self/fd/{}", log_.get()); }
+
   // Returns the address in the server's "ready" line, or "" if there is none yet.
   std::string http_address() const {
     constexpr std::string_view kBefore = " address=";
-    std::ifstream log(dir_ / "log");
+    std::ifstream log(log_path());
     for (std::string line; std::getline(log, line) && !log.eof();) {
       const size_t at = line.find(kBefore);
       if (at == std::string::npos || line.find("ready api=") == std::string::npos) continue;
@@ -177,6 +194,9 @@ class TrialServer {
 
   const std::filesystem::path dir_;
   const std::string password_ = random_secret();
+  // The server inherits it.  It is in memory, so that a full disk cannot drop the "ready" line.
+  const backup::Descriptor log_{::memfd_create("log", 0)};
+  std::chrono::steady_clock::time_point space_checked_ = std::chrono::steady_clock::now();
   ChildProcess process_;
 };
 
