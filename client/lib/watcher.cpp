@@ -54,6 +54,8 @@ Result<WatchEnd> Watcher::run() {
     const Exchange exchange = connect(connection);
     if (received_data_) backoff = kReconnectDelayFirst;
     if (!handle_exchange(exchange, connection.endpoint())) break;
+    if (received_data_ && !options_.reconnects)
+      return Error{ErrorKind::kUnreachable, "disconnected", "the watch has ended" + notes_};
   }
   return *result_;
 }

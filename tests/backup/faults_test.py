@@ -12,13 +12,11 @@ import shutil
 import signal
 import socket
 import socketserver
-import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
 
-from agent import CALM, Agent, call, client, put, read_change_file
+from agent import CALM, Agent, call, client, put, read_change_file, with_small_disks
 from checks import check_complete, recorded, status
 from harness import MIB, Cluster, equal
 
@@ -30,7 +28,8 @@ path=${2#remote:}
 . "$(dirname "$0")/hook"
 eval "$HOOK"
 case $operation in
-  lsf) [ -d "$path" ] || exit 3; find "$path" -ignore_readdir_race -type f -printf '%s;%P\\n' ;;
+  lsf) [ -e "$path" ] || exit 3; [ -d "$path" ] && name=%P || name=%f
+       find "$path" -ignore_readdir_race -type f -printf "%s;$name\\n" ;;
   rcat) mkdir -p "${path%/*}"; cat > "$path" ;;
   cat) cat "$path" ;;
   moveto) mv "$path" "${3#remote:}" ;;
@@ -224,6 +223,63 @@ def test_cluster_that_returns_to_an_earlier_state():
                 assert "has returned to an earlier state" in agent.log(), agent.log()
 
 
+def test_earlier_state_whose_revision_has_passed_the_backup():
+    for case in ("stopped", "running", "only a base", "compacted"):
+        with Cluster(settings=CALM | {"limits.disk_reserve_bytes": 0}) as cluster:
+            node, image = cluster[0], cluster.dir / "image"
+            node.stop()
+            shutil.copytree(node.data_dir, image)
+            node.restart()
+            put(node, "lost", "v")
+            with Agent(cluster, cluster.dir / "to", changes="1h" if case == "only a base" else "100ms") as agent:
+                agent.wait_log("stored a base")
+                if case == "only a base":
+                    agent.kill()
+                else:
+                    agent.wait_saved(put(node, "lost", "again"))
+                    agent.process.send_signal(signal.SIGSTOP) if case == "running" else agent.stop()
+                last = put(node, "unsaved", "v")
+                node.stop()
+                shutil.rmtree(node.data_dir)
+                image.rename(node.data_dir)
+                node.restart()
+                while (revision := put(node, "new", "v")) < last + 2:
+                    continue
+                if case == "compacted":
+                    call(node, "POST", "/admin/compact", {"revision": revision})
+                agent.process.send_signal(signal.SIGCONT) if case == "running" else agent.start()
+                if case in ("stopped", "running"):
+                    equal(agent.wait_exit(), 5)
+                    assert "has returned to an earlier state" in agent.log(), agent.log()
+                else:
+                    agent.wait_log("gap: revision")
+                    agent.wait_saved(revision)
+            for period in agent.catalog()["periods"]:
+                lines = client("backup", "export", "--from", agent.destination, "--revision", period["last_revision"])
+                assert ('"lost"' in lines) != ('"new"' in lines), (case, lines)
+            assert not [change for change in recorded(agent) if change.key == b"new"], case
+
+
+def test_standby_replaces_an_agent_that_cannot_store():
+    for hook in ("[ $operation = rcat ] && exit 1", "[[ $path == *.changes.* ]] && exec sleep 1000",
+                 "[[ $path == *.snapshot.* ]] && exit 1"):
+        with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster, "--base", "1s") as first:
+            first.wait_until("a change file", lambda: list(first.destination.glob("*/*.changes")))
+            first.wait_saved()
+            first.hook(hook)
+            revision = put(cluster[0], "k", "v")
+            with Agent(cluster, first.destination) as second:
+                second.wait_log("stored a base")
+                first.wait_log("standing by")
+                second.wait_saved(revision)
+                first.hook("exit 1")  # a standby that cannot take over keeps trying
+            first.wait_log("cannot read the backups")
+            first.hook("")
+            first.wait_saved(put(cluster[0], "k", "again"))
+            first.stop()
+            check_complete(first, may_overlap=True)
+
+
 def test_standby_and_paused_holder():
     with Cluster(settings=CALM) as cluster:
         node, to = cluster[0], cluster.dir / "to"
@@ -285,14 +341,9 @@ def test_destination_that_damages_files():
 
 def test_full_disks():
     """The destination and TMPDIR are small file systems in the agent's own mount namespace."""
-    unshare = ["unshare", "--map-root-user", "--mount"]
-    if subprocess.run([*unshare, "true"]).returncode != 0:
-        print("skipped: user namespaces are forbidden")
-        sys.exit(77)
     with Cluster(settings=CALM) as cluster:
         node, to, tmp = cluster[0], cluster.dir / "to", cluster.dir / "tmp"
-        mounts = f'mkdir {to} {tmp}; mount -t tmpfs -o size=1m x {to}; mount -t tmpfs -o size=1m x {tmp}'
-        wrapper = [*unshare, "sh", "-ec", mounts + '; exec "$@"', "-"]
+        wrapper = with_small_disks("1m", to, tmp)
         with Agent(cluster, to, wrapper=wrapper, env={"TMPDIR": str(tmp)}) as agent:
             agent.wait_log("stored a base")
             inside = lambda path: Path(f"/proc/{agent.process.pid}/root{path}")

@@ -138,8 +138,8 @@ def test_changes_of_users_and_namespaces():
             prompt.wait_log(reason)
             call(node, "PUT", "/namespaces/app", {"keys_max": 5})
             prompt.wait_log(reason, 2)
-            bounded.wait_saved(put(node, "app1", "v"))
-        equal(len(bounded.catalog()["bases"]), 1)
+            equal(len(bounded.wait_saved(put(node, "app1", "v"))["bases"]), 1)
+        equal(len(bounded.catalog()["bases"]), 2)  # the stop ends the delay
         equal(len(prompt.catalog()["bases"]), 3)
         newest = (prompt.destination / prompt.catalog()["bases"][-1]["path"]).read_bytes()
         assert b"auth/role/app" in newest and b"ns/app" in newest
@@ -195,6 +195,9 @@ def test_tls_least_privileges_and_encryption():
         assert ", encrypted," in agent.log()
         keyless = agent_with(read, write)
         assert keyless.start().wait_exit() != 0 and "pass --key-file" in keyless.log(), keyless.log()
+        for base in (path for path in sealed if path.suffix == ".snapshot"):
+            base.unlink()  # as if the agent with the key had stored only changes so far
+        assert keyless.start().wait_exit() != 0 and keyless.log().count("pass --key-file") == 2
         assert "--tls" in client("backup", "run", "--to", agent.destination, "--server",
                                  f"127.0.0.1:{cluster[0].http_port}", code=5)
 

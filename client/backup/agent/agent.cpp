@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "backup/agent/base_taker.hpp"
+#include "backup/agent/history_check.hpp"
 #include "backup/agent/metrics_server.hpp"
 #include "backup/agent/recorder.hpp"
 #include "backup/store.hpp"
@@ -16,26 +17,51 @@ using Failure = std::optional<client::Error>;
 
 // The time for storing the remaining changes at the end.
 constexpr std::chrono::seconds kFlushTimeout{30};
+// The time for the last base.  The sum must be below TimeoutStopSec of the service.
+constexpr std::chrono::seconds kLastBaseTimeout{20};
 
 client::Error local_error(std::string message) {
   return {client::ErrorKind::kRefused, "local_failure", std::move(message)};
 }
 
-// Returns "HOST to DESTINATION" for the value of a status key.
-std::string describe_holder(const std::string& value) {
-  nlohmann::json status = nlohmann::json::parse(value, nullptr, false);
-  if (!status.is_object()) return "an unknown host";
-  return fmt::format("{} to {}", status["host"].dump(), status["destination"].dump());
+// The fields of another agent's status key.
+struct HolderStatus {
+  explicit HolderStatus(const std::string& value) {
+    nlohmann::json status = nlohmann::json::parse(value, nullptr, false);
+    if (!status.is_object()) return;
+    if (status["host"].is_string() && status["destination"].is_string())
+      place = fmt::format("{} to {}", status["host"].dump(), status["destination"].dump());
+    if (status["base_time_ms"].is_number_unsigned()) base_time_ms = status["base_time_ms"];
+  }
+
+  std::string place = "an unknown host";
+  uint64_t base_time_ms = 0;
+};
+
+// Reads the beginning of the newest file that is not damaged there.
+template <typename File>
+Result<bool> is_encrypted(Destination& destination, const Catalog& catalog,
+                          const std::vector<File>& files) {
+  for (auto file = files.rbegin(); file != files.rend(); ++file) {
+    seal::FileReader reader(nullptr, kKeyOption);
+    bool is_plain = false;
+    const auto stop = [&](Bytes start) {
+      is_plain = start == "KVSFILE\n" || start == "KVSCHNG\n";
+      return Status(Code::kEnd);
+    };
+    Status fed;
+    const Status read = destination.read(
+        catalog.path_of(*file), [&](Bytes piece) { return fed = reader.feed(piece, stop); });
+    if (fed.ok() && !read.ok()) return read;
+    if (is_plain || fed.code() == Code::kInvalid) return !is_plain;
+  }
+  return false;
 }
 
-// Reads only the beginning of the file.  Returns false if it cannot be read.
-bool is_encrypted(Destination& destination, const std::string& path) {
-  seal::FileReader reader(nullptr, "--key-file");
-  const auto stop = [](Bytes) { return Status(Code::kCancelled, "the file is not encrypted"); };
-  Status fed;
-  static_cast<void>(
-      destination.read(path, [&](Bytes piece) { return fed = reader.feed(piece, stop); }));
-  return fed.code() == Code::kInvalid;
+// An agent with a key may have stored either kind of file first.
+Result<bool> is_encrypted(Destination& destination, const Catalog& catalog) {
+  Result<bool> base = is_encrypted(destination, catalog, catalog.bases);
+  return base && !*base ? is_encrypted(destination, catalog, catalog.changes) : base;
 }
 
 // The threads of an active agent.
@@ -67,7 +93,13 @@ class Agent {
   void stand_by(const client::Item& holder);
   // `mod_revision` is that of the status key, or 0 if it does not exist.
   client::Result<client::PutResult> write_status(uint64_t mod_revision);
+  void release_key();
   Failure start_writers(const std::string& cluster);
+  Failure fail_to_start(const Status& why);
+  // Returns the revision after which the changes must be recorded.  Fails if the stored files are
+  // from another history.  Leaves a gap after them if they may be.
+  client::Result<uint64_t> resume_revision(Session& session, const Catalog& catalog);
+  Failure store_remaining();
   void stop_writers();
 
   const AgentOptions& options_;
@@ -77,10 +109,13 @@ class Agent {
   uint64_t lease_ = 0;
   uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
   uint64_t status_revision_ = 0;  // of this agent's last write
+  bool has_started_ = false;      // it has been active or a standby
+  size_t start_attempts_ = 0;
   std::optional<Writers> writers_;
 };
 
 Failure Agent::tick() {
+  if (Failure fatal = monitor_.fatal_error()) return fatal;
   const auto current = read_current(client_, key_);
   if (!current) {
     if (current.error().code == "wrong_cluster" && options_.client.cluster.empty())
@@ -92,13 +127,20 @@ Failure Agent::tick() {
   // This happens if the cluster is started from a copy of its disks.  It then reuses revisions.
   if ((items.empty() ? current->revision : items.front().mod_revision) < status_revision_) {
     stop_writers();
-    return local_error(fmt::format(
-        "the cluster has returned to an earlier state, and has lost revision {}: move {}/{} away, "
-        "because its files are from another history",
-        status_revision_, destination_, current->info.cluster));
+    return other_history(destination_, current->info.cluster, status_revision_);
   }
+  const bool is_stalled = writers_ && writers_->session->is_stalled();
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
-    stand_by(items.front());
+    // The other agent may fail too, and the waiting changes may no longer be in the history.
+    if (!is_stalled || HolderStatus(items.front().value).base_time_ms > monitor_.base_time_ms) {
+      stand_by(items.front());
+      return std::nullopt;
+    }
+  }
+  if (is_stalled) {
+    if (lease_ != 0) monitor_.log("the files are not being stored: a standby may take over");
+    release_key();
+    writers_->recorder.check_progress(current->revision);
     return std::nullopt;
   }
   const auto written = write_status(items.empty() ? 0 : items.front().mod_revision);
@@ -113,7 +155,9 @@ Failure Agent::tick() {
   }
   const Failure failure = start_writers(current->info.cluster);
   // The status can now report the stored files.
-  return writers_ ? tick() : failure;
+  if (writers_) return tick();
+  release_key();
+  return failure;
 }
 
 Failure Agent::follow_new_cluster(const client::Error& error) {
@@ -129,11 +173,12 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 
 void Agent::stand_by(const client::Item& holder) {
   stop_writers();
+  has_started_ = true;
   if (std::exchange(holder_lease_, holder.lease) == holder.lease) return;
   monitor_.log(
       fmt::format("standing by: another agent writes the backup '{}' from {}. For a second "
                   "backup, use another --name",
-                  options_.name, describe_holder(holder.value)));
+                  options_.name, HolderStatus(holder.value).place));
 }
 
 client::Result<client::PutResult> Agent::write_status(uint64_t mod_revision) {
@@ -152,20 +197,65 @@ client::Result<client::PutResult> Agent::write_status(uint64_t mod_revision) {
   return client_.put(key_, monitor_.status_json(destination_), unchanged, {.lease = lease_});
 }
 
+// A standby can then take over at once.  If this fails, the lease expires.
+void Agent::release_key() {
+  if (lease_ != 0) static_cast<void>(client_.revoke_lease(std::exchange(lease_, 0)));
+}
+
+// At the first start, the cause is probably a wrong setting.
+Failure Agent::fail_to_start(const Status& why) {
+  if (!has_started_) return local_error(why.message());
+  monitor_.log_failure("read the backups", why.message());
+  return std::nullopt;
+}
+
+client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog& catalog) {
+  // Read this after the listing, so that no stored file can have a later revision.
+  const auto current = read_current(client_);
+  if (!current) return current.error();
+  const uint64_t stored = monitor_.stored_revision, base = monitor_.base_revision;
+  const uint64_t newest = std::max(stored, base);
+  if (newest > current->revision) {
+    return local_error(fmt::format(
+        "{}/{} has files up to revision {}, but the cluster is only at revision {}: they are from "
+        "another history, so move that folder away",
+        destination_, session.cluster, newest, current->revision));
+  }
+  const size_t server = start_attempts_++;
+  client::Result<History> changes = History::kUnknown;
+  if (stored != 0)
+    changes =
+        compare_history(session, server, std::ranges::max(catalog.changes, {}, &ChangeFile::last));
+  if (!changes) return changes.error();
+  if (*changes == History::kOther) return other_history(destination_, session.cluster, stored);
+  const auto all = base > stored ? compare_history(session, server, catalog.bases.back()) : changes;
+  if (!all) return all.error();
+
+  const Result<Chain> chain = catalog.newest_chain();
+  if (*all != History::kSame || !chain || chain->last_revision() < stored)
+    session.require_base(current->revision);
+  const uint64_t revision = *all != History::kSame       ? current->revision
+                            : *changes == History::kSame ? stored
+                                                         : base;
+  if (const uint64_t end = stored != 0 ? stored : base; end != 0 && end < revision) {
+    ++monitor_.gaps;
+    monitor_.log(
+        fmt::format("gap: revision {} cannot be found in the history of the cluster (history.*), "
+                    "so the changes continue after {}",
+                    end, revision));
+  }
+  return revision;
+}
+
 Failure Agent::start_writers(const std::string& cluster) {
   auto session = std::make_unique<Session>(options_, monitor_, cluster);
   const Result<Contents> contents = read_contents(*session->destination);
-  if (!contents) return local_error(contents.status().message());
-  // Read this after the listing, so that no stored file can have a later revision.
-  const auto current = read_current(client_);
-  if (!current) {
-    monitor_.log_failure("read the revision", current.error());
-    return monitor_.fatal_error();
-  }
+  if (!contents) return fail_to_start(contents.status());
   const Catalog catalog = contents->of(cluster);
-  const BaseFile base = catalog.bases.empty() ? BaseFile() : catalog.bases.back();
-  if (!options_.key && !catalog.bases.empty() &&
-      is_encrypted(*session->destination, catalog.path_of(base))) {
+  const Result<bool> needs_key =
+      options_.key ? false : is_encrypted(*session->destination, catalog);
+  if (!needs_key) return fail_to_start(needs_key.status());
+  if (*needs_key) {
     return local_error(
         fmt::format("the backups in {}/{} are encrypted: pass --key-file, or use another "
                     "destination for backups without encryption",
@@ -173,23 +263,21 @@ Failure Agent::start_writers(const std::string& cluster) {
   }
   uint64_t stored = 0;
   for (const ChangeFile& file : catalog.changes) stored = std::max(stored, file.last);
-  if (std::max(stored, base.revision) > current->revision) {
-    return local_error(fmt::format(
-        "{}/{} has files up to revision {}, but the cluster is only at revision {}: they are from "
-        "another history, so move that folder away",
-        destination_, cluster, std::max(stored, base.revision), current->revision));
-  }
   const Result<Chain> chain = catalog.newest_chain();
-  monitor_.set_base(base);
+  monitor_.set_base(chain ? chain->base : BaseFile());
   monitor_.stored_revision = stored;
   monitor_.changes_time_ms = chain ? chain->last_time_ms() : 0;
-  if (!chain || chain->last_revision() < stored) session->require_base(current->revision);
-  const uint64_t revision = stored != 0 ? stored : chain ? base.revision : current->revision;
+  const client::Result<uint64_t> revision = resume_revision(*session, catalog);
+  if (!revision) {
+    if (revision.error().code == "local_failure") return revision.error();
+    monitor_.log_failure("compare the backups with the cluster", revision.error());
+    return monitor_.fatal_error();
+  }
   monitor_.log(fmt::format("writing backups to {}/{}, {}, with the changes after revision {}",
                            destination_, cluster, options_.key ? "encrypted" : "NOT encrypted",
-                           revision));
-  writers_.emplace(std::move(session), revision);
-  monitor_.is_active = true;
+                           *revision));
+  writers_.emplace(std::move(session), *revision);
+  monitor_.is_active = has_started_ = true;
   holder_lease_ = 0;
   return std::nullopt;
 }
@@ -199,18 +287,30 @@ void Agent::stop_writers() {
   writers_.reset();
 }
 
-Failure Agent::finish() {
-  Failure failure;
-  if (writers_ && !monitor_.fatal_error()) {
-    const auto current = read_current(client_);
-    monitor_.log("stopping: storing the remaining changes");
-    if (!writers_->recorder.flush(current ? current->revision : 0, Clock::now() + kFlushTimeout))
-      failure = local_error("stopped before the last changes were stored: start the agent again");
+Failure Agent::store_remaining() {
+  const auto current = read_current(client_);
+  const uint64_t revision = current ? current->revision : 0;
+  monitor_.log("stopping: storing the remaining changes");
+  if (!writers_->recorder.flush(revision, Clock::now() + kFlushTimeout))
+    return local_error("stopped before the last changes were stored: start the agent again");
+  const Clock::time_point deadline = Clock::now() + kLastBaseTimeout;
+  if (current ? !writers_->bases.finish(deadline) : writers_->bases.has_unsaved_settings()) {
+    return local_error(
+        "stopped before a base with the current users, roles and namespaces was stored: start the "
+        "agent again");
   }
+  // The next agent can compare changes with the history more exactly than a base.
+  if (current && monitor_.base_revision > revision)
+    writers_->recorder.flush(monitor_.base_revision, deadline);
+  return std::nullopt;
+}
+
+Failure Agent::finish() {
+  const Failure failure = writers_ && !monitor_.fatal_error() ? store_remaining() : std::nullopt;
   stop_writers();
-  // A standby can then take over at once.  Otherwise the lease expires.
-  if (lease_ != 0) static_cast<void>(client_.revoke_lease(lease_));
-  return failure;
+  release_key();
+  const Failure fatal = monitor_.fatal_error();
+  return fatal ? fatal : failure;
 }
 
 }  // namespace

@@ -53,13 +53,28 @@ BaseTaker::~BaseTaker() {
   thread_.join();
 }
 
+bool BaseTaker::finish(Clock::time_point deadline) {
+  const std::future<void> finished = finished_.get_future();
+  must_finish_ = true;
+  session_.notify();
+  return finished.wait_until(deadline) == std::future_status::ready;
+}
+
 void BaseTaker::run() {
   const std::chrono::milliseconds tick = tick_of(session_.options);
+  const auto begins_to_finish = [this] { return must_finish_ && !is_last_step_; };
+  const auto has_work = [&] { return begins_to_finish() || session_.is_base_required(); };
   for (size_t server = 0; !session_.is_stopped(); ++server) {
+    is_last_step_ = must_finish_;
     auto client = session_.connect(server);
     if (!client) session_.monitor.log_failure("take a base", client.error());
-    while (client && step(*client) && session_.sleep(tick, /*wakes_at_gap=*/true)) continue;
-    session_.sleep(pause_ticks_ * tick);
+    while (client && step(*client)) {
+      session_.base_delay.end();
+      if (is_last_step_) return finished_.set_value();
+      if (!session_.sleep(tick, has_work)) return;
+      is_last_step_ = must_finish_;
+    }
+    session_.sleep(pause_ticks_ * tick, begins_to_finish);
   }
 }
 
@@ -71,16 +86,21 @@ bool BaseTaker::step(client::Client& client) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
     return false;
   }
+  has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
   if (reason == nullptr) return true;
   const Clock::time_point began = Clock::now();
   const bool is_stored = take_base(client, reason);
   // A failed attempt may have downloaded the whole state, so the pauses grow.
   pause_ticks_ = is_stored ? 1 : std::min(2 * pause_ticks_, kIdleIntervals);
-  if (!is_stored) return false;
+  if (!is_stored) {
+    session_.base_delay.begin();
+    return false;
+  }
   last_base_ = began;
   base_settings_ = *settings;
-  check_catalog();
+  has_unsaved_settings_ = false;
+  if (!is_last_step_) check_catalog();
   return true;
 }
 
@@ -88,13 +108,15 @@ const char* BaseTaker::reason_for_base(const std::string& settings) const {
   if (!last_base_) return "start";
   if (session_.is_base_required()) return "gap";
   const Clock::duration age = Clock::now() - *last_base_;
-  if (age >= session_.options.base_interval) return "schedule";
-  if (settings == base_settings_ || age < session_.options.base_interval_min) return nullptr;
+  if (age >= session_.options.base_interval && !is_last_step_) return "schedule";
+  const bool is_early = age < session_.options.base_interval_min && !is_last_step_;
+  if (settings == base_settings_ || is_early) return nullptr;
   return "users, roles or namespaces changed";
 }
 
 bool BaseTaker::take_base(client::Client& client, const char* reason) {
   Monitor& monitor = session_.monitor;
+  const uint64_t stored = std::max(monitor.stored_revision.load(), monitor.base_revision.load());
   std::optional<BaseDownload> download;
   Status status;
   const auto saved = client.save_snapshot({}, [&](uint64_t offset, Bytes bytes) {
@@ -116,7 +138,10 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
   if (status.ok()) {
     const wire::SnapshotFileHeader& header = *download->reader.header();
     base = {header.revision, header.created_ms, download->file.bytes()};
-    status = session_.destination->put(session_.cluster + "/" + base.name(), download->file);
+    // The other threads may not have noticed yet that the cluster was started from old disks.
+    status = base.revision < stored
+                 ? corrupt("it is older than the stored files")
+                 : session_.destination->put(session_.cluster + "/" + base.name(), download->file);
   }
   if (!status.ok()) {
     if (!session_.is_stopped()) monitor.log_failure("store a base", status.message());

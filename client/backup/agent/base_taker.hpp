@@ -1,6 +1,7 @@
 // Takes base snapshots, and prunes the destination.
 #pragma once
 
+#include <future>
 #include <thread>
 
 #include "backup/agent/session.hpp"
@@ -11,12 +12,19 @@ namespace kvstore::backup {
 // - at the start, because the key, the users or the stored files may have changed meanwhile;
 // - at once after a gap;
 // - at each interval;
-// - after a change of users, roles or namespaces, because a watch does not report these.
+// - after a change of users, roles or namespaces, because a watch does not report these.  Such a
+//   base is delayed by base_interval_min, but not beyond finish().
 class BaseTaker {
  public:
   explicit BaseTaker(Session& session) : session_(session), thread_([this] { run(); }) {}
   // Stops the session.
   ~BaseTaker();
+
+  // Takes a last base, unless the newest one is up to date.  Returns false if that is not done at
+  // `deadline`.  Call it at most once.
+  bool finish(Clock::time_point deadline);
+  // Returns true if a change of users, roles or namespaces was seen that no base has.
+  bool has_unsaved_settings() const { return has_unsaved_settings_; }
 
  private:
   void run();
@@ -33,6 +41,9 @@ class BaseTaker {
   std::string base_settings_;  // as read before the last base
   Clock::time_point next_check_;
   int pause_ticks_ = 1;  // after a failure
+  std::atomic<bool> has_unsaved_settings_{false}, must_finish_{false};
+  bool is_last_step_ = false;  // the current step began after finish()
+  std::promise<void> finished_;
   std::thread thread_;
 };
 

@@ -8,8 +8,9 @@
 
 namespace kvstore::backup {
 
-// Asks for each lease once.  If many are new, it lists all leases instead, so that the round trips
-// do not limit the rate of changes.  Use a new object from time to time, because ids can be reused.
+// A lease can end and its id can be granted again at any time, so a response is used only for the
+// revisions that existed before it.  If these use many leases, it lists all leases instead, so that
+// the round trips do not limit the rate of changes.
 class LeaseTtls {
  public:
   // Returns 0 if the lease has ended.  `revision` is that of the put that uses it.
@@ -17,8 +18,9 @@ class LeaseTtls {
 
  private:
   std::unordered_map<uint64_t, uint64_t> known_;
-  uint64_t listed_revision_ = 0;  // the list had all live leases that were used up to this revision
-  size_t requests_ = 0;           // since the last list
+  uint64_t known_revision_ = 0;  // known_ applies up to this revision
+  bool has_all_ = false;         // known_ is from a list
+  size_t listed_ = 0;            // the size of the last list
 };
 
 }  // namespace kvstore::backup

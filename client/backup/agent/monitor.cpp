@@ -28,9 +28,12 @@ void Monitor::log_failure(const std::string& action, const client::Error& error)
   if (error.kind != kUnauthenticated && error.kind != kPermissionDenied &&
       error.code != "tls_required")
     return log_failure(action, error.message);
+  set_fatal_error({error.kind, error.code, fmt::format("cannot {}: {}", action, error.message)});
+}
+
+void Monitor::set_fatal_error(client::Error error) {
   const std::lock_guard lock(mutex_);
-  fatal_error_ =
-      client::Error{error.kind, error.code, fmt::format("cannot {}: {}", action, error.message)};
+  fatal_error_ = std::move(error);
 }
 
 std::optional<client::Error> Monitor::fatal_error() {

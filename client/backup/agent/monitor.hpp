@@ -17,6 +17,7 @@ class Monitor {
   void log_failure(const std::string& action, const std::string& reason);
   // Like log_failure(), but an error that repeating cannot fix is kept for fatal_error() instead.
   void log_failure(const std::string& action, const client::Error& error);
+  void set_fatal_error(client::Error error);
   std::optional<client::Error> fatal_error();
 
   void set_base(const BaseFile& base);

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "backup/agent/history_check.hpp"
+
 namespace kvstore::backup {
 namespace {
 
@@ -13,6 +15,10 @@ const client::Error kWatchEnded{client::ErrorKind::kCancelled, "cancelled", "the
 
 // The code of an error for a value that no attempt will read.
 constexpr const char* kUnreadable = "unreadable_value";
+
+constexpr const char* kCompacted =
+    "revisions were compacted before they were read, so let the servers keep more history "
+    "(history.*)";
 
 // A watch omits values above 1 MiB.
 std::optional<client::Error> read_large_value(client::Client& client, const client::Change& change,
@@ -88,23 +94,36 @@ void Recorder::run_watches() {
   for (size_t server = 0; !session_.is_stopped(); ++server) {
     auto watcher = session_.connect(server), reader = session_.connect(server);
     Failure failure = !watcher ? watcher.error() : !reader ? reader.error() : Failure();
+    if (!failure) failure = check_history(server, *reader);
     if (!failure) failure = watch(*watcher, *reader);
     if (failure && failure->code == kUnreadable) {
       failure = skip_gap(*reader, failure->message);
     } else if (failure && failure->code == "compacted") {
-      failure = skip_gap(*reader,
-                         "revisions were compacted before they were read, so let the servers keep "
-                         "more history (history.*)");
+      failure = skip_gap(*reader, kCompacted);
     }
-    if (!failure) continue;
+    if (!failure || failure->code == "disconnected") continue;
+    if (failure->code == "io") session_.changes_delay.begin();
     monitor_.log_failure("record the changes", *failure);
     session_.sleep(tick_of(session_.options));
   }
 }
 
+Recorder::Failure Recorder::check_history(size_t server, client::Client& reader) {
+  if (!last_seen_) return std::nullopt;
+  const client::Result<History> history = compare_history(session_, server, *last_seen_);
+  if (!history) return history.error();
+  if (*history == History::kSame) return std::nullopt;
+  if (*history == History::kUnknown) return skip_gap(reader, kCompacted);
+  monitor_.set_fatal_error(
+      other_history(session_.destination->name(), session_.cluster, last_seen_->last));
+  session_.stop();
+  return kWatchEnded;
+}
+
 Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reader) {
   client::WatchOptions options;
   options.with_origin = true;
+  options.reconnects = false;
   options.on_progress = [this](uint64_t revision) {
     const Lock lock(mutex_);
     if (watch_cancel_.is_cancelled() || is_in_revision_) return;
@@ -120,6 +139,7 @@ Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reade
   lock.unlock();
   Failure failure;
   const auto end = watcher.watch(options, [&](const client::Change& change) {
+    if (change.time_ms != 0) last_seen_ = {change.revision, change.revision, change.time_ms};
     failure = record(reader, change);
     return !failure;
   });
@@ -153,10 +173,6 @@ Recorder::Failure Recorder::record(client::Client& reader, const client::Change&
     out.value = large_value;
   }
   if (item.lease != 0) {
-    if (Clock::now() >= leases_expire_) {
-      leases_ = {};
-      leases_expire_ = Clock::now() + patience_of(session_.options);
-    }
     const auto ttl_ms = leases_.ttl_ms(reader, item.lease, change.revision);
     if (!ttl_ms) return ttl_ms.error();
     out.ttl_ms = *ttl_ms;
@@ -211,6 +227,7 @@ Recorder::Failure Recorder::skip_gap(client::Client& reader, const std::string& 
   monitor_.log(fmt::format("gap: {}; the changes end at revision {}, and continue after {}", reason,
                            missing - 1, revision));
   session_.require_base(revision);
+  last_seen_.reset();
   lock.lock();
   first_ = revision + 1;
   discard_file();
@@ -235,6 +252,7 @@ void Recorder::close_file() {
     first_ = position_ + 1;
   } else {
     monitor_.log_failure("record the changes", file.status().message());
+    session_.changes_delay.begin();
     watch_cancel_.cancel();
   }
   discard_file();
@@ -277,9 +295,11 @@ void Recorder::run_uploads() {
 
 void Recorder::upload(const ClosedFile& closed) {
   const std::string path = session_.cluster + "/" + closed.file.name();
+  session_.changes_delay.begin();
   do {
     const Status status = session_.destination->put(path, closed.writer->file());
     if (status.ok()) {
+      session_.changes_delay.end();
       monitor_.stored_revision = closed.file.last;
       if (!session_.is_base_required()) monitor_.changes_time_ms = closed.file.time_ms;
       return;

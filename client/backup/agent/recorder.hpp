@@ -13,6 +13,8 @@ namespace kvstore::backup {
 // stores it.  While the destination is slow, the open file grows.  When it is full, the watch
 // waits, and the changes stay in the history of the cluster.
 //
+// Before each new connection of the watch, the history of the cluster is checked.
+//
 // After any failure in the middle of a revision, the open file is discarded and read again.
 class Recorder {
  public:
@@ -37,6 +39,7 @@ class Recorder {
   };
 
   void run_watches();
+  Failure check_history(size_t server, client::Client& reader);
   Failure watch(client::Client& watcher, client::Client& reader);
   Failure record(client::Client& reader, const client::Change& change);
   Failure append(const Change& change, bool more);
@@ -57,7 +60,7 @@ class Recorder {
 
   // Watch thread only.
   LeaseTtls leases_;
-  Clock::time_point leases_expire_;
+  std::optional<ChangeFile> last_seen_;  // the newest revision that a watch delivered, and its time
 
   std::mutex mutex_;
   std::condition_variable changed_;

@@ -34,11 +34,15 @@ void Session::stop() {
   changed_.notify_all();
 }
 
-bool Session::sleep(std::chrono::milliseconds duration, bool wakes_at_gap) {
+bool Session::sleep(std::chrono::milliseconds duration, const std::function<bool()>& wakes) {
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, duration,
-                    [&] { return is_stopped() || (wakes_at_gap && is_base_required()); });
+  changed_.wait_for(lock, duration, [&] { return is_stopped() || (wakes && wakes()); });
   return !is_stopped();
+}
+
+void Session::notify() {
+  const std::lock_guard lock(mutex_);
+  changed_.notify_all();
 }
 
 void Session::require_base(uint64_t revision) {

@@ -26,6 +26,24 @@ inline std::chrono::milliseconds patience_of(const AgentOptions& options) {
 client::Result<client::TxnResult> read_current(client::Client& client,
                                                const std::string& key = std::string(kStatusPrefix));
 
+// The time for which a file has been waiting to be stored.  [any-thread]
+class Delay {
+ public:
+  // Has no effect if it has already begun.
+  void begin() {
+    Clock::time_point none = kNone;
+    since_.compare_exchange_strong(none, Clock::now());
+  }
+  void end() { since_ = kNone; }
+  bool exceeds(std::chrono::milliseconds limit) const {
+    return since_.load() < Clock::now() - limit;
+  }
+
+ private:
+  static constexpr Clock::time_point kNone = Clock::time_point::max();
+  std::atomic<Clock::time_point> since_{kNone};
+};
+
 // All functions are [any-thread].
 class Session {
  public:
@@ -38,19 +56,26 @@ class Session {
   // Ends all transfers and waits.
   void stop();
   bool is_stopped() const { return cancel_.is_cancelled(); }
-  // Returns false if the session was stopped.  Returns early if `wakes_at_gap` and a base is
-  // required.
-  bool sleep(std::chrono::milliseconds duration, bool wakes_at_gap = false);
+  // Returns false if the session was stopped.  Returns early if `wakes` returns true, which is
+  // checked after require_base() and notify().
+  bool sleep(std::chrono::milliseconds duration, const std::function<bool()>& wakes = {});
+  void notify();
 
   // Records that the changes up to `revision` are incomplete.
   void require_base(uint64_t revision);
   // Returns true if no base continues into the changes that are being recorded.
   bool is_base_required() const { return monitor.base_revision < required_revision_; }
+  // Returns true if files have been waiting for so long that another agent should take over.
+  bool is_stalled() const {
+    return changes_delay.exceeds(patience_of(options)) || base_delay.exceeds(patience_of(options));
+  }
 
   const AgentOptions& options;
   Monitor& monitor;
   const std::string cluster;
   const std::unique_ptr<Destination> destination;
+  Delay changes_delay;
+  Delay base_delay;  // begins at the first failure, because a base may take long
 
  private:
   const client::CancelToken cancel_;

@@ -31,6 +31,9 @@ struct WatchOptions {
   std::chrono::milliseconds silence{45'000};
   // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
+  // If false, the watch fails with kUnreachable and the code "disconnected" when a connection that
+  // has delivered data ends.
+  bool reconnects = true;
 };
 
 enum class ChangeKind { kPut, kDelete };

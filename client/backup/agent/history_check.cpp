@@ -1,0 +1,82 @@
+#include "backup/agent/history_check.hpp"
+
+#include <fmt/format.h>
+
+namespace kvstore::backup {
+namespace {
+
+// The longest expected time between the leader's acceptance of a write and its effect.
+constexpr uint64_t kWriteDelayMsMax = 5'000;
+constexpr uint64_t kFutureTime = UINT64_MAX;
+
+// Returns the latest time of the revisions first..last.  That is kFutureTime if the cluster has not
+// reached `last`, and 0 if its history lacks the times.
+client::Result<uint64_t> latest_time(const Session& session, size_t server, uint64_t first,
+                                     uint64_t last) {
+  auto client = session.connect(server);
+  if (!client) return client.error();
+  const auto current = read_current(*client);
+  if (!current) return current.error();
+  if (current->revision < last) return kFutureTime;
+
+  // A server that has lost its leader may never deliver `last`.
+  const std::chrono::milliseconds timeout = session.options.client.timeout;
+  const client::CancelToken cancel;
+  client->limit_calls({.deadline = {}, .cancel = cancel});
+  Clock::time_point deadline = Clock::now() + timeout;
+  bool is_complete = false, has_times = true;
+  client::WatchOptions options;
+  options.from_revision = first;
+  options.with_origin = true;
+  options.idle_timeout = timeout;
+  options.reconnects = false;
+  options.on_progress = [&](uint64_t revision) {
+    is_complete = revision >= last;
+    if (is_complete || Clock::now() > deadline) cancel.cancel();
+  };
+  uint64_t time_ms = 0;
+  const auto end = client->watch(options, [&](const client::Change& change) {
+    deadline = Clock::now() + timeout;
+    if (change.revision > last) return false;
+    has_times = has_times && change.time_ms != 0;
+    time_ms = std::max(time_ms, change.time_ms);
+    return change.revision < last;
+  });
+  if (end || is_complete) return has_times ? time_ms : 0;
+  if (end.error().code == "compacted") return uint64_t{0};
+  return end.error();
+}
+
+}  // namespace
+
+client::Result<History> compare_history(const Session& session, size_t server,
+                                        const ChangeFile& file) {
+  auto time_ms = latest_time(session, server, file.last, file.last);
+  // If the clock went backwards, an earlier revision has the time of the file.
+  if (time_ms && *time_ms != 0 && *time_ms < file.time_ms)
+    time_ms = latest_time(session, server, file.first, file.last);
+  if (!time_ms) return time_ms.error();
+  if (*time_ms == 0) return History::kUnknown;
+  return *time_ms == file.time_ms ? History::kSame : History::kOther;
+}
+
+client::Result<History> compare_history(const Session& session, size_t server,
+                                        const BaseFile& base) {
+  const auto own_ms = latest_time(session, server, base.revision, base.revision);
+  if (!own_ms) return own_ms.error();
+  if (*own_ms == 0 || *own_ms > base.time_ms) return History::kUnknown;
+  // The clock may have been reverted together with the disks.
+  const auto next_ms = latest_time(session, server, base.revision + 1, base.revision + 1);
+  if (!next_ms) return next_ms.error();
+  return *next_ms >= base.time_ms - kWriteDelayMsMax ? History::kSame : History::kUnknown;
+}
+
+client::Error other_history(const std::string& destination, const std::string& cluster,
+                            uint64_t lost_revision) {
+  return {client::ErrorKind::kRefused, "local_failure",
+          fmt::format("the cluster has returned to an earlier state, and has lost revision {}: "
+                      "move {}/{} away, because its files are from another history",
+                      lost_revision, destination, cluster)};
+}
+
+}  // namespace kvstore::backup
