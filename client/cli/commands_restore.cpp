@@ -2,12 +2,16 @@
 #include <algorithm>
 #include <map>
 
+#include <kvstore/sdk/text/time.hpp>
+
 #include <fmt/format.h>
 
+#include "backup/agent/monitor.hpp"
 #include "command.hpp"
 #include "commands_backup.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
+#include "export_lines.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "restore/keys.hpp"
@@ -70,10 +74,8 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   if (!keys) return keys.status();
   warn_of_skipped(reader, io);
   const backup::BaseFile& base = reader.chain().base;
-  if (!reader.skipped().empty()) {
-    io.err << "Users, roles and service keys are those of " << backup::time_text(base.time_ms)
-           << ". Credentials that were revoked since then are valid again.\n";
-  }
+  io.err << "Users, roles and service keys are those of " << backup::time_text(base.time_ms)
+         << ". Credentials that were revoked since then are valid again.\n";
   if (options.format == Format::kJson) {
     print_json({{"restored", true},
                 {"cluster_id", backups.source.catalog.cluster},
@@ -114,19 +116,20 @@ int run_backup_restore(const Options& options, client::Client& client, Io& io) {
 
 Status export_moment(const Options& options, const Backups& backups, Io& io) {
   restore::MomentReader reader = backups.reader(options);
-  uint64_t keys = 0;
+  ExportWriter writer(io.out);
+  const Status unwritten(Code::kIo, "cannot write to standard output");
   const Status read = restore::read_keys(&reader, options.prefix, [&](const client::Item& item) {
-    keys++;
-    io.out << item_document(item, /*with_value=*/true).dump() << '\n';
-    return io.out ? Status() : Status(Code::kIo, "cannot write to standard output");
+    return writer.add(item) ? Status() : unwritten;
   });
+  if (!writer.finish(/*complete=*/read.ok())) return unwritten;
   if (!read.ok()) {
     // `import` rejects this line.  In a pipe, it cannot see the exit status.
     io.out << Json{{"export_failed", true}}.dump() << '\n';
     return read;
   }
   warn_of_skipped(reader, io);
-  io.err << "Exported " << count_text(keys, "key") << " at " << moment_text(reader) << '\n';
+  io.err << "Exported " << count_text(writer.keys(), "key") << " at " << moment_text(reader)
+         << '\n';
   return Status();
 }
 
@@ -208,7 +211,7 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
   const size_t files = catalog.bases.size() + catalog.changes.size();
   Progress progress(io, "backup verify");
   progress.set_total(files, "files");
-  uint64_t done = 0, intact = 0, unusable = 0, other_key = 0;
+  uint64_t done = 0, intact = 0, unusable = 0, unread = 0, other_key = 0;
   // Returns false if the key is wrong.
   const auto count = [&](const Status& status, bool is_old) {
     progress.update(++done);
@@ -220,7 +223,7 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
     } else if (status.code() != Code::kNotFound || !is_old) {  // else it was pruned meanwhile
       progress.finish();
       io.err << escape(status.message()) << '\n';
-      unusable++;
+      (status.code() == Code::kIo ? unread : unusable)++;
     }
     return true;
   };
@@ -235,6 +238,13 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
   }
   progress.finish();
   if (other_key != 0) io.err << other_key << " older files were not checked: their key differs\n";
+  if (unread != 0) {
+    return Status(
+        Code::kIo,
+        fmt::format(
+            "{} of {} files could not be read, and may be intact: check {}, and verify again",
+            unread, files, destination.name()));
+  }
   if (unusable == 0) return intact;
   return corrupt(
       fmt::format("{} of {} files cannot be used: move them out of {}, and see 'backup "
@@ -277,15 +287,8 @@ template <typename Target>
 CLI::Option* add_time(CLI::App& app, const std::string& name, Target& target,
                       const std::string& help) {
   const auto parse = [name, &target](const std::string& text) {
-    std::optional<uint64_t> ms = restore::parse_time(text);
-    const bool has_unit = text.find_first_not_of("0123456789") != std::string::npos;
-    if (const auto age = parse_duration(text, 1s, kTtlMax); age && has_unit) {
-      const auto then = (std::chrono::system_clock::now() - *age).time_since_epoch();
-      ms = static_cast<uint64_t>(then / 1ms);
-    }
-    if (!ms)
-      reject(name, text,
-             "use a time with a zone, such as 2026-03-01T12:00:00Z, or an age such as 2h");
+    const std::optional<uint64_t> ms = sdk::parse_time_ms(text, backup::unix_time_ms());
+    if (!ms) reject(name, text, sdk::kNotATime);
     target = *ms;
   };
   return app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
@@ -339,7 +342,7 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
   add_number(deletions, "--at-least", options.restore.at_least,
              "Only revisions that deleted N or more of these keys");
   add_time(deletions, "--since", options.restore.since_ms,
-           "Only revisions from this time on: a time with a zone, or an age such as 2h");
+           "Only revisions from this time on: a date, a time, or an age such as 2h");
 }
 
 }  // namespace kvstore::cli

@@ -1,7 +1,6 @@
 #include "restore/moment.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include <fmt/format.h>
@@ -15,40 +14,6 @@ namespace {
 // The number of skipped files that an error names.
 constexpr size_t kSkippedNamedMax = 3;
 
-// Consumes the fields of a time from left to right.
-struct TimeScanner {
-  // Consumes one of the characters, if the text begins with it.
-  bool take(std::string_view characters) {
-    if (rest.empty() || characters.find(rest.front()) == std::string_view::npos) return false;
-    rest.remove_prefix(1);
-    return true;
-  }
-  void expect(std::string_view characters) { ok = take(characters) && ok; }
-  bool at_digit() const { return !rest.empty() && rest.front() >= '0' && rest.front() <= '9'; }
-  int number(int digits, int max) {
-    int value = 0;
-    for (; digits > 0 && at_digit(); digits--, rest.remove_prefix(1))
-      value = value * 10 + (rest.front() - '0');
-    ok = ok && digits == 0 && value <= max;
-    return value;
-  }
-  // Parses "HH:MM".
-  std::chrono::minutes clock() {
-    const std::chrono::hours hours(number(2, 23));
-    expect(":");
-    return hours + std::chrono::minutes(number(2, 59));
-  }
-  std::chrono::milliseconds fraction() {
-    ok = ok && at_digit();
-    int ms = 0;
-    for (int weight = 100; at_digit(); weight /= 10) ms += weight * number(1, 9);
-    return std::chrono::milliseconds(ms);
-  }
-
-  std::string_view rest;
-  bool ok = true;
-};
-
 Status check_base(const wire::SnapshotFileReader& reader, const backup::Catalog& catalog,
                   const backup::BaseFile& base) {
   const wire::SnapshotFileHeader& header = *reader.header();
@@ -61,34 +26,6 @@ Status check_base(const wire::SnapshotFileReader& reader, const backup::Catalog&
 }
 
 }  // namespace
-
-std::optional<uint64_t> parse_time(std::string_view text) {
-  namespace chrono = std::chrono;
-  TimeScanner in{text};
-  const chrono::year year(in.number(4, 9999));
-  in.expect("-");
-  const chrono::month month(static_cast<unsigned>(in.number(2, 12)));
-  in.expect("-");
-  const chrono::year_month_day date(year, month,
-                                    chrono::day(static_cast<unsigned>(in.number(2, 31))));
-  in.expect("Tt ");
-  chrono::milliseconds time = in.clock();
-  if (in.take(":")) {
-    time += chrono::seconds(in.number(2, 60));
-    if (in.take(".")) time += in.fraction();
-  }
-  if (in.take("+")) {
-    time -= in.clock();
-  } else if (in.take("-")) {
-    time += in.clock();
-  } else {
-    in.expect("Zz");
-  }
-  if (!in.ok || !in.rest.empty() || !date.ok()) return std::nullopt;
-  time += chrono::sys_days(date).time_since_epoch();
-  if (time.count() < 0) return std::nullopt;
-  return static_cast<uint64_t>(time.count());
-}
 
 uint64_t newest_revision(const backup::Catalog& catalog) {
   uint64_t newest = catalog.bases.empty() ? 0 : catalog.bases.back().revision;

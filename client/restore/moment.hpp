@@ -5,17 +5,12 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "backup/store.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::restore {
-
-// Parses an RFC 3339 time with a zone, such as "2026-03-01T13:00:00.5+01:00", to Unix milliseconds.
-// The seconds are optional.  Digits after the milliseconds are dropped.
-std::optional<uint64_t> parse_time(std::string_view text);
 
 // The highest revision that any file of the catalog covers.
 uint64_t newest_revision(const backup::Catalog& catalog);

@@ -13,7 +13,7 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from agent import CALM, CLIENT, Agent, call, client, new_key, put, servers
+from agent import CALM, CLIENT, Agent, call, client, new_key, put, servers, with_small_disks
 from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from restoring import LIGHT, digest, keys_at, put_many, restore, revision_of, running, same_keys
 
@@ -133,7 +133,9 @@ def test_uncovered_moments_are_refused():
         assert f"(revision {period['last_revision']})" in refused("--revision", third + 1000)
         assert f"(revision {period['last_revision']})" in refused("--until", "2999-01-01T00:00Z")
         assert f"(revision {period['first_revision']})" in refused("--until", "2001-01-01T00:00Z")
-        assert "with a zone" in refused("--until", "2026-03-01T12:00:00", code=2)
+        for text in ("2001-03-01", "2001-03-01T01:00:00+0100", "2001-03-01 00:00:00 UTC", "2001-03-01 00:00:00"):
+            assert "does not contain 2001-03-01T00:00:00.000Z" in refused("--until", text)
+        assert "--until" in refused("--until", "2026-02-30", code=2)
         assert "not encrypted" in refused("--key-file", new_key(cluster.dir / "key"))
         assert "typo" in client("backup", "restore", "--if-new", "--from", cluster.dir / "typo",
                                 "--data-dir", node.data_dir, code=5)
@@ -286,6 +288,82 @@ def test_initial_members_use_a_backup_only_without_a_cluster():
             assert "later" in keys_at(first, revision)
             equal(first.status()["cluster_id"], cluster_id)
             wait_for("the removal of the backup", lambda: not has_backup(first))
+
+
+def test_initial_members_use_the_newest_automatic_restore():
+    with small_backup() as (_, agent, states):
+        old, _, new = states
+        # An old moment that the operator restores by hand is what they want.
+        for flags, expected in ((["--if-new"], new), ([], old)):
+            cluster = Cluster(3, settings=CALM | LIGHT)
+            restore(agent.destination, cluster[0], "--revision", old, *flags)
+            for node in cluster.nodes[1:]:
+                restore(agent.destination, node, "--if-new")
+            with cluster:
+                for node in cluster.nodes:
+                    same_keys(keys_at(node, revision_of(node)), states[expected])
+                    wait_for("the removal of the backup", lambda: not list(node.data_dir.glob("restore.*")))
+
+
+def test_initial_members_wait_if_their_backups_contradict_each_other():
+    with small_backup() as (_, longer, _), Cluster(settings=LIGHT) as other:
+        with Agent(other, other.dir / "backups", changes="1h") as later:
+            later.wait_saved()
+        cluster = Cluster(2, settings=CALM | LIGHT)
+        for node, agent in zip(cluster.nodes, (longer, later)):
+            restore(agent.destination, node, "--if-new")
+            node.start()
+        wait_for("the refusal", lambda: b"but a later time" in cluster[0].http("GET", "/readyz")[1])
+        for node in cluster.nodes:
+            node.stop()
+        shutil.rmtree(cluster.dir)
+
+
+def test_reused_lease_id_and_revoked_key():
+    with Cluster(settings=CALM | LIGHT) as cluster:
+        node = cluster[0]
+        call(node, "PUT", "/auth/users/app", {})
+        key = call(node, "POST", "/auth/keys", {"user": "app"})["id"]
+        with Agent(cluster, cluster.dir / "backups", changes="1h") as agent:
+            agent.wait_log("stored a base")
+            call(node, "DELETE", f"/auth/keys/{key}")
+        with Agent(cluster, cluster.dir / "leases", changes="600ms") as leases:
+            leases.wait_saved()
+            call(node, "POST", "/leases", {"id": 7, "ttl": "100s"})
+            leases.wait_saved(put(node, "k", "v", "?lease=7"))
+            call(node, "DELETE", "/leases/7")
+            call(node, "POST", "/leases", {"id": 7, "ttl": "1h"})
+            put(node, "k", "v", "?lease=7")
+        restored = cluster.make_node("--bootstrap")
+        restore(leases.destination, restored)
+        with running(restored):
+            restored.wait_ready()
+            equal(call(restored, "GET", "/leases/7")["ttl_ms"], 3_600_000)
+        restore(agent.destination, restored)
+        with running(restored):
+            equal(call(restored, "GET", "/auth/keys")["keys"], [])
+        # After a crash of the agent, the newest base may lack a revocation.
+        done = subprocess.run([CLIENT, "backup", "restore", "--from", agent.destination, "--data-dir",
+                               cluster.dir / "again"], capture_output=True, text=True, timeout=TIMEOUT)
+        assert "revoked since then" in done.stderr, done
+
+
+def test_an_export_has_a_start_and_an_end():
+    with small_backup() as (_, agent, _):
+        lines = client("backup", "export", "--from", agent.destination).splitlines()
+        equal([line[len(line[:-1].rstrip()):-1] for line in lines], [" \t ", "", " \t \t\t"])
+
+
+def test_verify_fails_in_a_full_tmpdir():
+    with small_backup() as (cluster, agent, _):
+        tmp = cluster.dir / "tmp"
+        tmp.mkdir()
+        for kib in (24, 32, 40, 48, 512):  # each size fills at another step of the server's start
+            command = [*with_small_disks(f"{kib}k", tmp), CLIENT, "backup", "verify", "--restore",
+                       "--from", agent.destination]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT,
+                                  env=os.environ | {"TMPDIR": str(tmp)})
+            assert done.returncode == 5 and "No space left" in done.stderr, done
 
 
 def test_a_restore_is_not_discarded_for_the_old_cluster():
