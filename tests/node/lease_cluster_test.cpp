@@ -66,6 +66,10 @@ struct Leases {
     REQUIRE(cluster.run_until([&] { return anywhere_gone(key); }, limit_us));
     return cluster.world.now_us();
   }
+  void transfer(size_t to) { call(to, "cluster.transfer", {{"node_id", cluster[to].name()}}); }
+  void stall_state(size_t node, uint64_t duration_us) {
+    cluster[node].disk_faults.state_stalled_until_us = cluster.world.now_us() + duration_us;
+  }
   size_t lead() { return *cluster.leader(); }
   size_t follower() { return *cluster.some_follower(); }
 };
@@ -310,6 +314,24 @@ TEST_CASE("a large lease ends in back-to-back chunks without blocking writes") {
   REQUIRE(f.cluster.run_until([&] { return f.cluster.converged(); }));
   CHECK(f.cluster.states_agree());
   CHECK(f.cluster[leads].node().lease_clock().ended() == 1);
+}
+
+TEST_CASE("a keep-alive that waits through a re-election does not renew an expired lease") {
+  Leases f(82);
+  const size_t leader = f.lead();
+  const uint64_t id = f.grant(leader);
+  f.put(leader, "lock", id);
+  f.stall_state(leader, 2 * kTtlMs * kMs);
+  // The keep-alive waits for this write, which is applied before the expiry.
+  f.cluster.put(leader, "earlier", "v");
+  f.cluster.run_for(100 * kMs);
+  const ControlCallPtr renewal =
+      f.cluster.control(leader, "lease.keepalive", nlohmann::json{{"id", id}}.dump());
+  f.gone_us("lock");
+  f.transfer(f.follower());
+  f.transfer(leader);
+  REQUIRE_FALSE(renewal->outcome.has_value());
+  CHECK(toString(f.cluster.wait(renewal)) == toString(Code::kNotFound));
 }
 
 TEST_CASE("the leader counts lease events") {

@@ -37,13 +37,17 @@ void LeaderCheck::confirm(ControlPtr control, Serve serve) {
   auto read = std::make_unique<Read>();
   read->deadline_ms = control->deadline_ms;
   const uint64_t number = held_.hold(std::move(control));
-  read->done =
-      Completion<ReadOutcome>([this, number, serve = std::move(serve)](ReadOutcome&& outcome) {
-        ctx_.ports().executor->post([this, number, serve, outcome] {
+  const raft::Term term = ctx_.raft().term();
+  read->done = Completion<ReadOutcome>(
+      [this, number, term, serve = std::move(serve)](ReadOutcome&& outcome) {
+        ctx_.ports().executor->post([this, number, term, serve, outcome] {
           ControlPtr call = held_.take(number);
           if (!call) return;
           if (outcome.code != Code::kOk) return call->finish(outcome.code, outcome.message);
           if (!ctx_.leads()) return forwarder_.redirect(std::move(call));
+          // After a re-election, this node no longer knows what it proposed in the earlier term,
+          // such as the expiry of a lease. Only a round of the new term waits for those entries.
+          if (ctx_.raft().term() != term) return confirm(std::move(call), serve);
           if (Status allowed = check(*call); !allowed.ok()) return call->fail(allowed);
           serve(std::move(call));
         });

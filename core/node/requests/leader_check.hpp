@@ -24,7 +24,8 @@ class LeaderCheck {
   // unless this leader has applied all acknowledged changes and its rules allow the verb.
   void admit(ControlPtr control, const Serve& serve);
   // Confirms that this node was the leader after the request arrived, and has applied everything
-  // committed before that. Then calls `serve` if the rules allow the verb.
+  // committed before that, and all entries of earlier terms. Then calls `serve` in the same term,
+  // if the rules allow the verb.
   void confirm(ControlPtr control, Serve serve);
 
   // Checks the verb against the applied rules.
