@@ -78,6 +78,7 @@ class Context {
   bool is_empty() const;
   bool installing() const { return installing_; }  // a snapshot is replacing the state and the log
   bool draining() const { return draining_; }      // the node is shutting down
+  bool removed() const { return removed_; }        // from its cluster, which is permanent
   bool failed() const { return !failure_.ok(); }
   const Status& failure() const { return failure_; }
 
@@ -99,6 +100,7 @@ class Context {
   }
   void set_installing(bool installing) { installing_ = installing; }
   void set_draining() { draining_ = true; }
+  void set_removed() { removed_ = true; }
   void set_failure(Status why) { failure_ = std::move(why); }
 
  private:
@@ -114,6 +116,7 @@ class Context {
   Counters counters_;
   bool installing_ = false;
   bool draining_ = false;
+  bool removed_ = false;
   Status failure_;
 };
 

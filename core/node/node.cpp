@@ -152,6 +152,8 @@ void Node::on_peer_writable(raft::NodeId peer, Lane lane) {
 
 void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   dialer_.on_rejected(why, dialed, by_peer);
+  // See validate_handshake(). An empty node may still take part in a new cluster.
+  if (by_peer && why.code() == Code::kClosed && !ctx_.is_empty()) on_removed();
 }
 
 void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
@@ -261,7 +263,9 @@ void Node::flush() {
     transfer_.settle();
     if (!process_output()) break;
   }
-  if (!failed()) view_.publish_if_settled();
+  if (failed()) return;
+  settle_own_removal();
+  view_.publish_if_settled();
 }
 
 // Passes the pending Raft output to the ports. Returns false if it was empty.
@@ -320,6 +324,23 @@ void Node::on_configuration_changed() {
 }
 
 // ---- stopping
+
+void Node::on_removed() {
+  if (ctx_.removed()) return;
+  ctx_.set_removed();
+  KVS_LOG(kWarn, "node", "{}", health_.missing_leader().why);
+  view_.publish();
+}
+
+// The members do not talk to a removed node, so its waiting requests would only time out.
+void Node::settle_own_removal() {
+  if (ctx_.membership().is_removed(identity().id) && !raft().configuration_change_pending())
+    on_removed();
+  if (!ctx_.removed()) return;
+  changes_.settle_removals();
+  proposer_.fail_all(Code::kIndeterminate, kRemovedMessage);
+  fail_waiting(Code::kClosed, kRemovedMessage);
+}
 
 void Node::begin_shutdown() {
   ctx_.set_draining();

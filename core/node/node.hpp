@@ -109,6 +109,10 @@ class Node {
                           std::function<void(Status)> decided);
   void on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedReport& report);
 
+  // This node's removal from its cluster is committed. It refuses all requests from now on. The
+  // node calls this itself when its log or a peer says so.
+  void on_removed();
+
   // Sets the addresses of this node's front ends, once they are listening.
   void set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses);
 
@@ -150,6 +154,7 @@ class Node {
   void record_applied(const AppliedReport& report);
   void on_role_changed();
   void on_configuration_changed();
+  void settle_own_removal();
   // Calls fail() and notifies the observer. For errors that the node detects itself.
   void stop_for(const Status& why);
   void fail_waiting(Code code, const std::string& message);

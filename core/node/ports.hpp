@@ -115,7 +115,12 @@ struct NodeView {
   Identity identity;
   Membership membership;
   std::vector<std::string> voters;  // their names, in the newest configuration
+  bool removed = false;             // see Node::on_removed()
 };
+
+// The message with which a removed node refuses requests. Their code is CLOSED.
+inline constexpr const char* kRemovedMessage =
+    "this node was removed from the cluster: use another node";
 
 // Lets other threads serve reads without involving the node. See LeadershipClock and Freshness.
 struct LocalReads {

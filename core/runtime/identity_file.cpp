@@ -46,6 +46,7 @@ Result<IdentityFile> parse(const json& j) {
   }
   if (j.contains("restored_file")) out.restored_file = j["restored_file"].get<uint32_t>();
   out.feature_level = j.value("feature_level", uint32_t{0});
+  out.removed = j.value("removed", false);
   std::string cluster = j.at("cluster_id").get<std::string>();
   if (!cluster.empty()) {
     boost::uuids::uuid uuid = boost::uuids::string_generator()(cluster);
@@ -89,6 +90,7 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.sealed) j["sealed"] = true;
   if (identity.restored_file) j["restored_file"] = *identity.restored_file;
   if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
+  if (identity.removed) j["removed"] = true;
   return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
 }
 

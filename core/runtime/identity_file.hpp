@@ -27,6 +27,7 @@ struct IdentityFile {
   // The cluster has at least this feature level; 0: unknown. The state has it too, but an engine
   // changes its files when it is opened.
   uint32_t feature_level = 0;
+  bool removed = false;  // from the cluster; the log may lack that entry
 };
 
 // Returns nullopt if the file does not exist. CORRUPT, naming the file, if it cannot be parsed.

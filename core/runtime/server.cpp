@@ -25,6 +25,7 @@
 #include "runtime/node_metrics.hpp"
 #include "runtime/raft_thread.hpp"
 #include "runtime/recovery.hpp"
+#include "runtime/removal_guard.hpp"
 #include "runtime/restore_file.hpp"
 #include "runtime/snapshot_streams.hpp"
 #include "runtime/startup_checks.hpp"
@@ -68,6 +69,7 @@ struct Server::Impl : ObserverPort {
   Status open_transport();
   Status open_apis();
   void record_feature_level(uint32_t level);
+  void on_removed();
   Status finish_first_start();
   void build_workers();
   Status build_node(std::vector<raft::Holding> holdings);
@@ -81,6 +83,7 @@ struct Server::Impl : ObserverPort {
     for (const MemberInfo& member : view.membership.members())
       name_node(member.id.value, member.name);
     record_feature_level(view.identity.version_min);
+    if (view.removed) on_removed();
     engine->publish(std::make_shared<const NodeView>(view));
     host.set_identity(view.identity, view.membership);
     if (options.on_voters) options.on_voters(view.voters);
@@ -134,13 +137,14 @@ struct Server::Impl : ObserverPort {
   DiskMonitor disk_monitor;
   StateHasher hasher;
   Worker<std::vector<raft::Holding>> holdings_writer;
-  std::vector<std::unique_ptr<Engine::Frontend>> frontends;
+  std::vector<std::unique_ptr<RemovalGuard>> frontends;
   std::vector<plugin::Api> apis;
   std::vector<std::pair<std::string, std::string>> api_addresses;
   bool threads_running = false;
   std::atomic<bool> failed{false};
   std::atomic<const char*> stop_step{"the first step"};
   std::atomic<bool> damaged{false};
+  std::atomic<bool> removed{false};
 };
 
 // Adds the directory and the remedy to every corruption error, whichever component reports it.
@@ -265,6 +269,16 @@ void Server::Impl::record_feature_level(uint32_t level) {
     KVS_LOG(kWarn, "server", "cannot record the feature level: {}", s.message());
 }
 
+// Ends the calls in progress. RemovalGuard refuses new ones.
+void Server::Impl::on_removed() {
+  if (removed.exchange(true)) return;
+  engine->stop_blobs();
+  watches->cancel_all();
+  if (std::exchange(file.removed, true)) return;
+  if (Status s = write_identity(options.data_dir, file); !s.ok())
+    KVS_LOG(kWarn, "server", "cannot record the removal: {}", s.message());
+}
+
 // The node creates or joins a cluster later, see Bootstrap.
 Status Server::Impl::finish_first_start() {
   if (restore) {
@@ -364,6 +378,7 @@ Status Server::Impl::build_node(std::vector<raft::Holding> holdings) {
   ports.snapshot = snapshots.get();
   ports.observer = this;
   node = std::make_unique<Node>(std::move(start), ports);
+  if (file.removed) node->on_removed();
   metrics = std::make_unique<NodeMetrics>(options.metrics, &peer_metrics);
   return node->failed() ? Status(Code::kCorrupt, "the recorded membership is damaged") : Status();
 }
@@ -411,12 +426,12 @@ void Server::Impl::start_threads() {
 Status Server::Impl::open_apis() {
   ListenCheck addresses;
   for (const ApiUse& use : options.apis) {
-    frontends.push_back(std::make_unique<Engine::Frontend>(use.name));
+    frontends.push_back(std::make_unique<RemovalGuard>(use.name, &removed));
     const std::string advertise = advertised_address(use, identity.raft_address);
     Result<plugin::Api> api = plugin::Api::open(
         static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
         {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
-        frontends.back()->table(), {options.checked, use.plugin.id});
+        frontends.back()->guarded_table(), {options.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
     if (Status s = use.plugin.check_opened(); !s.ok()) return s;
     apis.push_back(std::move(*api));

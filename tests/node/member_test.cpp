@@ -488,6 +488,34 @@ TEST_CASE("a member removed while paused reports its removal when it resumes") {
                 health->outcome->message);
 }
 
+TEST_CASE("a removed member refuses requests, even those that were waiting") {
+  for (const bool partitioned : {false, true}) {
+    CAPTURE(partitioned);
+    SimCluster cluster(37);
+    REQUIRE(cluster.form(3));
+    const size_t leader = *cluster.leader(), gone = *cluster.some_follower();
+    constexpr uint64_t kLongMs = 600'000;
+    std::vector<WritePtr> writes;
+    if (partitioned) {
+      cluster.isolate(gone);
+      cluster.run_for(5 * kSecond);
+      writes.push_back(cluster.put(gone, "k", "v", kLongMs));
+    }
+    const size_t via = partitioned ? leader : gone;
+    REQUIRE(cluster.wait(cluster.remove_member(via, cluster[gone].name())) == Code::kOk);
+    cluster.network.heal();
+    cluster.run_for(5 * kSecond);
+    writes.push_back(cluster.put(gone, "k", "v", kLongMs));
+    for (const WritePtr& write : writes) {
+      REQUIRE(cluster.wait(write) == Code::kClosed);
+      CHECK(write->outcome->committed == node::Committed::kNo);
+    }
+    CHECK(cluster.wait(cluster.get(gone, "k", kLongMs)) == Code::kClosed);
+    CHECK(cluster.wait(cluster.control(gone, "lease.list", "{}", kLongMs)) == Code::kClosed);
+    CHECK(cluster.wait(cluster.control(gone, "cluster.status", "{}")) == Code::kOk);
+  }
+}
+
 TEST_CASE("a leader's removal of itself is answered by the follower that forwarded it") {
   for (uint64_t seed = 1; seed <= 30; ++seed) {
     CAPTURE(seed);

@@ -204,14 +204,15 @@ void MemberChanges::remove(ControlPtr control) {
 }
 
 // A leader that removes itself is disconnected as soon as the others learn of it, often before its
-// response arrives. In that case the local configuration shows the outcome.
+// response arrives. So is a follower that forwards its own removal. In both cases this node knows
+// the outcome.
 void MemberChanges::settle_removals() {
-  if (forwarder_.idle() || ctx_.raft().configuration_change_pending()) return;
+  if (forwarder_.idle() || (ctx_.raft().configuration_change_pending() && !ctx_.removed())) return;
   std::vector<ControlPtr> done = forwarder_.take_settled([this](raft::NodeId sent_to,
                                                                 const Control& control) {
-    if (control.verb != "cluster.remove" || ctx_.membership().find(sent_to) != nullptr)
-      return false;
+    if (control.verb != "cluster.remove") return false;
     const std::string name = JsonFields(control.json).string("node_id");
+    if (ctx_.removed()) return name == ctx_.identity().name;
     return ctx_.membership().find_name(name) == nullptr && ctx_.membership().is_removed(sent_to);
   });
   for (ControlPtr& control : done) {

@@ -26,7 +26,7 @@ class MemberChanges {
 
   // Advances the cluster.add requests that wait for a node to respond or to reach its role.
   void tick(uint64_t now_ms);
-  // Completes forwarded cluster.remove requests whose recipient has removed itself.
+  // Completes forwarded cluster.remove requests that removed their recipient or this node.
   void settle_removals();
   void fail_all(Code code, const std::string& message);
 

@@ -12,6 +12,7 @@ void ViewPublisher::publish() {
   view.role = ctx_.raft().role();
   view.term = ctx_.raft().term();
   view.leader = ctx_.raft().leader();
+  view.removed = ctx_.removed();
   view.identity = ctx_.identity();
   view.membership = ctx_.membership();
   for (const MemberInfo& member : ctx_.membership().members()) {

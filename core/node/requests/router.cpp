@@ -54,6 +54,7 @@ Router::Router(Context& ctx, const ForeignClaim& claim, const LevelCheck& level,
 // Returns why this node currently rejects requests, or OK if it accepts them.
 Status Router::check_serving() const {
   if (ctx_.failed()) return {Code::kClosed, "this node stopped: " + ctx_.failure().message()};
+  if (ctx_.removed()) return {Code::kClosed, kRemovedMessage};
   if (claim_.active()) return {Code::kUnreachable, claim_.problem()};
   if (ctx_.draining()) return {Code::kClosed, "the node is shutting down"};
   return Status();

@@ -88,6 +88,12 @@ std::string Health::slow_disk() const {
 }
 
 Health::MissingLeader Health::missing_leader() const {
+  if (ctx_.removed()) {
+    return {"membership",
+            fmt::format("'{}' was removed from the cluster: to rejoin, empty its data "
+                        "directory and add it again",
+                        ctx_.identity().name)};
+  }
   if (ctx_.raft().leader()) return {};
   MissingLeader missing = missing_members();
   if (missing.why.empty()) return {"leader", "no leader is known"};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/membership.hpp>
+
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -74,6 +76,10 @@ Status translate(const EngineError& error) {
 }
 
 Task<> admit(Call& call) {
+  // A removed member of etcd exits.  Its Go client sends a write to another endpoint only if the
+  // error has exactly this text (isSafeRetryMutableRPC in client/v3/retry.go).
+  if (sdk::is_removed(call.context().engine))
+    throw Status(Code::kUnavailable, "there is no address available");
   co_await refresh_node(call);
   if (call.metadata().requires_leader && !call.node().has_leader) {
     throw etcd_error(Code::kUnavailable, "no leader");

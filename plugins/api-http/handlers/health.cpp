@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include <kvstore/sdk/membership.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
@@ -190,7 +192,7 @@ void handle_ready_check(Context& context, const Request& request, const Exchange
   serve(context, request, exchange, params, std::move(plan));
 }
 
-// Liveness means only that the process responds, so "process" is the only check.
+// Liveness does not depend on other nodes, so "process" is the only check with a path.
 void respond_live(const ExchangePtr& exchange, bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"
@@ -199,9 +201,13 @@ void respond_live(const ExchangePtr& exchange, bool verbose) {
   exchange->respond(std::move(response));
 }
 
-void handle_live(Context&, const Request& request, const ExchangePtr& exchange) {
+void handle_live(Context& context, const Request& request, const ExchangePtr& exchange) {
   const Params params(request.query, {"verbose"});
-  respond_live(exchange, params.boolean("verbose", false));
+  const bool verbose = params.boolean("verbose", false);
+  if (!sdk::is_removed(context.engine->table())) return respond_live(exchange, verbose);
+  ordered_json document{{"status", "unavailable"}};
+  document["checks"]["membership"] = {{"ok", false}, {"message", "removed from the cluster"}};
+  exchange->respond(health_response({}, std::move(document), /*node_serves=*/false));
 }
 
 void handle_live_check(Context&, const Request& request, const ExchangePtr& exchange) {
