@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <iterator>
 
@@ -13,6 +14,20 @@
 namespace kvstore::node::runtime {
 namespace {
 constexpr const char* kDamageMarkName = "DAMAGED";
+constexpr const char* kSalvagedText =
+    "it was started with the file SALVAGE, so its state may have uncommitted writes";
+}  // namespace
+
+Result<bool> is_salvage_requested(const std::string& data_dir) {
+  const std::string path = data_dir + "/SALVAGE";
+  std::error_code error;
+  const bool exists = std::filesystem::exists(path, error);
+  if (error) return Status(Code::kIo, fmt::format("cannot access {}: {}", path, error.message()));
+  return exists;
+}
+
+Status mark_salvaged(const std::string& data_dir) {
+  return write_durable_file(data_dir, kDamageMarkName, std::string(kSalvagedText) + "\n");
 }
 
 void mark_damaged(const std::string& data_dir, const Status& why) {
@@ -21,7 +36,7 @@ void mark_damaged(const std::string& data_dir, const Status& why) {
     KVS_LOG(kError, "server", "cannot mark the data directory as damaged: {}", written.message());
 }
 
-Status check_not_damaged(const std::string& data_dir) {
+Status check_not_damaged(const std::string& data_dir, bool salvages) {
   errno = 0;
   std::ifstream in(data_dir + "/" + kDamageMarkName);
   if (!in.is_open()) {
@@ -31,6 +46,7 @@ Status check_not_damaged(const std::string& data_dir) {
   }
   std::string why(std::istreambuf_iterator<char>(in), {});
   while (!why.empty() && why.back() == '\n') why.pop_back();
+  if (salvages && why == kSalvagedText) return Status();
   return {Code::kCorrupt,
           fmt::format("{} was found damaged ({}); {}", data_dir, why, rebuild_advice(data_dir)),
           Reason::kMarkedDamaged};

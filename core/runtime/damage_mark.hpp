@@ -11,8 +11,14 @@ namespace kvstore::node::runtime {
 // Writes the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
 
+// Returns true if the operator has created the file SALVAGE. The node then applies its whole log,
+// even the entries that are not known to be committed, and stays away from the other members.
+Result<bool> is_salvage_requested(const std::string& data_dir);
+// Marks the directory so that it starts only with that file. Earlier versions refuse it too.
+Status mark_salvaged(const std::string& data_dir);
+
 // CORRUPT (kMarkedDamaged) with the cause and the remedy when the directory is marked.
-Status check_not_damaged(const std::string& data_dir);
+Status check_not_damaged(const std::string& data_dir, bool salvages = false);
 
 // Returns instructions for the operator of a damaged directory.
 std::string rebuild_advice(const std::string& data_dir);

@@ -136,7 +136,9 @@ Status LogThread::write_group(const std::vector<raft::LogWrite*>& group) {
       flags |= KVS_LOG_TRUNCATE;
       truncate_from = write->truncate_from->value;
     }
-    if (write->must_sync) flags |= KVS_LOG_SYNC;
+    // Raft does not need a durable commit index. But a node that restarts without a quorum applies
+    // its log only that far, and a log may keep an unsynced write in memory until the next one.
+    if (write->must_sync || write->hard_state) flags |= KVS_LOG_SYNC;
     for (const raft::Entry& e : write->entries) entries_.push_back(to_abi(e));
   }
   return store_->write(flags, hard, truncate_from, entries_);

@@ -41,6 +41,9 @@ namespace {
 
 using std::chrono::milliseconds;
 
+// Limit on the wait for the log's replay at startup, so that a slow disk does not hide the probes.
+constexpr uint64_t kReplayWaitMs = 5'000;
+
 template <typename Instance>
 void log_statistics(const char* role, const Instance& instance) {
   if (!instance.is_open() || !log_enabled(LogLevel::kDebug, "server")) return;
@@ -66,6 +69,8 @@ struct Server::Impl : ObserverPort {
   void release();
 
   Status load_identity();
+  Status prepare_salvage();
+  Status commit_whole_log(raft::Restored* restored);
   Status open_transport();
   Status open_apis();
   void record_feature_level(uint32_t level);
@@ -83,7 +88,7 @@ struct Server::Impl : ObserverPort {
     for (const MemberInfo& member : view.membership.members())
       name_node(member.id.value, member.name);
     record_feature_level(view.identity.version_min);
-    if (view.removed) on_removed();
+    if (view.removed && !salvages) on_removed();
     engine->publish(std::make_shared<const NodeView>(view));
     host.set_identity(view.identity, view.membership);
     if (options.on_voters) options.on_voters(view.voters);
@@ -113,6 +118,8 @@ struct Server::Impl : ObserverPort {
   DataDirLock lock;
   Ballast ballast;
   bool fresh = false;
+  bool salvages = false;     // see is_salvage_requested()
+  raft::Index known_commit;  // at the start
   IdentityFile file;
   Identity identity;
   std::optional<RestoreFile> restore;            // the file to create a new cluster from
@@ -166,8 +173,12 @@ Status Server::Impl::start_parts() {
   if (!locked) return locked.status();
   lock = std::move(*locked);
   if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
-  if (Status s = check_not_damaged(options.data_dir); !s.ok()) return s;
+  const Result<bool> requested = is_salvage_requested(options.data_dir);
+  if (!requested) return requested.status();
+  salvages = *requested;
+  if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
+  if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
   Result<std::vector<raft::Holding>> holdings = read_holdings(options.data_dir);
   if (!holdings) return holdings.status();
   if (Status s = open_transport(); !s.ok()) return s;
@@ -182,7 +193,31 @@ Status Server::Impl::start_parts() {
   if (Status s = migrate_stores(&log_store, &state_store); !s.ok()) return s;
   if (Status s = build_node(std::move(*holdings)); !s.ok()) return s;
   start_threads();
+  // The state may lag far behind the log, and stale reads and snapshots would show that.
+  wait_until(salvages ? UINT32_MAX : kReplayWaitMs,
+             [this] { return failed || machine->applied_index() >= known_commit.value; });
   return start_apis();
+}
+
+Status Server::Impl::prepare_salvage() {
+  if (!identity.joined()) {
+    return invalid(fmt::format("{0} has no data of a cluster to salvage: delete {0}/SALVAGE",
+                               options.data_dir));
+  }
+  host.isolate();
+  options.auth.stale_ms_max = 0;  // no leader will ever confirm the access rules
+  return Status();
+}
+
+// A write is acknowledged before the followers learn that it is committed, so the end of the log
+// may hold acknowledged writes. The outcome of any other entry there is unknown to its client.
+Status Server::Impl::commit_whole_log(raft::Restored* restored) {
+  if (Status s = mark_salvaged(options.data_dir); !s.ok()) return s;
+  const raft::LogId last = restored->log.last();
+  KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: this node can never rejoin",
+          last.term.value, last.index.value);
+  restored->hard_state.commit = last.index;
+  return Status();
 }
 
 Status Server::Impl::load_identity() {
@@ -358,6 +393,8 @@ Status Server::Impl::build_node(std::vector<raft::Holding> holdings) {
   options.node.raft.id = identity.id;
   if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
   if (Status s = raft::check_restored(options.node.raft, *restored); !s.ok()) return s;
+  if (Status s = salvages ? commit_whole_log(&*restored) : Status(); !s.ok()) return s;
+  known_commit = restored->hard_state.commit;
 
   build_workers();
 

@@ -139,6 +139,7 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
 }
 
 Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) {
+  if (isolated_) return Status(Code::kBusy, "this node's data is being salvaged");
   Identity identity;
   Membership membership;
   MembershipPolicy policy;

@@ -38,6 +38,8 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   // includes events queued since the node was constructed, because its constructor already dials.
   // Call before the raft thread starts.
   void open_for_peers(Node* node, StreamFn on_stream);
+  // Rejects every handshake. Call before the transport starts.
+  void isolate() { isolated_ = true; }
   void attach(plugin::Transport* transport) { transport_ = transport; }
 
   // ---- TransportPort
@@ -61,6 +63,7 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   RaftThread* raft_thread_;
   PeerMetrics* metrics_;
   plugin::Transport* transport_ = nullptr;
+  bool isolated_ = false;
 
   mutable std::mutex mutex_;
   MembershipPolicy policy_;
