@@ -238,14 +238,10 @@ void add_read_options(CLI::App& app, Options& options) {
   add_duration(app, "--max-staleness", options.read.max_staleness, 1ms, 1h,
                "With --consistency stale: fail if the data may be older than this, 1ms to 1h "
                "(default: no limit)");
-  app.add_option("--min-revision", options.read.min_revision,
-                 "Wait until the node has applied this revision; 0: any")
-      ->check(check_whole_number)
-      ->type_name("N")
+  add_number(app, "--min-revision", options.read.min_revision,
+             "Wait until the node has applied this revision; 0: any")
       ->capture_default_str();
-  app.add_option("--revision", options.read.revision, "Read at this revision; 0: the latest")
-      ->check(check_whole_number)
-      ->type_name("N")
+  add_number(app, "--revision", options.read.revision, "Read at this revision; 0: the latest")
       ->capture_default_str();
 }
 
@@ -267,6 +263,7 @@ void add_lifetime(CLI::App& app, Options& options) {
   CLI::Option* ttl = add_duration(app, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
                                   "Delete the key after this time, 100ms to 8760h");
   app.add_option("--lease", options.lifetime.lease, "Delete the key when this lease ends")
+      ->transform(without_leading_zeros)
       ->check(check_lease_id)
       ->excludes(ttl)
       ->type_name("ID");
@@ -307,9 +304,7 @@ void add_list_command(CLI::App& app, Options& options) {
   CLI::App& list = add_command(app, options, "list", run_list, "List keys in byte order");
   list.add_option("--prefix", options.list.prefix, "List only keys with this prefix");
   CLI::Option* limit =
-      list.add_option("--limit", options.list.limit, "Maximum number of keys; 0: no limit")
-          ->check(check_whole_number)
-          ->type_name("N")
+      add_number(list, "--limit", options.list.limit, "Maximum number of keys; 0: no limit")
           ->capture_default_str();
   list.add_flag("--all", options.all,
                 "Stream all keys at a single revision, with their full values")

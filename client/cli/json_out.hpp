@@ -17,7 +17,7 @@ using Json = nlohmann::ordered_json;
 // Prints one indented document and a newline.  Invalid UTF-8 is replaced, so use add_key() for
 // keys.
 inline void print_json(const Json& document, std::ostream& out) {
-  out << document.dump(2, ' ', false, Json::error_handler_t::replace) << '\n';
+  out << escape_json(document.dump(2, ' ', false, Json::error_handler_t::replace)) << '\n';
 }
 
 // Sets "key", or "key_base64" if the key is not valid UTF-8.

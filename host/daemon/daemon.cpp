@@ -314,7 +314,10 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
     loop.stop();
   };
   wait_for_signals(&signals, &loop, [&] {
-    notifier.send("RELOADING=1");
+    // Type=notify-reload requires the time, which is that of CLOCK_MONOTONIC.
+    const auto now = std::chrono::steady_clock::now().time_since_epoch();
+    notifier.send("RELOADING=1\nMONOTONIC_USEC=" +
+                  std::to_string(now / std::chrono::microseconds(1)));
     reload(&server);
     notifier.send("READY=1");
   });

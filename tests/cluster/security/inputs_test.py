@@ -96,3 +96,16 @@ def test_control_characters_are_escaped():
         output += client(f"get x{odd[:-1]}", 1)
         assert not set(odd) & set(output), ascii(output)
         assert r"k\xc2\x9b\xe2\x80\xae" in output and r"k\u009b\u202e" in output, output
+
+
+def test_key_commands():
+    with Cluster() as (node,):
+        client = client_of(node, "http")
+        for number in range(2, 13):
+            node.kv.Put(key="k\u202e".encode(), value=b"%d" % number)
+        equal(client("get k\u202e --revision 010"), "10\n")
+        assert r'"k\u202e"' in client("--format json list")
+        for value, hints in (f"@{__file__}", True), ("@nobody", False):
+            done = subprocess.run([*client.command, "put", "k", value], env=client.environment, text=True,
+                                  capture_output=True, timeout=3 * TIMEOUT)
+            equal((client("get k --raw"), "--file" in done.stderr), (value, hints))
