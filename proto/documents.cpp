@@ -6,6 +6,7 @@
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <nlohmann/json.hpp>
@@ -194,7 +195,7 @@ void merge_document(const Document& document, Message* message) {
 }
 
 void merge_json(std::string_view text, Message* message) {
-  merge(Document::parse(text, nullptr, false), "", /*is_strict=*/false, message);
+  merge(sdk::parse_json<Document>(text), "", /*is_strict=*/false, message);
 }
 
 }  // namespace kvstore::v1

@@ -10,5 +10,5 @@ kvs_optimise_lightly(kvstore_client_backup)
 kvs_library(kvstore_client_backup_agent PCH json
   SOURCES agent/agent.cpp agent/base_taker.cpp agent/history_check.cpp agent/lease_ttls.cpp agent/metrics_server.cpp
     agent/monitor.cpp agent/recorder.cpp agent/session.cpp
-  LINK kvstore_client kvstore_client_backup kvstore_wire nlohmann_json::nlohmann_json Poco::Net)
+  LINK kvstore_client kvstore_client_backup kvstore_sdk kvstore_wire nlohmann_json::nlohmann_json Poco::Net)
 kvs_optimise_lightly(kvstore_client_backup_agent)

@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json_input.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -48,14 +49,16 @@ struct Source {
   std::ifstream in;
   uint64_t line_number = 0;
   std::string line;
+  std::string encoding;  // why the file is not plain text, if it is not
   Json record;
   std::tuple<std::string, std::string, uint64_t> order;  // time, node, sequence number
 
   // Reads the next record.  Returns false at the end.  Reports and skips other lines.
   bool next(std::ostream& err) {
     while (std::getline(in, line)) {
-      ++line_number;
-      record = Json::parse(line, nullptr, /*allow_exceptions=*/false);
+      if (++line_number == 1) encoding = sdk::explain_encoding(line);
+      if (!encoding.empty()) return false;
+      record = sdk::parse_json<Json>(line);
       order = {text(record, "ts"), text(record, "node"), number(record, "seq")};
       if (!std::get<0>(order).empty()) return true;
       err << escape(path) << ':' << line_number << ": skipped an incomplete or damaged line\n";
@@ -246,6 +249,7 @@ int run_audit(const Options& options, client::Client&, Io& io) {
     source.path = path;
     source.in.open(path, std::ios::binary);
     if (source.next(io.err)) continue;
+    if (!source.encoding.empty()) return fail_locally(options, io, path + ' ' + source.encoding);
     if (!source.in.eof()) return fail_to_read(source);
     sources.pop_back();
   }

@@ -1,4 +1,6 @@
 // cluster-status, health, member, transfer-leader, compact, metrics.
+#include <kvstore/sdk/text/json.hpp>
+
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -149,7 +151,7 @@ int run_member_list(const Options& options, client::Client& client, Io& io) {
     print_members(*status, io);
     return kExitDone;
   }
-  const Json document = Json::parse(status->json, nullptr, false);
+  const Json document = sdk::parse_json<Json>(status->json);
   print_json({{"members", document["members"]}}, io.out);
   return kExitDone;
 }

@@ -68,8 +68,9 @@ class ImportWriter {
     return true;
   }
 
-  // Raises the cluster's revision to `target`, unless it is already above `used`.
-  bool raise_revision(uint64_t used, uint64_t target) {
+  // Raises the cluster's revision to `target`, unless it is already above `used`.  If `warnings` is
+  // given, a missing permission is only reported there.
+  bool raise_revision(uint64_t used, uint64_t target, std::ostream* warnings = nullptr) {
     const auto status = client_.status();
     if (!status) return fail_with(status.error());
     if (status->revision > used) return true;
@@ -79,6 +80,12 @@ class ImportWriter {
       return true;
     }
     client::Error error = raised.error();
+    if (warnings != nullptr && error.kind == client::ErrorKind::kPermissionDenied) {
+      *warnings << "The revision was not raised, so keys may get revisions that clients remember "
+                   "from etcd: "
+                << escape(error.message) << '\n';
+      return true;
+    }
     error.message = "cannot raise the revision to " + std::to_string(target) + ": " +
                     error.message + "; to import without raising it, pass --revision 1";
     return fail_with(std::move(error));
@@ -189,7 +196,7 @@ class Import {
       return options_.revision == 1 ||
              writer_.raise_revision(options_.revision - 1, options_.revision);
     return etcd_revision == 0 ||
-           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap);
+           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap, &io_.err);
   }
 
   // bytes: 0 if unknown.

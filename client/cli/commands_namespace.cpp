@@ -1,5 +1,6 @@
 // namespace put, get, list, delete.
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include "auth_request.hpp"
 #include "command.hpp"
@@ -37,7 +38,7 @@ int run_namespace_request(const Options& options, client::Client& client, Io& io
   const auto response = client.namespaces_json(method, path, body);
   if (!response) return fail(options, io, response.error());
   if (options.format == Format::kJson) return print_json_text(options, io, *response);
-  const Json document = Json::parse(*response, nullptr, false);
+  const Json document = sdk::parse_json<Json>(*response);
   if (method == "DELETE") {
     io.out << "OK namespace " << escape(options.prefix) << " deleted\n";
   } else {

@@ -1,5 +1,7 @@
 #include "run.hpp"
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <poll.h>
 #include <unistd.h>
 
@@ -58,7 +60,7 @@ int fail_locally(const Options& options, Io& io, const std::string& message) {
 }
 
 int print_json_text(const Options& options, Io& io, const std::string& text) {
-  const Json document = Json::parse(text, nullptr, false);
+  const Json document = sdk::parse_json<Json>(text);
   if (document.is_discarded()) {
     return fail(options, io,
                 {client::ErrorKind::kMalformedResponse, "malformed_response",

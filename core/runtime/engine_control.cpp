@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "node/auth/verbs.hpp"
@@ -30,7 +32,7 @@ bool takes_null_call(Bytes verb) {
 void adjust_health(const Gate& gate, bool is_anonymous, ControlOutcome* outcome) {
   const bool hides = is_anonymous && gate.enforces();
   if (!hides && !gate.options().required) return;
-  auto health = nlohmann::ordered_json::parse(outcome->json, nullptr, /*allow_exceptions=*/false);
+  auto health = sdk::parse_json<nlohmann::ordered_json>(outcome->json);
   if (health.is_object() && gate.options().required) {
     const bool waits = gate.awaits_administrator();
     const char* problem = "auth.required is set, and the access rules are not on yet";

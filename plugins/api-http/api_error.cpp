@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/slice.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -55,7 +56,7 @@ const StatusRow& row_of(kvs_status status) {
 // Applies the document of a failed result, whose code is more specific than the status.
 void add_details(const kvs_slice& json, ApiError* error) {
   if (json.len == 0) return;
-  const auto document = nlohmann::json::parse(sdk::view(json), nullptr, false);
+  const auto document = sdk::parse_json<nlohmann::json>(sdk::view(json));
   if (!document.is_object()) return;
   const auto code = document.find("code");
   // In this API, a transaction above any of its limits is "invalid".

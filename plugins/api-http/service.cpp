@@ -3,6 +3,7 @@
 #include <chrono>
 
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -247,7 +248,7 @@ void Service::fetch_cluster_id() {
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
   const auto take = [this](const kvs_result& result) {
-    const auto status = nlohmann::json::parse(sdk::view(result.json), nullptr, false);
+    const auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
     std::string id = status.value("cluster_id", "");
     std::lock_guard lock(status_mutex_);
     // The id goes into a header field.

@@ -1,5 +1,7 @@
 #include "backup/agent/agent.hpp"
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -27,7 +29,7 @@ client::Error local_error(std::string message) {
 // The fields of another agent's status key.
 struct HolderStatus {
   explicit HolderStatus(const std::string& value) {
-    nlohmann::json status = nlohmann::json::parse(value, nullptr, false);
+    auto status = sdk::parse_json<nlohmann::json>(value, {.depth_max = 8, .elements_max = 256});
     if (!status.is_object()) return;
     if (status["host"].is_string() && status["destination"].is_string())
       place = fmt::format("{} to {}", status["host"].dump(), status["destination"].dump());

@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -66,7 +68,7 @@ ordered_json plugins_json(const std::vector<std::string>& plugins) {
 
 // Parses a member list from another node. Returns null if it is malformed.
 ordered_json parse_members(const std::string& text) {
-  ordered_json members = ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
+  ordered_json members = sdk::parse_json<ordered_json>(text);
   const auto is_member = [](const ordered_json& entry) {
     return entry.is_object() && (!entry.contains("id") || entry["id"].is_string());
   };
@@ -76,7 +78,7 @@ ordered_json parse_members(const std::string& text) {
 
 // Returns the status and the failed checks from a member's response to kMemberHealthVerb.
 ordered_json health_summary(const std::string& response) {
-  ordered_json health = ordered_json::parse(response, nullptr, /*allow_exceptions=*/false);
+  ordered_json health = sdk::parse_json<ordered_json>(response);
   ordered_json out{{"status", "unknown"}, {"checks", ordered_json::object()}};
   if (!health.is_object() || !health["status"].is_string() || !health["checks"].is_object())
     return out;
@@ -166,7 +168,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   node["address"] = ctx_.identity().raft_address;
   node["api_addresses"] = apis_json(ctx_.identity().api_addresses);
   add_admission_id(ctx_.membership().find(ctx_.identity().id), &node);
-  json info = json::parse(ctx_.options().node_info_json, nullptr, /*allow_exceptions=*/false);
+  json info = sdk::parse_json<json>(ctx_.options().node_info_json);
   if (info.is_object()) node.update(info);
   out["node"] = std::move(node);
 

@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/control.hpp>
+#include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <fmt/format.h>
@@ -187,7 +188,7 @@ void add_range(const kv::Range& range, bool hash, std::string* out) {
 }
 
 void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
-  const Json request = Json::parse(json, nullptr, /*allow_exceptions=*/false);
+  const Json request = sdk::parse_json<Json>(json);
   if (!request.is_object()) return;
   std::string members;
   for (const char* name : kTextArguments) {
@@ -211,7 +212,7 @@ void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
 
 void add_response(Bytes json, bool is_ok, std::string* out) {
   if (json.empty() || json.size() > kResponseBytesMax) return;
-  const Json response = Json::parse(json, nullptr, /*allow_exceptions=*/false);
+  const Json response = sdk::parse_json<Json>(json);
   if (!is_ok) {
     const Json& code = member(response, "code");
     if (code.is_string()) add_text("code", text_of(code), out);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -22,7 +24,7 @@ constexpr uint64_t kKeyIdMax = (uint64_t{1} << 53) - 1;
 
 // Returns why a member prevents turning auth on.  `status_json` is the response to cluster.status.
 Status check_member_list(const std::string& status_json) {
-  const auto status = nlohmann::json::parse(status_json, nullptr, /*allow_exceptions=*/false);
+  const auto status = sdk::parse_json<nlohmann::json>(status_json);
   if (!status.is_object() || status.value("source", "") != "leader")
     return {Code::kUnreachable, "the leader did not report the state of the members: try again"};
   std::vector<std::string> old, silent;

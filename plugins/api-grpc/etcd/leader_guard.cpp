@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <kvstore/sdk/membership.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -16,7 +17,7 @@ Task<bool> is_outside_cluster(Call& call) {
   try {
     co_await control(call, kOwnCall, "health", request);
   } catch (const EngineError& error) {
-    const auto report = nlohmann::json::parse(error.json, nullptr, false);
+    const auto report = sdk::parse_json<nlohmann::json>(error.json);
     const nlohmann::json::json_pointer is_member("/checks/membership/ok");
     is_outside = report.is_object() && !report.value(is_member, true);
   }

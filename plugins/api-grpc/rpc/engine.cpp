@@ -8,6 +8,7 @@
 #include <kvstore/sdk/auth_code.hpp>
 #include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -251,7 +252,7 @@ EngineError::EngineError(const kvs_result& result)
       compacted_revision(result.compacted_revision),
       leader_name(sdk::view(result.leader_name)),
       leader_api_address(sdk::view(result.leader_api_address)) {
-  const auto document = nlohmann::json::parse(json, nullptr, false);
+  const auto document = sdk::parse_json<nlohmann::json>(json);
   if (document.is_object()) code = document.value("code", "");
 }
 

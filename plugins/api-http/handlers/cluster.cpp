@@ -1,4 +1,5 @@
 // Cluster status and membership routes. Each one calls a single control verb.
+#include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <nlohmann/json.hpp>
@@ -52,7 +53,7 @@ void handle_status(Context& context, const Request& request, const ExchangePtr& 
 
 // Returns 200 if the node has the requested role, or 202 if the change is still in progress.
 int admission_status(const kvs_result& result, bool learner) {
-  const json document = json::parse(sdk::view(result.json), nullptr, false);
+  const json document = sdk::parse_json<json>(sdk::view(result.json));
   if (!document.is_object()) return 200;
   const std::string state = document.value("state", "");
   return state == (learner ? "learner" : "voter") ? 200 : 202;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include <kvstore/sdk/membership.hpp>
+#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -123,7 +124,7 @@ Response health_response(const HealthPlan& plan, ordered_json document, bool nod
 
 void respond_health(const ExchangePtr& exchange, const HealthPlan& plan, const kvs_result& result) {
   if (result.status != KVS_OK && result.json.len == 0) throw error_from_result(result);
-  ordered_json document = ordered_json::parse(sdk::view(result.json), nullptr, false);
+  ordered_json document = sdk::parse_json<ordered_json>(sdk::view(result.json));
   if (!document.is_object())
     throw error_from_status(KVS_E_INTERNAL, "the health document is malformed");
   Response response = health_response(plan, std::move(document), result.status == KVS_OK);

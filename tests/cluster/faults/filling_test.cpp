@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
-#include <mutex>
 #include <thread>
 #include <vector>
 
@@ -43,26 +42,30 @@ class FreeSpaceWatch {
   std::jthread thread_;
 };
 
-// Puts the keys from `*next` on, until every client has had 30 failures in a row.
+// Puts the keys from `*next` on, until every client has been refused for 3 s.
 void fill(FaultCluster& faults, std::atomic<uint32_t>* next) {
+  constexpr int kFailuresMax = 30;
   const std::string value = pattern(kValueBytes, 1);
-  std::atomic<size_t> refused{0};
   std::vector<std::jthread> clients;
   for (size_t i = 0; i < kClients; ++i) {
     clients.emplace_back([&, node = &faults.node(i % faults.size())] {
       std::string path = path_of((*next)++);
-      int status = 0;
-      for (int failures = 0; failures < 30;) {
-        status = node->http("PUT", path, value).status;
-        failures = status == 200 ? 0 : failures + 1;
-        if (status == 200) path = path_of((*next)++);
-        if (status == 507) std::this_thread::sleep_for(std::chrono::milliseconds(100));
+      for (int refusals = 0, others = 0; refusals < kFailuresMax;) {
+        const HttpAnswer answer = node->http("PUT", path, value);
+        if (answer.status == 200) {
+          path = path_of((*next)++);
+          refusals = others = 0;
+          continue;
+        }
+        ++(answer.status == 507 ? refusals : others);
+        if (others == kFailuresMax) {
+          FAIL_CHECK("puts keep failing: ", answer.body);
+          return;
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(100));
       }
-      if (status == 507) ++refused;
     });
   }
-  clients.clear();
-  REQUIRE(refused == kClients);
 }
 
 // Deletes every other key, so that no table becomes empty.
