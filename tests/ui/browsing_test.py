@@ -40,7 +40,7 @@ def watch(browser, node):
     browser.click("button", "Watch this prefix")
     browser.find("heading", "Watch Live")
     put(node, "other", "")
-    put(node, "jobs/1", "queued\u202e")
+    put(node, "jobs/1", "queued\u202e".encode())
     ok(node, "DELETE", "/kv/jobs/1")
     browser.see("Deleted", ("table", "Changes"))
     browser.see(r"queued\u202e", ("table", "Changes"))
