@@ -18,6 +18,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
+    def handle(self):
+        with contextlib.suppress(ConnectionError):  # rclone may have been killed
+            super().handle()
+
     def serve(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         with self.server.lock:
@@ -29,13 +33,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.close_connection = fault == CUT
         if fault == CUT and (self.command == "HEAD" or not data):
             return
-        with contextlib.suppress(OSError):  # rclone may have been killed
-            self.send_response(status)
-            for name, value in (headers | {"Content-Length": len(data)}).items():
-                self.send_header(name, value)
-            self.end_headers()
-            if self.command != "HEAD":
-                self.wfile.write(data[:len(data) // 2] if fault == CUT else data)
+        self.send_response(status)
+        for name, value in (headers | {"Content-Length": len(data)}).items():
+            self.send_header(name, value)
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(data[:len(data) // 2] if fault == CUT else data)
 
     do_GET = do_HEAD = do_PUT = do_DELETE = serve
 
