@@ -27,7 +27,7 @@ struct Identity {
   bool empty = false;
   uint64_t initial_members = 0;
   bool holds_level = false;
-  wire::BackupMoment backup;
+  wire::BackupMoment backup{};
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

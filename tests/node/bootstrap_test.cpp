@@ -58,6 +58,28 @@ struct Fixture {
   }
 };
 
+TEST_CASE("all nodes agree that the first one with the newest backup creates") {
+  const auto creators = [](const std::vector<uint64_t>& revisions) {
+    std::string names;
+    for (size_t own = 0; own < kList.size(); ++own) {
+      Fixture f;
+      f.self.name = kList[own].name;
+      f.self.backup.revision = revisions[own];
+      Bootstrap bootstrap(f.self.name, false, kList, {}, /*has_backup=*/true);
+      for (int round = 0; round < 2; ++round) {
+        for (size_t i = 0; i < kList.size(); ++i)
+          f.answer(kList[i].name, kList[i].address).handshake.backup.revision = revisions[i];
+        if (!f.decide(bootstrap).voters.empty()) names += f.self.name;
+      }
+    }
+    return names;
+  };
+  CHECK(creators({5, 5, 5}) == "n1");
+  CHECK(creators({5, 9, 9}) == "n2");
+  CHECK(creators({5, 0, 9}) == "n3");
+  CHECK(creators({0, 9, 9}) == "n1");
+}
+
 TEST_CASE_FIXTURE(Fixture, "the first listed node creates the cluster with all members") {
   Bootstrap bootstrap("n1", false, kList, {});
   CHECK(decide(bootstrap).voters.empty());
