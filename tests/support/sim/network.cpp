@@ -114,10 +114,11 @@ void Network::attempt(const Key& key) {
     attempt_later(key, world_->between(kRedialUs / 2, kRedialUs * 3 / 2));
     return;
   }
-  Status met = shake_hands(from, to, key.second);
+  bool by_peer = true;
+  Status met = shake_hands(from, to, key.second, &by_peer);
   if (!met.ok()) {
     attempt_later(key, world_->between(kRedialUs, 3 * kRedialUs));
-    from->on_rejected(met, key.second);
+    from->on_rejected(met, key.second, by_peer);
     return;
   }
   Link& link = links_.at(key);
@@ -127,7 +128,7 @@ void Network::attempt(const Key& key) {
   from->on_connected(key.second);
 }
 
-Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed) {
+Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed, bool* by_peer) {
   auto pass = [](const wire::Handshake& handshake) {
     Result<std::string> bytes = wire::encode_handshake(handshake);
     KVS_ASSERT(bytes.ok());
@@ -139,6 +140,7 @@ Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed) {
   if (!theirs) return theirs.status();
   Status accepted = to->meet(*ours, raft::kNoNode);
   Status agreed = from->meet(*theirs, dialed);
+  if (accepted.ok()) *by_peer = false;
   return accepted.ok() ? agreed : accepted;
 }
 

@@ -31,7 +31,7 @@ class Endpoint {
   virtual void on_connected(raft::NodeId peer) = 0;
   virtual void on_disconnected(raft::NodeId peer) = 0;
   virtual void on_writable(raft::NodeId peer, node::Lane lane) = 0;
-  virtual void on_rejected(const Status& why, raft::NodeId dialed) = 0;
+  virtual void on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) = 0;
   // Receives a whole snapshot stream. Calls `done` at most once.
   virtual void on_stream(raft::NodeId from, const std::string& header, const std::string& bytes,
                          std::function<void(Status)> done) = 0;
@@ -137,7 +137,8 @@ class Network {
   // The node that `from` reaches at this address.
   Endpoint* resolve(const std::string& from, const std::string& address) const;
   // Exchanges handshakes; returns OK if both sides accept, otherwise the dialling side's error.
-  Status shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed);
+  // Clears *by_peer if only the dialling side rejects.
+  Status shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed, bool* by_peer);
   void break_link(const Key& key);
   void deliver(const Key& key, uint64_t session, size_t lane, const SharedBytes& payload);
   void notice_cuts();

@@ -198,7 +198,7 @@ class SimNode final : public Endpoint,
   void on_connected(raft::NodeId peer) override;
   void on_disconnected(raft::NodeId peer) override;
   void on_writable(raft::NodeId peer, node::Lane lane) override;
-  void on_rejected(const Status& why, raft::NodeId dialed) override;
+  void on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) override;
   void on_stream(raft::NodeId from, const std::string& header, const std::string& bytes,
                  std::function<void(Status)> done) override;
 

@@ -64,8 +64,8 @@ void SimNode::on_writable(raft::NodeId peer, node::Lane lane) {
   enter_later(0, [peer, lane](node::Node& n) { n.on_peer_writable(peer, lane); });
 }
 
-void SimNode::on_rejected(const Status& why, raft::NodeId dialed) {
-  enter_later(0, [why, dialed](node::Node& n) { n.on_rejected(why, dialed); });
+void SimNode::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
+  enter_later(0, [=](node::Node& n) { n.on_rejected(why, dialed, by_peer); });
 }
 
 // ---- snapshots
