@@ -94,7 +94,7 @@ void draw_leases(World& world, SimCluster* cluster, NetworkFaults* faults) {
   if (world.chance(40)) faults->delay_max_us = world.between(100, 400) * kMs;
 }
 
-Plan Plan::draw(SimCluster* cluster) {
+Plan Plan::draw(SimCluster* cluster, uint64_t seed) {
   World& world = cluster->world;
   Plan plan;
   plan.voters = draw_voters(world);
@@ -131,6 +131,10 @@ Plan Plan::draw(SimCluster* cluster) {
   plan.range_writes = world.chance(40);
   plan.leases = world.chance(35);
   if (plan.leases) draw_leases(world, cluster, &plan.network);
+  // The seed selects these without a draw, so that they do not change the runs of other seeds.
+  plan.round_trips = seed % 16 == 2 || seed % 16 == 9;
+  plan.quotas = seed % 16 == 6 || seed % 16 == 9;
+  if (plan.round_trips) plan.lease_clients = world.between(4, 10);
   return plan;
 }
 
@@ -179,6 +183,8 @@ std::string Plan::describe() const {
   add(range_writes, "range-writes");
   add(forgets_requests, "forgotten-requests");
   add(leases, "leases");
+  add(round_trips, "round-trips");
+  add(quotas, "quotas");
   return fmt::format(
       "voters={} clients={} values<={}B lease clients={} steps={} delay<={}us drop={}% "
       "duplicate={}% "

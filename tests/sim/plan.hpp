@@ -27,14 +27,16 @@ struct Plan {
   bool disks = false;
   bool clocks = false;
   bool membership = false;
-  bool leases = false;    // with clock drift within the lease bound
-  bool upgrades = false;  // all nodes begin with an older version
-  bool losses = false;    // disk losses; excludes membership faults, see Nemesis
+  bool leases = false;       // with clock drift within the lease bound
+  bool upgrades = false;     // all nodes begin with an older version
+  bool losses = false;       // disk losses; excludes membership faults, see Nemesis
+  bool round_trips = false;  // leadership moves away and back during disk faults
+  bool quotas = false;
   NetworkFaults network;
   DiskFaults disk;
 
   // Draws a random plan and configures the cluster's nodes without starting them.
-  static Plan draw(SimCluster* cluster);
+  static Plan draw(SimCluster* cluster, uint64_t seed);
   // The same for run_revocation(), which chooses its own faults.
   static Plan draw_revocation(SimCluster* cluster);
   std::string describe() const;

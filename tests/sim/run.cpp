@@ -8,8 +8,10 @@
 #include "sim/lease_clients.hpp"
 #include "sim/nemesis.hpp"
 #include "sim/plan.hpp"
+#include "sim/quotas.hpp"
 #include "sim/range_writes.hpp"
 #include "sim/revision_bumps.hpp"
+#include "sim/round_trips.hpp"
 #include "sim/stale_reads.hpp"
 #include "sim/state_comparisons.hpp"
 #include "sim/trace.hpp"
@@ -25,7 +27,7 @@ class Runner {
       : options_(options),
         cluster_(options.seed),
         sink_(&cluster_.world, options.trace),
-        plan_(Plan::draw(&cluster_)),
+        plan_(Plan::draw(&cluster_, options.seed)),
         checker_(&cluster_, &result_.coverage),
         clients_(&cluster_, &checker_, plan_),
         leases_(&cluster_, &checker_, plan_.lease_clients),
@@ -34,7 +36,8 @@ class Runner {
         lease_attacks_(&cluster_, &result_.coverage),
         nemesis_(&cluster_, &checker_, plan_, &result_.coverage),
         comparisons_(&cluster_, &checker_, &result_.coverage),
-        bumps_(&cluster_, &checker_, &result_.coverage) {
+        bumps_(&cluster_, &checker_, &result_.coverage),
+        quotas_(&cluster_, &checker_) {
     result_.plan = plan_.describe();
     if (!options.trace) return;
     nemesis_.on_act = [this](const std::string& line) { sink_.say("FAULT " + line); };
@@ -96,6 +99,8 @@ class Runner {
       comparisons_.act();
       bumps_.act();
       if (plan_.leases) lease_attacks_.act();
+      if (plan_.round_trips) maybe_move_leader_and_back(&cluster_, &result_.coverage);
+      if (plan_.quotas) quotas_.act();
       cluster_.run_for(cluster_.world.between(kMs, plan_.step_max_us));
     }
   }
@@ -113,6 +118,8 @@ class Runner {
       if (cluster_.world.now_us() > end_us) return fail("liveness: the lost disk is replaced", "");
       cluster_.run_for(200 * kMs);
     }
+    if (plan_.quotas && !quotas_.remove_all(kHealLimitUs))
+      return fail("liveness: quotas can be removed", standing());
     // Let the clients reach a leader again. Keep this short: without faults they are so fast that
     // this phase would dominate the run.
     cluster_.run_for(500 * kMs);
@@ -245,6 +252,7 @@ class Runner {
   Nemesis nemesis_;
   StateComparisons comparisons_;
   RevisionBumps bumps_;
+  Quotas quotas_;
 };
 
 }  // namespace

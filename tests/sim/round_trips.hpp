@@ -1,0 +1,13 @@
+// Targeted faults against decisions that outlive their term. The leader loses its leadership and
+// regains it while its requests wait for a disk.
+#pragma once
+
+#include "sim/faults.hpp"
+#include "support/sim/sim_cluster.hpp"
+
+namespace kvstore::sim {
+
+// Occasionally runs one complete round trip while clients work.
+void maybe_move_leader_and_back(SimCluster* cluster, Coverage* coverage);
+
+}  // namespace kvstore::sim
