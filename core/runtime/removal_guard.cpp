@@ -28,10 +28,10 @@ RemovalGuard::RemovalGuard(std::string name, const std::atomic<bool>* removed)
     return guard<&kvs_engine::control>(ctx, call, verb, rest...);
   };
   guarded_.get_extension = [](void* ctx, const char* id) noexcept -> const void* {
-    if (id != nullptr && Bytes(id) == sdk::kMembershipExtension) return &of(ctx).membership_;
+    if (id != nullptr && Bytes(id) == KVS_MEMBERSHIP_ID) return &of(ctx).membership_;
     return of(ctx).table()->get_extension(ctx, id);
   };
-  membership_ = {sizeof membership_, guarded_.ctx,
+  membership_ = {sizeof membership_, 0, guarded_.ctx,
                  [](void* ctx) noexcept { return uint32_t{of(ctx).removed_->load()}; }};
 }
 

@@ -7,7 +7,7 @@
 #include <atomic>
 #include <string>
 
-#include <kvstore/sdk/membership.hpp>
+#include <kvstore/abi/membership.h>
 
 #include "runtime/engine.hpp"
 
@@ -30,7 +30,7 @@ class RemovalGuard : public Engine::Frontend {
 
   const std::atomic<bool>* const removed_;
   kvs_engine guarded_;
-  sdk::MembershipTable membership_{};
+  kvs_membership membership_{};
 };
 
 }  // namespace kvstore::node::runtime

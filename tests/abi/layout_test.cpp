@@ -13,6 +13,7 @@
 
 #include <kvstore/abi/api.h>
 #include <kvstore/abi/log.h>
+#include <kvstore/abi/membership.h>
 #include <kvstore/abi/plugin.h>
 #include <kvstore/abi/state.h>
 #include <kvstore/abi/tls.h>
