@@ -334,6 +334,24 @@ TEST_CASE("a keep-alive that waits through a re-election does not renew an expir
   CHECK(toString(f.cluster.wait(renewal)) == toString(Code::kNotFound));
 }
 
+TEST_CASE("a revocation that waits through a re-election spares a new lease of the same id") {
+  Leases f(83);
+  const size_t leader = f.lead(), other = f.follower();
+  const nlohmann::json lease{{"id", 7}, {"ttl_ms", 600'000}};
+  f.call(leader, "lease.grant", lease);
+  for (uint64_t i = 0; i <= kChunkKeys; ++i) f.put(leader, "k" + std::to_string(i), 7);
+  f.stall_state(leader, 3 * kSecond);
+  const ControlCallPtr revocation = f.cluster.control(leader, "lease.revoke", R"({"id":7})");
+  f.gone_us("k0");
+  f.transfer(other);
+  REQUIRE(f.cluster.run_until([&] { return f.cluster[other].list("k").empty(); }));
+  f.call(other, "lease.grant", lease);
+  f.transfer(leader);
+  REQUIRE_FALSE(revocation->outcome.has_value());
+  f.cluster.wait(revocation);
+  CHECK(toString(f.code_of(leader, "lease.keepalive", {{"id", 7}})) == toString(Code::kOk));
+}
+
 TEST_CASE("the leader counts lease events") {
   Leases f(81);
   const uint64_t id = f.grant(f.follower(), 60'000);

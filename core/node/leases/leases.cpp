@@ -174,22 +174,25 @@ void Leases::revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted) {
   auto done = [this, id, deleted](ControlPtr call, const ProposalOutcome& outcome) {
     const bool ok = outcome.code == Code::kOk;
     const uint64_t count = deleted + (ok ? outcome.result.ops.front().count : 0);
-    if (ok && outcome.result.ops.front().more) return revoke_batch(std::move(call), id, count);
+    const bool more = ok && outcome.result.ops.front().more;
+    // By a later term, another leader may have finished, and the id may belong to a new lease.
+    if (more && outcome.at.term == ctx_.raft().term())
+      return revoke_batch(std::move(call), id, count);
     // Any remaining keys are deleted as for an expired lease.
     clock_.release(id);
     // Once revocation has begun, the leader continues it automatically and may finish first.
-    if (ok || (deleted != 0 && outcome.code == Code::kNotFound)) {
+    if ((ok && !more) || (deleted != 0 && outcome.code == Code::kNotFound)) {
       ++ctx_.counters().leases_revoked;
       call->finish(Code::kOk, {},
                    ordered_json{{"id", id}, {"revoked", true}, {"deleted", count}}.dump());
-    } else if (deleted != 0) {
+    } else if (count != 0) {
       // The next leader continues the revocation. Reporting "no effect" would be wrong. So would
       // forwarding the request, because that leader may find the lease already gone.
       call->finish(
           Code::kIndeterminate,
           fmt::format(
               "lease {} is being revoked: {} of its keys are deleted, and the rest will follow", id,
-              deleted));
+              count));
     } else if (outcome.code == Code::kNotLeader) {
       forwarder_.redirect(std::move(call));
     } else {
