@@ -78,6 +78,18 @@ Status write_durable_file(const std::string& directory, const std::string& name,
   return sync_directory(directory);
 }
 
+Result<std::string> read_whole_file(const std::string& path) {
+  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (file.fd < 0) return io_error("cannot read", path);
+  std::string text;
+  char piece[4096];
+  while (const ssize_t n = ::read(file.fd, piece, sizeof piece)) {
+    if (n < 0 && errno != EINTR) return io_error("cannot read", path);
+    if (n > 0) text.append(piece, static_cast<size_t>(n));
+  }
+  return text;
+}
+
 Status remove_durable_file(const std::string& directory, const std::string& name) {
   const std::string path = directory + "/" + name;
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) return io_error("cannot remove", path);

@@ -32,6 +32,9 @@ Status make_durable_directory(const std::string& path);
 Status write_durable_file(const std::string& directory, const std::string& name,
                           const std::string& text);
 
+// Returns the content of a small file.
+Result<std::string> read_whole_file(const std::string& path);
+
 // Durably removes the file if it exists.
 Status remove_durable_file(const std::string& directory, const std::string& name);
 

@@ -4,8 +4,6 @@
 #include <charconv>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <sstream>
 
 #include <boost/uuid/random_generator.hpp>
 #include <boost/uuid/string_generator.hpp>
@@ -64,12 +62,10 @@ Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir) {
     if (error) return Status(Code::kIo, fmt::format("cannot access {}: {}", path, error.message()));
     return std::optional<IdentityFile>();
   }
-  std::ifstream in(path);
-  std::stringstream text;
-  text << in.rdbuf();
-  if (!in) return io_error("cannot read", path);
+  const Result<std::string> text = read_whole_file(path);
+  if (!text) return text.status();
   try {
-    Result<IdentityFile> identity = parse(json::parse(text.str()));
+    Result<IdentityFile> identity = parse(json::parse(*text));
     if (!identity) {
       return Status(identity.status().code(), path + ": " + identity.status().message());
     }

@@ -192,14 +192,18 @@ class ManifestFile : public leveldb::WritableFile {
   uint64_t synced_bytes_ = 0;
 };
 
+void require_file(const std::string& what, const std::string& path) {
+  if (::access(path.c_str(), F_OK) == 0) return;
+  if (errno != ENOENT) throw sdk::system_error("access", path, errno);
+  throw sdk::Error(KVS_E_CORRUPT, what + " " + path + " is missing");
+}
+
 // Only the newest file can have a torn tail.  Older files were synced before it was created.
 void prepare_wals(const std::string& dir) {
   const std::optional<SyncedFile> synced = read_record(dir, kWalRecord);
   if (!synced.has_value()) return;
   const std::string path = dir + "/" + synced->name;
-  if (::access(path.c_str(), F_OK) != 0) {
-    throw sdk::Error(KVS_E_CORRUPT, "the write-ahead file " + path + " is missing");
-  }
+  require_file("the write-ahead file", path);
   if (!synced->bytes) return;
   truncate_torn_tail(path, *synced->bytes);
   for (const auto& file : std::filesystem::directory_iterator(dir)) {
@@ -213,9 +217,7 @@ void prepare_manifest(const std::string& dir) {
   const std::optional<std::string> current = sdk::read_file(dir + "/CURRENT");
   if (!synced.has_value() || current != synced->name + "\n") return;
   const std::string path = dir + "/" + synced->name;
-  if (::access(path.c_str(), F_OK) != 0) {
-    throw sdk::Error(KVS_E_CORRUPT, "the manifest " + path + " is missing");
-  }
+  require_file("the manifest", path);
   if (synced->bytes) truncate_torn_tail(path, *synced->bytes);
 }
 
@@ -279,6 +281,11 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
 
 Status SafeEnv::NewRandomAccessFile(const std::string& name, leveldb::RandomAccessFile** result) {
   return open_reader(name, result);
+}
+
+// LevelDB would take any error for a missing database.  If in doubt, let it try to read the file.
+bool SafeEnv::FileExists(const std::string& name) {
+  return ::access(name.c_str(), F_OK) == 0 || errno != ENOENT;
 }
 
 Status SafeEnv::prepare_files(const std::string& dir) {

@@ -144,6 +144,11 @@ Connection::Connection(const std::string& path) : path_(path) {
       throw;
     }
   }
+  // SQLite falls back to reading if it cannot open the file for writing, whatever the cause.
+  if (sqlite3_db_readonly(db_, "main") == 1 && ::access(path.c_str(), W_OK) == 0) {
+    sqlite3_close(db_);
+    throw sdk::Error(KVS_E_IO, "sqlite: cannot open " + path + " for writing");
+  }
   sqlite3_busy_timeout(db_, kBusyTimeoutMs);
 }
 
@@ -229,7 +234,7 @@ bool Connection::checkpoint(int mode) {
 
 void Connection::rewrite_wal() const {
   const std::string path = path_ + "-wal";
-  if (::access(path.c_str(), F_OK) != 0) return;
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return;
   const sdk::Fd fd = sdk::Fd::open(path, O_RDWR);
   std::string block(256u << 10, '\0');
   for (off_t at = 0;;) {
