@@ -7,6 +7,15 @@
 
 namespace kvstore::node {
 
+namespace {
+// Part of the protocol: all releases send it.
+constexpr const char* kWasRemoved = "was removed from the cluster";
+}  // namespace
+
+bool is_removal(const Status& why) {
+  return why.code() == Code::kClosed && why.message().find(kWasRemoved) != std::string::npos;
+}
+
 raft::NodeId provisional_id(const std::string& address) {
   uint64_t hash = 0xcbf29ce484222325u;  // FNV-1a; a cryptographic hash is not needed
   for (char c : address) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3u;
@@ -79,9 +88,9 @@ Status validate_handshake(const Identity& self, const Membership& membership,
     return s;
   if (!self.joined()) return Status();
   if (membership.is_removed(id)) {
-    return {Code::kClosed, fmt::format("'{}' was removed from the cluster: to rejoin, empty its "
-                                       "data directory and add it again",
-                                       remote.name)};
+    return {Code::kClosed,
+            fmt::format("'{}' {}: to rejoin, empty its data directory and add it again",
+                        remote.name, kWasRemoved)};
   }
   // A lagging node may not know every member yet, so accept any node of the same cluster. Raft
   // still checks the term of every message.

@@ -52,6 +52,9 @@ inline bool is_provisional(raft::NodeId id) {
 Status validate_handshake(const Identity& self, const Membership& membership,
                           const wire::Handshake& remote, raft::NodeId dialed,
                           const MembershipPolicy& policy = {});
+// Returns true if a peer's rejection says that this node was removed. The code alone does not prove
+// it, because a transport may also use CLOSED for a peer that is stopping.
+bool is_removal(const Status& why);
 
 // Returns true if `remote` belongs to another cluster that lists this node's address as a member.
 // Names are not compared, because names such as node1 occur in many clusters.

@@ -152,8 +152,8 @@ void Node::on_peer_writable(raft::NodeId peer, Lane lane) {
 
 void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   dialer_.on_rejected(why, dialed, by_peer);
-  // See validate_handshake(). An empty node may still take part in a new cluster.
-  if (by_peer && why.code() == Code::kClosed && !ctx_.is_empty()) on_removed();
+  // An empty node may still take part in a new cluster.
+  if (by_peer && is_removal(why) && !ctx_.is_empty()) on_removed();
 }
 
 void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {

@@ -46,7 +46,14 @@ Status check_not_damaged(const std::string& data_dir, bool salvages) {
   }
   std::string why(std::istreambuf_iterator<char>(in), {});
   while (!why.empty() && why.back() == '\n') why.pop_back();
-  if (salvages && why == kSalvagedText) return Status();
+  if (why == kSalvagedText) {
+    if (salvages) return Status();
+    return {Code::kCorrupt,
+            fmt::format("{0} cannot rejoin its cluster, because {1}. To save a snapshot, create "
+                        "{0}/SALVAGE again; to reuse the node, empty the directory",
+                        data_dir, why),
+            Reason::kMarkedDamaged};
+  }
   return {Code::kCorrupt,
           fmt::format("{} was found damaged ({}); {}", data_dir, why, rebuild_advice(data_dir)),
           Reason::kMarkedDamaged};

@@ -149,8 +149,8 @@ std::string Health::missing_quorum() const {
   if (!silent.empty())
     text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
   return text +
-         ". If their disks are lost, save this node's data ('kvstore-client snapshot save FILE "
-         "--consistency stale') and restore it into a new cluster";
+         ". If their disks are lost, follow 'Recovering from a lost quorum' in "
+         "docs/disaster-recovery.md";
 }
 
 void Health::tick(uint64_t now_ms, const std::string& no_leader) {
