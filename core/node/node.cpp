@@ -191,6 +191,8 @@ void Node::on_applied(const AppliedReport& report) {
 // The steps that applied entries and an installed snapshot have in common.
 void Node::record_applied(const AppliedReport& report) {
   ctx_.set_applied(report);
+  reserve_.on_applied();
+  count_unapplied_bytes();
   proposer_.on_applied();
   leases_.on_applied(report.leases);
   level_.on_applied();

@@ -123,7 +123,7 @@ TEST_CASE_FIXTURE(PartFixture, "DiskReserve: grows with what accepted writes sti
   CHECK(reserve.shortage().ends_with("(256 MiB) plus 384 MiB for pending writes and compactions"));
   CHECK_FALSE(reserve.on_disk_space(2 * bytes, bytes));
   CHECK_FALSE(reserve.space_low());
-  CHECK(reserve.on_unapplied_bytes(bytes / 2));
+  CHECK(reserve.on_unapplied_bytes(bytes / 4));
 }
 
 TEST_CASE_FIXTURE(PartFixture, "DiskReserve: rejects growth and throttles deletes") {

@@ -105,6 +105,49 @@ TEST_CASE("deletions on a full disk wait until earlier history is compacted") {
   CHECK(most < kSmallReserve / 4);
 }
 
+TEST_CASE("a follower's full disk limits the rate of history, not the number of deletes") {
+  constexpr uint64_t kSmallReserve = 64 << 10;
+  SimCluster cluster(45);
+  for (size_t i = 0; i < 3; ++i) {
+    cluster[cluster.add_node()].config.options.disk_reserve_bytes = kSmallReserve;
+  }
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  const std::vector<std::string> keys{"a", "b", "c", "d"};
+  for (const std::string& key : keys) {
+    REQUIRE(cluster.wait(cluster.put(leader, key, "v")) == Code::kOk);
+    REQUIRE(cluster.wait(cluster.put(leader, key + key, std::string(8'000, 'x'))) == Code::kOk);
+  }
+  set_free(cluster, *cluster.some_follower(), 1);
+  cluster.run_for(kSecond);
+  const auto time_to_delete = [&](bool large) {
+    const uint64_t begin_us = cluster.world.now_us();
+    for (const std::string& key : keys) {
+      REQUIRE(cluster.wait(cluster.propose(leader, removal(large ? key + key : key))) == Code::kOk);
+    }
+    return cluster.world.now_us() - begin_us;
+  };
+  CHECK(time_to_delete(false) < kSecond);
+  CHECK(time_to_delete(true) > 5 * kSecond);
+}
+
+TEST_CASE("large writes wait while a quarter of the reserve is not applied") {
+  SimCluster cluster(46);
+  for (size_t i = 0; i < 3; ++i) {
+    cluster[cluster.add_node()].config.options.disk_reserve_bytes = 32 << 20;
+  }
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  const raft::Index before = cluster[leader].raft().log().last().index;
+  cluster[leader].disk_faults.state_stalled_until_us = cluster.world.now_us() + kSecond;
+  std::vector<WritePtr> writes;
+  for (int i = 0; i < 40; ++i)
+    writes.push_back(cluster.put(leader, "k", std::string(500'000, 'x')));
+  cluster.run_for(kSecond / 2);
+  CHECK(cluster[leader].raft().log().last().index.value - before.value <= 20);
+  for (const WritePtr& write : writes) CHECK(cluster.wait(write) == Code::kOk);
+}
+
 // One deletion may leave 64 MiB of history, for which a smaller reserve has no space.
 TEST_CASE("a range is deleted in pieces that fit into the reserve while a disk is full") {
   constexpr uint64_t kSmallReserve = 8 << 20;

@@ -16,6 +16,9 @@ constexpr uint64_t kReleaseMsMax = 5'000;
 constexpr uint64_t kHistoryPartsMax = kv::kTxnHistoryBytesMax / kv::kPartBytes;
 // A put that keeps its value writes it twice: to the new version and to the history.
 constexpr uint64_t kUnappliedCopiesMax = kHistoryPartsMax / 2;
+// The backlog is never limited to less than this. Smaller commands do not wait for it.
+constexpr uint64_t kBacklogBytesMin = 4 << 20;
+constexpr uint64_t kSmallCommandBytes = 4 << 10;
 
 // Upper bound on what a command writes: almost nothing, history only, or more than it removes.
 struct Effect {
@@ -73,9 +76,10 @@ bool DiskReserve::on_unapplied_bytes(uint64_t bytes) {
   return update();
 }
 
-// An unapplied put will write its value, and move the previous one to the history.
+// An unapplied put may not be in the log's files yet. It will also write its value to the state,
+// and move the previous one to the history.
 uint64_t DiskReserve::available() const {
-  return available_bytes(free_bytes_, needed_bytes_ + 2 * unapplied_bytes_,
+  return available_bytes(free_bytes_, needed_bytes_ + 3 * unapplied_bytes_,
                          ctx_.options().disk_reserve_bytes);
 }
 
@@ -120,6 +124,24 @@ std::string DiskReserve::members_low_on_space() const {
   return names;
 }
 
+bool DiskReserve::is_follower_low() const {
+  return ctx_.raft().any_space_low() &&
+         std::ranges::any_of(ctx_.raft().peers(), [](const raft::PeerStatus& peer) {
+           return peer.space_low && peer.recently_active;
+         });
+}
+
+// A follower gets kReleaseMsMax for each quarter of the reserve that moves to the history.
+void DiskReserve::on_applied() {
+  const uint64_t before = std::exchange(history_bytes_, ctx_.applied().history_bytes);
+  if (history_bytes_ <= before || !is_follower_low()) return;
+  const uint64_t room = std::max<uint64_t>(ctx_.options().disk_reserve_bytes / 4, 1);
+  const uint64_t now_ms = ctx_.now_ms();
+  const uint64_t release_ms = kReleaseMsMax * std::min(history_bytes_ - before, room) / room;
+  followers_released_ms_ =
+      std::min(std::max(followers_released_ms_, now_ms) + release_ms, now_ms + kReleaseMsMax);
+}
+
 bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred) {
   if (!ctx_.leads() || !ctx_.raft().any_space_low()) return false;
   const std::string low = members_low_on_space();
@@ -129,7 +151,8 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   const uint64_t room = reserve / 4;
   const bool waited = ctx_.now_ms() >= last_deletion_ms_ + kReleaseMsMax;
   if (available() >= reserve - room || waited) free_before_deletions_ = free_bytes_;
-  const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_;
+  const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_ &&
+                        ctx_.now_ms() + kReleaseMsMax / 8 >= followers_released_ms_;
   const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
                        ctx_.applied().history_bytes <= reserve / 8;
   uint64_t taken = 0;
@@ -169,6 +192,24 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     return true;
   });
   return any;
+}
+
+void DiskReserve::throttle_backlog(std::vector<ProposalPtr>* proposals,
+                                   std::vector<ProposalPtr>* deferred) const {
+  const uint64_t reserve = ctx_.options().disk_reserve_bytes;
+  if (reserve == 0 || !ctx_.leads()) return;
+  uint64_t backlog = unapplied_bytes_;
+  std::erase_if(*proposals, [&](ProposalPtr& proposal) {
+    const uint64_t bytes = proposal->command.size();
+    const bool waits =
+        bytes > kSmallCommandBytes && backlog >= std::max(kBacklogBytesMin, reserve / 4);
+    if (waits) {
+      deferred->push_back(std::move(proposal));
+    } else {
+      backlog += bytes;
+    }
+    return waits;
+  });
 }
 
 void DiskReserve::throttle_copies(std::vector<ProposalPtr>* proposals,

@@ -3,7 +3,8 @@
 // * The access rules can still be changed, so that a revocation is always possible.
 // * Old history and the log tail are compacted early.
 // * Deletes are throttled, because deleted data is first written to the history. The next batch
-//   waits until that history is compacted and the store has released the space.
+//   waits until that history is compacted and the store has released the space. The leader cannot
+//   see that on a follower, so a follower's shortage limits the rate of new history instead.
 // * A range delete whose history might not fit is rejected, so that the client splits it.
 #pragma once
 
@@ -43,6 +44,12 @@ class DiskReserve {
   // true if throttled deletes remain; call on_deletes_appended() once they are in the log.
   bool enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
   void on_deletes_appended();
+  // Call after each report of applied entries.
+  void on_applied();
+  // Limits the unapplied entries to a quarter of the reserve, however much space is free. A member
+  // reports a shortage only when it has received them, so they must fit into its reserve.
+  void throttle_backlog(std::vector<ProposalPtr>* proposals,
+                        std::vector<ProposalPtr>* deferred) const;
   // Limits the unapplied puts that keep their value, however much space is free. Each takes a few
   // bytes of log but may write megabytes, so a backlog of them could overrun the reserve.
   void throttle_copies(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred);
@@ -51,6 +58,7 @@ class DiskReserve {
   bool update();
   uint64_t available() const;
   std::string members_low_on_space() const;
+  bool is_follower_low() const;
 
   Context& ctx_;
 
@@ -61,6 +69,8 @@ class DiskReserve {
   raft::Index last_deletion_;  // proposed while a disk was nearly full
   uint64_t last_deletion_ms_ = 0;
   uint64_t free_before_deletions_ = 0;
+  uint64_t history_bytes_ = 0;          // at the last report
+  uint64_t followers_released_ms_ = 0;  // when they should have released the recent history
   uint64_t copies_ = 0;  // puts that keep their value, since all of them were last applied
   raft::Index last_copy_;
 };

@@ -24,6 +24,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   level_.refuse_unsupported(&proposals);
   std::vector<ProposalPtr> deferred;
   const bool deletes = reserve_.enforce(&proposals, &deferred);
+  reserve_.throttle_backlog(&proposals, &deferred);
   reserve_.throttle_copies(&proposals, &deferred);
   for (ProposalPtr& proposal : deferred) forwarder_.retry_later(std::move(proposal));
   const uint64_t time_ms = log_time_ms();

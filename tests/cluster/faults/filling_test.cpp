@@ -18,7 +18,14 @@ namespace {
 
 constexpr uint64_t kMiB = 1 << 20;
 constexpr size_t kValueBytes = 500'000;
-constexpr size_t kClients = 12;
+
+struct Setup {
+  std::string engine = "default";
+  uint64_t disk_mib = 160;
+  uint64_t reserve_mib = 32;
+  size_t clients = 12;
+  uint64_t follower_free_mib = 0;  // if not 0, another file takes the rest of one follower's disk
+};
 
 std::string path_of(uint32_t number) {
   return "/api/v1/kv/" + std::to_string(number * 2654435761u);
@@ -43,11 +50,11 @@ class FreeSpaceWatch {
 };
 
 // Puts the keys from `*next` on, until every client has been refused for 3 s.
-void fill(FaultCluster& faults, std::atomic<uint32_t>* next) {
+void fill(FaultCluster& faults, size_t client_count, std::atomic<uint32_t>* next) {
   constexpr int kFailuresMax = 30;
   const std::string value = pattern(kValueBytes, 1);
   std::vector<std::jthread> clients;
-  for (size_t i = 0; i < kClients; ++i) {
+  for (size_t i = 0; i < client_count; ++i) {
     clients.emplace_back([&, node = &faults.node(i % faults.size())] {
       std::string path = path_of((*next)++);
       for (int refusals = 0, others = 0; refusals < kFailuresMax;) {
@@ -103,46 +110,58 @@ void wait_for_puts(FaultCluster& faults) {
   });
 }
 
-void fill_and_recover(const std::string& engine, uint64_t disk_mib, uint64_t reserve_mib) {
-  if (const char* chosen = std::getenv("KVS_DISK_MIB")) disk_mib = std::stoull(chosen);
-  FaultCluster faults("filling", {.engines = {engine, engine, engine},
+void fill_and_recover(Setup setup) {
+  if (const char* chosen = std::getenv("KVS_DISK_MIB")) setup.disk_mib = std::stoull(chosen);
+  FaultCluster faults("filling", {.engines = {setup.engine, setup.engine, setup.engine},
                                   .network = false,
-                                  .disk_bytes = disk_mib * kMiB,
-                                  .disk_reserve_bytes = reserve_mib * kMiB});
+                                  .disk_bytes = setup.disk_mib * kMiB,
+                                  .disk_reserve_bytes = setup.reserve_mib * kMiB});
+  if (setup.follower_free_mib != 0) {
+    const size_t follower = (faults.index_of(faults.cluster().leader()) + 1) % faults.size();
+    faults.disk(follower).fill(setup.follower_free_mib * kMiB);
+  }
   const FreeSpaceWatch watch(faults);
   std::atomic<uint32_t> keys{0};
-  fill(faults, &keys);
-  const uint64_t stored_mib = (keys - kClients) * kValueBytes / kMiB;
+  fill(faults, setup.clients, &keys);
+  const uint64_t stored_mib = (keys - setup.clients) * kValueBytes / kMiB;
   delete_half(faults, keys);
   wait_for_puts(faults);
 
-  fill(faults, &keys);
+  fill(faults, setup.clients, &keys);
   for (size_t i = 0; i < faults.size(); ++i) faults.node(i).kill();
   for (size_t i = 0; i < faults.size(); ++i) faults.node(i).start();
-  delete_all(faults, reserve_mib / 4);
+  delete_all(faults, setup.reserve_mib / 4);
   wait_for_puts(faults);
   faults.settle();
   CHECK(faults.cluster().get(faults.node(2), "after") == "value");
-  MESSAGE(disk_mib, " MiB took ", stored_mib,
+  MESSAGE(setup.disk_mib, " MiB took ", stored_mib,
           " MiB of values; least free space: ", watch.least_bytes() / kMiB, " MiB");
   CHECK(watch.least_bytes() >= kMiB);
 }
 
 TEST_CASE("filled-disks-recover-by-deletes") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover("default", 512, 256);
+  fill_and_recover({.disk_mib = 512, .reserve_mib = 256});
 }
 TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover("default", 160, 32);
+  fill_and_recover({});
 }
 TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes-leveldb") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover("leveldb", 160, 32);
+  fill_and_recover({.engine = "leveldb"});
 }
 TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes-sqlite") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover("sqlite", 160, 32);
+  fill_and_recover({.engine = "sqlite"});
+}
+TEST_CASE("filled-disks-recover-after-a-burst") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover({.clients = 200});
+}
+TEST_CASE("filled-disks-recover-if-only-a-follower-is-full") {
+  KVS_NEEDS(no_loop_disk());
+  fill_and_recover({.disk_mib = 1000, .follower_free_mib = 130});
 }
 
 }  // namespace
