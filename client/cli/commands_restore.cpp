@@ -68,7 +68,9 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   const Result<uint64_t> revision = first_new_revision(options, backups.source);
   if (!revision) return revision.status();
   restore::MomentReader reader = backups.reader(options);
-  const RestorePlan plan{.revision = *revision, .if_new = options.restore.if_new};
+  const RestorePlan plan{.revision = *revision,
+                         .if_new = options.restore.if_new,
+                         .is_chosen = options.restore.revision || options.restore.until_ms};
   const Result<std::optional<uint64_t>> keys =
       place_moment(&reader, backups.key, options.data_dir, plan, io);
   if (!keys) return keys.status();

@@ -172,6 +172,7 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
                 {"revision", plan.revision}};
   if (plan.drops_users) document["drop_users"] = true;
   if (plan.if_new) document["if_new"] = true;
+  if (plan.is_chosen) document["chosen"] = true;
   if (plan.moment_revision != 0)
     document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
   const std::string changes = (dir / wire::kRestoreChangesName).string();

@@ -34,6 +34,7 @@ struct RestorePlan {
   bool if_new = false;  // the node may join an existing cluster instead
   // Of several initial members, the one with the newest moment restores its files.
   uint64_t moment_revision = 0, moment_time_ms = 0;
+  bool is_chosen = false;  // the operator named the moment, so a newer one must not replace it
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no

@@ -222,15 +222,16 @@ bool is_first_member(const ServerOptions& options) {
   return options.node.initial_members.front().name == options.name;
 }
 
-// Returns the moment that this node announces.  That of a manual restore on the first member is not
-// announced, because the operator may have chosen an old one.
+// Returns the moment that this node announces.  The first member announces none if the operator
+// restored it by hand or chose the moment, because they may want an old one.
 Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
   if (!is_present(options.data_dir, wire::kRestorePlanName)) return wire::BackupMoment();
   const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
   std::ifstream in(path);
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
   if (!plan.is_object()) return invalid(fmt::format("{} cannot be read: {}", path, kRestoreAgain));
-  if (is_first_member(options) && !plan.contains("if_new")) return wire::BackupMoment();
+  if (is_first_member(options) && (!plan.contains("if_new") || plan.contains("chosen")))
+    return wire::BackupMoment();
   const auto number = [&](const char* name) -> uint64_t {
     const nlohmann::json::json_pointer pointer(name);
     return plan.contains(pointer) && plan[pointer].is_number_unsigned()
@@ -238,9 +239,13 @@ Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
                : 0;
   };
   // The plans of earlier releases have no moment.
-  return wire::BackupMoment{
-      std::max({number("/moment/revision"), number("/changes/last"), uint64_t{1}}),
-      number("/moment/time_ms")};
+  const uint64_t revision = std::max(number("/moment/revision"), number("/changes/last"));
+  if (revision != 0) return wire::BackupMoment{revision, number("/moment/time_ms")};
+  const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
+  if (header) return wire::BackupMoment{header->revision, header->created_ms};
+  KVS_LOG(kWarn, "restore", "this node's backup cannot be compared with those of the others: {}",
+          header.status().message());
+  return wire::BackupMoment();
 }
 
 Status holds_data(const std::string& what) {

@@ -293,16 +293,44 @@ def test_initial_members_use_a_backup_only_without_a_cluster():
 def test_initial_members_use_the_newest_automatic_restore():
     with small_backup() as (_, agent, states):
         old, _, new = states
-        # An old moment that the operator restores by hand is what they want.
-        for flags, expected in ((["--if-new"], new), ([], old)):
+        stale = agent.destination.with_name("stale")
+        shutil.copytree(agent.destination, stale)
+        for path in stale.glob("*/*.changes"):
+            if int(path.name.split("-")[1]) >= list(states)[1]:
+                path.unlink()
+        # An old moment that the operator restores by hand or names is what they want.
+        for source, flags, expected in ((stale, ["--if-new"], new), (stale, [], old),
+                                        (agent.destination, ["--if-new", "--revision", old], old)):
             cluster = Cluster(3, settings=CALM | LIGHT)
-            restore(agent.destination, cluster[0], "--revision", old, *flags)
+            restore(source, cluster[0], *flags)
             for node in cluster.nodes[1:]:
                 restore(agent.destination, node, "--if-new")
             with cluster:
                 for node in cluster.nodes:
                     same_keys(keys_at(node, revision_of(node)), states[expected])
                     wait_for("the removal of the backup", lambda: not list(node.data_dir.glob("restore.*")))
+
+
+def test_initial_members_compare_the_plans_of_earlier_releases():
+    """Such a plan has no moment.  Without changes, only the base tells the revision."""
+    with small_backup() as (source, stale, _):
+        put(source[0], "newest", "v")
+        key = new_key(source.dir / "key")
+        with Agent(source, source.dir / "newest", "--key-file", key, changes="1h") as newest:
+            newest.wait_log("stored a base")
+        for position, has_key in ((0, True), (1, True), (1, False)):
+            cluster = Cluster(2, settings=CALM | LIGHT)
+            restore(stale.destination, cluster[1 - position], "--if-new")
+            restore(newest.destination, cluster[position], "--if-new", "--key-file", key)
+            if has_key:
+                cluster[position].settings["encryption.restore_key"] = f"file:{key}"
+            for path in (node.data_dir / "restore.json" for node in cluster.nodes):
+                plan = json.loads(path.read_text())
+                del plan["moment"]
+                path.write_text(json.dumps(plan))
+            with cluster:
+                equal("newest" in keys_at(cluster[0], revision_of(cluster[0])), has_key)
+                equal("cannot be compared" in cluster[position].log(), not has_key)
 
 
 def test_initial_members_wait_if_their_backups_contradict_each_other():
