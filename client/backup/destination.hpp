@@ -33,6 +33,11 @@ class Destination {
   // Returns the files at the top and one folder below it, in any order.  A destination that does
   // not exist yet has none.
   virtual Result<std::vector<StoredFile>> list() = 0;
+  // Like list(), but proves that the folder of the path `probe` was listed.  Storage that can
+  // wrongly report "not found" gets a temporary file with that path.
+  virtual Result<std::vector<StoredFile>> list_with_probe(const std::string& /*probe*/) {
+    return list();
+  }
   // NOT_FOUND only if the file is known not to exist.
   virtual Status read(const std::string& path, ByteSink sink) = 0;
   // Stores the file under a temporary name, reads it back, compares it and renames it.  A file with

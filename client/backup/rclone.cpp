@@ -26,9 +26,20 @@ constexpr int kFolderNotFound = 3, kFileNotFound = 4;
 
 constexpr auto kIgnoreOutput = [](Bytes) { return Status(); };
 
+// Replaces a path that may contain a secret.
+constexpr const char* kHiddenPath = ":...";
+
+// Returns true for a path that looks like parameters or like a URL with a user.  `after_value`: it
+// follows an unquoted value, so it may be the rest of a value that contains a colon.
+bool may_have_secret(Bytes path, bool after_value) {
+  if (after_value && path.find_first_of(":=@") != path.npos) return true;
+  if (path.find('=', path.find_first_of(",;?")) != path.npos) return true;
+  return path.find('@') != path.npos && (path.starts_with("//") || path.find(':') != path.npos);
+}
+
 // Removes the parameters from "REMOTE,NAME=VALUE,...:PATH".  A quoted value may contain colons.
 std::string without_parameters(const std::string& remote) {
-  size_t end = remote.find_first_of(",:", 1);
+  size_t end = remote.find_first_of(",:;=", 1);
   const std::string name = remote.substr(0, end);
   for (char quote = 0; end < remote.size() && (quote != 0 || remote[end] != ':'); ++end) {
     if (remote[end] == quote) {
@@ -37,16 +48,22 @@ std::string without_parameters(const std::string& remote) {
       quote = remote[end];
     }
   }
-  return end < remote.size() ? name + remote.substr(end) : name;
+  if (end >= remote.size()) return name;
+  const bool after_value = end > name.size() && remote[end - 1] != '"' && remote[end - 1] != '\'';
+  return name +
+         (may_have_secret(remote.substr(end + 1), after_value) ? kHiddenPath : remote.substr(end));
 }
 
 // rclone repeats connection strings and URLs as quoted Go strings, also those from its own
-// configuration.  Cuts each one at its first ",NAME=", "?NAME=" or "//USER:PASSWORD@".
+// configuration.  Cuts each one at its first ",NAME=", "?NAME=", "//USER:PASSWORD@" or "=".
 std::string without_secrets(std::string text) {
-  for (size_t at = 0; (at = text.find_first_of(",?/", at)) != text.npos; ++at) {
-    const size_t stop = text.find_first_of("=@/ \"", at + 1);
-    if (stop == text.npos || text[stop] != (text[at] == '/' ? '@' : '=')) continue;
-    size_t end = stop;
+  bool is_quoted = false;
+  for (size_t at = 0; at < text.size(); at += text[at] == '\\' ? 2u : 1u) {
+    const char c = text[at];
+    if (c == '"') is_quoted = !is_quoted;
+    if (c != ',' && c != '?' && c != '/' && (c != '=' || !is_quoted)) continue;
+    size_t end = c == '=' ? at : text.find_first_of("=@/ \"", at + 1);
+    if (end == text.npos || text[end] != (c == '/' ? '@' : '=')) continue;
     while (end < text.size() && text[end] != '"') end += text[end] == '\\' ? 2u : 1u;
     text.replace(at + 1, end - at - 1, "...");
   }
@@ -164,9 +181,15 @@ Status Rclone::run(const std::string& subject, std::vector<std::string> argument
   while (::waitpid(*pid, &result, 0) < 0 && errno == EINTR) continue;
   if (!status.ok() || result == 0) return status;
   const int code = WIFEXITED(result) ? WEXITSTATUS(result) : 128 + WTERMSIG(result);
+  // rclone repeats the path in many forms.
+  const std::string message =
+      name().ends_with(kHiddenPath)
+          ? "its message is omitted, because the path may contain a secret: use "
+            "REMOTE,NAME=VALUE:PATH, and quote each value that contains a colon"
+          : last_message(errors);
   return {code == kFolderNotFound || code == kFileNotFound ? Code::kNotFound : Code::kIo,
           fmt::format("{}/{}: rclone {} exited with {}: {}", name(), subject, arguments.front(),
-                      code, last_message(errors))};
+                      code, message)};
 }
 
 Result<std::vector<StoredFile>> Rclone::list() {
@@ -177,6 +200,20 @@ Result<std::vector<StoredFile>> Rclone::list() {
   if (files.status().code() != Code::kNotFound) return files;
   has_bucket_ = false;
   return std::vector<StoredFile>();
+}
+
+Result<std::vector<StoredFile>> Rclone::list_with_probe(const std::string& probe) {
+  Result<ScratchFile> file = ScratchFile::create();
+  if (!file) return file.status();
+  Status status = file->append("probe\n");
+  if (status.ok()) status = write(probe, *file);
+  if (!status.ok()) return status;
+  Result<std::vector<StoredFile>> files = list();
+  // If this fails, pruning removes the file later.
+  static_cast<void>(remove({probe}));
+  if (files && std::ranges::find(*files, probe, &StoredFile::path) == files->end())
+    return not_done(probe, "listed");
+  return files;
 }
 
 Result<std::vector<StoredFile>> Rclone::list_path(const std::string& path) {

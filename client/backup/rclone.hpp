@@ -17,6 +17,7 @@ class Rclone final : public Destination {
   explicit Rclone(const std::string& remote);
 
   Result<std::vector<StoredFile>> list() override;
+  Result<std::vector<StoredFile>> list_with_probe(const std::string& probe) override;
   Status read(const std::string& path, ByteSink sink) override;
   Status remove(const std::vector<std::string>& paths) override;
 

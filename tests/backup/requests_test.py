@@ -119,6 +119,21 @@ def test_agent_without_the_key():
         assert "pass --key-file" in agent.log()
 
 
+def test_agent_without_the_key_on_storage_that_finds_nothing():
+    with stored_backup(is_encrypted=True) as (cluster, store):
+        store.may_create_bucket = True
+        files = set(store.folder.glob("*/*"))
+        for fault, message in (
+                (lambda *_: not any(request.startswith("PUT") for request in store.requests) and 404,
+                 "pass --key-file"),
+                (lambda _, method, __: method == "GET" and 404, "was not listed"),
+                (lambda *_: 404, "rclone rcat")):
+            store.fail(fault)
+            with Agent(cluster, store.remote, env=store.env) as agent:
+                assert agent.exits_before("writing backups") and message in agent.log()
+            equal(set(store.folder.glob("*/*")), files)
+
+
 def test_bucket_is_created_only_if_it_is_missing():
     with Cluster(settings=CALM | LIGHT) as cluster, Store(cluster.dir / "bucket") as store:
         store.root.rmdir()
@@ -138,6 +153,14 @@ def test_errors_have_no_secrets():
                    f"rclone:unknown,token={'SECRET' * 2000}:kv",
                    "rclone::alias,remote='unknown,pass=SECRET:a':kv",
                    "rclone::webdav,url='http://u:SECRET@127.0.0.1:x':kv",
+                   "rclone::webdav,url=http://127.0.0.1:1,user=u,pass=SECRET:kv",
+                   "rclone::crypt,remote=unknown:x,password=SECRET:kv",
+                   "rclone::alias,remote='unknown, pass=SECRET:a':kv",
+                   "rclone:unknown://u:SECRET@127.0.0.1/kv",
+                   "rclone:unknown, pass=SECRET:kv",
+                   "rclone:unknown;pass=SECRET:kv",
+                   "rclone:unknown,pass=a:SECRET:kv",
+                   "rclone:unknown:kv,pass=SECRET",
                    "unknown,pass=SECRET:kv"):
         done = subprocess.run([CLIENT, "backup", "list", "--from", remote], capture_output=True, text=True,
                               timeout=TIMEOUT, env=os.environ | {"RCLONE_CONFIG": "/dev/null"})

@@ -1,5 +1,7 @@
 #include "backup/agent/agent.hpp"
 
+#include <random>
+
 #include <kvstore/sdk/text/json.hpp>
 
 #include <fmt/format.h>
@@ -64,6 +66,19 @@ Result<bool> is_encrypted(Destination& destination, const Catalog& catalog,
 Result<bool> is_encrypted(Destination& destination, const Catalog& catalog) {
   Result<bool> base = is_encrypted(destination, catalog, catalog.bases);
   return base && !*base ? is_encrypted(destination, catalog, catalog.changes) : base;
+}
+
+// An agent skips its checks for a new backup, so a false "not found" must not make one look new.
+Result<Catalog> read_catalog(Destination& destination, const std::string& cluster) {
+  const Result<Contents> contents = read_contents(destination);
+  if (!contents) return contents.status();
+  Catalog catalog = contents->of(cluster);
+  if (!catalog.bases.empty() || !catalog.changes.empty()) return catalog;
+  const Result<std::vector<StoredFile>> files = destination.list_with_probe(
+      fmt::format("{}/{}.{:08x}{}", cluster, VerifiedFile{0, 0, unix_time_ms()}.name(),
+                  std::random_device()(), kPartSuffix));
+  if (!files) return files.status();
+  return classify(*files).of(cluster);
 }
 
 // The threads of an active agent.
@@ -251,9 +266,9 @@ client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog&
 
 Failure Agent::start_writers(const std::string& cluster) {
   auto session = std::make_unique<Session>(options_, monitor_, cluster);
-  const Result<Contents> contents = read_contents(*session->destination);
-  if (!contents) return fail_to_start(contents.status());
-  const Catalog catalog = contents->of(cluster);
+  const Result<Catalog> listed = read_catalog(*session->destination, cluster);
+  if (!listed) return fail_to_start(listed.status());
+  const Catalog& catalog = *listed;
   const Result<bool> needs_key =
       options_.key ? false : is_encrypted(*session->destination, catalog);
   if (!needs_key) return fail_to_start(needs_key.status());
