@@ -262,7 +262,7 @@ def test_earlier_state_whose_revision_has_passed_the_backup():
 
 def test_standby_replaces_an_agent_that_cannot_store():
     for hook in ("[ $operation = rcat ] && exit 1", "[[ $path == *.changes.* ]] && exec sleep 1000",
-                 "[[ $path == *.snapshot.* ]] && exit 1"):
+                 "[[ $path == *.snapshot.* ]] && exit 1", "[[ $path == *.snapshot.* ]] && exec sleep 1000"):
         with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster, "--base", "1s") as first:
             first.wait_until("a change file", lambda: list(first.destination.glob("*/*.changes")))
             first.wait_saved()
@@ -278,6 +278,41 @@ def test_standby_replaces_an_agent_that_cannot_store():
             first.wait_saved(put(cluster[0], "k", "again"))
             first.stop()
             check_complete(first, may_overlap=True)
+
+
+def test_slow_uploads_do_not_keep_handing_over():
+    with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
+        agent.wait_saved()
+        agent.hook("[[ $operation$path == rcat*.changes.* ]] && sleep 3.5")
+        for value in ("first", "second"):
+            agent.wait_saved(put(cluster[0], "k", value))
+        agent.hook("")
+        assert agent.log().count("may take over") <= 1
+
+
+def test_stall_ends_with_its_cause():
+    with Cluster(settings=CALM) as cluster:
+        node, tmp = cluster[0], cluster.dir / "tmp"
+        tmp.mkdir()
+        with Agent(cluster, cluster.dir / "to", env={"TMPDIR": str(tmp)}) as agent:
+            agent.wait_saved()
+            tmp.rmdir()
+            put(node, "k", "lost")
+            agent.wait_log("may take over")
+            call(node, "POST", "/admin/compact", {"revision": put(node, "k", "last")})
+            agent.wait_log("gap:")
+            tmp.mkdir()
+            agent.wait_until("the status key", lambda: status(node))
+
+
+def test_stop_does_not_wait_for_a_scheduled_base():
+    with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster, "--base", "1s") as agent:
+        agent.wait_log("stored a base")
+        with agent.blocking("snapshot") as wait_for_upload:
+            wait_for_upload()
+            put(cluster[0], "k", "v")
+            agent.stop()
+        equal(recorded(agent)[-1].key, b"k")
 
 
 def test_standby_and_paused_holder():

@@ -311,10 +311,12 @@ Failure Agent::store_remaining() {
   if (!writers_->recorder.flush(revision, Clock::now() + kFlushTimeout))
     return local_error("stopped before the last changes were stored: start the agent again");
   const Clock::time_point deadline = Clock::now() + kLastBaseTimeout;
-  if (current ? !writers_->bases.finish(deadline) : writers_->bases.has_unsaved_settings()) {
-    return local_error(
-        "stopped before a base with the current users, roles and namespaces was stored: start the "
-        "agent again");
+  if (current ? !writers_->bases.finish(client_, deadline)
+              : writers_->bases.has_unsaved_settings()) {
+    return local_error(fmt::format("stopped before a base {} was stored: start the agent again",
+                                   writers_->session->is_base_required()
+                                       ? "for the recorded changes"
+                                       : "with the current users, roles and namespaces"));
   }
   // The next agent can compare changes with the history more exactly than a base.
   if (current && monitor_.base_revision > revision)

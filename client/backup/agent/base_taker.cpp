@@ -53,7 +53,12 @@ BaseTaker::~BaseTaker() {
   thread_.join();
 }
 
-bool BaseTaker::finish(Clock::time_point deadline) {
+bool BaseTaker::finish(client::Client& client, Clock::time_point deadline) {
+  // The thread may be busy with a scheduled base, which is not needed.
+  if (const client::Result<std::string> settings = read_settings(client)) {
+    const std::lock_guard lock(mutex_);
+    if (*settings == base_settings_ && !session_.is_base_required()) return true;
+  }
   const std::future<void> finished = finished_.get_future();
   must_finish_ = true;
   session_.notify();
@@ -94,11 +99,14 @@ bool BaseTaker::step(client::Client& client) {
   // A failed attempt may have downloaded the whole state, so the pauses grow.
   pause_ticks_ = is_stored ? 1 : std::min(2 * pause_ticks_, kIdleIntervals);
   if (!is_stored) {
-    session_.base_delay.begin();
+    session_.base_delay.limit(patience_of(session_.options));
     return false;
   }
   last_base_ = began;
-  base_settings_ = *settings;
+  {
+    const std::lock_guard lock(mutex_);
+    base_settings_ = *settings;
+  }
   has_unsaved_settings_ = false;
   if (!is_last_step_) check_catalog();
   return true;
@@ -139,9 +147,8 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
     const wire::SnapshotFileHeader& header = *download->reader.header();
     base = {header.revision, header.created_ms, download->file.bytes()};
     // The other threads may not have noticed yet that the cluster was started from old disks.
-    status = base.revision < stored
-                 ? corrupt("it is older than the stored files")
-                 : session_.destination->put(session_.cluster + "/" + base.name(), download->file);
+    status = base.revision < stored ? corrupt("it is older than the stored files")
+                                    : session_.store(base, download->file);
   }
   if (!status.ok()) {
     if (!session_.is_stopped()) monitor.log_failure("store a base", status.message());

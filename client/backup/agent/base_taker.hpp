@@ -20,9 +20,9 @@ class BaseTaker {
   // Stops the session.
   ~BaseTaker();
 
-  // Takes a last base, unless the newest one is up to date.  Returns false if that is not done at
-  // `deadline`.  Call it at most once.
-  bool finish(Clock::time_point deadline);
+  // Takes a last base, unless this object has stored one that has the current settings and that
+  // the changes continue.  Returns false if that is not done at `deadline`.  Call it at most once.
+  bool finish(client::Client& client, Clock::time_point deadline);
   // Returns true if a change of users, roles or namespaces was seen that no base has.
   bool has_unsaved_settings() const { return has_unsaved_settings_; }
 
@@ -38,7 +38,8 @@ class BaseTaker {
 
   Session& session_;
   std::optional<Clock::time_point> last_base_;
-  std::string base_settings_;  // as read before the last base
+  std::mutex mutex_;           // for changing base_settings_, and for reading it in finish()
+  std::string base_settings_;  // as read before the last base; empty: there is none
   Clock::time_point next_check_;
   int pause_ticks_ = 1;  // after a failure
   std::atomic<bool> has_unsaved_settings_{false}, must_finish_{false};

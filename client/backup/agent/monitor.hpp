@@ -33,6 +33,8 @@ class Monitor {
   std::atomic<uint64_t> stored_revision{0};   // the end of the newest change file
   std::atomic<uint64_t> changes_time_ms{0};   // all changes before it can be restored
   std::atomic<uint64_t> gaps{0};
+  // The durations of the last attempts to store a file, successful or not.
+  std::atomic<Clock::duration> base_upload_time{}, changes_upload_time{};
 
  private:
   const AgentOptions& options_;

@@ -102,7 +102,7 @@ void Recorder::run_watches() {
       failure = skip_gap(*reader, kCompacted);
     }
     if (!failure || failure->code == "disconnected") continue;
-    if (failure->code == "io") session_.changes_delay.begin();
+    if (failure->code == "io") session_.record_delay.limit(patience_of(session_.options));
     monitor_.log_failure("record the changes", *failure);
     session_.sleep(tick_of(session_.options));
   }
@@ -227,6 +227,7 @@ Recorder::Failure Recorder::skip_gap(client::Client& reader, const std::string& 
   monitor_.log(fmt::format("gap: {}; the changes end at revision {}, and continue after {}", reason,
                            missing - 1, revision));
   session_.require_base(revision);
+  session_.record_delay.end();  // an idle cluster may not cause another file for a long time
   last_seen_.reset();
   lock.lock();
   first_ = revision + 1;
@@ -250,9 +251,10 @@ void Recorder::close_file() {
     closed_ = ClosedFile{std::move(writer_), *file};
     closed_revision_ = position_;
     first_ = position_ + 1;
+    session_.record_delay.end();
   } else {
     monitor_.log_failure("record the changes", file.status().message());
-    session_.changes_delay.begin();
+    session_.record_delay.limit(patience_of(session_.options));
     watch_cancel_.cancel();
   }
   discard_file();
@@ -294,12 +296,9 @@ void Recorder::run_uploads() {
 }
 
 void Recorder::upload(const ClosedFile& closed) {
-  const std::string path = session_.cluster + "/" + closed.file.name();
-  session_.changes_delay.begin();
   do {
-    const Status status = session_.destination->put(path, closed.writer->file());
+    const Status status = session_.store(closed.file, closed.writer->file());
     if (status.ok()) {
-      session_.changes_delay.end();
       monitor_.stored_revision = closed.file.last;
       if (!session_.is_base_required()) monitor_.changes_time_ms = closed.file.time_ms;
       return;

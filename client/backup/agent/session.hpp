@@ -26,22 +26,21 @@ inline std::chrono::milliseconds patience_of(const AgentOptions& options) {
 client::Result<client::TxnResult> read_current(client::Client& client,
                                                const std::string& key = std::string(kStatusPrefix));
 
-// The time for which a file has been waiting to be stored.  [any-thread]
+// Tells whether a file has been waiting for too long to be stored.  [any-thread]
 class Delay {
  public:
-  // Has no effect if it has already begun.
-  void begin() {
-    Clock::time_point none = kNone;
-    since_.compare_exchange_strong(none, Clock::now());
+  // Lets it wait for at most `more` from now.  An earlier limit stays.
+  void limit(Clock::duration more) {
+    const Clock::time_point due = Clock::now() + more;
+    for (Clock::time_point old = due_; due < old && !due_.compare_exchange_weak(old, due);)
+      continue;
   }
-  void end() { since_ = kNone; }
-  bool exceeds(std::chrono::milliseconds limit) const {
-    return since_.load() < Clock::now() - limit;
-  }
+  void end() { due_ = kNone; }
+  bool is_exceeded() const { return due_.load() < Clock::now(); }
 
  private:
   static constexpr Clock::time_point kNone = Clock::time_point::max();
-  std::atomic<Clock::time_point> since_{kNone};
+  std::atomic<Clock::time_point> due_{kNone};
 };
 
 // All functions are [any-thread].
@@ -52,6 +51,15 @@ class Session {
   // Returns a client of this cluster whose calls end at stop().  It tries the server with the index
   // `first_server` first.  Fails if the TLS files have become unreadable.
   client::Result<client::Client> connect(size_t first_server = 0) const;
+
+  // Each makes one attempt to store a file.  The session stalls if that takes too long, or if it
+  // fails and no other attempt succeeds soon.
+  Status store(const BaseFile& base, const ScratchFile& file) {
+    return store(base.name(), file, &base_delay, &monitor.base_upload_time);
+  }
+  Status store(const ChangeFile& changes, const ScratchFile& file) {
+    return store(changes.name(), file, &changes_delay_, &monitor.changes_upload_time);
+  }
 
   // Ends all transfers and waits.
   void stop();
@@ -67,17 +75,21 @@ class Session {
   bool is_base_required() const { return monitor.base_revision < required_revision_; }
   // Returns true if files have been waiting for so long that another agent should take over.
   bool is_stalled() const {
-    return changes_delay.exceeds(patience_of(options)) || base_delay.exceeds(patience_of(options));
+    return record_delay.is_exceeded() || changes_delay_.is_exceeded() || base_delay.is_exceeded();
   }
 
   const AgentOptions& options;
   Monitor& monitor;
   const std::string cluster;
   const std::unique_ptr<Destination> destination;
-  Delay changes_delay;
-  Delay base_delay;  // begins at the first failure, because a base may take long
+  Delay record_delay;  // of the open change file in TMPDIR
+  Delay base_delay;
 
  private:
+  Status store(const std::string& name, const ScratchFile& file, Delay* delay,
+               std::atomic<Clock::duration>* upload_time);
+
+  Delay changes_delay_;
   const client::CancelToken cancel_;
   std::atomic<uint64_t> required_revision_{1};  // every base has at least revision 1
   std::mutex mutex_;
