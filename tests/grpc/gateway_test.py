@@ -1,5 +1,6 @@
 """The JSON gateway: the requests of known clients compared with etcd, then framing and limits."""
 import base64
+import contextlib
 import http.client
 import json
 import random
@@ -261,3 +262,20 @@ def test_mutated_json():
             at = generator.randrange(len(parts))
             body = "".join([*parts[:at], generator.choice(tokens + parts), *parts[at + 1:]])
             assert post(cluster[0], path, body)[0] in (200, 400, 404), body
+
+
+def test_a_stream_has_a_limit_for_its_whole_body():
+    with Cluster() as cluster:
+        def renew(body):
+            status, text = cluster[0].request("POST", "/v3/lease/keepalive", body)
+            return status, [json.loads(line) for line in text.splitlines()]
+
+        status, lines = renew(('{"x":[' + ",".join(["1"] * 16000) + "]}") * 9)
+        assert status == 400 and "131072 JSON elements" in lines[0]["error"]["message"], lines
+        # These take several turns of the event loop.
+        ids = [str(number) for number in range(1, 101)]
+        status, lines = renew("".join(json.dumps({"ID": id, "x": [1] * 100}) for id in ids))
+        equal((status, [line["result"]["ID"] for line in lines]), (200, ids))
+        with contextlib.closing(cluster[0].connect()) as link:
+            link.request("POST", "/v3/watch", "{}" * 3000 + '{"create_request":{"key":"YQ=="}}')
+            assert json.loads(link.getresponse().readline())["result"]["created"]

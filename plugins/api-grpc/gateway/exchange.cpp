@@ -1,5 +1,6 @@
 #include "gateway/exchange.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "etcd/protocol.hpp"
@@ -8,6 +9,19 @@
 namespace kvstore::grpc::gateway {
 
 namespace {
+
+// Enough for a body of the default size that is full of renewals or watches.
+constexpr size_t kStreamElementsMax = 1 << 17;
+// Parsing costs 1 for each element, and for this many bytes.
+constexpr size_t kBytesPerElement = 64;
+// Then other calls get a turn.  Only a user may send a body that costs more.
+constexpr size_t kCostPerTurn = 1024;
+
+// Also counts these characters in strings, but base64 has none.
+size_t count_elements(std::string_view json) {
+  return static_cast<size_t>(
+      std::ranges::count_if(json, [](char c) { return c == '{' || c == '[' || c == ','; }));
+}
 
 // Monitoring tools expect 401, but etcd's API reports a missing user as an invalid argument.
 Status translate_probe_error(const EngineError& error) {
@@ -38,6 +52,7 @@ Exchange::~Exchange() {
 
 void Exchange::start(const Method& method, Metadata metadata, std::string_view body) {
   unread_ = body;
+  body_elements_ = count_elements(body);
   method_ = &method;
   call_ = std::make_shared<HttpCall>(scheduler_, this, std::move(metadata));
   call_->start(method);
@@ -58,9 +73,29 @@ void Exchange::on_writable() {
 }
 
 Input Exchange::receive(Message* request) {
-  // For a method that takes a single request, an empty body is an empty request.
-  const bool found = take_message(&unread_, request);
-  return found || !method_->streams_requests ? Input::kMessage : Input::kEnd;
+  if (!method_->streams_requests) {
+    take_message(&unread_, request);  // an empty body is an empty request
+    return Input::kMessage;
+  }
+  if (body_elements_ > kStreamElementsMax) {
+    throw Status(Code::kInvalidArgument, "the body has more than " +
+                                             std::to_string(kStreamElementsMax) +
+                                             " JSON elements: send it in several requests");
+  }
+  if (std::exchange(turn_ns_, call_->now_ns()) != call_->now_ns()) turn_cost_ = 0;
+  if (turn_cost_ >= kCostPerTurn) {
+    call_->wake();
+    return Input::kLater;
+  }
+  const std::string_view before = unread_;
+  if (!take_message(&unread_, request)) return Input::kEnd;
+  const std::string_view taken = before.substr(0, before.size() - unread_.size());
+  turn_cost_ += count_elements(taken) + taken.size() / kBytesPerElement;
+  return Input::kMessage;
+}
+
+bool Exchange::is_costly() const {
+  return body_elements_ + unread_.size() / kBytesPerElement > kCostPerTurn;
 }
 
 void Exchange::send(const Message& response) {

@@ -23,6 +23,7 @@ class Exchange final : public Stream {
   bool is_finished() const { return is_finished_; }
 
   Input receive(Message* request) override;
+  bool is_costly() const override;
   void send(const Message& response) override;
   Encoder slow_encoder() const override;
   void send_encoded(std::string response) override;
@@ -37,6 +38,9 @@ class Exchange final : public Stream {
   std::shared_ptr<HttpCall> call_;
   const Method* method_ = nullptr;
   std::string_view unread_;
+  size_t body_elements_ = 0;
+  uint64_t turn_ns_ = 0;  // the time of the event loop's round that turn_cost_ belongs to
+  size_t turn_cost_ = 0;
   bool is_finished_ = false;
 };
 

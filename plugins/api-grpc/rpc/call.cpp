@@ -45,6 +45,7 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
   try {
     self->check_running();
     if (method.protocol.admit != nullptr) co_await method.protocol.admit(*self);
+    if (self->stream().is_costly()) co_await authenticate_client(*self);
     co_await method.handler(*self);
   } catch (const Status& error) {
     status = error;

@@ -28,6 +28,8 @@ class Stream {
  public:
   // Decodes the next request.  Throws Status if it is malformed.
   virtual Input receive(Message* request) = 0;
+  // Returns true if the requests take so long to decode that the client must be a user.
+  virtual bool is_costly() const { return false; }
   // Encodes and queues a response, even if can_send() is false.
   virtual void send(const Message& response) = 0;
   // A transport whose encoding is slow returns a function that runs on any thread.  Its result for

@@ -402,6 +402,17 @@ Task<uint64_t> local_revision(Call& call) {
   co_return revision;
 }
 
+// Opening a reader requires a user but no permission, and a stale one needs no leader.
+Task<> authenticate_client(Call& call) {
+  const auto ignore = [](const Reader&) {};
+  try {
+    co_await read(call, read_options(KVS_READ_STALE), ignore);
+  } catch (const EngineError& error) {
+    // The request itself reports any other problem.
+    if (error.status == KVS_E_UNAUTHENTICATED) throw;
+  }
+}
+
 Task<> authorize_watch(Call& call, kvs_range range) {
   if (!has_identity(call)) co_return;
   const auto probe = [&](const Reader& reader) { reader.check_readable(range); };

@@ -87,6 +87,8 @@ Task<> open_reader(Call& call, kvs_call caller, kvs_read_options options,
 Task<> catch_up(Call& call);
 // Returns the revision that this node has applied, after catch_up().
 Task<uint64_t> local_revision(Call& call);
+// Throws if auth is on and the client is not a user.
+Task<> authenticate_client(Call& call);
 // Throws if a client with an identity may not read the range.  The engine may report that only
 // after a watch has opened.
 Task<> authorize_watch(Call& call, kvs_range range);
