@@ -1,5 +1,7 @@
 #include "context.hpp"
 
+#include <kvstore/sdk/text/auth_scheme.hpp>
+
 #include "net/web_access.hpp"
 #include "text/scalar.hpp"
 
@@ -31,7 +33,10 @@ kvs_call make_call(const Context& context, const Request& request, const Params&
   const uint64_t timeout_ms =
       timeout.value_or(deadline_ms != 0 ? deadline_ms : context.config.request_timeout_ms);
   if (timeout_ms != 0) call.deadline_ns = context.host().now_ns() + timeout_ms * kNsPerMs;
-  call.credential = sdk::slice(request.header("Authorization"));
+  std::string_view credential = request.header("Authorization");
+  // This scheme would extend the token; see VERBS.md.
+  if (sdk::after_scheme(credential, "session")) credential = "invalid";
+  call.credential = sdk::slice(credential);
   call.principal = sdk::slice(request.principal);
   call.remote_address = sdk::slice(request.remote_address);
   call.request_revision = request_revision_of(request);

@@ -68,8 +68,11 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
 
 void Call::start(const Method& method) {
   std::string& text = metadata_.credential;
-  if (method.protocol.extends_sessions && !text.empty() && !sdk::after_scheme(text, "basic"))
+  if (method.protocol.extends_sessions && !text.empty() && !sdk::after_scheme(text, "basic")) {
     text = "Session " + std::string(sdk::after_scheme(text, "bearer").value_or(text));
+  } else if (sdk::after_scheme(text, "session")) {
+    text = "invalid";  // the scheme would extend the token; see VERBS.md
+  }
   run(shared_from_this(), method);
 }
 

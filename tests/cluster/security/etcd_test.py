@@ -249,6 +249,30 @@ def test_watches_outlive_their_session():
                 stream.receive()
 
 
+def test_the_gateway_parses_a_large_body_only_for_a_user():
+    malformed = '{"x":[' + "1," * 2000
+    with guarded() as node:
+        stranger = node.root.using(authorization="Bearer x")
+        for path in "/v3/kv/txn", "/v3/watch", "/v3/lease/keepalive":
+            for client, text in ((node.anonymous, b"user name is empty"),
+                                 (stranger, b"invalid auth token"), (node.user(), b"incomplete")):
+                response = client.request("POST", path, malformed)[1]
+                assert text in response, (path, response)
+
+
+def test_a_client_cannot_ask_for_an_extension():
+    with guarded() as node:
+        token = node.anonymous.auth.Authenticate(name="root", password=ROOT_PASSWORD).token
+        for scheme in "Session", "sESSION ":
+            client = node.root.using(authorization=f"{scheme} {token}")
+            equal(call(client, "GET", "/auth")[1].get("error", {}).get("code"), "invalid_token")
+            equal(client.request("GET", "/metrics")[0], 401)
+            with fails("UNAUTHENTICATED"):
+                client.stub("kvstore.v1.KvStore").Put(key=b"a")
+        succeed(node.root, "PUT", "/auth", {"state": "off"})
+        succeed(client, "PUT", "/kv/a", b"1")
+
+
 def test_use_extends_a_token_on_all_members():
     with guarded(size=3, settings={"auth.session_ms": 4000}) as node:
         user = node.user(may("read", prefix="app/"), password="a").user
