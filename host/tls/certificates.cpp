@@ -6,6 +6,8 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "seal/sha256.hpp"
+
 namespace kvstore::host::tls {
 namespace {
 
@@ -121,7 +123,10 @@ std::string key_id(const X509* certificate) {
   unsigned char hash[EVP_MAX_MD_SIZE];
   unsigned size = 0;
   if (X509_pubkey_digest(certificate, EVP_sha256(), hash, &size) != 1) throw std::bad_alloc();
-  return {reinterpret_cast<const char*>(hash), size};
+  std::string both(reinterpret_cast<const char*>(hash), size);
+  if (X509_NAME_digest(X509_get_subject_name(certificate), EVP_sha256(), hash, &size) != 1)
+    throw std::bad_alloc();
+  return seal::sha256(both.append(reinterpret_cast<const char*>(hash), size));
 }
 
 std::string_view contents(BIO* bio) {

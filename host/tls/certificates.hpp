@@ -61,7 +61,7 @@ inline constexpr char kLongChainProblem[] =
 // chain would take too long to parse, or null.
 const char* find_parsing_hazard(std::string_view message, bool is_tls_1_3) noexcept;
 
-// Returns the SHA-256 of the public key.
+// Returns a SHA-256 of the public key and the subject. An issuer must match in both.
 std::string key_id(const X509* certificate);
 // Returns the contents of a memory BIO.
 std::string_view contents(BIO* bio);

@@ -233,3 +233,16 @@ def test_files_that_no_quorum_shares_are_refused():
             equal(node.metric(RELOADS % "ok") or 0, 0)
         equal([served_certificate(node) for node in cluster.nodes], old)
         wait_for("a write", lambda: cluster[0].kv.Put(key=b"a"))
+
+
+def test_a_new_ca_with_the_old_key_is_another_ca():
+    pki = Pki()
+    renamed = Certificate("renamed", key=pki.ca.key)
+    with Cluster(3, pki=pki, settings=QUICK) as cluster:
+        node = cluster[0]
+        wait_for_connections(cluster)
+        write(node.tls_dir / "ca.crt", renamed.pem())
+        pki.node_certificate(node.name, issuer=renamed).install(node.tls_dir, "node")
+        wait_for("the refusal", lambda: "which is not a quorum" in node.log())
+        cluster[1].restart()
+        wait_for_connections(cluster)
