@@ -22,9 +22,13 @@ constexpr uint64_t kSourceBytes = 2 << 20;
 constexpr std::chrono::milliseconds kStatusWait{500};
 constexpr size_t kShownClusterBytesMax = 64;  // length limit for a cluster id in a message
 
-ApiError saturated(const char* option, uint64_t limit,
-                   const char* what = " concurrent requests (") {
-  return error_from_status(KVS_E_BUSY, "more than " + std::to_string(limit) + what + option + ")");
+// The error for a client that did not get `slots`.
+ApiError saturated(const char* option, const ConcurrencyLimit& limit, uint64_t client,
+                   uint64_t slots = 1, const char* what = " concurrent requests (") {
+  const bool is_share = client != 0 && limit.used() + slots <= limit.limit();
+  return error_from_status(KVS_E_BUSY,
+                           (is_share ? "more than this credential's share of " : "more than ") +
+                               std::to_string(limit.limit()) + what + option + ")");
 }
 
 // The error for a path without a route, or without one for this method.
@@ -90,7 +94,7 @@ net::Load requests_of(const sdk::Host& host, std::string_view instance_name, con
 
 }  // namespace
 
-// A dummy exchange for fetch_cluster_id(), which has no client.
+// A dummy exchange for fetch_status(), which has no client.
 class Service::StatusQuery final : public Exchange {
  public:
   void respond(Response) override {}
@@ -134,13 +138,23 @@ Service::Admission Service::admit(Request* request) {
     }
     if (match.route == nullptr) throw unknown(request->path, match);
     admission.route = match.route;
-    admission.client = client_of(*request);
+    if (const uint64_t client = client_of(*request); client != 0 && has_shares())
+      admission.client = client;
     request->tail = match.tail;
     check_and_enter(*request, &admission);
   } catch (const ApiError& e) {
     admission.response = error_response(e);
   }
   return admission;
+}
+
+// Shares apply only while auth is on, and only in the last quarter of a limit. The engine is asked
+// from the end of the first quarter, so that its response arrives in time.
+bool Service::has_shares() {
+  for (const auto* limit : {&data_requests_, &waiting_requests_, &watches_, &body_bytes_}) {
+    if (limit->used() > limit->limit() / 4) fetch_status();
+  }
+  return is_auth_enforced_.load(std::memory_order_relaxed);
 }
 
 // A client can specify the cluster id, so that no other cluster executes its request.
@@ -178,7 +192,7 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
   if (limit.slots != nullptr) {
     admission->permit = Permit::acquire(limit.slots, admission->client);
     if (!admission->permit.is_held() && (route.may_wait == nullptr || route.may_wait(request))) {
-      throw saturated(limit.option, limit.slots->limit());
+      throw saturated(limit.option, *limit.slots, admission->client);
     }
   }
   if (route.check_head != nullptr) route.check_head(context_, request);
@@ -199,7 +213,7 @@ void Service::reserve_body(const Route& route, const Request& request, Admission
 void Service::reserve_bytes(uint64_t bytes, Admission* admission) {
   admission->body = Permit::acquire(&body_bytes_, admission->client, bytes);
   if (!admission->body.is_held()) {
-    throw saturated("max_body_bytes", body_bytes_.limit(),
+    throw saturated("max_body_bytes", body_bytes_, admission->client, bytes,
                     " bytes of request and response bodies in progress (");
   }
 }
@@ -238,18 +252,19 @@ void Service::count(const Admission& admission, int http_status, const std::stri
 }
 
 void Service::learn_cluster_id() {
-  fetch_cluster_id();
+  fetch_status();
   std::unique_lock lock(status_mutex_);
   status_arrived_.wait_for(lock, kStatusWait, [this] { return has_status_; });
 }
 
-void Service::fetch_cluster_id() {
+void Service::fetch_status() {
   const uint64_t now = host().now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
   const auto take = [this](const kvs_result& result) {
     const auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
     std::string id = status.value("cluster_id", "");
+    is_auth_enforced_.store(status.value("auth_enforced", false), std::memory_order_relaxed);
     std::lock_guard lock(status_mutex_);
     // The id goes into a header field.
     if (id.find_first_of("\r\n") == std::string::npos) cluster_id_.set(std::move(id));

@@ -68,7 +68,7 @@ class Service {
   // Returns the value of X-Kvstore-Cluster. While it is unknown or the node belongs to no cluster,
   // returns an empty string and queries the engine again in the background.
   std::string_view cluster_id() {
-    if (!cluster_id_.is_known()) fetch_cluster_id();
+    if (!cluster_id_.is_known()) fetch_status();
     return cluster_id_.get();
   }
   // These return the values of X-Kvstore-Term and X-Kvstore-Revision: the argument or, if that is
@@ -102,7 +102,8 @@ class Service {
   };
 
   static uint64_t newest(std::atomic<uint64_t>* seen, uint64_t own);
-  void fetch_cluster_id();
+  void fetch_status();
+  bool has_shares();
   void check_cluster(const Route& route, const Request& request);
   void check_and_enter(const Request& request, Admission* admission);
   void reserve_body(const Route& route, const Request& request, Admission* admission);
@@ -118,6 +119,7 @@ class Service {
   std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
 
   std::atomic<uint64_t> next_fetch_ns_{0};
+  std::atomic<bool> is_auth_enforced_{false};  // as of the last fetch_status()
   std::mutex status_mutex_;  // guards has_status_, and serializes updates of cluster_id_
   std::condition_variable status_arrived_;
   bool has_status_ = false;

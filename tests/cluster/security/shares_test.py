@@ -7,7 +7,7 @@ import contextlib
 import socket
 
 from guarded import call, guarded, may, succeed
-from harness import MIB, TIMEOUT, Stream, equal, fails, wait_for
+from harness import MIB, TIMEOUT, Cluster, Stream, equal, fails, wait_for
 
 NATIVE = "kvstore.v1.KvStore"
 
@@ -96,7 +96,15 @@ def test_watches_of_the_http_api():
 
         greedy, other = (node.user(may("read", all=True)) for _ in range(2))
         equal([watch(greedy) for _ in range(16)], [200] * 13 + [429] * 3)
+        assert "share of 16" in call(greedy, "GET", "/watch?key=a")[1]["error"]["message"]
         equal([watch(other), watch(node.root)], [200, 200])
+
+
+def test_the_http_api_has_no_shares_while_auth_is_off():
+    with (Cluster(settings={"apis.0.options.max_watches": 16}, authorization="Bearer x") as cluster,
+          contextlib.ExitStack() as connections):
+        equal([int(start(connections, cluster[0], "GET /api/v1/watch?key=a").recv(4096).split()[1])
+               for _ in range(17)], [200] * 16 + [429])
 
 
 def test_reads_that_wait_for_a_revision():
