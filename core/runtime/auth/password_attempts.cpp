@@ -19,6 +19,10 @@ std::string host_key(const PasswordAttempt& attempt) {
   return attempts_key('h' + attempt.host, attempt.user);
 }
 
+std::string failed_host_key(const PasswordAttempt& attempt) {
+  return attempts_key('h' + attempt.host, "");
+}
+
 }  // namespace
 
 std::string client_network(Bytes address) {
@@ -40,22 +44,19 @@ PasswordAttempts::Outcome PasswordAttempts::begin(const PasswordAttempt& attempt
   if (user != nullptr) {
     const auto guess = user->find_guess(attempt.fingerprint);
     const bool is_counted = guess != user->guesses.end();
-    if (is_counted && !guess->is_verified) return {Outcome::kNeedsHash};
+    if (is_counted && guess->state == Guess::kAwaitsHash) return {Outcome::kNeedsHash};
     if (now_ms < user->until_ms) return {Outcome::kDelayed, user->until_ms - now_ms};
-    if (is_counted) return {Outcome::kKnownWrong};
+    if (is_counted && guess->state == Guess::kWrong) return {Outcome::kKnownWrong};
     if (remembers && secrets_equal(user->correct, attempt.fingerprint)) {
       remember(host_key(attempt), attempt);
       return {Outcome::kRemembered};
     }
   }
-  const Entry* network = find(attempts_key(attempt.network, ""));
-  const uint64_t limit_ms = now_ms + (kNetworkBurst - 1) * kNetworkIntervalMs;
-  if (network != nullptr && network->until_ms > limit_ms) {
-    // The response reveals that the guess differs from the remembered password.
-    if (remembers) count_failure(user, now_ms);
-    return {Outcome::kDelayed, network->until_ms - limit_ms};
-  }
-  if (remembers) count_guess(user, attempt, now_ms);
+  // Even a delay reveals that the guess differs from the remembered password.
+  Guess* const guess = remembers ? count_for_user(user, attempt, now_ms) : nullptr;
+  if (const uint64_t delay_ms = network_delay_ms(attempt, now_ms); delay_ms != 0)
+    return {Outcome::kDelayed, delay_ms};
+  if (guess != nullptr) count_for_network(guess, attempt, now_ms);
   return {Outcome::kNeedsHash};
 }
 
@@ -63,16 +64,15 @@ void PasswordAttempts::finish(const PasswordAttempt& attempt, bool correct, uint
   std::lock_guard lock(mutex_);
   const std::string key = user_key(attempt);
   Entry* user = find_or_add(key);
-  const auto guess = user->find_guess(attempt.fingerprint);
-  const bool is_counted = guess != user->guesses.end();
   if (!correct) {
-    if (!is_counted) count_guess(user, attempt, now_ms);
-    user->find_guess(attempt.fingerprint)->is_verified = true;
+    Guess* const guess = count_for_user(user, attempt, now_ms);
+    count_for_network(guess, attempt, now_ms);
+    guess->state = Guess::kWrong;
     return;
   }
   // bcrypt ignores the end of a long password, so one that differs may still be correct.  Only this
   // attempt is taken back.  Otherwise each login would give an attacker new guesses.
-  if (is_counted) {
+  if (const auto guess = user->find_guess(attempt.fingerprint); guess != user->guesses.end()) {
     user->guesses.erase(guess);
     user->failures -= std::min(user->failures, 1u);
     user->until_ms = 0;
@@ -106,10 +106,32 @@ void PasswordAttempts::remember(const std::string& key, const PasswordAttempt& a
   entry->correct_hash = attempt.hash;
 }
 
-void PasswordAttempts::count_guess(Entry* user, const PasswordAttempt& attempt, uint64_t now_ms) {
+uint64_t PasswordAttempts::network_delay_ms(const PasswordAttempt& attempt, uint64_t now_ms) {
+  const Entry* network = find(attempts_key(attempt.network, ""));
+  if (network == nullptr) return 0;
+  const Entry* host = find(failed_host_key(attempt));
+  const bool has_failed = host != nullptr && now_ms < host->failed_ms + kForgetFailuresMs;
+  const uint64_t burst = kNetworkBurst + (has_failed ? 0 : kNetworkReserve);
+  const uint64_t limit_ms = now_ms + (burst - 1) * kNetworkIntervalMs;
+  return network->until_ms - std::min(network->until_ms, limit_ms);
+}
+
+PasswordAttempts::Guess* PasswordAttempts::count_for_user(Entry* user,
+                                                          const PasswordAttempt& attempt,
+                                                          uint64_t now_ms) {
+  const auto known = user->find_guess(attempt.fingerprint);
+  if (known != user->guesses.end()) return &*known;
   count_failure(user, now_ms);
   if (user->guesses.size() == kGuessesMax) user->guesses.erase(user->guesses.begin());
   user->guesses.push_back({attempt.fingerprint});
+  return &user->guesses.back();
+}
+
+void PasswordAttempts::count_for_network(Guess* guess, const PasswordAttempt& attempt,
+                                         uint64_t now_ms) {
+  if (guess->state != Guess::kRefused) return;
+  guess->state = Guess::kAwaitsHash;
+  find_or_add(failed_host_key(attempt))->failed_ms = now_ms;
   Entry* network = find_or_add(attempts_key(attempt.network, ""));
   network->until_ms = std::max(network->until_ms, now_ms) + kNetworkIntervalMs;
 }

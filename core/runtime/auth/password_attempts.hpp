@@ -47,6 +47,8 @@ class PasswordAttempts {
   // Per network, for all user names: a burst of failures, and then one per interval.
   static constexpr uint64_t kNetworkBurst = 100;
   static constexpr uint64_t kNetworkIntervalMs = 500;
+  // Extends the burst for hosts without a failure, so that one host cannot block its neighbours.
+  static constexpr uint64_t kNetworkReserve = 20;
   // At the limit, the entry that was unused for the longest time is dropped.
   static constexpr size_t kEntriesMax = 32'768;
 
@@ -69,9 +71,10 @@ class PasswordAttempts {
 
   struct Guess {
     std::string fingerprint;
-    bool is_verified = false;  // a hash has shown that it is wrong
+    // kRefused: the network was at its limit, so it has counted only for the user.
+    enum State : uint8_t { kRefused, kAwaitsHash, kWrong } state = kRefused;
   };
-  // For a user in a network or on a host, or for a network.
+  // For a user in a network or on a host, or for a network or a host.
   struct Entry {
     std::string key;
     // User: the end of the delay.  Network: when the whole burst is available again.
@@ -92,7 +95,10 @@ class PasswordAttempts {
   Entry* find_or_add(const std::string& key);
   std::string user_key(const PasswordAttempt& attempt);
   void remember(const std::string& key, const PasswordAttempt& attempt);
-  void count_guess(Entry* user, const PasswordAttempt& attempt, uint64_t now_ms);
+  uint64_t network_delay_ms(const PasswordAttempt& attempt, uint64_t now_ms);
+  // These two count a guess unless they have done so before.
+  Guess* count_for_user(Entry* user, const PasswordAttempt& attempt, uint64_t now_ms);
+  void count_for_network(Guess* guess, const PasswordAttempt& attempt, uint64_t now_ms);
   void count_failure(Entry* user, uint64_t now_ms);
 
   mutable std::mutex mutex_;

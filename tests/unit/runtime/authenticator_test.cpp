@@ -331,7 +331,7 @@ TEST_CASE("a network has a limit for all user names together") {
     ++hashes;
   }
   CHECK(hashes == PasswordAttempts::kNetworkBurst);
-  CHECK(attempts.size() == 400 + hashes + 1);
+  CHECK(attempts.size() == 400 + hashes + 2);
   CHECK(attempts.begin(guess(1), 1).retry_after_ms == PasswordAttempts::kNetworkIntervalMs);
   CHECK(attempts.begin(guess(1, "alice", "other"), 1).kind == Outcome::kNeedsHash);
   CHECK(attempts.begin(guess(0, "good0"), 1).kind == Outcome::kRemembered);
@@ -339,6 +339,38 @@ TEST_CASE("a network has a limit for all user names together") {
     CHECK(attempts.begin(guess(i, "good0"), 1).kind == Outcome::kDelayed);
   CHECK(attempts.begin(guess(0, "good0"), 1).kind == Outcome::kDelayed);
   CHECK(attempts.begin(guess(1), 501).kind == Outcome::kNeedsHash);
+}
+
+TEST_CASE("a host with the old passwords of many users does not lock out its neighbours") {
+  PasswordAttempts attempts;
+  // Returns the number of delayed logins.  Password 0 is correct.
+  const auto log_in = [&](int password, const char* host, int first_user = 0) {
+    int delayed = 0;
+    for (int user = first_user; user < 130; ++user) {
+      PasswordAttempt attempt = guess(password, std::to_string(user));
+      attempt.host = host;
+      const auto kind = attempts.begin(attempt, 1).kind;
+      if (kind == Outcome::kNeedsHash) attempts.finish(attempt, password == 0, 1);
+      delayed += kind == Outcome::kDelayed;
+    }
+    return delayed;
+  };
+  CHECK(log_in(0, "first", 20) == 0);  // the other users' passwords are not remembered
+  for (int i = 0; i < 7; ++i) CHECK(log_in(1, "old") == 30);
+  CHECK(log_in(0, "second") == 0);
+}
+
+TEST_CASE("hosts without a failure share a reserve") {
+  PasswordAttempts attempts;
+  uint64_t hashes = 0;
+  for (int i = 0; i < 1'000; ++i) {
+    PasswordAttempt attempt = guess(1, std::to_string(i));
+    attempt.host = std::to_string(i);
+    if (attempts.begin(attempt, 1).kind != Outcome::kNeedsHash) continue;
+    attempts.finish(attempt, false, 1);
+    ++hashes;
+  }
+  CHECK(hashes == PasswordAttempts::kNetworkBurst + PasswordAttempts::kNetworkReserve);
 }
 
 TEST_CASE("the table of attempts is bounded, and keeps the entries in use") {
