@@ -77,7 +77,7 @@ Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response)
   kvs_op op = to_op(request);
   Upload large(nullptr, nullptr);
   if (op.value.len > kInlineValueBytesMax) {
-    large = co_await upload(call, request.key(), request.value());
+    large = co_await upload(call, request.key(), request.value(), request.prev_kv());
     op.value = {};
     op.upload = large.get();
   }

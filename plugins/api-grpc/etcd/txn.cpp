@@ -207,7 +207,10 @@ class WritingTxn {
     if (op.request_put().lease() < 0) {
       add_failure(op, etcd_error(Code::kNotFound, "requested lease not found"));
     } else if (op.request_put().value().size() > kInlineValueBytesMax) {
-      Upload large = co_await upload(call_, op.request_put().key(), op.request_put().value());
+      const pb::PutRequest& put = op.request_put();
+      const bool reads = put.prev_kv() ||
+                         std::ranges::count(request_.compare(), put.key(), &pb::Compare::key) != 0;
+      Upload large = co_await upload(call_, put.key(), put.value(), reads);
       uploads_.emplace(&op, std::move(large));
     } else if (reads_history(op)) {
       pb::RangeRequest linearizable = op.request_range();

@@ -161,7 +161,8 @@ Task<> put_value(Call& call, const v1::PutRequest& request, uint64_t bytes,
       writer_of(call, request.header(), is_large ? kUploadTimeoutMs : kTimeoutMs);
   WritePlan plan = conditional_plan(request, key_op(KVS_OP_PUT, request.key(), 0));
   plan.then_ops.push_back(key_op(KVS_OP_GET, request.key(), KVS_OP_KEYS_ONLY));
-  if (is_large) co_await check_writable(call, caller, request.key());
+  const bool reads = request.prev() || !plan.compares.empty();
+  if (is_large) co_await check_writable(call, caller, request.key(), reads);
   const Upload parts = is_large ? open_upload(call, caller, bytes) : Upload(nullptr, nullptr);
   kvs_op& put = plan.then_ops[0];
   if (request.prev()) put.flags = KVS_OP_PREV;

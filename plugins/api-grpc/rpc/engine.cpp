@@ -469,11 +469,12 @@ Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
   raise_revision(&call.context().written_revision, pending.revision);
 }
 
-Task<> check_writable(Call& call, kvs_call caller, std::string_view key) {
+Task<> check_writable(Call& call, kvs_call caller, std::string_view key, bool reads) {
   if (!has_identity(call)) co_return;  // the first part is refused
   nlohmann::json request;
   request["key_base64"] = sdk::base64_encode(key);
   request["access"].push_back("write");
+  if (reads) request["access"].push_back("read");
   try {
     co_await control(call, caller, "auth.check", request);
   } catch (const EngineError& error) {
@@ -482,10 +483,10 @@ Task<> check_writable(Call& call, kvs_call caller, std::string_view key) {
   }
 }
 
-Task<Upload> upload(Call& call, std::string_view key, std::string_view value) {
+Task<Upload> upload(Call& call, std::string_view key, std::string_view value, bool reads) {
   const kvs_engine& engine = *call.context().engine;
   const kvs_call caller = engine_call(call);
-  co_await check_writable(call, caller, key);
+  co_await check_writable(call, caller, key, reads);
   kvs_upload* opened = nullptr;
   kvs_error error = sdk::make_error();
   check(engine.upload_open(engine.ctx, &caller, value.size(), &opened, &error), error);

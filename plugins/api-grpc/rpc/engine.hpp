@@ -105,12 +105,13 @@ kvs_txn make_txn(std::span<const kvs_compare> compares, std::span<const kvs_op> 
 Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
                 std::function<void(const kvs_result&)> on_result);
 
-// Keep it until the transaction that uses it has completed.
-// Throws if the caller may not write `key`.  Call it before a large value is replicated.
-Task<> check_writable(Call& call, kvs_call caller, std::string_view key);
+// Throws if the caller may not write `key`, or `reads` it and may not.  Call it before a large
+// value is replicated.
+Task<> check_writable(Call& call, kvs_call caller, std::string_view key, bool reads);
 
+// Keep it until the transaction that uses it has completed.
 using Upload = std::unique_ptr<kvs_upload, void (*)(kvs_upload*)>;
-Task<Upload> upload(Call& call, std::string_view key, std::string_view value);
+Task<Upload> upload(Call& call, std::string_view key, std::string_view value, bool reads);
 // Appends at most kInlineValueBytesMax to an open upload.
 Task<> upload_part(Call& call, kvs_upload* target, std::string_view part);
 

@@ -95,7 +95,8 @@ class PutUpload : public std::enable_shared_from_this<PutUpload> {
   // Asks before the value is replicated. The write itself reports any problem but a refusal.
   void check_writable() {
     writing_ = true;
-    std::string wanted = R"({"access":["write"],)";
+    const bool reads = plan_.want_previous || !plan_.conditions.empty();
+    std::string wanted = reads ? R"({"access":["read","write"],)" : R"({"access":["write"],)";
     append_key(plan_.key, &wanted);
     context_.engine->control_any(
         exchange_, call_, "auth.check", wanted + "}",

@@ -40,9 +40,23 @@ def test_a_forbidden_value_is_not_replicated():
                             lambda u: u.stub(NATIVE).Put(key=b"other", value=value)):
                 with fails("PERMISSION_DENIED"):
                     attempt(user)
+        # These also need `read`.
+        equal(call(writer, "PUT", "/kv/own/a?prev=true", value)[0], 403)
+        equal(call(writer, "PUT", "/kv/own/a", value, {"If-None-Match": "*"})[0], 403)
+        put = {"key": b"own/a", "value": value}
+        for attempt in (lambda: writer.kv.Put(prev_kv=True, **put),
+                        lambda: writer.kv.Txn(success=[{"request_put": put | {"prev_kv": True}}]),
+                        lambda: writer.kv.Txn(compare=[{"key": b"own/a"}],
+                                              success=[{"request_put": put}]),
+                        lambda: writer.stub(NATIVE).Put(prev=True, **put),
+                        lambda: writer.stub(NATIVE).Put(if_absent=True, **put)):
+            with fails("PERMISSION_DENIED"):
+                attempt()
         equal(node.root.status()["commit_index"], before)
         succeed(writer, "PUT", "/kv/own/%FF", value)
         writer.kv.Put(key=b"own/\xff", value=value)
+        writer.stub(NATIVE).Put(**put)
+        node.user(may("read", "write", prefix="own/")).kv.Put(prev_kv=True, **put)
 
 
 def test_watches_of_a_node():
