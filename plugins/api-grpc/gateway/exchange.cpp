@@ -23,6 +23,10 @@ size_t count_elements(std::string_view json) {
       std::ranges::count_if(json, [](char c) { return c == '{' || c == '[' || c == ','; }));
 }
 
+size_t cost_of(std::string_view json) {
+  return count_elements(json) + json.size() / kBytesPerElement;
+}
+
 // Monitoring tools expect 401, but etcd's API reports a missing user as an invalid argument.
 Status translate_probe_error(const EngineError& error) {
   if (error.status == KVS_E_UNAUTHENTICATED) return {Code::kUnauthenticated, error.message};
@@ -52,7 +56,6 @@ Exchange::~Exchange() {
 
 void Exchange::start(const Method& method, Metadata metadata, std::string_view body) {
   unread_ = body;
-  body_elements_ = count_elements(body);
   method_ = &method;
   call_ = std::make_shared<HttpCall>(scheduler_, this, std::move(metadata));
   call_->start(method);
@@ -77,7 +80,7 @@ Input Exchange::receive(Message* request) {
     take_message(&unread_, request);  // an empty body is an empty request
     return Input::kMessage;
   }
-  if (body_elements_ > kStreamElementsMax) {
+  if (!std::exchange(is_counted_, true) && count_elements(unread_) > kStreamElementsMax) {
     throw Status(Code::kInvalidArgument, "the body has more than " +
                                              std::to_string(kStreamElementsMax) +
                                              " JSON elements: send it in several requests");
@@ -89,13 +92,13 @@ Input Exchange::receive(Message* request) {
   }
   const std::string_view before = unread_;
   if (!take_message(&unread_, request)) return Input::kEnd;
-  const std::string_view taken = before.substr(0, before.size() - unread_.size());
-  turn_cost_ += count_elements(taken) + taken.size() / kBytesPerElement;
+  turn_cost_ += cost_of(before.substr(0, before.size() - unread_.size()));
   return Input::kMessage;
 }
 
 bool Exchange::is_costly() const {
-  return body_elements_ + unread_.size() / kBytesPerElement > kCostPerTurn;
+  // A large body is not even scanned.
+  return unread_.size() > kCostPerTurn * kBytesPerElement || cost_of(unread_) > kCostPerTurn;
 }
 
 void Exchange::send(const Message& response) {

@@ -38,8 +38,8 @@ class Exchange final : public Stream {
   std::shared_ptr<HttpCall> call_;
   const Method* method_ = nullptr;
   std::string_view unread_;
-  size_t body_elements_ = 0;
-  uint64_t turn_ns_ = 0;  // the time of the event loop's round that turn_cost_ belongs to
+  bool is_counted_ = false;  // the elements of the whole body
+  uint64_t turn_ns_ = 0;     // the time of the event loop's round that turn_cost_ belongs to
   size_t turn_cost_ = 0;
   bool is_finished_ = false;
 };
