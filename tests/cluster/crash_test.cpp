@@ -122,6 +122,7 @@ TEST_CASE("a-minority-neither-writes-nor-reads") {
     if (&cluster[i] != &last) cluster[i].start();
   }
   cluster.put("k", "again");
+  cluster.wait_caught_up(cluster.running());
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "again");
 }
 

@@ -14,6 +14,8 @@ namespace {
 constexpr uint64_t kGuaranteedBytes = 16 << 10;
 // Takes about two milliseconds as JSON.
 constexpr uint64_t kEncodedOnLoopBytesMax = 256 << 10;
+// All other credentials reach the engine unchanged.
+constexpr std::string_view kSessionTokenPrefix = "kvs1_";
 
 Status deadline_exceeded() {
   return {Code::kDeadlineExceeded, "context deadline exceeded"};
@@ -68,8 +70,9 @@ Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
 
 void Call::start(const Method& method) {
   std::string& text = metadata_.credential;
-  if (method.protocol.extends_sessions && !text.empty() && !sdk::after_scheme(text, "basic")) {
-    text = "Session " + std::string(sdk::after_scheme(text, "bearer").value_or(text));
+  const std::string_view token = sdk::after_scheme(text, "bearer").value_or(text);
+  if (method.protocol.extends_sessions && token.starts_with(kSessionTokenPrefix)) {
+    text = "Session " + std::string(token);
   } else if (sdk::after_scheme(text, "session")) {
     text = "invalid";  // the scheme would extend the token; see VERBS.md
   }
