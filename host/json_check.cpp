@@ -139,8 +139,8 @@ std::string explain(const Json& schema, const Json& value) {
                          : "";
   if (is_quantity(schema) && !value.is_string()) type = "integer";
   if (!type.empty() && !has_type(value, type)) {
-    return "must be " + with_article(type) + range_text(schema) + ", got " + type_text(value) +
-           ' ' + shown(value);
+    return "must be " + with_article(type) + range_text(schema) + ", got " +
+           (value.is_null() ? "" : type_text(value) + ' ') + shown(value);
   }
   if (value.is_object()) return explain_object(schema, value);
   if (schema.contains("enum")) {

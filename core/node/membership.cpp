@@ -22,8 +22,10 @@ Status check_labels(const std::string& name, const std::string& address) {
             "node_id must be 1 to 128 printable characters without spaces, quotes or slashes",
             Reason::kInvalidArgument};
   }
-  if (!is_valid_label(address, Membership::kAddressBytesMax) || !sdk::parse_host_port(address)) {
-    return {Code::kInvalid, "address must be host:port", Reason::kInvalidArgument};
+  std::string reason = "it is too long, or contains an invalid character";
+  if (!sdk::parse_host_port(address, &reason) ||
+      !is_valid_label(address, Membership::kAddressBytesMax)) {
+    return {Code::kInvalid, "address must be host:port: " + reason, Reason::kInvalidArgument};
   }
   return Status();
 }

@@ -112,8 +112,15 @@ Result<KeyPtr> Key::parse(Bytes text, const std::string& source) {
   }
   OPENSSL_cleanse(bytes, sizeof bytes);
   if (key) return key;
-  return invalid(source +
-                 " is not a key of 32 bytes in base64: create one with openssl rand -base64 32");
+  const char* advice = "create one with openssl rand -base64 32";
+  if (text.find('#') != text.npos) {
+    advice = "remove the comment";
+  } else if (text.find('\n') != text.npos) {
+    advice = "it has several lines; keep only the key";
+  } else if (text.size() == kTextBytes - 1 && !text.ends_with('=')) {
+    advice = "the final = is missing";
+  }
+  return invalid(source + " is not a key of 32 bytes in base64: " + advice);
 }
 
 void CipherDeleter::operator()(evp_cipher_ctx_st* cipher) const {

@@ -22,15 +22,21 @@ struct HostPort {
   friend bool operator==(const HostPort&, const HostPort&) = default;
 };
 
+// Returns true for "a:1 b:2" and "a:1;b:2".
+inline bool is_list_without_commas(std::string_view text) {
+  return text.find(':', text.find_first_of("; \t\n", text.find(':'))) != text.npos;
+}
+inline constexpr const char* kUseCommas = "separate the addresses of a list with commas";
+
 // Checks only the syntax.  If `text` is invalid, returns nullopt and sets `*error` to the reason.
 inline std::optional<HostPort> parse_host_port(std::string_view text,
                                                std::string* error = nullptr) {
-  const auto fail = [error](const char* reason) {
-    if (error != nullptr) *error = reason;
+  const auto fail = [error, text](const std::string& reason) {
+    if (error != nullptr) *error = is_list_without_commas(text) ? kUseCommas : reason;
     return std::nullopt;
   };
-  if (text.starts_with("http://")) return fail("remove http://, because this is not a URL");
-  if (text.starts_with("https://")) return fail("remove https://, because this is not a URL");
+  if (const size_t scheme = text.find("://"); scheme != text.npos)
+    return fail("remove " + std::string(text.substr(0, scheme)) + "://, because this is not a URL");
   const size_t colon = text.rfind(':');
   if (colon == text.npos || text.ends_with(']')) return fail("the port is missing");
   std::string_view host = text.substr(0, colon);

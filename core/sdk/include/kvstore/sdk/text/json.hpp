@@ -47,7 +47,9 @@ JsonExtent scan_json(std::string_view text, const JsonLimits& limits, Visit visi
 template <typename Json>
 Json parse_json(std::string_view text, const JsonLimits& limits = {}) {
   const auto end = scan_json(text, limits, [](size_t, size_t) {}).end;
-  if (end == JsonExtent::End::kTooDeep || end == JsonExtent::End::kTooLarge)
+  // nlohmann would take a NUL for the end of the text.
+  if (end == JsonExtent::End::kTooDeep || end == JsonExtent::End::kTooLarge ||
+      text.find('\0') != text.npos)
     return Json(Json::value_t::discarded);
   return Json::parse(text, nullptr, /*allow_exceptions=*/false);
 }
