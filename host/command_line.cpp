@@ -10,6 +10,8 @@
 #include <CLI/CLI.hpp>
 
 #include "host/json_check.hpp"
+#include "host/lost_settings.hpp"
+#include "host/user_path.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -65,6 +67,7 @@ constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
+constexpr Flag kSwitches[] = {kBootstrap, kHoldLevel, kCheckConfig, kPrintConfig, kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -83,6 +86,15 @@ std::vector<std::string> split(const std::string& text, char separator) {
     begin = end + 1;
   }
   return parts;
+}
+
+// Trims KEY=VALUE.  Keeps the blanks after a path that exists with them, because it may hold data.
+std::string trim_assignment(const std::string& text) {
+  const std::string_view trimmed = sdk::trim(text);
+  std::string value = text.substr(text.find('=') + 1);
+  if (value.starts_with("file:")) value.erase(0, value.find(':') + 1);
+  if (trimmed.empty() || !path_exists(value)) return std::string(trimmed);
+  return trimmed.data();  // up to the end of `text`
 }
 
 // Looks up raw settings.  A flag hides the environment variable of the same name.
@@ -108,18 +120,20 @@ class Settings {
     for (const std::string& text : app_.get_option("--set")->results()) {
       all.push_back({"--set", text, Origin::kFlag});
     }
-    if (const auto list = from_environment("KVSTORE_SET")) {
-      for (const std::string& text : split(list->value, ';')) {
-        all.push_back({list->source, text, list->origin});
-      }
+    const char* const list = environment_("KVSTORE_SET");
+    for (const std::string& part : split(list != nullptr ? list : "", ';')) {
+      const std::string text = trim_assignment(part);
+      if (!text.empty()) all.push_back({"KVSTORE_SET", text, Origin::kEnvironment});
     }
     return all;
   }
 
  private:
   std::optional<Setting> from_environment(const char* name) const {
-    const char* value = environment_(name);
-    if (value == nullptr || *value == '\0') return std::nullopt;
+    const char* const found = environment_(name);
+    std::string value = found != nullptr ? found : "";
+    if (value.ends_with('\r') && !path_exists(value)) value.pop_back();
+    if (value.empty()) return std::nullopt;
     return Setting{name, value, Origin::kEnvironment};
   }
 
@@ -150,7 +164,7 @@ void declare(CLI::App& app) {
       ->type_name("KEY.PATH=VALUE")
       ->expected(1)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-  for (const Flag& s : {kBootstrap, kHoldLevel, kCheckConfig, kPrintConfig, kListPlugins}) {
+  for (const Flag& s : kSwitches) {
     const std::string help = std::string(s.help) + " [" + s.environment + ']';
     app.add_flag(s.name, help);
   }
@@ -309,6 +323,18 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
     return Status(Code::kInvalid, message + "; see kvstore-server --help");
   }
   return build(Settings(app, environment), program_dir);
+}
+
+void warn_about_variables(const char* const* variables, Config* config) {
+  std::vector<std::string> known{"KVSTORE_SET"};
+  for (const Flag& f : kFlags) known.emplace_back(f.environment);
+  for (const Flag& f : kSwitches) known.emplace_back(f.environment);
+  const EncryptionConfig& keys = config->encryption;
+  for (const std::string& source : {keys.key, keys.old_key, keys.restore_key}) {
+    if (source.starts_with("env:")) known.push_back(source.substr(source.find(':') + 1));
+  }
+  for (const std::string& warning : unknown_variables(variables, known))
+    config->warnings.push_back(warning);
 }
 
 std::string program_directory() {

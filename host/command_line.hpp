@@ -41,6 +41,9 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
                                        const Environment& environment,
                                        const std::string& program_dir, const std::string& version);
 
+// Adds a warning to `config` for each unknown KVSTORE_* name in `variables`, a list like environ.
+void warn_about_variables(const char* const* variables, Config* config);
+
 // Returns the directory of the running executable, or "." if it cannot be determined.
 std::string program_directory();
 

@@ -1,5 +1,6 @@
 #include "host/config.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <cstring>
@@ -18,6 +19,7 @@
 #include "host/json_check.hpp"
 #include "host/key_source.hpp"
 #include "host/log_levels.hpp"
+#include "host/lost_settings.hpp"
 
 namespace kvstore::host {
 
@@ -422,6 +424,34 @@ Status apply_assignment(const Assignment& assignment, Json* document) {
   return Status();
 }
 
+// Warns about keys that `source` makes ineffective.  Refuses if one of them is a protection.
+Status report_lost(const std::string& source, const std::vector<std::string>& keys,
+                   const char* problem, const char* remedy, std::vector<std::string>* warnings) {
+  if (keys.empty()) return Status();
+  std::string names;
+  for (const std::string& key : keys) names += (names.empty() ? "" : ", ") + key;
+  const Status status = bad(source, problem + names + "; " + remedy);
+  if (std::ranges::any_of(keys, is_protection)) return status;
+  warnings->push_back(status.message());
+  return Status();
+}
+
+// An assignment of an object.
+struct Replacement {
+  std::string source;
+  Json before;
+  std::vector<std::string> dropped;
+};
+
+// A later assignment may have set a dropped key again.
+Status check_replacement(const Replacement& replacement, const Json& merged,
+                         std::vector<std::string>* warnings) {
+  std::vector<std::string> keys = dropped_keys(replacement.before, merged);
+  std::erase_if(keys, [&](auto& key) { return std::ranges::count(replacement.dropped, key) == 0; });
+  return report_lost(replacement.source, keys, "replaces the whole section, and so drops ",
+                     "set each key separately, as in SECTION.KEY=VALUE", warnings);
+}
+
 }  // namespace
 
 struct ConfigBuilder::Document {
@@ -429,6 +459,8 @@ struct ConfigBuilder::Document {
   std::map<std::string, std::string> sources;  // where each top-level key was last set
   std::optional<uint16_t> grpc_port;           // of the API that finish() adds
   std::vector<Assignment> deferred;            // to keys of that API
+  std::vector<Replacement> replacements;
+  std::vector<std::string> warnings;
 
   void note(const Json& keys, const std::string& source) {
     for (const auto& [key, unused] : keys.items()) sources[key] = source;
@@ -479,6 +511,11 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
                           std::string_view value) {
   if (!sdk::is_utf8(path) || !sdk::is_utf8(value)) return bad(source, "is not valid UTF-8");
   const Assignment assignment{source, path, std::string(value)};
+  const Status single = report_lost(
+      source, swallowed_keys(path, assignment.value), "the value swallows the setting of ",
+      "repeat --set, or separate the settings of KVSTORE_SET with ';'", &document_->warnings);
+  if (!single.ok()) return single;
+  const Json before = document_->json;
   // A later source may still ask for the gRPC API, which finish() appends to the list.
   const size_t apis = document_->json.value("apis", default_apis()).size();
   if (path.starts_with("apis." + std::to_string(apis) + '.')) {
@@ -486,6 +523,8 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
   } else if (Status status = apply_assignment(assignment, &document_->json); !status.ok()) {
     return status;
   }
+  if (sdk::trim(value).starts_with('{'))
+    document_->replacements.push_back({source, before, dropped_keys(before, document_->json)});
   document_->sources[path.substr(0, path.find('.'))] = source;
   return Status();
 }
@@ -530,7 +569,10 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
     Json& listen = merged["apis"].back()["listen"];
     listen = with_port(listen, *document_->grpc_port);
   }
-  std::vector<std::string> warnings;
+  std::vector<std::string> warnings = document_->warnings;
+  for (const Replacement& replacement : document_->replacements) {
+    if (Status s = check_replacement(replacement, document_->json, &warnings); !s.ok()) return s;
+  }
   if (Status status = expand_paths("", &merged, &warnings); !status.ok()) return status;
   Config config = read_config(merged);
   config.warnings = std::move(warnings);

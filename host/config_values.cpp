@@ -1,11 +1,10 @@
 #include "host/config_values.hpp"
 
-#include <cstdlib>
-#include <filesystem>
-
 #include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/quantity.hpp>
 #include <kvstore/sdk/text/size.hpp>
+
+#include "host/user_path.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -31,7 +30,8 @@ Status read_unit(const std::string& pointer, Json* value) {
   if (!number) {
     return invalid(pointer + (is_duration ? ": invalid duration " : ": invalid size ") +
                    value->dump() + "; use a value such as " +
-                   (is_duration ? "500ms or 24h" : "64MiB or 1GB"));
+                   (is_duration ? "500ms or 24h" + sdk::duration_hint(text)
+                                : "64MiB or 1GB" + sdk::size_hint(text)));
   }
   *value = *number;
   return Status();
@@ -51,23 +51,16 @@ size_t path_offset(const std::string& pointer, const std::string& text) {
 Status expand_path(const std::string& pointer, std::string* text,
                    std::vector<std::string>* warnings) {
   const size_t at = path_offset(pointer, *text);
-  if (at >= text->size() || ((*text)[at] != '~' && (*text)[at] != '$')) return Status();
+  if (at >= text->size()) return Status();
   if (is_plugin_option(pointer) && !text->starts_with("~/")) return Status();
   // The arguments of a command may be secret.
   const std::string path =
       text->substr(at, text->starts_with("command:") ? text->find(' ') - at : text->npos);
-  if (std::error_code error; std::filesystem::exists(path, error)) {
-    warnings->push_back(pointer + ": \"" + path +
-                        "\" exists in the working directory and is used "
-                        "as written; give its absolute path");
-    return Status();
-  }
-  const char* const home = std::getenv("HOME");
-  if ((path != "~" && !path.starts_with("~/")) || home == nullptr || *home != '/') {
-    return invalid(pointer + ": cannot expand \"" + path +
-                   "\", only ~/ while HOME is set; give an absolute path");
-  }
-  text->replace(at, 1, home);
+  std::vector<std::string> notes;
+  const Result<std::string> resolved = resolve_path(path, &notes);
+  if (!resolved) return invalid(pointer + ": " + resolved.status().message());
+  for (const std::string& note : notes) warnings->push_back(pointer + ": " + note);
+  text->replace(at, path.size(), *resolved);
   return Status();
 }
 

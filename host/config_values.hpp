@@ -13,9 +13,8 @@ namespace kvstore::host {
 // "ms" or "bytes".  An error begins with the value's JSON pointer, below `pointer`.
 Status read_units(const Json& schema, const std::string& pointer, Json* value);
 
-// Replaces a leading "~" with the home directory in each path: the values of "plugin", of keys that
-// end with the word "dir" or "file", and the sources of encryption keys.  Refuses "~user"
-// and "$VARIABLE".  A path that exists as written is kept, because it may hold the node's data.
+// Applies resolve_path() to each path: the values of "plugin", of keys that end with the word "dir"
+// or "file", and the sources of encryption keys.
 Status expand_paths(const std::string& pointer, Json* value, std::vector<std::string>* warnings);
 
 }  // namespace kvstore::host

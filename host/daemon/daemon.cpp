@@ -405,11 +405,12 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   auto keys = load_master_keys(config.encryption, &key_sources);
   if (!keys) return report_error(line.config_prefix + keys.status().message(), kExitUsage);
   options->master_keys = std::move(*keys);
+  warn_about_variables(environ, &config);
+  for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (!serves) {
     std::printf("the configuration is valid\n");
     return 0;
   }
-  for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   node::runtime::AuditLog audit(make_audit_options(config), metrics->table());
   if (!config.audit.file.empty()) {
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);

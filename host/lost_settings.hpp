@@ -1,0 +1,26 @@
+// Finds settings that the user gave, but that would silently have no effect.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "host/json_check.hpp"
+
+namespace kvstore::host {
+
+// Returns true if the loss of this dotted key may turn auth, TLS or encryption off.
+bool is_protection(const std::string& key);
+
+// Returns the dotted keys that `before` sets to other values than the defaults, and that `after`
+// lacks.
+std::vector<std::string> dropped_keys(const Json& before, const Json& after);
+
+// Returns the keys of further assignments in the value of `key`, as in "a.log,auth.required=true".
+std::vector<std::string> swallowed_keys(const std::string& key, const std::string& value);
+
+// Returns a warning for each "KVSTORE_NAME=value" in `variables` that no program reads.  `known`
+// are the names that the server reads.
+std::vector<std::string> unknown_variables(const char* const* variables,
+                                           std::vector<std::string> known);
+
+}  // namespace kvstore::host
