@@ -65,7 +65,7 @@ std::optional<uint64_t> Params::duration_ms(std::string_view name, uint64_t max_
   if (!parsed) {
     throw bad_request("parameter \"" + std::string(name) +
                       "\" must be a duration such as 250ms, 2s or 5m, at most " +
-                      std::to_string(max_ms / (60 * 60 * 1000)) + "h");
+                      std::to_string(max_ms / (60 * 60 * 1000)) + "h" + sdk::duration_hint(*value));
   }
   return parsed;
 }

@@ -40,7 +40,8 @@ uint64_t duration_field_ms(const json& field, const std::string& name) {
   if (ms) return *ms;
   throw bad_request(name +
                     ": must be a duration such as \"250ms\" or \"10s\", or seconds, at most " +
-                    std::to_string(kTtlMaxMs / sdk::kDurationMaxMs) + " days");
+                    std::to_string(kTtlMaxMs / sdk::kDurationMaxMs) + " days" +
+                    sdk::duration_hint(field.is_string() ? field.get<std::string>() : ""));
 }
 
 uint64_t lease_field(const json& field, const std::string& name) {

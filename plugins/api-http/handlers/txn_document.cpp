@@ -134,7 +134,9 @@ uint64_t take_ttl_ms(FlatObject& object) {
   const auto text = object.is_string("ttl") ? object.take_string("ttl")
                                             : std::to_string(*object.take_unsigned("ttl"));
   const auto ms = sdk::parse_duration_ms(*text, kTtlMaxMs);
-  if (!ms || *ms == 0) throw object.error("ttl", "must be a duration such as 250ms, 30s or 5m");
+  if (!ms || *ms == 0)
+    throw object.error("ttl",
+                       "must be a duration such as 250ms, 30s or 5m" + sdk::duration_hint(*text));
   return *ms;
 }
 

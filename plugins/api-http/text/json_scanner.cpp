@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/json_input.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "text/scalar.hpp"
@@ -42,7 +44,7 @@ void JsonScanner::expect(char c) {
 }
 
 void JsonScanner::expect_end() {
-  if (peek() != '\0') throw syntax_error();
+  if (peek() != '\0' || !rest_.empty()) throw syntax_error();
 }
 
 bool JsonScanner::at_container() {
@@ -101,14 +103,18 @@ std::string_view JsonScanner::take_bytes(size_t count) {
 // the current token, so it only builds what the caller has already accepted.
 ApiError JsonScanner::syntax_error() const {
   size_t position = body_.size() - rest_.size();
+  std::string message;
   try {
     const auto unused = nlohmann::json::parse(body_);
+    ++position;  // nlohmann has taken a NUL for the end
   } catch (const nlohmann::json::parse_error& e) {
     position = e.byte;
+    message = e.what();
   } catch (const nlohmann::json::out_of_range&) {
     // The number that ends at `position` is too large.
   }
-  return bad_request("the body is not valid JSON (at byte " + std::to_string(position) + ")");
+  return bad_request("the body is not valid JSON (at byte " + std::to_string(position) + "): " +
+                     sdk::json_input::cause("it", body_, body_.substr(0, position), message));
 }
 
 }  // namespace kvstore::http

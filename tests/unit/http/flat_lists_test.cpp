@@ -33,7 +33,9 @@ std::string compare_parsers(const std::string& body) {
     parse_flat_lists(body, {{"l", 9, [&](FlatObject o) { objects.push_back(std::move(o)); }}});
   } catch (const ApiError& e) {
     const std::string message = e.what();
-    if (message.starts_with("the body is not valid JSON")) CHECK(!json::accept(body));
+    // nlohmann takes a NUL for the end of the text.
+    const bool is_json = json::accept(body) && body.find('\0') == body.npos;
+    if (message.starts_with("the body is not valid JSON")) CHECK(!is_json);
     return message;
   }
   const json expected = json::parse(body).value("l", json::array());
@@ -62,10 +64,15 @@ TEST_CASE("flat lists are read as nlohmann reads them") {
 }
 
 TEST_CASE("a syntax error in flat lists reports its position") {
-  CHECK(compare_parsers("{") == "the body is not valid JSON (at byte 2)");
-  CHECK(compare_parsers(R"({"l":[{},]})") == "the body is not valid JSON (at byte 10)");
-  CHECK(compare_parsers(R"({"l":[{"a":"\x"}]})") == "the body is not valid JSON (at byte 14)");
-  CHECK(compare_parsers(R"({"l":[{"a":1e999}]})") == "the body is not valid JSON (at byte 16)");
+  CHECK(compare_parsers("{") ==
+        "the body is not valid JSON (at byte 2): unexpected end of input; expected string literal");
+  CHECK(compare_parsers(R"({"l":[{},]})") ==
+        "the body is not valid JSON (at byte 10): remove the trailing comma before this ]");
+  CHECK(compare_parsers(R"({"l":[{"a":"\x"}]})") ==
+        "the body is not valid JSON (at byte 14): invalid string: forbidden character after "
+        "backslash");
+  CHECK(compare_parsers(R"({"l":[{"a":1e999}]})") ==
+        "the body is not valid JSON (at byte 16): a number is out of range");
 }
 
 }  // namespace kvstore::http::flat_lists_test
