@@ -1,17 +1,36 @@
 #include "command.hpp"
 
+#include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/size.hpp>
 #include <kvstore/sdk/text/time.hpp>
 
 #include <fmt/format.h>
 
 namespace kvstore::cli {
+namespace {
+
+// CLI11 reads the variables of all commands.  Commands share the members of Options, so another
+// command's variable would override a flag of the chosen one.
+void forget_other_variables(CLI::App& app, const CLI::App* chosen) {
+  for (CLI::App* command : app.get_subcommands({})) {
+    if (command == chosen) continue;
+    for (CLI::Option* option : command->get_options()) option->envname("");
+    forget_other_variables(*command, chosen);
+  }
+}
+
+}  // namespace
 
 CLI::App& add_command(CLI::App& parent, Options& options, const std::string& name, Handler handler,
                       const std::string& description) {
   CLI::App* command = parent.add_subcommand(name, description);
   command->fallthrough();  // global options may follow the command
-  command->preparse_callback([&options, handler](size_t) { options.handler = handler; });
+  command->preparse_callback([&options, handler, command](size_t) {
+    options.handler = handler;
+    CLI::App* root = command;
+    while (root->get_parent() != nullptr) root = root->get_parent();
+    forget_other_variables(*root, command);
+  });
   return *command;
 }
 
@@ -31,8 +50,8 @@ std::chrono::milliseconds require_duration(const std::string& option, const std:
                                            std::chrono::milliseconds min, std::chrono::hours max) {
   if (const auto duration = parse_duration(text, min, max)) return *duration;
   reject(option, text,
-         fmt::format("is not a duration from {}ms to {}h, such as 500ms or 2s", min.count(),
-                     max.count()));
+         fmt::format("is not a duration from {}ms to {}h, such as {}{}", min.count(), max.count(),
+                     min <= 500ms ? "500ms or 2s" : "30s or 12h", sdk::duration_hint(text)));
 }
 
 uint64_t require_time(const std::string& option, const std::string& text) {
@@ -45,7 +64,8 @@ CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& target,
                       const std::string& help) {
   const auto parse = [name, &target](const std::string& text) {
     const auto bytes = sdk::parse_size_bytes(text);
-    if (!bytes) reject(name, text, "is not a size such as 4096, 64MiB or 1GB");
+    if (!bytes)
+      reject(name, text, "is not a size such as 4096, 64MiB or 1GB" + sdk::size_hint(text));
     target = *bytes;
   };
   return app.add_option_function<std::string>(name, parse, help)->type_name("SIZE");

@@ -292,6 +292,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
         .add_option(
             "--key-file", options.key_file,
             "FILE is encrypted with the key in this file; create one with openssl rand -base64 32")
+        ->envname("KVSTORE_BACKUP_KEY_FILE")
         ->check(
             [](const std::string& name) { return name.empty() ? "the file name is empty" : ""; })
         ->type_name("FILE");
