@@ -217,7 +217,10 @@ class Import {
     if (!problem && reader.entries() == 0) problem = kEmptyInput;
     const bool all = !writer_.error() && !problem && writer_.flush();
     progress.finish();
-    if (writer_.raised() != 0) io_.err << "The revision was raised to " << writer_.raised() << '\n';
+    if (writer_.raised() != 0) {
+      io_.err << "The revision was raised to " << writer_.raised()
+              << ", which discarded the history: older revisions cannot be read or watched\n";
+    }
     if (all && reader.exported() != 0 && reader.exported() != reader.entries()) {
       io_.err << "Lines were removed or added: the export had "
               << count_text(reader.exported(), "key") << ", and the input has " << reader.entries()
@@ -279,7 +282,8 @@ void add_import_command(CLI::App& app, Options& options) {
   command.add_flag("--keys-only", options.list.keys_only,
                    "Accept an etcd dump in which no key has a value, and write empty values");
   add_number(command, "--revision", options.revision,
-             "First raise the cluster's revision to at least N; 1 leaves it unchanged (default: "
+             "First raise the cluster's revision to at least N, which discards the history; 1 "
+             "leaves it unchanged (default: "
              "above the revision of an etcd dump)");
   add_number(command, "--skip", options.skip,
              "Skip the first N entries, to resume an interrupted import")

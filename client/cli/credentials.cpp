@@ -1,5 +1,6 @@
 #include "credentials.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "display.hpp"
+#include "host/user_path.hpp"
 #include "value_io.hpp"
 
 namespace kvstore::cli {
@@ -29,6 +31,11 @@ std::string variable(const char* name) {
   return value != nullptr ? value : "";
 }
 
+std::string without_final_cr(std::string text) {
+  if (text.ends_with('\r')) text.pop_back();
+  return text;
+}
+
 // Returns true for the commands that send no request.
 bool is_local(const std::string& command) {
   return command.starts_with("cert ") || command == "audit" || command == "snapshot status" ||
@@ -39,19 +46,33 @@ bool is_local(const std::string& command) {
 // Returns the secret from the flag's file, from $NAME_FILE or from $NAME; "" if none is set.
 client::Result<std::string> find_secret(std::string file, const std::string& name, Io& io,
                                         std::vector<std::string>* misread = nullptr) {
-  if (file.empty()) file = variable((name + "_FILE").c_str());
-  if (file.empty()) return variable(name.c_str());
-  return read_secret(file, io, misread);
+  if (file.empty()) {
+    std::vector<std::string> warnings;
+    const auto path = host::resolve_path(variable((name + "_FILE").c_str()), &warnings);
+    if (!path) return secret_error(name + "_FILE: " + path.status().message());
+    for (const std::string& warning : warnings)
+      io.err << "kvstore-client: " << escape(warning) << '\n';
+    file = *path;
+  }
+  if (!file.empty()) return read_secret(file, io, misread);
+  const std::string secret = variable(name.c_str());
+  if (misread != nullptr && secret.ends_with('\r')) *misread = {secret};
+  return without_final_cr(secret);
 }
 
 // Returns what older versions took for the password in `text`, where that differs from `password`.
-// The client kept a byte-order mark.  The server also kept all line ends but the last.
+// The client kept a byte-order mark, and took a line of blanks.  The server also kept all line ends
+// but the last.
 std::vector<std::string> misread_passwords(std::string text, const std::string& password) {
   std::vector<std::string> found;
+  std::string unused;
+  const std::string before = text.substr(0, text.find(password));
+  const std::string line(sdk::parse_secret(before, &unused).value_or(password));
+  if (line != password) found.push_back(line);
   if (text.starts_with(sdk::kByteOrderMark))
-    found.push_back(std::string(sdk::kByteOrderMark) + password);
+    found.push_back(std::string(sdk::kByteOrderMark) + line);
   if (text.ends_with('\n')) text.resize(text.size() - (text.ends_with("\r\n") ? 2 : 1));
-  if (text != (found.empty() ? password : found.front())) found.push_back(std::move(text));
+  if (text != password && std::ranges::count(found, text) == 0) found.push_back(std::move(text));
   return found;
 }
 
@@ -69,7 +90,7 @@ client::Result<std::string> read_secret(const std::string& path, Io& io,
   // Stop at the end of the secret's line, because a value may follow on standard input.
   for (char c = 0; in.get(c);) {
     text += c;
-    if (c == '\n' && sdk::parse_secret(text, &problem)) break;
+    if (c == '\n' && !sdk::trim(sdk::parse_secret(text, &problem).value_or("")).empty()) break;
     if (text.size() > kSecretBytesMax) {
       return secret_error(name + ": the first line is longer than 4096 bytes");
     }
@@ -128,7 +149,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
     security.token = sdk::trim(*token);
     if (!security.token.empty()) return std::nullopt;
   }
-  if (security.user.empty()) security.user = variable("KVSTORE_USER");
+  if (security.user.empty()) security.user = without_final_cr(variable("KVSTORE_USER"));
   if (security.user.empty()) {
     if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
@@ -154,8 +175,9 @@ client::Result<client::Client> create_client(Options* options, Io& io) {
     security.password = password;
     auto other = client::Client::create(options->client_options());
     if (!other || !other->token()) continue;
-    io.err << "kvstore-client: the stored password includes a byte-order mark or a line end of its "
-              "file, so it cannot be typed.  Set it again with 'user passwd "
+    io.err << "kvstore-client: the stored password includes a byte-order mark, a blank line or a "
+              "line end "
+              "of its file.  Set it again with 'user passwd "
            << escape(security.user) << "'.\n";
     return other;
   }

@@ -27,6 +27,11 @@ bool is_one_of(std::string_view name, std::initializer_list<std::string_view> na
   return std::ranges::count(names, name) != 0;
 }
 
+bool is_ignored_number(std::string_view field) {
+  return is_one_of(field, {"create_revision", "mod_revision", "version", "value_bytes",
+                           "CreateIndex", "ModifyIndex", "LockIndex"});
+}
+
 }  // namespace
 
 // A stream buffer that knows its position, and keeps the bytes that were consumed last.
@@ -151,8 +156,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
       entry_.lease = number;
     } else if (field_ == "ttl_ms" && number <= INT64_MAX) {
       entry_.ttl = std::chrono::milliseconds(static_cast<int64_t>(number));
-    } else if (!is_one_of(field_, {"create_revision", "mod_revision", "version", "value_bytes",
-                                   "CreateIndex", "ModifyIndex", "LockIndex"})) {
+    } else if (!is_ignored_number(field_)) {
       return unknown();
     }
     return true;
@@ -248,7 +252,13 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
   bool unknown() {
     if (field_ == "export_failed") return fail("the export failed here, so keys are missing");
     if (field_ == "items") return fail("this is a page of keys: export with list --all");
-    return fail("field '" + field_ + "' is unknown or has the wrong type");
+    if (field_ == "end")
+      return fail("this is a streamed list of the HTTP API; " + std::string(kHowToExport));
+    const bool is_known = is_ignored_number(field_) ||
+                          is_one_of(field_, {"key", "Key", "key_base64", "value", "Value", "text",
+                                             "Session", "flags", "Flags", "lease", "ttl_ms"});
+    return fail(buffer_.position().text() + ": field '" + field_ +
+                (is_known ? "' has the wrong type" : "' is unknown"));
   }
   bool fail(const std::string& message) {
     error_ = "entry " + std::to_string(reader_.entries_ + 1) + ", byte " +

@@ -7,8 +7,10 @@
 
 #include "base/commit.hpp"
 #include "command.hpp"
+#include "display.hpp"
 #include "exit_code.hpp"
 #include "grpc/transport.hpp"
+#include "host/user_path.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -88,6 +90,25 @@ void add_security_options(CLI::App& app, SecurityOptions& security) {
       ->excludes(password);
 }
 
+// Applies the server's rule to each path of `app` and its commands, and drops a final CR from the
+// values that may come from a variable.
+void add_input_rules(CLI::App& app, std::vector<std::string>* warnings) {
+  for (CLI::Option* option : app.get_options()) {
+    const std::string type = option->get_type_name();
+    const bool is_path =
+        type == "PATH" || type == "FILE" || type == "DIR" || option->get_name() == "FILE";
+    if (!is_path && option->get_envname().empty()) continue;
+    option->transform([&app, is_path, warnings](std::string text) {
+      // For "completion" and --help, CLI11 reads the variables of all commands.
+      if (!is_path || !app.parsed()) return text.substr(0, text.size() - text.ends_with('\r'));
+      const auto path = host::resolve_path(std::move(text), warnings);
+      require(path.status().ok(), path.status().message());
+      return *path;
+    });
+  }
+  for (CLI::App* command : app.get_subcommands({})) add_input_rules(*command, warnings);
+}
+
 // Returns the command named by the arguments, such as "member add".  It may be partial or empty.
 std::string command_of(const CLI::App& app) {
   const auto chosen = app.get_subcommands();
@@ -163,6 +184,8 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_namespace_commands(app, options);
   add_audit_command(app, options);
   add_completion_command(app, shell);
+  std::vector<std::string> warnings;
+  add_input_rules(app, &warnings);
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -172,6 +195,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         << "\nTry '" << kProgram << (command.empty() ? "" : " ") << command << " --help'.\n";
     return kExitUsage;
   }
+  for (const std::string& warning : warnings) err << kProgram << ": " << escape(warning) << '\n';
   if (options.handler == nullptr) {
     out << completion_script(app, shell);
     return kExitDone;

@@ -45,6 +45,7 @@ Result<Endpoint> parse_endpoint(std::string_view text, bool default_tls) {
   if (const size_t at = text.rfind('@'); at != text.npos) {
     return invalid(text.substr(at + 1), "a URL cannot hold a user or a password: use --user");
   }
+  if (sdk::is_list_without_commas(text)) return invalid(text, sdk::kUseCommas);
   std::string_view rest = text;
   bool tls = default_tls;
   if (const auto scheme = rest.find("://"); scheme != std::string_view::npos) {

@@ -46,6 +46,10 @@ def test_passwords_that_older_versions_misread():
         ann = client_of(node, "http", "--user", "ann", "--password-file", file)
         for content, stored, warns in [(f"{BOM}example\n", f"{BOM}example", True),
                                        ("example\n\n", "example\n", True),
+                                       (" \nexample\n", " ", True),
+                                       (" \nexample\n", " \nexample", True),
+                                       (" \nexample\n", "example", False),
+                                       (" \n", " ", False),
                                        (f"{BOM}example\r\n\r\n", f"{BOM}example\r\n", True),
                                        (f"{BOM}example\n\n", "example", False)]:
             ok(node, "PUT", "/auth/users/ann", {"password": stored})

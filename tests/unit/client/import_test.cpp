@@ -85,7 +85,7 @@ TEST_CASE("bad entries are reported with their position") {
       {kList + R"({"key":"d","value":"M"})",
        "entry 4, byte " + std::to_string(kList.size()) + ": field 'value' is not base64"},
       {R"([{"key":"a","flags":0,"value":"MQ==","namespace":"x"}])",
-       "entry 1, byte 1: field 'namespace' is unknown or has the wrong type"},
+       "entry 1, byte 1: line 1, column 52: field 'namespace' is unknown"},
       {R"({"key":"a","value":null,"value_bytes":2000000})",
        "entry 1, byte 0: its value was omitted: export with list --all"},
       {R"({"items":[]})", "entry 1, byte 0: this is a page of keys: export with list --all"},
@@ -93,7 +93,7 @@ TEST_CASE("bad entries are reported with their position") {
       {R"([{"flags":0,"value":""}])", "entry 1, byte 1: it has no key"},
       {R"(["a"])", "entry 1, byte 4: expected an object with a key and a value"},
       {R"([{"key":["a"],"value":""}])",
-       "entry 1, byte 1: field 'key' is unknown or has the wrong type"},
+       "entry 1, byte 1: line 1, column 9: field 'key' has the wrong type"},
   };
   for (const auto& [text, error] : cases) CHECK(read(text).error == error);
   CHECK(read("key,value\n").error.find("entry 1, byte ") == 0);
