@@ -109,8 +109,7 @@ bool DiskReserve::update() {
 
 uint64_t DiskReserve::history_bytes_max() const {
   const uint64_t usually = ctx_.options().history.bytes_max;
-  return ctx_.raft().any_space_low() ? std::min(usually, ctx_.options().disk_reserve_bytes / 16)
-                                     : usually;
+  return is_pacing() ? std::min(usually, ctx_.options().disk_reserve_bytes / 16) : usually;
 }
 
 // Returns the names of the active members whose disk is nearly full, or "" if there are none.
@@ -124,17 +123,24 @@ std::string DiskReserve::members_low_on_space() const {
   return names;
 }
 
-bool DiskReserve::is_follower_low() const {
-  return ctx_.raft().any_space_low() &&
-         std::ranges::any_of(ctx_.raft().peers(), [](const raft::PeerStatus& peer) {
-           return peer.space_low && peer.recently_active;
-         });
+void DiskReserve::note_shortages() {
+  if (!ctx_.leads() || !ctx_.raft().any_space_low()) return;
+  const uint64_t until_ms = ctx_.now_ms() + kReleaseMsMax;
+  if (space_low_) paces_until_ms_ = until_ms;
+  for (const raft::PeerStatus& peer : ctx_.raft().peers()) {
+    if (peer.space_low && peer.recently_active)
+      paces_until_ms_ = paces_followers_until_ms_ = until_ms;
+  }
+}
+
+bool DiskReserve::is_pacing() const {
+  return ctx_.raft().any_space_low() || ctx_.now_ms() < paces_until_ms_;
 }
 
 // A follower gets kReleaseMsMax for each quarter of the reserve that moves to the history.
 void DiskReserve::on_applied() {
   const uint64_t before = std::exchange(history_bytes_, ctx_.applied().history_bytes);
-  if (history_bytes_ <= before || !is_follower_low()) return;
+  if (history_bytes_ <= before || ctx_.now_ms() >= paces_followers_until_ms_) return;
   const uint64_t room = std::max<uint64_t>(ctx_.options().disk_reserve_bytes / 4, 1);
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t release_ms = kReleaseMsMax * std::min(history_bytes_ - before, room) / room;
@@ -143,9 +149,9 @@ void DiskReserve::on_applied() {
 }
 
 bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<ProposalPtr>* deferred) {
-  if (!ctx_.leads() || !ctx_.raft().any_space_low()) return false;
+  note_shortages();
+  if (!ctx_.leads() || ctx_.now_ms() >= paces_until_ms_) return false;
   const std::string low = members_low_on_space();
-  if (low.empty()) return false;
   const raft::Index last_deletion = std::min(last_deletion_, ctx_.raft().log().last().index);
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
   const uint64_t room = reserve / 4;
@@ -159,7 +165,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   bool any = false;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     const Effect effect = effect_of(proposal->command);
-    if (effect.grows) {
+    if (effect.grows && !low.empty()) {
       proposal->fail(Code::kNoSpace,
                      fmt::format("the disk of {} is nearly full (limits.disk_reserve_bytes): only "
                                  "deletes and reads are served",
@@ -169,7 +175,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     }
     if (effect.history_bytes == 0) return false;
     // Its history might not fit on the disk, and then the state store would block forever.
-    if (effect.divisible && effect.history_bytes > room) {
+    if (effect.divisible && effect.history_bytes > room && !low.empty()) {
       proposal->fail(Code::kInvalid,
                      fmt::format("the disk of {} is nearly full: delete the range in batches of at "
                                  "most {} keys (limit)",

@@ -5,6 +5,7 @@
 // * Deletes are throttled, because deleted data is first written to the history. The next batch
 //   waits until that history is compacted and the store has released the space. The leader cannot
 //   see that on a follower, so a follower's shortage limits the rate of new history instead.
+//   The throttle stays for some seconds after a shortage, which unthrottled deletes would renew.
 // * A range delete whose history might not fit is rejected, so that the client splits it.
 #pragma once
 
@@ -58,7 +59,8 @@ class DiskReserve {
   bool update();
   uint64_t available() const;
   std::string members_low_on_space() const;
-  bool is_follower_low() const;
+  void note_shortages();
+  bool is_pacing() const;
 
   Context& ctx_;
 
@@ -69,6 +71,8 @@ class DiskReserve {
   raft::Index last_deletion_;  // proposed while a disk was nearly full
   uint64_t last_deletion_ms_ = 0;
   uint64_t free_before_deletions_ = 0;
+  uint64_t paces_until_ms_ = 0;
+  uint64_t paces_followers_until_ms_ = 0;
   uint64_t history_bytes_ = 0;          // at the last report
   uint64_t followers_released_ms_ = 0;  // when they should have released the recent history
   uint64_t copies_ = 0;  // puts that keep their value, since all of them were last applied
