@@ -448,6 +448,10 @@ Status check_replacement(const Replacement& replacement, const Json& merged,
                          std::vector<std::string>* warnings) {
   std::vector<std::string> keys = dropped_keys(replacement.before, merged);
   std::erase_if(keys, [&](auto& key) { return std::ranges::count(replacement.dropped, key) == 0; });
+  // A section that names other TLS files is meant to replace the earlier ones.
+  const Json tls = merged.value("tls", Json::object());
+  if (tls.contains("dir") || tls.contains("cert_file"))
+    std::erase_if(keys, [](const std::string& key) { return key.starts_with("tls."); });
   return report_lost(replacement.source, keys, "replaces the whole section, and so drops ",
                      "set each key separately, as in SECTION.KEY=VALUE", warnings);
 }

@@ -61,7 +61,7 @@ std::string advice_for_variable(const std::string& name, std::vector<std::string
 }  // namespace
 
 bool is_protection(const std::string& key) {
-  return key == "auth.required" || key.starts_with("tls.") || key.starts_with("encryption.");
+  return key == "auth.required" || key.starts_with("tls.") || key == "encryption.key";
 }
 
 std::vector<std::string> dropped_keys(const Json& before, const Json& after) {

@@ -283,8 +283,7 @@ void add_import_command(CLI::App& app, Options& options) {
                    "Accept an etcd dump in which no key has a value, and write empty values");
   add_number(command, "--revision", options.revision,
              "First raise the cluster's revision to at least N, which discards the history; 1 "
-             "leaves it unchanged (default: "
-             "above the revision of an etcd dump)");
+             "leaves it unchanged (default: above the revision of an etcd dump)");
   add_number(command, "--skip", options.skip,
              "Skip the first N entries, to resume an interrupted import")
       ->capture_default_str();

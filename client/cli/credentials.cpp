@@ -176,8 +176,7 @@ client::Result<client::Client> create_client(Options* options, Io& io) {
     auto other = client::Client::create(options->client_options());
     if (!other || !other->token()) continue;
     io.err << "kvstore-client: the stored password includes a byte-order mark, a blank line or a "
-              "line end "
-              "of its file.  Set it again with 'user passwd "
+              "line end of its file.  Set it again with 'user passwd "
            << escape(security.user) << "'.\n";
     return other;
   }
