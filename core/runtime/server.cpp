@@ -1,40 +1,20 @@
 #include "runtime/server.hpp"
 
-#include <atomic>
 #include <chrono>
 #include <thread>
 
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "base/node_names.hpp"
-#include "node/node.hpp"
-#include "plugin/api.hpp"
 #include "runtime/addresses.hpp"
-#include "runtime/apply_thread.hpp"
-#include "runtime/ballast.hpp"
-#include "runtime/clock.hpp"
 #include "runtime/damage_mark.hpp"
-#include "runtime/disk_monitor.hpp"
-#include "runtime/engine.hpp"
 #include "runtime/holdings_file.hpp"
-#include "runtime/identity_file.hpp"
 #include "runtime/listen_check.hpp"
-#include "runtime/log_thread.hpp"
 #include "runtime/node_info.hpp"
-#include "runtime/node_metrics.hpp"
-#include "runtime/raft_thread.hpp"
 #include "runtime/recovery.hpp"
-#include "runtime/removal_guard.hpp"
-#include "runtime/restore_file.hpp"
-#include "runtime/snapshot_streams.hpp"
+#include "runtime/server_impl.hpp"
 #include "runtime/startup_checks.hpp"
-#include "runtime/state_hasher.hpp"
 #include "runtime/state_migration.hpp"
-#include "runtime/store_opener.hpp"
-#include "runtime/transport_host.hpp"
-#include "runtime/watch_service.hpp"
-#include "runtime/worker.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -44,115 +24,7 @@ using std::chrono::milliseconds;
 // Limit on the wait for the log's replay at startup, so that a slow disk does not hide the probes.
 constexpr uint64_t kReplayWaitMs = 5'000;
 
-template <typename Instance>
-void log_statistics(const char* role, const Instance& instance) {
-  if (!instance.is_open() || !log_enabled(LogLevel::kDebug, "server")) return;
-  Result<std::string> stats = instance.stats();
-  KVS_LOG(kDebug, "server", "{} statistics: {}", role, stats ? *stats : stats.status().to_string());
-}
-
 }  // namespace
-
-struct Server::Impl : ObserverPort {
-  explicit Impl(ServerOptions o)
-      : options(std::move(o)),
-        ballast(options.data_dir, options.node.disk_reserve_bytes),
-        peer_metrics(options.metrics),
-        raft_thread(options.tick_ms),
-        host(&raft_thread, &peer_metrics, options.node.membership,
-             {options.peers_tls_required, options.metrics}) {}
-
-  Status start();
-  Status start_parts();
-  void stop();
-  void drain();
-  void release();
-
-  Status load_identity();
-  Status prepare_salvage();
-  Status commit_whole_log(raft::Restored* restored);
-  Status open_transport();
-  Status open_apis();
-  void record_feature_level(uint32_t level);
-  void on_removed();
-  Status finish_first_start();
-  void build_workers();
-  Status build_node(std::vector<raft::Holding> holdings);
-  void start_threads();
-  Status start_apis();
-  void fatal(const Status& why);
-  void wait_until(uint64_t limit_ms, const std::function<bool()>& done);
-
-  void on_view(const NodeView& view) override {
-    name_node(identity.id.value, identity.name);
-    for (const MemberInfo& member : view.membership.members())
-      name_node(member.id.value, member.name);
-    record_feature_level(view.identity.version_min);
-    if (view.removed && !salvages) on_removed();
-    engine->publish(std::make_shared<const NodeView>(view));
-    host.set_identity(view.identity, view.membership);
-    if (options.on_voters) options.on_voters(view.voters);
-    if (restart_options && !view.voters.empty()) {
-      restart_options.reset();
-      discard_restore_file(options.data_dir);
-    }
-  }
-  void on_local_reads(const LocalReads& reads) override { engine->publish(reads); }
-  Status save_identity(const Identity& joined) override {
-    if (restart_options) {
-      if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
-    }
-    IdentityFile changed = file;
-    changed.cluster = joined.cluster;
-    Status s = write_identity(options.data_dir, changed);
-    if (s.ok()) file = changed;
-    return s;
-  }
-  void save_holdings(std::vector<raft::Holding> holdings) override {
-    holdings_writer.push(std::move(holdings));
-  }
-  void on_fatal(const Status& why) override { fatal(why); }
-
-  ServerOptions options;
-  SystemClock clock;
-  DataDirLock lock;
-  Ballast ballast;
-  bool fresh = false;
-  bool salvages = false;     // see is_salvage_requested()
-  raft::Index known_commit;  // at the start
-  IdentityFile file;
-  Identity identity;
-  std::optional<RestoreFile> restore;            // the file to create a new cluster from
-  std::optional<ServerOptions> restart_options;  // set while a restore is deferred
-
-  KeyringFile keys;
-  StoreOpener stores;
-  plugin::LogStore log_store;
-  plugin::StateStore state_store;
-  std::unique_ptr<kv::StateMachine> machine;
-  PeerMetrics peer_metrics;
-  RaftThread raft_thread;
-  TransportHost host;
-  plugin::Transport transport;
-  std::unique_ptr<LogThread> log_thread;
-  std::unique_ptr<ApplyThread> apply_thread;
-  std::unique_ptr<SnapshotStreams> snapshots;
-  std::unique_ptr<WatchService> watches;
-  std::unique_ptr<Engine> engine;
-  std::unique_ptr<Node> node;
-  std::unique_ptr<NodeMetrics> metrics;
-  DiskMonitor disk_monitor;
-  StateHasher hasher;
-  Worker<std::vector<raft::Holding>> holdings_writer;
-  std::vector<std::unique_ptr<RemovalGuard>> frontends;
-  std::vector<plugin::Api> apis;
-  std::vector<std::pair<std::string, std::string>> api_addresses;
-  bool threads_running = false;
-  std::atomic<bool> failed{false};
-  std::atomic<const char*> stop_step{"the first step"};
-  std::atomic<bool> damaged{false};
-  std::atomic<bool> removed{false};
-};
 
 // Adds the directory and the remedy to every corruption error, whichever component reports it.
 Status Server::Impl::start() {
@@ -512,79 +384,6 @@ void Server::Impl::fatal(const Status& why) {
 void Server::Impl::wait_until(uint64_t limit_ms, const std::function<bool()>& done) {
   uint64_t end_ms = clock.now_ms() + limit_ms;
   while (!done() && clock.now_ms() < end_ms) std::this_thread::sleep_for(milliseconds(10));
-}
-
-void Server::Impl::drain() {
-  auto may_stop = std::make_shared<std::atomic<bool>>(false);
-  raft_thread.post([this] { node->begin_shutdown(); });
-  wait_until(options.drain_ms, [&] {
-    raft_thread.post([this, may_stop] { *may_stop = node->may_stop(); });
-    return may_stop->load();
-  });
-  raft_thread.post([this] { node->fail(Status(Code::kClosed, "the node is shutting down")); });
-  engine->stop_blobs();
-  engine->gate().cancel();
-  stop_step = "the cancellation of watches";
-  watches->cancel_all();
-  stop_step = "the requests in progress";
-  wait_until(1'000,
-             [this] { return engine->proposals().items() == 0 && engine->reads().items() == 0; });
-}
-
-// Transfers leadership and drains requests. Then stops the front ends, the transport and the
-// threads, and finally releases the resources that they used.
-void Server::Impl::stop() {
-  stop_step = "the leadership transfer";
-  if (threads_running) drain();
-  stop_step = "the plugin statistics";
-  log_statistics("log", log_store);
-  log_statistics("state", state_store);
-  log_statistics("transport", transport);
-  stop_step = "the API plugins";
-  for (plugin::Api& api : apis) api.stop();
-  stop_step = "the access checks";
-  if (engine) engine->gate().stop();
-  stop_step = "the watches";
-  if (watches) watches->stop();
-  stop_step = "the disk monitor";
-  disk_monitor.stop();
-  stop_step = "the transport plugin";
-  if (snapshots) snapshots->begin_stop();
-  if (transport.is_open()) transport.stop();
-  stop_step = "the snapshot streams";
-  if (snapshots) snapshots->stop();
-  stop_step = "the raft thread";
-  raft_thread.stop();
-  stop_step = "the apply thread";
-  if (apply_thread) apply_thread->stop();
-  stop_step = "the state hasher";
-  hasher.stop();
-  stop_step = "the writer of acknowledged.json";
-  holdings_writer.stop();
-  stop_step = "the log thread";
-  if (log_thread) log_thread->stop();
-  threads_running = false;
-  release();
-}
-
-void Server::Impl::release() {
-  stop_step = "the cancellation of remaining requests";
-  node.reset();  // fails requests left by a stuck thread, so the front ends must still exist
-  stop_step = "the closing of the API plugins";
-  apis.clear();
-  snapshots.reset();
-  apply_thread.reset();
-  log_thread.reset();
-  frontends.clear();
-  engine.reset();
-  watches.reset();
-  machine.reset();
-  stop_step = "the closing of the transport plugin";
-  if (transport.is_open()) transport.close();
-  stop_step = "the closing of the state store";
-  state_store.close();
-  stop_step = "the closing of the log store";
-  log_store.close();
 }
 
 Server::Server(ServerOptions options) : impl_(std::make_unique<Impl>(std::move(options))) {}

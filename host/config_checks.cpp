@@ -1,0 +1,163 @@
+#include "host/config_checks.hpp"
+
+#include <set>
+
+#include "host/key_source.hpp"
+#include "host/log_levels.hpp"
+
+namespace kvstore::host {
+namespace {
+
+Status check_address(const std::string& pointer, const std::string& text) {
+  Result<sdk::HostPort> parsed = parse_address(text);
+  return parsed ? Status() : bad(pointer, parsed.status().message());
+}
+
+bool is_wildcard(const std::string& host) {
+  return host == "0.0.0.0" || host == "::";
+}
+
+bool is_loopback(const std::string& host) {
+  return host == "localhost" || host == "::1" || host.starts_with("127.");
+}
+
+Status check_advertised(const std::string& pointer, const std::string& text) {
+  if (Status status = check_address(pointer, text); !status.ok()) return status;
+  sdk::HostPort address = parse_address(text).value();
+  if (is_wildcard(address.host) || address.port == 0) {
+    return bad(pointer,
+               '"' + text +
+                   "\" is not an address that others can connect to; use a specific host and port");
+  }
+  return Status();
+}
+
+Status check_reachable(const Config& c) {
+  if (c.advertise_address.empty() && is_wildcard(parse_address(c.bind_address).value().host)) {
+    return bad("/bind_address", '"' + c.bind_address +
+                                    "\" listens on every address; set advertise_address to the one "
+                                    "that other nodes should use");
+  }
+  return Status();
+}
+
+Status check_initial_members(const std::vector<std::string>& list) {
+  std::set<std::string> names;
+  for (size_t i = 0; i < list.size(); ++i) {
+    const std::string pointer = "/initial_members/" + std::to_string(i);
+    const size_t equals = list[i].find('=');
+    if (equals == 0 || equals == std::string::npos) {
+      return bad(pointer, '"' + list[i] +
+                              "\" is not NAME=HOST:PORT, e.g. node1=10.0.0.1:7001; the name is the "
+                              "node_id of that node");
+    }
+    if (!names.insert(list[i].substr(0, equals)).second) {
+      return bad(pointer,
+                 '"' + list[i].substr(0, equals) + "\" is listed twice; remove one of them");
+    }
+    if (Status s = check_advertised(pointer, list[i].substr(equals + 1)); !s.ok()) return s;
+  }
+  return Status();
+}
+
+Status check_apis(const Config& c) {
+  std::set<std::string> names;
+  std::set<std::string> listeners{c.bind_address};
+  for (size_t i = 0; i < c.apis.size(); ++i) {
+    const ApiChoice& api = c.apis[i];
+    const std::string pointer = "/apis/" + std::to_string(i);
+    if (parse_address(api.listen).value().port != 0 && !listeners.insert(api.listen).second) {
+      return bad(pointer + "/listen",
+                 '"' + api.listen + "\" is already in use; choose another port");
+    }
+    if (api.keyspace != ApiChoice().keyspace) {
+      return bad(pointer + "/keyspace", "there is no keyspace \"" + api.keyspace +
+                                            "\"; this version has only \"default\"");
+    }
+    if (!names.insert(api.name).second) {
+      return bad(pointer + "/name",
+                 "two APIs are named \"" + api.name + "\"; give each a unique name");
+    }
+  }
+  return Status();
+}
+
+Status check_raft(const Config& c) {
+  if (c.raft.election_timeout_ms < 2 * c.raft.heartbeat_ms) {
+    return bad("/raft/election_timeout_ms",
+               std::to_string(c.raft.election_timeout_ms) + " is less than two heartbeats of " +
+                   std::to_string(c.raft.heartbeat_ms) + " ms; raise it or lower heartbeat_ms");
+  }
+  if (c.raft.inflight_bytes_max < c.raft.append_message_bytes_max) {
+    return bad("/raft/inflight_bytes_max", "is less than append_message_bytes_max; raise it");
+  }
+  if (c.raft.lane_queue_bytes_max < c.raft.append_message_bytes_max) {
+    return bad("/raft/lane_queue_bytes_max", "is less than append_message_bytes_max; raise it");
+  }
+  return Status();
+}
+
+Status check_bootstrap(const Config& c) {
+  if (!c.bootstrap || c.initial_members.empty()) return Status();
+  return bad("/initial_members",
+             "cannot be combined with bootstrap, which creates a single-node cluster; remove one "
+             "of them");
+}
+
+constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
+                                       {"initial_members", check_bootstrap},
+                                       {"encryption", check_old_key},
+                                       {"apis", check_apis},
+                                       {"tls", [](const Config& c) { return check_tls(c.tls); }},
+                                       {"raft", check_raft}};
+
+}  // namespace
+
+std::string base_name(const std::string& plugin) {
+  std::string name = plugin.substr(plugin.rfind('/') + 1);
+  if (name.size() > 3 && name.ends_with(".so")) name.resize(name.size() - 3);
+  return name;
+}
+
+Status check_each(const Config& c) {
+  if (Status s = check_address("/bind_address", c.bind_address); !s.ok()) return s;
+  if (!c.advertise_address.empty()) {
+    if (Status s = check_advertised("/advertise_address", c.advertise_address); !s.ok()) return s;
+  }
+  for (size_t i = 0; i < c.peers.size(); ++i) {
+    if (Status s = check_advertised("/peers/" + std::to_string(i), c.peers[i]); !s.ok()) return s;
+  }
+  if (Status s = check_initial_members(c.initial_members); !s.ok()) return s;
+  for (size_t i = 0; i < c.apis.size(); ++i) {
+    const std::string pointer = "/apis/" + std::to_string(i);
+    if (Status s = check_address(pointer + "/listen", c.apis[i].listen); !s.ok()) return s;
+    if (c.apis[i].advertise.empty()) continue;
+    if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s.ok()) return s;
+  }
+  if (Status s = check_key_sources(c.encryption); !s.ok()) return s;
+  Result<LogLevels> levels = parse_log_levels(c.log_level);
+  return levels ? Status() : bad("/log_level", levels.status().message());
+}
+
+std::span<const Constraint> constraints() {
+  return kConstraints;
+}
+
+void fill_names(Config* c) {
+  for (ApiChoice& api : c->apis) {
+    if (api.name.empty()) api.name = base_name(api.plugin);
+  }
+}
+
+void add_warnings(Config* c) {
+  if (c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED) return;
+  for (const ApiChoice& api : c->apis) {
+    if (!is_loopback(parse_address(api.listen).value().host)) {
+      c->warnings.push_back("API " + api.name + " listens on " + api.listen +
+                            " without TLS or authentication: anyone who can reach it can read and "
+                            "change everything");
+    }
+  }
+}
+
+}  // namespace kvstore::host
