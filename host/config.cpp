@@ -287,10 +287,7 @@ Status check_replacement(const Replacement& replacement, const Json& merged,
                          std::vector<std::string>* warnings) {
   std::vector<std::string> keys = dropped_keys(replacement.before, merged);
   std::erase_if(keys, [&](auto& key) { return std::ranges::count(replacement.dropped, key) == 0; });
-  // A section that names other TLS files is meant to replace the earlier ones.
-  const Json tls = merged.value("tls", Json::object());
-  if (tls.contains("dir") || tls.contains("cert_file"))
-    std::erase_if(keys, [](const std::string& key) { return key.starts_with("tls."); });
+  std::erase_if(keys, [&](const std::string& key) { return is_superseded(key, merged); });
   return report_lost(replacement.source, keys, "replaces the whole section, and so drops ",
                      "set each key separately, as in SECTION.KEY=VALUE", warnings);
 }
@@ -356,7 +353,9 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
   const Assignment assignment{source, path, std::string(value)};
   const Status single = report_lost(
       source, swallowed_keys(path, assignment.value), "the value swallows the setting of ",
-      "repeat --set, or separate the settings of KVSTORE_SET with ';'", &document_->warnings);
+      "repeat --set, or separate the settings of KVSTORE_SET with ';'. If the value is meant that "
+      "way, put it in double quotes",
+      &document_->warnings);
   if (!single.ok()) return single;
   const Json before = document_->json;
   // A later source may still ask for the gRPC API, which finish() appends to the list.
@@ -366,7 +365,7 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
   } else if (Status status = apply_assignment(assignment, &document_->json); !status.ok()) {
     return status;
   }
-  if (sdk::trim(value).starts_with('{'))
+  if (Json::parse(value, nullptr, /*allow_exceptions=*/false).is_object())
     document_->replacements.push_back({source, before, dropped_keys(before, document_->json)});
   document_->sources[path.substr(0, path.find('.'))] = source;
   return Status();

@@ -4,6 +4,8 @@
 #include <cctype>
 #include <map>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include "host/config.hpp"
 
 namespace kvstore::host {
@@ -61,7 +63,16 @@ std::string advice_for_variable(const std::string& name, std::vector<std::string
 }  // namespace
 
 bool is_protection(const std::string& key) {
-  return key == "auth.required" || key.starts_with("tls.") || key == "encryption.key";
+  return key == "auth.required" || key.starts_with("tls.") || key == "encryption.key" ||
+         key == "auth" || key == "tls" || key == "encryption";
+}
+
+bool is_superseded(const std::string& key, const Json& document) {
+  if (!key.starts_with("tls.")) return false;
+  const Json tls = document.value("tls", Json::object());
+  if (tls.value("peers", "") == "off" && tls.value("clients", "") == "off") return true;
+  const bool has_files = !tls.value("dir", "").empty() || !tls.value("cert_file", "").empty();
+  return has_files && (key == "tls.dir" || key.ends_with("_file"));
 }
 
 std::vector<std::string> dropped_keys(const Json& before, const Json& after) {
@@ -78,16 +89,20 @@ std::vector<std::string> swallowed_keys(const std::string& key, const std::strin
   if (Json::accept(value)) return {};
   const std::map<std::string, Json> defaults = default_settings();
   std::vector<std::string> keys;
-  constexpr const char* kSeparators = ",; \t\r\n";
-  for (size_t at = value.find_first_of(kSeparators); at != value.npos;) {
-    const size_t next = value.find_first_of(kSeparators, at + 1);
-    const std::string word = value.substr(at + 1, next - at - 1);
-    const std::string name = word.substr(0, word.find('='));
+  // The arguments of a command are not settings.
+  const char* separators = value.starts_with("command:") ? ",;\r\n" : ",; \t\r\n";
+  for (size_t at = value.find_first_of(separators); at != value.npos;
+       at = value.find_first_of(separators, at + 1)) {
+    std::string_view rest = std::string_view(value).substr(at + 1);
+    if (rest.starts_with("--set=")) rest.remove_prefix(rest.find('=') + 1);
+    const std::string name(rest.substr(0, rest.find_first_of("=,; \t\r\n")));
+    rest = sdk::trim(rest.substr(name.size()));
+    if (!rest.starts_with('=')) continue;
     const bool is_module = key == "log_level" && name.find('.') == name.npos;
     const bool is_key = defaults.contains(name) || name.starts_with("apis.") ||
                         name.starts_with("storage.") || name.find(".options.") != name.npos;
-    if (name != word && is_key && !is_module) keys.push_back(name);
-    at = next;
+    const bool is_section = !name.empty() && sdk::trim(rest.substr(1)).starts_with('{');
+    if ((is_key && !is_module) || is_section) keys.push_back(name);
   }
   return keys;
 }

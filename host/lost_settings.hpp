@@ -11,6 +11,10 @@ namespace kvstore::host {
 // Returns true if the loss of this dotted key may turn auth, TLS or encryption off.
 bool is_protection(const std::string& key);
 
+// Returns true if `document` shows that the loss of `key` is intended: it names other TLS files, or
+// turns TLS off explicitly.
+bool is_superseded(const std::string& key, const Json& document);
+
 // Returns the dotted keys that `before` sets to other values than the defaults, and that `after`
 // lacks.
 std::vector<std::string> dropped_keys(const Json& before, const Json& after);

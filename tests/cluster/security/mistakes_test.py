@@ -57,6 +57,11 @@ def test_a_replaced_section():
                                     ("encryption", "key", "env:K")]:
             file = sh.file(json.dumps({section: {key: value}}))
             sh.check("--config", file, f"--set={section}={{}}", code=2, text=f"drops {section}.{key};")
+        sh.check("--set=auth.required=true", "--set=auth=\ufeff{}", code=2, text="drops auth.required;")
+        file = sh.file(json.dumps({"tls": {"dir": "certs", "client_certificate": "required"}}))
+        sh.check("--config", file, '--set=tls={"dir":"other"}', code=2, text="drops tls.client_certificate;")
+        sh.check("--set=tls.dir=certs", '--set=tls={"cert_file":""}', code=2, text="drops tls.dir;")
+        sh.check("--config", file, '--set=tls={"peers":"off","clients":"off"}')
         flags = "--set=auth.required=true", "--set=auth={}", "--set=auth.required=true"
         assert sh.config(*flags)["auth"]["required"]
         file = sh.file(json.dumps(sh.config("--set=history.keep_ms=2h")))
@@ -73,6 +78,9 @@ def test_variables_of_the_server():
                  PORT_1_TCP_ADDR="10.0.0.1", PEER_PORT="tcp://10.0.0.1:1")
         for separator in ", \n":
             sh.check(SET=f"audit.file=a{separator}auth.required=true", code=2, text="auth.required;")
+        for swallowed in ',auth={"required":true}', ",tls = {}", ",auth.required = true", " --set=tls.dir=c":
+            sh.check(SET="audit.file=a" + swallowed, code=2, text="swallows")
+        sh.config("--set=encryption.key=command:/bin/getkey --set tls.ca_file=ca.crt")
         sh.check(SET="audit.file=a,history.keep_ms=1", text="swallows the setting of history.keep_ms")
         sh.check(SET='audit.file="a,auth.required=true";log_level=info,raft=debug,peers=warn')
         config = sh.config(SET="log_file=a ;\n auth.required=true;\r", BOOTSTRAP="true\r", DATA_DIR="d\r")
