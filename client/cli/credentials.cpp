@@ -87,10 +87,12 @@ client::Result<std::string> read_secret(const std::string& path, Io& io,
   const std::string name = path == "-" ? "standard input" : path;
   if (!in) return secret_error(file_error(name));
   std::string text, problem;
-  // Stop at the end of the secret's line, because a value may follow on standard input.
+  // Stop at the end of the secret's line.  On standard input a value may follow, so a line of
+  // blanks counts as the secret there.
   for (char c = 0; in.get(c);) {
     text += c;
-    if (c == '\n' && !sdk::trim(sdk::parse_secret(text, &problem).value_or("")).empty()) break;
+    const std::string_view line = c == '\n' ? sdk::parse_secret(text, &problem).value_or("") : "";
+    if (!(path == "-" ? line : sdk::trim(line)).empty()) break;
     if (text.size() > kSecretBytesMax) {
       return secret_error(name + ": the first line is longer than 4096 bytes");
     }

@@ -21,17 +21,17 @@ class Shell:
         self.dir, self.home = folder, folder / "home"
         self.home.mkdir()
 
-    def run(self, program, arguments, code, text, variables):
+    def run(self, program, arguments, code, text, variables, stdin=None):
         """Expects `text` in stderr, or nothing if it is empty.  Returns stdout."""
         environment = {f"KVSTORE_{name}": value for name, value in variables.items()}
         done = subprocess.run([BUILD / "bin" / program, *arguments], cwd=self.dir, text=True,
                               env=CLEAN | environment | {"HOME": str(self.home)},
-                              capture_output=True, timeout=TIMEOUT)
+                              input=stdin, capture_output=True, timeout=TIMEOUT)
         assert done.returncode == code and (text in done.stderr if text else not done.stderr), done
         return done.stdout
 
-    def client(self, *arguments, code=0, text="", **variables):
-        return self.run("kvstore-client", arguments, code, text, variables)
+    def client(self, *arguments, code=0, text="", stdin=None, **variables):
+        return self.run("kvstore-client", arguments, code, text, variables, stdin)
 
     def check(self, *flags, code=0, text="", **variables):
         self.run("kvstore-server", ["--node-id=n", "--check-config", *flags], code, text, variables)
@@ -104,6 +104,9 @@ def test_paths_and_variables_of_the_client():
         (sh.home / "pw").write_text(" \nexample\n")
         sh.client("auth", "login", **server, USER="ann\r", PASSWORD_FILE="~/pw\r")
         sh.client("auth", "login", **server, USER="ann", PASSWORD="example\r")
+        ok(node, "PUT", "/auth/users/bob", {"password": "   "})
+        sh.client("--password-file=-", "put", "k", "--file=-", **server, USER="bob", stdin="   \nvalue")
+        equal(sh.client("get", "k", **server), "value\n")
         equal([path.name for path in sh.dir.iterdir()], ["home"])
         (sh.dir / "~").mkdir()
         (sh.home / "s").rename(sh.dir / "~/s")
