@@ -1,7 +1,6 @@
 #include "host/daemon/server_options.hpp"
 
 #include <algorithm>
-#include <filesystem>
 #include <map>
 
 #include <kvstore/sdk/text/secret.hpp>
@@ -78,13 +77,18 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
 }
 
-Result<std::string> hash_password_in(const std::string& file, uint64_t cost, bool* is_utf8) {
+Result<std::string> hash_password_in(const std::string& file, uint64_t cost) {
   const Result<Secret> content = read_secret_file(file);
   if (!content) return content.status();
   std::string problem;
   const auto password = sdk::parse_secret(content->view(), &problem);
   if (!password) return invalid(file + " " + problem);
-  *is_utf8 = sdk::is_utf8(*password);
+  if (!sdk::is_utf8(*password)) {
+    KVS_LOG(kWarn, "config",
+            "auth.root_password_file: {} is not UTF-8, so kvstore-client and the console cannot "
+            "log in with this password: save it as UTF-8 before root is created",
+            file);
+  }
   return node::runtime::hash_password(*password, cost);
 }
 
@@ -106,19 +110,9 @@ Status set_auth(const Config& config, ServerOptions* out) {
   }
   if (!c.required)
     return invalid("auth.root_password_file has no effect without auth.required: set both");
-  bool is_utf8 = false;
-  const Result<std::string> hash = hash_password_in(c.root_password_file, c.hash_cost, &is_utf8);
+  const Result<std::string> hash = hash_password_in(c.root_password_file, c.hash_cost);
   if (!hash) return invalid("auth.root_password_file: " + hash.status().message());
   auth.root_password_hash = *hash;
-  if (is_utf8) return Status();
-  auth.root_password_problem = "auth.root_password_file: " + c.root_password_file +
-                               " is not UTF-8, so root could not log in: save it as UTF-8";
-  // In other cases root may exist already.  AuthStartup finds that out.
-  std::error_code error;
-  const bool is_new = !std::filesystem::exists(config.data_dir, error) ||
-                      std::filesystem::is_empty(config.data_dir, error);
-  if (config.bootstrap && is_new) return invalid(auth.root_password_problem);
-  KVS_LOG(kWarn, "config", "{}", auth.root_password_problem);
   return Status();
 }
 

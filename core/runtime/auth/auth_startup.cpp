@@ -53,10 +53,6 @@ void AuthStartup::remove_mark_when_safe(const Node& node) {
 void AuthStartup::create_administrator() {
   const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
   if (rules->mode() == kv::auth::Mode::kOn) return end_attempt(Status());
-  const kv::auth::User* root = rules->user(std::string(kv::auth::kRootName));
-  const std::string& problem = gate_->options().root_password_problem;
-  if (!problem.empty() && (root == nullptr || root->password_hash.empty()))
-    return end_attempt(invalid(problem));
   auth::VerbInputs inputs = verb_inputs(*gate_, *rules);
   inputs.password_hash = gate_->options().root_password_hash;
   const uint64_t deadline_ms = gate_->deadline_ms(kvs_call{});

@@ -13,8 +13,7 @@ struct AuthOptions {
   bool open_metrics = false;
   uint64_t hash_cost = 5;
   uint64_t session_ms = 3'600'000;
-  uint64_t stale_ms_max = 600'000;      // 0: no limit
-  std::string root_password_problem{};  // if set, root is not given that password
+  uint64_t stale_ms_max = 600'000;  // 0: no limit
 };
 
 }  // namespace kvstore::node::runtime

@@ -208,8 +208,11 @@ class WritingTxn {
       add_failure(op, etcd_error(Code::kNotFound, "requested lease not found"));
     } else if (op.request_put().value().size() > kInlineValueBytesMax) {
       const pb::PutRequest& put = op.request_put();
-      const bool reads = put.prev_kv() ||
-                         std::ranges::count(request_.compare(), put.key(), &pb::Compare::key) != 0;
+      // A comparison with a negative revision may need no permission.
+      const auto reveals = [&](const pb::Compare& compare) {
+        return compare.key() == put.key() && compare.mod_revision() >= 0;
+      };
+      const bool reads = put.prev_kv() || std::ranges::any_of(request_.compare(), reveals);
       Upload large = co_await upload(call_, put.key(), put.value(), reads);
       uploads_.emplace(&op, std::move(large));
     } else if (reads_history(op)) {

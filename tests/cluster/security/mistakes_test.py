@@ -12,7 +12,7 @@ from pathlib import Path
 
 from accounts import FAST_HASH, ok
 from client_test import CLEAN, client_of
-from harness import BUILD, TIMEOUT, Cluster, basic, equal, wait_for
+from harness import BUILD, TIMEOUT, Cluster, equal
 from pki import write
 
 
@@ -124,22 +124,9 @@ def test_an_option_overrides_its_variable():
 
 
 def test_a_root_password_that_is_not_utf8():
-    with shell() as sh, Cluster(settings=FAST_HASH) as (node,):
-        file = sh.dir / sh.file(b"ex\xe4mple\n")
-        settings = {"auth.required": True, "auth.root_password_file": str(file)}
-        flags = [f"--set={key}={json.dumps(value)}" for key, value in settings.items()]
-        sh.check("--bootstrap", *flags, code=2, text="is not UTF-8")
-        node.stop()
-        node.settings |= settings
-        node.start()
-        wait_for("the refusal", lambda: "turned on yet: auth.root_password_file" in node.log())
-        node.use(authorization=basic("root", "example"))
-        for content in b"example\n", b"ex\xe4mple\n":  # the second time, root exists
-            node.stop()
-            sh.file(content)
-            node.start()
-            node.wait_ready()
-            client_of(node, "http", "--user", "root", KVSTORE_PASSWORD="example")("put k v")
+    with shell() as sh:
+        file = sh.file(b"ex\xe4mple\n")
+        sh.check("--set=auth.required=true", f"--set=auth.root_password_file={file}", text="is not UTF-8")
 
 
 def test_causes_in_the_configuration():
@@ -150,13 +137,13 @@ def test_causes_in_the_configuration():
                                ('{node_id:"a"}', "keys and strings need double quotes"),
                                ('{"auth":null}', "got null\n")]:
             sh.check("--config", sh.file(content), code=2, text=cause)
-        for flag, cause in [("--set=history.keep_ms=0.5ms", "less than 1ms"),
-                            ("--set=history.keep_ms=24H", "the units are"),
+        for flag, cause in [("--set=history.keep_ms=24H", "the units are"),
                             ("--set=history.bytes_max=0.0001kB", "invalid size"),
                             ("--set=history.bytes_max=512M", "M is ambiguous: write MB or MiB"),
                             ("--peers=a:1 b:2", "with commas"), ("--peers=a:1;b:2", "with commas"),
                             ("--peers=tcp://a:1", "remove tcp://")]:
             sh.check(flag, code=2, text=cause)
+        equal(sh.config("--set=history.keep_ms=0.5ms")["history"]["keep_ms"], 1)  # 0 would mean "off"
         key = base64.b64encode(bytes(32)).decode()
         for content, cause in [(f"# key\n{key}", "remove the comment"), (key[:-1], "final ="),
                                (f"{key}\n{key}", "several lines")]:
@@ -175,10 +162,12 @@ def test_causes_in_requests():
         for path, body, cause in [("txn", b'{"then":[]}\0{', "a NUL byte"),
                                   ("txn", b'{"then":[],}', "trailing comma"),
                                   ("batch", "{}".encode("utf-16"), "UTF-16"),
-                                  ("leases", b'{"ttl":5}\0', "a NUL byte"),
+                                  ("leases", b'{"ttl":5}\0x', "a NUL byte"),
                                   ("leases", b'{"ttl":"1H"}', "the units are")]:
             status, text = node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})
             assert status == 400 and cause in text.decode(), (body, text)
+        for path, body in ("leases", b'{"ttl":5}\0'), ("txn", b'{"then":[{"op":"get","key":"k"}]}\0'):
+            equal(node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})[0], 200)
         for content, cause in [('\n{"key":"a","text":1}', "line 2, column 20: field 'text' has the wrong"),
                                ('{"key":"a","ttl":1}', "field 'ttl' is unknown;"),
                                ('{"end":true}', "list --all --format json")]:

@@ -2,6 +2,8 @@
 // Method: change, insert and remove each byte of a document, and compare with nlohmann's parser.
 #include "text/flat_lists.hpp"
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
@@ -34,7 +36,8 @@ std::string compare_parsers(const std::string& body) {
   } catch (const ApiError& e) {
     const std::string message = e.what();
     // nlohmann takes a NUL for the end of the text.
-    const bool is_json = json::accept(body) && body.find('\0') == body.npos;
+    const bool is_json =
+        json::accept(body) && sdk::without_final_nuls(body).find('\0') == body.npos;
     if (message.starts_with("the body is not valid JSON")) CHECK(!is_json);
     return message;
   }

@@ -26,12 +26,14 @@ inline uint64_t duration_unit_ms(std::string_view unit) {
 }
 
 // Parses "250ms", "1.5s", "5min", "7d", "1h30m", "1 h 30 min" or a number of seconds, and returns
-// milliseconds.  Returns nullopt if the duration is malformed, lies between 0 and 1 ms, or exceeds
-// `max_ms`.
+// milliseconds.  Less than 1 ms counts as 1 ms, because 0 often means "off".  Returns nullopt if
+// the duration is malformed or exceeds `max_ms`.
 inline std::optional<uint64_t> parse_duration_ms(std::string_view text,
                                                  uint64_t max_ms = kDurationMaxMs) {
-  if (!has_unit(text)) return unless_rounded_to_zero(scale_number(text, 1000, max_ms), text);
-  const std::string_view whole = text;
+  const auto rounded = [text](std::optional<uint64_t> ms) {
+    return is_rounded_to_zero(ms, text) ? 1 : ms;
+  };
+  if (!has_unit(text)) return rounded(scale_number(text, 1000, max_ms));
   uint64_t ms = 0;
   // Each unit must be smaller than the one before it.
   for (uint64_t previous = UINT64_MAX; !text.empty();) {
@@ -45,7 +47,7 @@ inline std::optional<uint64_t> parse_duration_ms(std::string_view text,
     text.remove_prefix(name.size());
     if (text.starts_with(' ')) text.remove_prefix(1);
   }
-  return unless_rounded_to_zero(ms, whole);
+  return rounded(ms);
 }
 
 // Returns "; " and the likely mistake in a refused duration, or "".
@@ -54,8 +56,7 @@ inline std::string duration_hint(std::string_view text) {
   const uint64_t unit = duration_unit_ms(text.substr(0, text.find_first_of("0123456789 ")));
   if (!number.empty() && unit == 0 && has_unit(text.substr(0, 1)))
     return "; the units are ms, s, m, h, d and w, in lower case";
-  const auto ms = scale_number(number, unit, UINT64_MAX);
-  return ms != unless_rounded_to_zero(ms, number) ? "; this one is less than 1ms" : "";
+  return "";
 }
 
 }  // namespace kvstore::sdk

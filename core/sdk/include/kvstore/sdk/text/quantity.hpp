@@ -34,10 +34,9 @@ inline std::optional<uint64_t> scale_number(std::string_view number, uint64_t un
   return *whole * unit + part;
 }
 
-// Returns `value`, or nullopt if only rounding made `text` 0.  That often means "off".
-inline std::optional<uint64_t> unless_rounded_to_zero(std::optional<uint64_t> value,
-                                                      std::string_view text) {
-  return value == 0u && text.find_first_of("123456789") != text.npos ? std::nullopt : value;
+// Returns true if `value` is 0, but `text` is not.
+inline bool is_rounded_to_zero(std::optional<uint64_t> value, std::string_view text) {
+  return value == 0u && text.find_first_of("123456789") != text.npos;
 }
 
 // Removes a number such as "12" or "1.5" from the front of `text`, with one space after it if

@@ -22,8 +22,9 @@ inline std::optional<uint64_t> parse_size_bytes(std::string_view text, uint64_t 
       {"Gi", 1ULL << 30},  {"TB", 1'000'000'000'000}, {"TiB", 1ULL << 40},   {"Ti", 1ULL << 40}};
   const std::string_view number = take_number(&text);
   for (const auto& [name, unit] : kUnits) {
-    if (equal_ignoring_case(text, name))
-      return unless_rounded_to_zero(scale_number(number, unit, max), number);
+    if (!equal_ignoring_case(text, name)) continue;
+    const auto bytes = scale_number(number, unit, max);
+    return is_rounded_to_zero(bytes, number) ? std::nullopt : bytes;
   }
   const bool is_bytes = text.empty() || equal_ignoring_case(text, "B");
   if (!is_bytes || number.find('.') != std::string_view::npos) return std::nullopt;
