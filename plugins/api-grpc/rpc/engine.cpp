@@ -408,8 +408,8 @@ Task<> authenticate_client(Call& call) {
   try {
     co_await read(call, read_options(KVS_READ_STALE), ignore);
   } catch (const EngineError& error) {
-    // The request itself reports any other problem.
-    if (error.status == KVS_E_UNAUTHENTICATED) throw;
+    // BUSY includes too many logins.  The request itself reports any other problem.
+    if (error.status == KVS_E_UNAUTHENTICATED || error.status == KVS_E_BUSY) throw;
   }
 }
 

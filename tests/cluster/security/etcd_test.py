@@ -258,6 +258,9 @@ def test_the_gateway_parses_a_large_body_only_for_a_user():
                                  (stranger, b"invalid auth token"), (node.user(), b"incomplete")):
                 response = client.request("POST", path, malformed)[1]
                 assert text in response, (path, response)
+        for attempt in range(8):  # the last ones exceed the limit on wrong passwords
+            guesser = node.root.using(authorization=basic("ghost", f"guess{attempt}"))
+            assert b"incomplete" not in guesser.request("POST", "/v3/kv/txn", malformed)[1]
 
 
 def test_a_client_cannot_ask_for_an_extension():
