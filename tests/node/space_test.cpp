@@ -131,6 +131,44 @@ TEST_CASE("a follower's full disk limits the rate of history, not the number of 
   CHECK(time_to_delete(true) > 5 * kSecond);
 }
 
+TEST_CASE("a key expires while deletes wait for a follower's disk") {
+  SimCluster cluster(47);
+  for (size_t i = 0; i < 3; ++i) {
+    cluster[cluster.add_node()].config.options.disk_reserve_bytes = 64 << 10;
+  }
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  constexpr int kKeys = 8;
+  for (int i = 0; i < kKeys; ++i)
+    REQUIRE(cluster.wait(cluster.put(leader, std::to_string(i), std::string(16'000, 'x'))) ==
+            Code::kOk);
+  kv::Txn lock = removal("lock");
+  lock.then_ops[0].kind = kv::Op::Kind::kPut;
+  lock.then_ops[0].ttl_ms = 3'000;
+  REQUIRE(cluster.wait(cluster.propose(leader, lock)) == Code::kOk);
+  set_free(cluster, *cluster.some_follower(), 1);
+  cluster.run_for(kSecond);
+  int deleted = 0;
+  while (deleted < kKeys && cluster[leader].store().data().tables[kv::kTableUser].contains("lock"))
+    cluster.wait(cluster.propose(leader, removal(std::to_string(deleted++))));
+  CHECK(deleted <= 3);
+}
+
+TEST_CASE("the history is kept as soon as a shortage ends") {
+  SimCluster cluster(48);
+  for (size_t i = 0; i < 3; ++i) {
+    cluster[cluster.add_node()].config.options.disk_reserve_bytes = 64 << 10;
+  }
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  set_free(cluster, leader, 1);
+  set_free(cluster, leader, kReserve);
+  for (int i = 0; i < 10; ++i)
+    REQUIRE(cluster.wait(cluster.put(leader, "k", std::string(8'000, 'x'))) == Code::kOk);
+  cluster.run_for(2 * kSecond);
+  CHECK(cluster[leader].store().data().tables[kv::kTableChanges].size() == 10);
+}
+
 TEST_CASE("large writes wait while a quarter of the reserve is not applied") {
   SimCluster cluster(46);
   for (size_t i = 0; i < 3; ++i) {

@@ -13,6 +13,8 @@ namespace {
 
 // A store releases the space of deleted keys when it rewrites its files, some seconds later.
 constexpr uint64_t kReleaseMsMax = 5'000;
+// A delete or an expiry that had to wait is tried again within this time, unless it has ended.
+constexpr uint64_t kRetryMsMax = 500;
 constexpr uint64_t kHistoryPartsMax = kv::kTxnHistoryBytesMax / kv::kPartBytes;
 // A put that keeps its value writes it twice: to the new version and to the history.
 constexpr uint64_t kUnappliedCopiesMax = kHistoryPartsMax / 2;
@@ -109,7 +111,8 @@ bool DiskReserve::update() {
 
 uint64_t DiskReserve::history_bytes_max() const {
   const uint64_t usually = ctx_.options().history.bytes_max;
-  return is_pacing() ? std::min(usually, ctx_.options().disk_reserve_bytes / 16) : usually;
+  const bool is_short = ctx_.raft().any_space_low() || ctx_.now_ms() < delete_waits_until_ms_;
+  return is_short ? std::min(usually, ctx_.options().disk_reserve_bytes / 16) : usually;
 }
 
 // Returns the names of the active members whose disk is nearly full, or "" if there are none.
@@ -133,15 +136,11 @@ void DiskReserve::note_shortages() {
   }
 }
 
-bool DiskReserve::is_pacing() const {
-  return ctx_.raft().any_space_low() || ctx_.now_ms() < paces_until_ms_;
-}
-
 // A follower gets kReleaseMsMax for each quarter of the reserve that moves to the history.
 void DiskReserve::on_applied() {
   const uint64_t before = std::exchange(history_bytes_, ctx_.applied().history_bytes);
-  if (history_bytes_ <= before || ctx_.now_ms() >= paces_followers_until_ms_) return;
-  const uint64_t room = std::max<uint64_t>(ctx_.options().disk_reserve_bytes / 4, 1);
+  const uint64_t room = ctx_.options().disk_reserve_bytes / 4;
+  if (room == 0 || history_bytes_ <= before || ctx_.now_ms() >= paces_followers_until_ms_) return;
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t release_ms = kReleaseMsMax * std::min(history_bytes_ - before, room) / room;
   followers_released_ms_ =
@@ -184,13 +183,17 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
       return true;
     }
     // The first delete is allowed regardless of its size.
-    const bool goes = settled && (taken == 0 || taken + effect.history_bytes <= room);
-    taken += effect.history_bytes;
+    const bool yields = !effect.expires && ctx_.now_ms() < expiry_waits_until_ms_;
+    const bool goes = settled && !yields && (taken == 0 || taken + effect.history_bytes <= room);
+    if (!yields) taken += effect.history_bytes;
     any |= goes;
+    if (goes && effect.expires) expiry_waits_until_ms_ = 0;
     if (goes) return false;
+    delete_waits_until_ms_ = ctx_.now_ms() + kRetryMsMax;
     // An expiry must not wait: after a re-election, its leases could be renewed in the meantime.
     // The leader decides again on the next tick.
     if (effect.expires) {
+      expiry_waits_until_ms_ = ctx_.now_ms() + kRetryMsMax;
       proposal->fail(Code::kBusy, "earlier deletes are still being applied", Committed::kNo);
     } else {
       deferred->push_back(std::move(proposal));

@@ -6,6 +6,7 @@
 //   waits until that history is compacted and the store has released the space. The leader cannot
 //   see that on a follower, so a follower's shortage limits the rate of new history instead.
 //   The throttle stays for some seconds after a shortage, which unthrottled deletes would renew.
+//   An expiry that had to wait goes before the other deletes.
 // * A range delete whose history might not fit is rejected, so that the client splits it.
 #pragma once
 
@@ -60,7 +61,6 @@ class DiskReserve {
   uint64_t available() const;
   std::string members_low_on_space() const;
   void note_shortages();
-  bool is_pacing() const;
 
   Context& ctx_;
 
@@ -73,6 +73,8 @@ class DiskReserve {
   uint64_t free_before_deletions_ = 0;
   uint64_t paces_until_ms_ = 0;
   uint64_t paces_followers_until_ms_ = 0;
+  uint64_t delete_waits_until_ms_ = 0;  // or expiry
+  uint64_t expiry_waits_until_ms_ = 0;
   uint64_t history_bytes_ = 0;          // at the last report
   uint64_t followers_released_ms_ = 0;  // when they should have released the recent history
   uint64_t copies_ = 0;  // puts that keep their value, since all of them were last applied
