@@ -19,7 +19,7 @@ void Ballast::release() {
 }
 
 void Ballast::on_free_space(uint64_t free_bytes) {
-  if (held_ && free_bytes < bytes_ / 4) {
+  if (held_ && free_bytes < bytes_) {
     KVS_LOG(kError, "disk", "only {} MiB are available: released {} MiB by deleting {}",
             free_bytes >> 20, bytes_ >> 20, path_);
     release();

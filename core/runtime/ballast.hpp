@@ -18,7 +18,8 @@ class Ballast {
 
   // Frees the space. Call at startup, before anything else is written.
   void release();
-  // Allocates the ballast if that leaves the reserve free, and releases it when the disk is full.
+  // Allocates the ballast if that leaves the reserve free, and releases it below half of that.
+  // The accepted writes may then need more than is free.
   void on_free_space(uint64_t free_bytes);
   bool held() const { return held_; }
   uint64_t bytes() const { return bytes_; }

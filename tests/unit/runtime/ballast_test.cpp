@@ -32,7 +32,7 @@ TEST_CASE("the ballast takes half of the reserve while that leaves the reserve f
   CHECK(taken_by(file) >= kReserve / 2);
   ballast.on_free_space(kReserve / 2);  // low, but not full
   CHECK(taken_by(file) >= kReserve / 2);
-  ballast.on_free_space(0);
+  ballast.on_free_space(kReserve / 2 - 1);
   CHECK(taken_by(file) == 0);
   ballast.on_free_space(2 * kReserve);
   CHECK(taken_by(file) >= kReserve / 2);
