@@ -280,6 +280,15 @@ def test_standby_replaces_an_agent_that_cannot_store():
             check_complete(first, may_overlap=True)
 
 
+def test_new_agent_survives_one_failed_upload():
+    with Cluster(settings=CALM) as cluster:
+        agent = ScriptedAgent(cluster)
+        agent.hook(f"[ $operation = rcat ] && mkdir {cluster.dir}/failed && exit 1")
+        with agent:
+            agent.wait_saved()
+        assert (cluster.dir / "failed").exists()
+
+
 def test_slow_uploads_do_not_keep_handing_over():
     with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
         agent.wait_saved()

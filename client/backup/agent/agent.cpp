@@ -23,6 +23,8 @@ using Failure = std::optional<client::Error>;
 constexpr std::chrono::seconds kFlushTimeout{30};
 // The time for the last base.  The sum must be below TimeoutStopSec of the service.
 constexpr std::chrono::seconds kLastBaseTimeout{20};
+// A failed probe ends an agent that has just started, which one failed request must not do.
+constexpr int kProbeAttempts = 3;
 
 client::Error local_error(std::string message) {
   return {client::ErrorKind::kRefused, "local_failure", std::move(message)};
@@ -74,11 +76,13 @@ Result<Catalog> read_catalog(Destination& destination, const std::string& cluste
   if (!contents) return contents.status();
   Catalog catalog = contents->of(cluster);
   if (!catalog.bases.empty() || !catalog.changes.empty()) return catalog;
-  const Result<std::vector<StoredFile>> files = destination.list_with_probe(
-      fmt::format("{}/{}.{:08x}{}", cluster, VerifiedFile{0, 0, unix_time_ms()}.name(),
-                  std::random_device()(), kPartSuffix));
-  if (!files) return files.status();
-  return classify(*files).of(cluster);
+  for (int attempt = 1;; ++attempt) {
+    const Result<std::vector<StoredFile>> files = destination.list_with_probe(
+        fmt::format("{}/{}.{:08x}{}", cluster, VerifiedFile{0, 0, unix_time_ms()}.name(),
+                    std::random_device()(), kPartSuffix));
+    if (files) return classify(*files).of(cluster);
+    if (attempt == kProbeAttempts) return files.status();
+  }
 }
 
 // The threads of an active agent.
@@ -128,6 +132,7 @@ class Agent {
   uint64_t status_revision_ = 0;  // of this agent's last write
   bool has_started_ = false;      // it has been active or a standby
   size_t start_attempts_ = 0;
+  uint64_t base_before_stall_ms_ = 0;  // a stalled agent may still store bases
   std::optional<Writers> writers_;
 };
 
@@ -147,9 +152,10 @@ Failure Agent::tick() {
     return other_history(destination_, current->info.cluster, status_revision_);
   }
   const bool is_stalled = writers_ && writers_->session->is_stalled();
+  if (!is_stalled) base_before_stall_ms_ = monitor_.base_time_ms;
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
     // The other agent may fail too, and the waiting changes may no longer be in the history.
-    if (!is_stalled || HolderStatus(items.front().value).base_time_ms > monitor_.base_time_ms) {
+    if (!is_stalled || HolderStatus(items.front().value).base_time_ms > base_before_stall_ms_) {
       stand_by(items.front());
       return std::nullopt;
     }
@@ -316,7 +322,8 @@ Failure Agent::store_remaining() {
     return local_error(fmt::format("stopped before a base {} was stored: start the agent again",
                                    writers_->session->is_base_required()
                                        ? "for the recorded changes"
-                                       : "with the current users, roles and namespaces"));
+                                       : "that is known to have the current users, roles and "
+                                         "namespaces"));
   }
   // The next agent can compare changes with the history more exactly than a base.
   if (current && monitor_.base_revision > revision)

@@ -32,12 +32,11 @@ Status Session::store(const std::string& name, const ScratchFile& file, Delay* d
   // A standby is no faster if the destination is only slow.  An attempt that was abandoned for a
   // standby doubles the next limit, so two agents cannot hand over to each other for ever.
   const std::chrono::seconds transfer(file.bytes() >> 20);  // at 1 MiB/s
-  delay->limit(
-      std::max<Clock::duration>({patience_of(options), kIdleIntervals * tick_of(options) + transfer,
-                                 2 * upload_time->load()}));
+  delay->limit(std::max<Clock::duration>(patience_of(options) + transfer, 2 * upload_time->load()));
   const Clock::time_point began = Clock::now();
   Status status = destination->put(cluster + "/" + name, file);
-  *upload_time = Clock::now() - began;
+  // rclone can take minutes to fail, because it retries.
+  if (status.ok() || is_stopped()) *upload_time = Clock::now() - began;
   if (status.ok()) {
     delay->end();
   } else {
