@@ -183,8 +183,8 @@ void LeaseClients::revoke(const LifePtr& life) {
        });
 }
 
-// Proposes the revocation and the grant back to back, so that the grant's success implies that the
-// revocation was applied.
+// Proposes the revocation and the grant back to back. The new lease is used only if the revocation
+// came first: while deletes are throttled, the grant can overtake it.
 void LeaseClients::grant_anew(const LifePtr& life, size_t leader) {
   auto next = std::make_shared<Life>(*life);
   next->turns = 1;
@@ -192,12 +192,14 @@ void LeaseClients::grant_anew(const LifePtr& life, size_t leader) {
   const uint64_t sent_us = cluster_->world.now_us();
   next->watched = std::make_shared<Watched>();
   next->watched->key = kPrefix + std::to_string(++last_key_);
-  propose(leader, kv::LeaseEnd{{{life->lease, 0}}}, false, [](const node::ProposalOutcome&) {});
+  const auto is_settled = std::make_shared<bool>(false);
+  propose(leader, kv::LeaseEnd{{{life->lease, 0}}}, false,
+          [is_settled](const node::ProposalOutcome&) { *is_settled = true; });
   propose(leader, kv::LeaseGrant{life->lease, next->ttl_ms}, false,
-          [this, next, sent_us](const node::ProposalOutcome& outcome) {
-            if (outcome.committed == node::Committed::kUnknown)
+          [this, next, sent_us, is_settled](const node::ProposalOutcome& outcome) {
+            if (!*is_settled || outcome.committed == node::Committed::kUnknown)
               fixed_[next->client] = ++last_fixed_;
-            if (outcome.code != Code::kOk) return end(next);
+            if (!*is_settled || outcome.code != Code::kOk) return end(next);
             use_lease(next, sent_us);
           });
 }
