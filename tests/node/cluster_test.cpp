@@ -226,7 +226,7 @@ TEST_CASE("a lost quorum is named with the voters that are missing and with the 
   const auto names_it = [&](const std::string& text) {
     CAPTURE(text);
     CHECK(text.find(named) != std::string::npos);
-    CHECK(text.find("--consistency stale") != std::string::npos);
+    CHECK(text.find("'Recovering from a lost quorum'") != std::string::npos);
   };
   ControlCallPtr health = cluster.control(left, "health", "{}");
   CHECK(cluster.wait(health) == Code::kUnreachable);

@@ -44,8 +44,9 @@ void handle_namespace_put(Context& context, const Request& request, const Exchan
   if (const auto size = quota.find("bytes_max"); size != quota.end() && size->is_string()) {
     const auto bytes = sdk::parse_size_bytes(size->get<std::string>());
     if (!bytes)
-      throw bad_request(R"(bytes_max: must be a size such as 4096, "64MiB" or "1GB")" +
-                        sdk::size_hint(size->get<std::string>()));
+      throw ApiError(400, "invalid_argument",
+                     R"(bytes_max: must be a size such as 4096, "64MiB" or "1GB")" +
+                         sdk::size_hint(size->get<std::string>()));
     *size = *bytes;
   }
   run_namespace_verb(context, request, exchange, "namespace.put", with_prefix(request, quota));

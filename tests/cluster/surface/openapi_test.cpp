@@ -168,7 +168,7 @@ class Fuzz {
       if (schema.value("minimum", 0) > 0) bad.push_back("0");
       return bad;
     }
-    if (schema.contains("pattern")) return {"soon", "-1s", "1w", "s", "1e3", "99999h", ""};
+    if (schema.contains("pattern")) return {"soon", "-1s", "1y", "s", "1e3", "99999h", ""};
     return {};
   }
 
