@@ -265,13 +265,13 @@ class Kvstore(Cluster):
     BATCH_MAX = 1000
     SYNCS = r'kvstore_plugin_call_seconds_count\{(?:call="write",interface="log"|call="sync")'
 
-    def __init__(self, nodes, settings, root=ROOT):
+    def __init__(self, nodes, settings, build=ROOT / "build"):
         super().__init__(nodes)
-        self.settings, self.root = settings, root
+        self.settings, self.build = settings, build
 
     def command(self, node):
         members = ",".join(f"node{i}=127.0.0.1:{self.raft_port + i}" for i in self.nodes)
-        return [f"{self.root}/build/bin/kvstore-server", "--node-id", f"node{node}",
+        return [f"{self.build}/bin/kvstore-server", "--node-id", f"node{node}",
                 "--data-dir", f"{self.dir}/node{node}", "--http-port", str(self.http_port + node),
                 "--bind-address", f"127.0.0.1:{self.raft_port + node}", "--initial-members", members,
                 *(f"--set={setting}" for setting in self.settings)]
