@@ -268,7 +268,9 @@ def test_progress_under_load():
         leader, follower = cluster.leader(), cluster.followers()[0]
         with Watches(follower) as stream, concurrent.futures.ThreadPoolExecutor(4) as pool:
             for fields in prefix(b"k/"), {"key": b"k/0"}, {"key": b"idle"}:
-                stream.create(**fields, progress_notify=True)
+                stream.send(create_request=fields | {"progress_notify": True})
+                while not stream.receive().created:
+                    pass  # an earlier watch has reported its progress
             follower.pause()
             written = [put(leader, b"k/0", bytes(5000)) for _ in range(100)]
             writes = [pool.submit(put, leader, b"k/%d" % (n % 3)) for n in range(1000)]

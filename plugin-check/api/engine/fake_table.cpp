@@ -175,17 +175,17 @@ struct FakeTable {
   static kvs_status txn(void* ctx, const kvs_call* c, const kvs_txn* t, kvs_done done, void* user,
                         kvs_error* err) noexcept {
     FakeEngine& e = engine(ctx);
-    ++e.txn_calls_;
+    {
+      std::lock_guard lock(e.mutex_);
+      ++e.txn_calls_;
+      e.last_call_ = *c;
+      e.last_request_id_ = sdk::view(c->request_id);
+    }
     if (e.drained_) return closed(err);
     Result<kv::Txn> made = make_txn(*t, e.remembers_ ? sdk::view(c->request_id) : Bytes());
     Scripted answer;
     const bool scripted = e.take_script(&answer) || (made && e.ask(describe(*c, *made), &answer));
     if (answer.at_once != KVS_OK) return sdk::fail(err, answer.at_once, answer.message);
-    {
-      std::lock_guard lock(e.mutex_);
-      e.last_call_ = *c;
-      e.last_request_id_ = sdk::view(c->request_id);
-    }
     if (!made) return plugin::fill_error(err, made.status());
     const bool by_store = !scripted || answer.by_store || answer.replayed != 0;
     return e.later({[&e, command = std::move(*made), answer, by_store, done, user] {
