@@ -114,7 +114,7 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
   level_.before_requests();
   switch (*kind) {
     case wire::FrameKind::kRaft:
-      return messages_.receive(from, payload);
+      return messages_.receive(from, payload, log_.is_full());
     case wire::FrameKind::kForwardRequest:
       return router_.on_forward_request(from, payload);
     case wire::FrameKind::kControlRequest:
@@ -257,13 +257,14 @@ void Node::flush() {
   // Each round may lead to another; a bound keeps one flush from starving the executor.
   for (int round = 0; round < 16 && !failed(); ++round) {
     messages_.report_unreachable();
+    const bool received = !log_.is_full() && messages_.receive_waiting();
     level_.before_requests();
     router_.resubmit_waiting();
     reads_.request_index();
     manager_.pump(raft(), ctx_.membership(), ctx_.now_ms(),
                   [this](raft::Event event) { ctx_.step(std::move(event)); });
     transfer_.settle();
-    if (!process_output()) break;
+    if (!process_output() && !received) break;
   }
   if (failed()) return;
   settle_own_removal();

@@ -8,6 +8,9 @@
 namespace kvstore::node {
 namespace {
 
+// More than a leader has in flight. Beyond this, it is repeating messages.
+constexpr uint64_t kWaitingBytesMax = 32 << 20;
+
 // A malformed configuration must not reach the log, where it would stop this node.
 Status check_memberships(const raft::Message& message) {
   for (const raft::Entry& entry : message.entries) {
@@ -22,7 +25,7 @@ Status check_memberships(const raft::Message& message) {
 
 }  // namespace
 
-void RaftMessages::receive(raft::NodeId from, const SharedBytes& payload) {
+void RaftMessages::receive(raft::NodeId from, const SharedBytes& payload, bool log_is_full) {
   Result<raft::Message> message = wire::decode_message(payload);
   if (!message || message->from != from || message->to != ctx_.identity().id) {
     ++ctx_.counters().messages_dropped;
@@ -35,8 +38,25 @@ void RaftMessages::receive(raft::NodeId from, const SharedBytes& payload) {
     KVS_LOG(kError, "node", "dropped log entries from={:016x}: {}", from.value, valid.message());
     return;
   }
-  reads_.on_received(*message);
-  ctx_.step(raft::MessageReceived{std::move(*message)});
+  if (message->entries.empty() || (!log_is_full && waiting_.empty()))
+    return step(std::move(*message));
+  if (waiting_bytes_ >= kWaitingBytesMax) return;
+  waiting_bytes_ += payload.size();
+  waiting_.push_back({std::move(*message), payload.size()});
+}
+
+bool RaftMessages::receive_waiting() {
+  if (waiting_.empty()) return false;
+  Waiting oldest = std::move(waiting_.front());
+  waiting_.pop_front();
+  waiting_bytes_ -= oldest.bytes;
+  step(std::move(oldest.message));
+  return true;
+}
+
+void RaftMessages::step(raft::Message message) {
+  reads_.on_received(message);
+  ctx_.step(raft::MessageReceived{std::move(message)});
 }
 
 void RaftMessages::send(std::vector<raft::Message> messages) {

@@ -186,6 +186,29 @@ TEST_CASE("large writes wait while a quarter of the reserve is not applied") {
   for (const WritePtr& write : writes) CHECK(cluster.wait(write) == Code::kOk);
 }
 
+// The others commit without it, so the leader's backlog says nothing about its own.
+TEST_CASE("a follower with a full disk catches up in steps that fit into the reserve") {
+  constexpr uint64_t kSmallReserve = 16 << 20;
+  SimCluster cluster(47);
+  for (size_t i = 0; i < 3; ++i) {
+    cluster[cluster.add_node()].config.options.disk_reserve_bytes = kSmallReserve;
+  }
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  SimNode& follower = cluster[*cluster.some_follower()];
+  follower.disk_faults.stalled_until_us = cluster.world.now_us() + 2 * kSecond;
+  follower.disk_faults.state_stalled_until_us = cluster.world.now_us() + 4 * kSecond;
+  for (int i = 0; i < 100; ++i)
+    REQUIRE(cluster.wait(cluster.put(leader, "k", std::string(500'000, 'x'))) == Code::kOk);
+  const raft::Index received = follower.raft().log().last().index;
+  const raft::Index last = cluster[leader].raft().log().last().index;
+  REQUIRE(received + 20 < last);
+  follower.disk_faults.free_bytes = kSmallReserve - 1;
+  cluster.run_for(5 * kSecond / 2);
+  CHECK(follower.raft().log().last().index == received);
+  CHECK(cluster.run_until([&] { return follower.raft().applied_index() >= last; }, 5 * kSecond));
+}
+
 // One deletion may leave 64 MiB of history, for which a smaller reserve has no space.
 TEST_CASE("a range is deleted in pieces that fit into the reserve while a disk is full") {
   constexpr uint64_t kSmallReserve = 8 << 20;

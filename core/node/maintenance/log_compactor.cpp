@@ -22,9 +22,16 @@ LogCompactor::LogCompactor(Context& ctx, CompactionPolicy& policy, const DiskRes
   last_sync_ms_ = ctx.now_ms();
 }
 
+// Only committed entries can be compacted. Without any, waiting would not end.
+bool LogCompactor::is_full() const {
+  return reserve_.space_low() && ctx_.raft().commit_index() > state_durable_.index &&
+         policy_.bytes_after(state_durable_.index) >= reserve_.backlog_bytes_max();
+}
+
 void LogCompactor::maybe_sync_state(uint64_t now_ms) {
   bool due = now_ms - last_sync_ms_ >= ctx_.options().sync_interval_ms ||
-             unsynced_bytes_ >= ctx_.options().sync_bytes;
+             unsynced_bytes_ >= ctx_.options().sync_bytes ||
+             (is_full() && ctx_.applied().index >= ctx_.raft().commit_index());
   // A storage engine frees space when it syncs, which may become possible without a new write.
   if (due && (reserve_.space_low() || ctx_.applied().index > synced_index_)) sync_state(now_ms);
 }

@@ -115,6 +115,10 @@ uint64_t DiskReserve::history_bytes_max() const {
   return is_short ? std::min(usually, ctx_.options().disk_reserve_bytes / 16) : usually;
 }
 
+uint64_t DiskReserve::backlog_bytes_max() const {
+  return std::max(kBacklogBytesMin, ctx_.options().disk_reserve_bytes / 4);
+}
+
 // Returns the names of the active members whose disk is nearly full, or "" if there are none.
 std::string DiskReserve::members_low_on_space() const {
   std::string names = space_low_ ? ctx_.identity().name : "";
@@ -205,13 +209,11 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
 
 void DiskReserve::throttle_backlog(std::vector<ProposalPtr>* proposals,
                                    std::vector<ProposalPtr>* deferred) const {
-  const uint64_t reserve = ctx_.options().disk_reserve_bytes;
-  if (reserve == 0 || !ctx_.leads()) return;
+  if (ctx_.options().disk_reserve_bytes == 0 || !ctx_.leads()) return;
   uint64_t backlog = unapplied_bytes_;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     const uint64_t bytes = proposal->command.size();
-    const bool waits =
-        bytes > kSmallCommandBytes && backlog >= std::max(kBacklogBytesMin, reserve / 4);
+    const bool waits = bytes > kSmallCommandBytes && backlog >= backlog_bytes_max();
     if (waits) {
       deferred->push_back(std::move(proposal));
     } else {

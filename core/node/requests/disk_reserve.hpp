@@ -41,6 +41,8 @@ class DiskReserve {
   std::string shortage() const;
   // The current size limit of the history.
   uint64_t history_bytes_max() const;
+  // The size of the log entries for which the reserve has space.
+  uint64_t backlog_bytes_max() const;
 
   // Fails and removes the rejected proposals, and moves those that must wait to `deferred`. Returns
   // true if throttled deletes remain; call on_deletes_appended() once they are in the log.
