@@ -20,11 +20,13 @@ foreach(kind log state)
   kvs_check_own(storage-sqlite ${kind} NO_SKIPS ARGS --config ${sqlite_options})
   kvs_check_own(storage-memory ${kind} NO_SKIPS ARGS --memory)
 endforeach()
+kvs_check_own(storage-leveldb state NAME storage-leveldb.format-1 NO_SKIPS
+  ARGS --config ${leveldb_options} --before-upgrade)
 kvs_check_own(log-file log NO_SKIPS ARGS --config [[{"segment_bytes": 65536}]])
 
 # Cases that go beyond the contract, from tests/plugins.
 kvs_check_own(storage-leveldb state NAME storage-leveldb.own PROGRAM storage-leveldb-check NO_SKIPS
-  ARGS --config ${leveldb_options})
+  ARGS --config ${leveldb_options} --before-upgrade)
 kvs_check_own(storage-sqlite state NAME storage-sqlite.own PROGRAM storage-sqlite-check NO_SKIPS
   ARGS --config ${sqlite_options})
 

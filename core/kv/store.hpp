@@ -14,7 +14,9 @@
 namespace kvstore::kv {
 
 struct WriteOp {
-  enum class Kind : uint8_t { kPut = 1, kDelete = 2, kDeleteRange = 3 };
+  // kAppendStored follows a kPut, and extends its value with the value that `key` had before it.
+  // Only for a store that shares_values().
+  enum class Kind : uint8_t { kPut = 1, kDelete = 2, kDeleteRange = 3, kAppendStored = 4 };
   Kind kind = Kind::kPut;
   uint32_t table = 0;
   std::string key;    // range start for kDeleteRange
@@ -40,6 +42,14 @@ using ScanSink = std::function<bool(Bytes key, Bytes value)>;
 using GetSink = std::function<void(Bytes value)>;
 using GetManySink = std::function<void(size_t i, bool found, Bytes value)>;
 
+// The first bytes of a stored value.  A store may deliver any number of them.
+struct Head {
+  Bytes bytes;
+  uint64_t missing = 0;  // the number of bytes after these
+};
+using HeadScanSink = std::function<bool(Bytes key, const Head& head)>;
+using GetHeadsSink = std::function<void(size_t i, bool found, const Head& head)>;
+
 // An iterator over the pairs of one table.  Must not outlive its view.
 class Cursor {
  public:
@@ -62,6 +72,10 @@ class View {
   // NOT_FOUND without calling the sink when the key is absent.
   virtual Status get(uint32_t table, Bytes key, const GetSink& sink) = 0;
   virtual Status scan(const ScanOptions& options, const ScanSink& sink) = 0;
+  // Like scan(), but avoids reading large values.
+  virtual Status scan_heads(const ScanOptions& options, const HeadScanSink& sink) {
+    return scan(options, [&sink](Bytes key, Bytes value) { return sink(key, {value}); });
+  }
   // Use a cursor to seek or to interleave iterations.  Otherwise scan() is cheaper.
   virtual Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) = 0;
 };
@@ -71,6 +85,13 @@ class Store {
  public:
   virtual ~Store() = default;
   virtual Status get_many(uint32_t table, std::span<const Bytes> keys, const GetManySink& sink) = 0;
+  // True if the store keeps large values apart from their keys, so that keys can share them.
+  virtual bool shares_values() const { return false; }
+  // Like get_many(), but a store that shares_values() avoids reading large values.
+  virtual Status get_heads(uint32_t table, std::span<const Bytes> keys, const GetHeadsSink& sink) {
+    return get_many(table, keys,
+                    [&sink](size_t i, bool found, Bytes value) { sink(i, found, {value}); });
+  }
   // Atomic; visible to every view opened after it returned.
   virtual Status write(std::span<const WriteOp> ops, const AppliedMark& applied) = 0;
   virtual Result<std::unique_ptr<View>> open_view() = 0;

@@ -19,6 +19,10 @@ Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32
   if (!configuration) return configuration.status();
   wire::SnapshotHeader header;
   header.format = feature_level == wire::kVersionMin ? 1 : 2;
+  if (feature_level >= kv::kValueFilesLevel) {
+    header.format = 3;
+    header.feature_level = feature_level;
+  }
   header.term = term.value;
   header.from = self.value;
   header.cluster = cluster;

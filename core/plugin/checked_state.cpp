@@ -2,10 +2,12 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <type_traits>
 
 #include "plugin/checked_state_parts.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
+#include "plugin/state_features.hpp"
 
 namespace kvstore::plugin {
 namespace checked_state {
@@ -27,7 +29,7 @@ namespace {
 
 // ---- writers
 
-void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
+void assert_valid_batch(const kvs_state_api* table, const kvs_log_id& now, const kvs_kv_batch& b) {
   KVS_ASSERT(b.struct_size >= sizeof b && (b.flags & ~uint32_t{KVS_KV_SYNC}) == 0);
   KVS_ASSERT(b.applied != nullptr && b.applied->struct_size >= sizeof *b.applied);
   KVS_ASSERT(valid_meta(&b.applied->meta));
@@ -35,8 +37,10 @@ void assert_valid_batch(const kvs_log_id& now, const kvs_kv_batch& b) {
   KVS_ASSERT(b.op_count == 0 || b.ops != nullptr);
   for (uint64_t i = 0; i < b.op_count; ++i) {
     const kvs_kv_op& op = b.ops[i];
-    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_DELETE_RANGE &&
+    KVS_ASSERT(op.kind >= KVS_KV_PUT && op.kind <= KVS_KV_APPEND_STORED &&
                op.table < KVS_STATE_TABLES);
+    KVS_ASSERT(op.kind != KVS_KV_APPEND_STORED ||
+               (has_heads(table) && i > 0 && b.ops[i - 1].kind == KVS_KV_PUT && op.value.len == 0));
     KVS_ASSERT(valid_key(&op.key));
     KVS_ASSERT(op.kind == KVS_KV_DELETE_RANGE ? valid_key(&op.value) : valid_value(&op.value));
   }
@@ -71,7 +75,7 @@ kvs_status run_writer(CheckedState& state, const char* call, const kvs_log_id& a
 kvs_status write(kvs_state* handle, const kvs_kv_batch* b, kvs_error* err) noexcept {
   CheckedState& state = *self(handle);
   KVS_ASSERT(b != nullptr && b->applied != nullptr);
-  assert_valid_batch(state.applied_now(), *b);
+  assert_valid_batch(state.table, state.applied_now(), *b);
   return run_writer(state, "write", b->applied->at, err,
                     [&] { return state.table->write(state.inner, b, err); });
 }
@@ -98,50 +102,61 @@ kvs_status sync(kvs_state* handle, kvs_log_id* durable, kvs_error* err) noexcept
   return status;
 }
 
-// Checks the results that the plugin's get_many passes to the host's sink.
+// Checks the results that the plugin's get_many or get_heads passes to the host's sink.
+template <typename Sink>
 struct FoundCheck {
-  kvs_found_sink sink;
+  Sink sink;
   void* ctx;
   uint32_t next = 0;
   uint32_t count;
   kvs_status stopped = KVS_OK;
   std::string violation;
+
+  template <typename... Args>
+  kvs_status pass(bool is_valid, uint32_t i, Args... args) {
+    if (stopped != KVS_OK) {
+      violation = "called the sink again after it had stopped the call";
+    } else if (i != next || i >= count) {
+      violation =
+          "answered key " + std::to_string(i) + " where " + std::to_string(next) + " was expected";
+    } else if (!is_valid) {
+      violation = "found a key without a value";
+    }
+    if (!violation.empty()) return KVS_E_INTERNAL;
+    ++next;
+    return stopped = sink(ctx, i, args...);
+  }
 };
 
 kvs_status check_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice* value) noexcept {
-  FoundCheck& check = *static_cast<FoundCheck*>(ctx);
-  if (check.stopped != KVS_OK) {
-    check.violation = "called the sink again after it had stopped the call";
-  } else if (i != check.next || i >= check.count) {
-    check.violation = "answered key " + std::to_string(i) + " where " + std::to_string(check.next) +
-                      " was expected";
-  } else if (found != 0 && !valid_slice(value)) {
-    check.violation = "found a key without a value";
-  }
-  if (!check.violation.empty()) return KVS_E_INTERNAL;
-  ++check.next;
-  check.stopped = check.sink(check.ctx, i, found, value);
-  return check.stopped;
+  auto& check = *static_cast<FoundCheck<kvs_found_sink>*>(ctx);
+  return check.pass(found == 0 || valid_slice(value), i, found, value);
 }
 
-kvs_status get_many(kvs_state* handle, uint32_t table, const kvs_slice* keys, uint32_t n,
-                    kvs_found_sink sink, void* ctx, kvs_error* err) noexcept {
+kvs_status check_head(void* ctx, uint32_t i, const kvs_head* head) noexcept {
+  auto& check = *static_cast<FoundCheck<kvs_head_sink>*>(ctx);
+  return check.pass(head == nullptr || valid_head(*head), i, head);
+}
+
+template <auto kFunction, auto kCheck, typename Sink>
+kvs_status get_keys(kvs_state* handle, uint32_t table, const kvs_slice* keys, uint32_t n, Sink sink,
+                    void* ctx, kvs_error* err) noexcept {
+  const char* call = std::is_same_v<Sink, kvs_head_sink> ? "get_heads" : "get_many";
   CheckedState& state = *self(handle);
   KVS_ASSERT(table < KVS_STATE_TABLES && (n == 0 || keys != nullptr) && sink != nullptr);
   for (uint32_t i = 0; i < n; ++i) KVS_ASSERT(valid_key(&keys[i]));
-  FoundCheck check{sink, ctx, 0, n, KVS_OK, ""};
-  kvs_status status = state.table->get_many(state.inner, table, keys, n, check_found, &check, err);
+  FoundCheck<Sink> check{sink, ctx, 0, n, KVS_OK, ""};
+  kvs_status status = (state.table->*kFunction)(state.inner, table, keys, n, kCheck, &check, err);
   if (check.violation.empty() && check.stopped != KVS_OK) {
     if (status == check.stopped) return status;
     check.violation = "did not return the status with which the sink stopped";
   }
-  if (check.violation.empty()) status = check_result(state.contract, "get_many", status, err);
+  if (check.violation.empty()) status = check_result(state.contract, call, status, err);
   if (check.violation.empty() && status == KVS_OK && check.next != n) {
     check.violation =
         "answered " + std::to_string(check.next) + " of " + std::to_string(n) + " keys";
   }
-  return check.violation.empty() ? status
-                                 : state.contract.plugin_bug(err, "get_many", check.violation);
+  return check.violation.empty() ? status : state.contract.plugin_bug(err, call, check.violation);
 }
 
 // ---- restore
@@ -209,14 +224,18 @@ kvs_status stats(kvs_state* handle, kvs_slice_sink sink, void* ctx) noexcept {
   return check_result(state.contract, "stats", state.table->stats(state.inner, sink, ctx), nullptr);
 }
 
-constexpr kvs_state_api make_table() {
+void upgrade(kvs_state* handle) noexcept {
+  upgrade_format(self(handle)->table, self(handle)->inner);
+}
+
+constexpr kvs_state_api make_table(bool with_heads) {
   kvs_state_api t{};
   t.struct_size = sizeof t;
   t.close = close;
   t.get_extension = get_extension;
   t.write = write;
   t.sync = sync;
-  t.get_many = get_many;
+  t.get_many = get_keys<&kvs_state_api::get_many, check_found>;
   t.view_open = view_open;
   t.view_close = view_close;
   t.view_applied = view_applied;
@@ -230,10 +249,14 @@ constexpr kvs_state_api make_table() {
   t.restore_commit = restore_commit;
   t.restore_abort = restore_abort;
   t.stats = stats;
+  t.upgrade = upgrade;
+  if (!with_heads) return t;
+  t.get_heads = get_keys<&kvs_state_api::get_heads, check_head>;
+  t.iter_next_heads = iter_next_heads;
   return t;
 }
 
-constexpr kvs_state_api kStateTable = make_table();
+constexpr kvs_state_api kStateTable = make_table(false), kStateTableWithHeads = make_table(true);
 
 // Reads the recovered mark, from which every later check starts.
 kvs_status check_opened(CheckedState& state, kvs_error* err) {
@@ -263,7 +286,7 @@ kvs_status open_checked(const kvs_state_api** table, const kvs_host* host,
   status = contract.check_status("open", status, err);
   if (status == KVS_OK) status = check_opened(*state, err);
   if (status != KVS_OK) return status;
-  *table = &kStateTable;
+  *table = has_heads(*table) ? &kStateTableWithHeads : &kStateTable;
   *out = reinterpret_cast<kvs_state*>(state.release());
   return KVS_OK;
 }

@@ -23,6 +23,10 @@ inline bool valid_meta(const kvs_slice* s) {
   return valid_slice(s) && s->len <= KVS_STATE_META_BYTES_MAX;
 }
 
+inline bool valid_head(const kvs_head& head) {
+  return valid_slice(&head.bytes) && head.bytes.len <= head.value_bytes;
+}
+
 struct CheckedState {
   CheckedState(const kvs_state_api* t, const Contract& c) : table(t), contract(c) {}
 
@@ -106,6 +110,8 @@ kvs_status iter_open(kvs_view* v, const kvs_iter_options* opt, kvs_iter** out,
                      kvs_error* err) noexcept;
 kvs_status iter_next(kvs_iter* it, kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n,
                      kvs_error* err) noexcept;
+kvs_status iter_next_heads(kvs_iter* it, kvs_head* out, uint32_t cap, uint64_t bytes_max,
+                           uint32_t* n, kvs_error* err) noexcept;
 kvs_status iter_seek(kvs_iter* it, const kvs_slice* key, kvs_error* err) noexcept;
 void iter_close(kvs_iter* it) noexcept;
 

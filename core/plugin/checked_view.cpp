@@ -159,7 +159,16 @@ std::string pair_violation(CheckedIter& iter, const kvs_pair& pair) {
   return "";
 }
 
-std::string next_violation(CheckedIter& iter, kvs_status status, const kvs_pair* out, uint32_t cap,
+kvs_pair pair_of(const kvs_pair& pair) {
+  return pair;
+}
+// An invalid head becomes an invalid value.
+kvs_pair pair_of(const kvs_head& head) {
+  return {head.key, valid_head(head) ? head.bytes : kvs_slice{nullptr, 1}};
+}
+
+template <typename Item>
+std::string next_violation(CheckedIter& iter, kvs_status status, const Item* out, uint32_t cap,
                            uint64_t bytes_max, uint32_t n) {
   if (status == KVS_E_END) {
     iter.ended = true;
@@ -170,24 +179,38 @@ std::string next_violation(CheckedIter& iter, kvs_status status, const kvs_pair*
   if (n == 0 || n > cap) return "delivered " + std::to_string(n) + " of " + std::to_string(cap);
   uint64_t bytes = 0;
   for (uint32_t i = 0; i < n; ++i) {
-    if (std::string violation = pair_violation(iter, out[i]); !violation.empty()) return violation;
-    bytes += out[i].key.len + out[i].value.len;
+    const kvs_pair pair = pair_of(out[i]);
+    if (std::string violation = pair_violation(iter, pair); !violation.empty()) return violation;
+    bytes += pair.key.len + pair.value.len;
   }
   return n > 1 && bytes > bytes_max ? "delivered more than bytes_max" : "";
+}
+
+template <auto kFunction, typename Item>
+kvs_status next(const char* call, kvs_iter* handle, Item* out, uint32_t cap, uint64_t bytes_max,
+                uint32_t* n, kvs_error* err) {
+  CheckedIter& iter = *self(handle);
+  Exclusive::Scope exclusive(iter.view->user);
+  KVS_ASSERT(out != nullptr && cap > 0 && n != nullptr);
+  const CheckedState& state = *iter.view->state;
+  kvs_status status = (state.table->*kFunction)(iter.inner, out, cap, bytes_max, n, err);
+  status = check_result(state.contract, call, status, err);
+  std::string violation = next_violation(iter, status, out, cap, bytes_max, *n);
+  return violation.empty() ? status : state.contract.plugin_bug(err, call, violation);
 }
 
 }  // namespace
 
 kvs_status iter_next(kvs_iter* handle, kvs_pair* out, uint32_t cap, uint64_t bytes_max, uint32_t* n,
                      kvs_error* err) noexcept {
-  CheckedIter& iter = *self(handle);
-  Exclusive::Scope exclusive(iter.view->user);
-  KVS_ASSERT(out != nullptr && cap > 0 && n != nullptr);
-  const CheckedState& state = *iter.view->state;
-  kvs_status status = state.table->iter_next(iter.inner, out, cap, bytes_max, n, err);
-  status = check_result(state.contract, "iter_next", status, err);
-  std::string violation = next_violation(iter, status, out, cap, bytes_max, *n);
-  return violation.empty() ? status : state.contract.plugin_bug(err, "iter_next", violation);
+  return next<&kvs_state_api::iter_next>("iter_next", handle, out, cap, bytes_max, n, err);
+}
+
+kvs_status iter_next_heads(kvs_iter* handle, kvs_head* out, uint32_t cap, uint64_t bytes_max,
+                           uint32_t* n, kvs_error* err) noexcept {
+  KVS_ASSERT((self(handle)->flags & KVS_ITER_KEYS_ONLY) == 0);
+  return next<&kvs_state_api::iter_next_heads>("iter_next_heads", handle, out, cap, bytes_max, n,
+                                               err);
 }
 
 kvs_status iter_seek(kvs_iter* handle, const kvs_slice* key, kvs_error* err) noexcept {

@@ -7,6 +7,7 @@
 
 #include "plugin/sealed.hpp"
 #include "plugin/slice.hpp"
+#include "plugin/state_features.hpp"
 #include "plugin/status.hpp"
 
 namespace kvstore::plugin {
@@ -128,6 +129,8 @@ kvs_status write(kvs_state* handle, const kvs_kv_batch* batch, kvs_error* err) n
   State& state = self(handle);
   state.ops.assign(batch->ops, batch->ops + batch->op_count);
   for (const kvs_kv_op& op : state.ops) {
+    if (op.kind == KVS_KV_APPEND_STORED)
+      return fill_error(err, Status(Code::kUnsupported, "an encrypted value cannot be moved"));
     if (op.kind != KVS_KV_PUT) continue;
     if (Status s = state.writer.reserve(op.value); !s.ok()) return fill_error(err, s);
   }
@@ -282,7 +285,14 @@ constexpr Api kTable = {
     .restore_put = restore_put,
     .restore_commit = pass_and_free<&Api::restore_commit>,
     .restore_abort = pass_and_free<&Api::restore_abort>,
-    .stats = pass<&Api::stats>};
+    .stats = pass<&Api::stats>,
+    // A value can be authenticated only as a whole, and only under its own key.
+    .get_heads = nullptr,
+    .iter_next_heads = nullptr,
+    .next_format = 0,
+    .reserved = 0,
+    .upgrade =
+        [](kvs_state* handle) noexcept { upgrade_format(self(handle).table, self(handle).inner); }};
 
 }  // namespace
 }  // namespace sealed_state

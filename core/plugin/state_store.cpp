@@ -9,6 +9,7 @@
 #include "base/assert.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
+#include "plugin/state_features.hpp"
 #include "plugin/status.hpp"
 
 namespace kvstore::plugin {
@@ -52,7 +53,8 @@ constexpr int kViewRetriesMax = 5'000;
 
 static_assert(int(kv::WriteOp::Kind::kPut) == KVS_KV_PUT &&
               int(kv::WriteOp::Kind::kDelete) == KVS_KV_DELETE &&
-              int(kv::WriteOp::Kind::kDeleteRange) == KVS_KV_DELETE_RANGE);
+              int(kv::WriteOp::Kind::kDeleteRange) == KVS_KV_DELETE_RANGE &&
+              int(kv::WriteOp::Kind::kAppendStored) == KVS_KV_APPEND_STORED);
 
 kvs_status deliver_value(void* sink, const kvs_slice* value) noexcept {
   (*static_cast<const kv::GetSink*>(sink))(to_bytes(*value));
@@ -63,6 +65,28 @@ kvs_status deliver_found(void* sink, uint32_t i, uint32_t found, const kvs_slice
   Bytes bytes = found != 0 && value != nullptr ? to_bytes(*value) : Bytes();
   (*static_cast<const kv::GetManySink*>(sink))(i, found != 0, bytes);
   return KVS_OK;
+}
+
+kv::Head to_head(const kvs_head& head) {
+  return {to_bytes(head.bytes), head.value_bytes - head.bytes.len};
+}
+
+kvs_status deliver_head(void* sink, uint32_t i, const kvs_head* head) noexcept {
+  (*static_cast<const kv::GetHeadsSink*>(sink))(i, head != nullptr,
+                                                head != nullptr ? to_head(*head) : kv::Head());
+  return KVS_OK;
+}
+
+template <typename Get, typename Deliver, typename Sink>
+Status get_keys(StateHandle* handle, Get get, uint32_t table, std::span<const Bytes> keys,
+                Deliver deliver, const Sink& sink) {
+  handle->keys.clear();
+  for (Bytes key : keys) handle->keys.push_back(to_slice(key));
+  CallError error;
+  kvs_status status = handle->get_many_latency.measure(
+      get, handle->state, table, handle->keys.data(), static_cast<uint32_t>(keys.size()), deliver,
+      const_cast<Sink*>(&sink), error.raw());
+  return error.status(status, "state.get_many");
 }
 
 kvs_applied raw_applied(const kv::AppliedMark& mark) {
@@ -95,6 +119,7 @@ class StateView final : public kv::View {
   Result<kv::AppliedMark> applied() override;
   Status get(uint32_t table, Bytes key, const kv::GetSink& sink) override;
   Status scan(const kv::ScanOptions& options, const kv::ScanSink& sink) override;
+  Status scan_heads(const kv::ScanOptions& options, const kv::HeadScanSink& sink) override;
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override;
 
  private:
@@ -184,6 +209,26 @@ Status StateView::scan(const kv::ScanOptions& options, const kv::ScanSink& sink)
     Result<bool> more = pairs.next();
     if (!more) return more.status();
     if (!*more || !sink(pairs.key(), pairs.value())) return Status();
+  }
+}
+
+Status StateView::scan_heads(const kv::ScanOptions& options, const kv::HeadScanSink& sink) {
+  if (!has_heads(state_->table) || options.keys_only) return View::scan_heads(options, sink);
+  Result<kvs_iter*> opened = open_iterator(options);
+  if (!opened) return opened.status();
+  const std::unique_ptr<kvs_iter, void (*)(kvs_iter*)> iter(*opened, state_->table->iter_close);
+  std::array<kvs_head, kScanPrefetch.pairs_max> heads;
+  for (;;) {
+    uint32_t count = 0;
+    CallError error;
+    const kvs_status status = state_->iter_next_latency.measure(
+        state_->table->iter_next_heads, iter.get(), heads.data(),
+        static_cast<uint32_t>(heads.size()), kScanPrefetch.bytes_max, &count, error.raw());
+    if (status == KVS_E_END) return Status();
+    if (status != KVS_OK || count == 0) return error.status(status, "state.iter_next_heads");
+    for (const kvs_head& head : std::span(heads.data(), count)) {
+      if (!sink(to_bytes(head.key), to_head(head))) return Status();
+    }
   }
 }
 
@@ -297,14 +342,18 @@ void StateStore::close() {
 Status StateStore::get_many(uint32_t table, std::span<const Bytes> keys,
                             const kv::GetManySink& sink) {
   KVS_ASSERT(is_open());
-  handle_->keys.clear();
-  for (Bytes key : keys) handle_->keys.push_back(to_slice(key));
-  CallError error;
-  kvs_status status = handle_->get_many_latency.measure(
-      handle_->table->get_many, handle_->state, table, handle_->keys.data(),
-      static_cast<uint32_t>(keys.size()), deliver_found, const_cast<kv::GetManySink*>(&sink),
-      error.raw());
-  return error.status(status, "state.get_many");
+  return get_keys(handle_.get(), handle_->table->get_many, table, keys, deliver_found, sink);
+}
+
+bool StateStore::shares_values() const {
+  return has_heads(handle_->table);
+}
+
+Status StateStore::get_heads(uint32_t table, std::span<const Bytes> keys,
+                             const kv::GetHeadsSink& sink) {
+  KVS_ASSERT(is_open());
+  if (!shares_values()) return Store::get_heads(table, keys, sink);
+  return get_keys(handle_.get(), handle_->table->get_heads, table, keys, deliver_head, sink);
 }
 
 Status StateStore::write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) {
@@ -372,6 +421,11 @@ Result<Restore> StateStore::restore() {
   status = handle_->contract.check_handle("restore_begin", status, restore, error.raw());
   if (status != KVS_OK) return error.status(status, "state.restore_begin");
   return Restore(handle_.get(), restore);
+}
+
+void StateStore::upgrade() {
+  KVS_ASSERT(is_open());
+  upgrade_format(handle_->table, handle_->state);
 }
 
 uint64_t StateStore::disk_bytes_needed() const {

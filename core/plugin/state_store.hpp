@@ -65,6 +65,9 @@ class StateStore final : public kv::Store {
 
   Status get_many(uint32_t table, std::span<const Bytes> keys,
                   const kv::GetManySink& sink) override;
+  bool shares_values() const override;
+  Status get_heads(uint32_t table, std::span<const Bytes> keys,
+                   const kv::GetHeadsSink& sink) override;
   // The write is not durable until sync().
   Status write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) override;
   // Returns the size of the keys and values written since the last call. [apply-thread]
@@ -80,6 +83,8 @@ class StateStore final : public kv::Store {
   void set_release_view(std::function<bool()> release);
 
   Result<Restore> restore();
+  // Calls kvs_state_api.upgrade, if the plugin has it.  [any-thread]
+  void upgrade();
   // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
   // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]

@@ -37,6 +37,7 @@
 
 namespace kvstore::node::runtime {
 
+class KeyCounts;
 struct ServerOptions;
 
 class Engine {
@@ -45,6 +46,7 @@ class Engine {
     RaftThread* raft_thread = nullptr;
     plugin::StateStore* state = nullptr;
     kv::StateMachine* machine = nullptr;
+    KeyCounts* key_counts = nullptr;
     WatchService* watches = nullptr;
     Clock* clock = nullptr;
     std::function<std::string()> metrics_text;  // Prometheus exposition

@@ -13,6 +13,7 @@
 #include "plugin/status.hpp"
 #include "runtime/engine.hpp"
 #include "runtime/engine_convert.hpp"
+#include "runtime/key_counts.hpp"
 
 // A read that the applied state may serve. The view is opened on first use, on the reader's thread,
 // so that the raft and apply threads never wait for the store. A view opened later is newer, so the
@@ -150,7 +151,7 @@ kvs_status fail_read(kvs_reader* r, const Status& status, kvs_error* err) {
 Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
   std::lock_guard lock(r->mutex);
   if (Status s = begin_read(r, {.range = &range}); !s.ok()) return s;
-  return kv::scan_items(*r->view, r->at, range, kv::kOpCountOnly, 0, 0, nullptr);
+  return r->engine->parts().key_counts->count(*r->view, r->at, r->revision, range);
 }
 
 // Keeps the status of a C sink that is called from a callback that can only return a bool.

@@ -190,6 +190,9 @@ void Server::Impl::on_removed() {
 Status Server::Impl::finish_first_start() {
   if (restore) {
     const MemberInfo self{identity.id, identity.name, identity.raft_address};
+    // The new cluster will rise to the highest level, and the restored values should benefit.
+    if (!options.node.hold_feature_level)
+      stores.upgrade_state(options.node.feature_level_max, &state_store);
     Status s = restore_cluster(options.data_dir, *restore, self, &file, &log_store, &state_store);
     identity.cluster = file.cluster;
     restore.reset();
@@ -209,7 +212,7 @@ void Server::Impl::build_workers() {
   watches = std::make_unique<WatchService>(&state_store, machine.get(), options.limits.watches_max,
                                            watch_limits, on_fatal);
   engine = std::make_unique<Engine>(
-      Engine::Parts{&raft_thread, &state_store, machine.get(), watches.get(), &clock,
+      Engine::Parts{&raft_thread, &state_store, machine.get(), &key_counts, watches.get(), &clock,
                     options.metrics_text, on_fatal, options.audit},
       options);
   log_thread = std::make_unique<LogThread>(
@@ -227,6 +230,7 @@ void Server::Impl::build_workers() {
       &state_store, machine.get(),
       ApplyThread::Callbacks{
           [this](const AppliedReport& r) {
+            stores.upgrade_state(machine->feature_level(), &state_store);
             raft_thread.dispatch([this, r] { node->on_applied(r); });
           },
           [this](uint64_t revision) { watches->advanced(revision); },
@@ -248,6 +252,7 @@ void Server::Impl::build_workers() {
     auto view = engine->view();
     return view ? view->cluster : wire::ClusterId{};
   };
+  parts.on_feature_level = [this](uint32_t level) { stores.upgrade_state(level, &state_store); };
   parts.fatal = on_fatal;
   snapshots = std::make_unique<SnapshotStreams>(std::move(parts));
 }
@@ -259,6 +264,8 @@ Status Server::Impl::build_node(std::vector<raft::Holding> holdings) {
       kv::StateMachine::open(&state_store, options.node.feature_level_max);
   if (!opened) return opened.status();
   machine = std::move(*opened);
+  machine->observe_keys(&key_counts);
+  stores.upgrade_state(machine->feature_level(), &state_store);
   Result<raft::Restored> restored =
       recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
   if (!restored) return restored.status();

@@ -12,6 +12,7 @@
 #include "runtime/disk_monitor.hpp"
 #include "runtime/engine.hpp"
 #include "runtime/identity_file.hpp"
+#include "runtime/key_counts.hpp"
 #include "runtime/log_thread.hpp"
 #include "runtime/node_metrics.hpp"
 #include "runtime/raft_thread.hpp"
@@ -103,6 +104,7 @@ struct Server::Impl : ObserverPort {
   StoreOpener stores;
   plugin::LogStore log_store;
   plugin::StateStore state_store;
+  KeyCounts key_counts;
   std::unique_ptr<kv::StateMachine> machine;
   PeerMetrics peer_metrics;
   RaftThread raft_thread;

@@ -150,6 +150,7 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(const kvs_stre
   if (stopping_ || receiving_->exchange(true)) {
     return Status(Code::kBusy, "another snapshot is being received");
   }
+  parts_.on_feature_level(header->feature_level);
   Result<plugin::Restore> opened = parts_.state->restore();
   if (!opened) {
     *receiving_ = false;

@@ -27,6 +27,8 @@ class SnapshotStreams : public SnapshotPort {
     ApplyThread* apply = nullptr;
     LogThread* log = nullptr;
     std::function<wire::ClusterId()> cluster;
+    // Gets the feature level of an incoming snapshot, or 0, before it is staged.
+    std::function<void(uint32_t)> on_feature_level;
     FatalFn fatal;  // called if the local state cannot be read
     raft::NodeId self;
     uint32_t chunk_timeout_ms = 30'000;

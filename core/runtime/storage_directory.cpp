@@ -1,5 +1,6 @@
 #include "runtime/storage_directory.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <optional>
@@ -72,6 +73,7 @@ Result<StorageDirectory> StorageDirectory::claim(const std::string& path, Storag
   if (!error) dir.path_ = std::filesystem::weakly_canonical(dir.path_, error);
   if (error) return Status(Code::kIo, fmt::format("cannot resolve {}: {}", path, error.message()));
   dir.owner_ = std::move(owner);
+  dir.format_ = dir.owner_.format.current;
   const Status missing(Code::kNotFound,
                        fmt::format("no {} instance in {}", dir.owner_.interface_id, dir.path_));
   if (!may_create && ::access(dir.path_.c_str(), F_OK) != 0 && errno == ENOENT) return missing;
@@ -107,11 +109,12 @@ Status StorageDirectory::adopt(const std::string& engine, const std::string& int
             fmt::format("{} holds the {} of {}, not the {} of {}", path_, interface_id,
                         plugin_id_of(engine), owner_.interface_id, owner_.plugin_id)};
   }
-  if (format > owner_.format.current) {
+  const uint32_t newest = std::max(format_, owner_.next_format);
+  if (format > newest) {
     return {Code::kIncompatible,
             fmt::format("{} has format {}, but this plugin supports only up to {}: upgrade the "
                         "plugin",
-                        path_, format, owner_.format.current)};
+                        path_, format, newest)};
   }
   if (format < owner_.format.oldest) {
     return {Code::kIncompatible,
@@ -120,7 +123,8 @@ Status StorageDirectory::adopt(const std::string& engine, const std::string& int
                         path_, format, owner_.format.oldest)};
   }
   // The long name makes a version that wrote the short one refuse the directory.
-  is_outdated_ = format != owner_.format.current || engine != owner_.plugin_id;
+  is_outdated_ = format < format_ || engine != owner_.plugin_id;
+  format_ = std::max(format_, format);
   return Status();
 }
 
@@ -142,17 +146,24 @@ Status StorageDirectory::begin_creation(bool was_begun) {
     if (!error) fs::remove_all(file, error);
   }
   if (error) return {Code::kIo, fmt::format("cannot empty {}: {}", path_, error.message())};
-  return write_marker();
+  return write_marker(format_);
 }
 
 Status StorageDirectory::finish_open() {
   if (!is_new_ && !is_outdated_) return Status();
   is_new_ = is_outdated_ = false;
-  return write_marker();
+  return write_marker(format_);
 }
 
-Status StorageDirectory::write_marker() const {
-  const StorageMarker marker{owner_.plugin_id, owner_.interface_id, owner_.format.current, is_new_};
+Status StorageDirectory::allow_next_format() {
+  if (has_next_format()) return Status();
+  if (Status s = write_marker(owner_.next_format); !s.ok()) return s;
+  format_ = owner_.next_format;
+  return Status();
+}
+
+Status StorageDirectory::write_marker(uint32_t format) const {
+  const StorageMarker marker{owner_.plugin_id, owner_.interface_id, format, is_new_};
   return write_durable_file(path_, KVS_STORAGE_MARKER, marker.text());
 }
 

@@ -17,6 +17,7 @@ struct StorageOwner {
   std::string plugin_id;
   std::string interface_id;
   kvs_storage_format format{};
+  uint32_t next_format = 0;  // see kvs_state_api
 };
 
 // Lifecycle: call claim(), and open the plugin's instance with KVS_STORAGE_CREATE if is_new(). Then
@@ -38,17 +39,22 @@ class StorageDirectory {
   // The absolute path, without symbolic links, "." or "..".
   const std::string& path() const { return path_; }
   bool is_new() const { return is_new_; }
-  // Records that the instance exists, and that it has the plugin's current format.
+  // Records that the instance exists, and that it has at least the plugin's current format.
   Status finish_open();
+  // True if the marker allows the plugin's next format.
+  bool has_next_format() const { return format_ >= owner_.next_format; }
+  // Raises the marker to that format.  Call it after finish_open().
+  Status allow_next_format();
 
  private:
   Status lock();
   Status adopt(const std::string& engine, const std::string& interface_id, uint32_t format);
   Status begin_creation(bool was_begun);
-  Status write_marker() const;
+  Status write_marker(uint32_t format) const;
 
   std::string path_;
   StorageOwner owner_;
+  uint32_t format_ = 0;  // of the marker after finish_open()
   bool is_new_ = false;
   bool is_outdated_ = false;
   std::unique_ptr<File> lock_;

@@ -3,6 +3,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "base/log.hpp"
+#include "plugin/state_features.hpp"
 #include "runtime/auth/auth_startup.hpp"
 #include "runtime/damage_mark.hpp"
 #include "runtime/startup_checks.hpp"
@@ -14,8 +16,11 @@ template <typename Table>
 Status claim_store(const std::string& path, const PluginUse& use, bool may_create,
                    StorageDirectory* dir) {
   const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
-  Result<StorageDirectory> claimed = StorageDirectory::claim(
-      path, {use.id, interface_id, static_cast<const Table*>(use.table)->format}, may_create);
+  const auto* table = static_cast<const Table*>(use.table);
+  StorageOwner owner{use.id, interface_id, table->format};
+  if constexpr (std::is_same_v<Table, kvs_state_api>)
+    owner.next_format = plugin::next_format(table);
+  Result<StorageDirectory> claimed = StorageDirectory::claim(path, std::move(owner), may_create);
   if (claimed) *dir = std::move(*claimed);
   return claimed.status();
 }
@@ -59,7 +64,20 @@ Status StoreOpener::open(const ServerOptions& options, const KeyringFile& keys,
   Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir_, log);
   if (!s.ok()) return store_failed(options, "log", options.log, s);
   s = open_store<kvs_state_api>(options, options.state, keys, &state_dir_, state);
-  return s.ok() ? s : store_failed(options, "state", options.state, s);
+  if (!s.ok()) return store_failed(options, "state", options.state, s);
+  if (state_dir_.has_next_format()) state->upgrade();
+  return Status();
+}
+
+void StoreOpener::upgrade_state(uint32_t feature_level, plugin::StateStore* state) {
+  if (feature_level < kv::kFeatureLevelMax) return;
+  std::call_once(upgraded_, [&] {
+    if (state_dir_.has_next_format()) return;
+    const Status marked = state_dir_.allow_next_format();
+    if (marked.ok()) return state->upgrade();
+    KVS_LOG(kWarn, "server", "the state keeps its older format until the next start: {}",
+            marked.message());
+  });
 }
 
 }  // namespace kvstore::node::runtime

@@ -2,6 +2,8 @@
 // checked before an engine changes a file.
 #pragma once
 
+#include <mutex>
+
 #include "base/status.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
@@ -20,9 +22,13 @@ class StoreOpener {
   Status claim(const ServerOptions& options, bool is_fresh, bool restores);
   Status open(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log,
               plugin::StateStore* state);
+  // Lets the state use its plugin's next format, if no earlier release supports a cluster of this
+  // feature level.  A failure is only logged, because the older format works too.  [any-thread]
+  void upgrade_state(uint32_t feature_level, plugin::StateStore* state);
 
  private:
   StorageDirectory log_dir_, state_dir_;
+  std::once_flag upgraded_;
 };
 
 }  // namespace kvstore::node::runtime

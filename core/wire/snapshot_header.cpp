@@ -12,7 +12,8 @@ namespace {
 
 constexpr Bytes kHeaderMagic = "KVSI";
 constexpr uint8_t kWithConfiguration = 1;
-constexpr uint8_t kFormatMax = 2;
+constexpr uint8_t kWithLevel = 3;
+constexpr uint8_t kFormatMax = 3;
 
 Status corrupt_header(std::string what) {
   return Status(Code::kCorrupt, "snapshot header: " + what);
@@ -34,6 +35,7 @@ Result<std::string> encode_snapshot_header(const SnapshotHeader& header) {
   e.u64(header.meta.last.term.value);
   e.u64(header.meta.last.index.value);
   if (header.format == kWithConfiguration) e.bytes(header.meta.configuration.encode());
+  if (header.format == kWithLevel) e.u32(header.feature_level);
   append_checksum(&out);
   if (out.size() <= SnapshotHeader::kBytesMax) return out;
   return Status(
@@ -62,6 +64,7 @@ Result<SnapshotHeader> decode_snapshot_header(Bytes bytes) {
   header.meta.last.index.value = d.u64();
   const bool complete = header.format == kWithConfiguration;
   Bytes encoded = complete ? d.bytes() : Bytes();
+  if (header.format == kWithLevel) header.feature_level = d.u32();
   if (!d.ok()) return corrupt_header("malformed or truncated");
   if (!d.done()) return corrupt_header("trailing bytes");
   if (header.from == 0) return corrupt_header("node id 0");

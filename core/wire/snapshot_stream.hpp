@@ -28,6 +28,7 @@ struct SnapshotHeader {
   uint64_t from = 0;
   std::array<uint8_t, 16> cluster{};
   raft::SnapshotMeta meta;
+  uint32_t feature_level = 0;  // of the state; only in format 3
 
   // The configuration to pass to write_snapshot(); empty for format 1.
   std::string stream_configuration() const;

@@ -61,6 +61,7 @@ struct Plugin {
   const kvs_state_api* state = nullptr;
   const kvs_transport_api* transport = nullptr;
   const kvs_api_api* api = nullptr;
+  bool upgrades = true;  // each state gets upgrade(); false with --before-upgrade
 };
 
 // The threads and file descriptors of this process.

@@ -70,6 +70,7 @@ void declare(CLI::App& app, Arguments& a) {
   group = "The plugin";
   option("--config", a.config, "JSON", "Its \"options\" object (default: {})");
   flag("--memory", a.memory, "It keeps no data in files: omit the cases that need them");
+  flag("--before-upgrade", a.before_upgrade, "Check a state's current format, not its next_format");
 
   group = "Cases";
   flag("--list", a.list, "Print the name, level and sentence of each selected case");
@@ -108,6 +109,7 @@ std::string conflict(const Arguments& a) {
   }
   if (a.plugin.empty() && !a.list) return "PLUGIN is missing: name the plugin's .so file";
   if (a.memory && a.kind != "log" && a.kind != "state") return "--memory needs KIND log or state";
+  if (a.before_upgrade && a.kind != "state") return "--before-upgrade needs KIND state";
   if (!(a.put_command + a.get_command + a.watch_command).empty() && a.kind != "api") {
     return "--put-command, --get-command and --watch-command need KIND api";
   }
@@ -122,6 +124,7 @@ std::vector<std::string> Arguments::subject() const {
   std::vector<std::string> words = {kind, plugin};
   if (config != "{}") words.insert(words.end(), {"--config", config});
   if (memory) words.emplace_back("--memory");
+  if (before_upgrade) words.emplace_back("--before-upgrade");
   if (!put_command.empty()) words.insert(words.end(), {"--put-command", put_command});
   if (!get_command.empty()) words.insert(words.end(), {"--get-command", get_command});
   if (!watch_command.empty()) words.insert(words.end(), {"--watch-command", watch_command});

@@ -18,6 +18,7 @@ struct Arguments {
   std::string plugin;
   std::string config = "{}";
   bool memory = false;
+  bool before_upgrade = false;
   std::string put_command, get_command, watch_command;
 
   bool list = false;

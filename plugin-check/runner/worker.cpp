@@ -77,6 +77,7 @@ Context make_context(const Arguments& a, const std::string& dir, host::Loader& l
   c.dir = dir;
   c.seed = a.seed;
   c.persists = !a.memory;
+  c.plugin.upgrades = !a.before_upgrade;
   c.put_command = a.put_command;
   c.get_command = a.get_command;
   c.watch_command = a.watch_command;

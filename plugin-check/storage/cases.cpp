@@ -22,6 +22,7 @@ void add_fault_cases(Suite& suite);
 void add_full_disk_cases(Suite& suite);
 void add_damage_cases(Suite& suite);
 void add_space_cases(Suite& suite);
+void add_value_cases(Suite& suite);
 void add_perf_cases(Suite& suite);
 
 void add_storage_cases(Suite& suite) {
@@ -41,6 +42,7 @@ void add_storage_cases(Suite& suite) {
   add_full_disk_cases(suite);
   add_damage_cases(suite);
   add_space_cases(suite);
+  add_value_cases(suite);
   add_perf_cases(suite);
 }
 

@@ -207,7 +207,9 @@ void state_unreadable(Context& c) {
   state.driver.reopen();
   expect_ok("view_get", read_all(state.driver, 1));
   for (const std::string& file : data_files(state.driver.dir())) {
-    if (!is_shared_memory(file)) fs::resize_file(file, 4096);
+    std::error_code error;  // a compaction may have removed the file
+    if (!is_shared_memory(file)) fs::resize_file(file, 4096, error);
+    KIT_REQUIRE(!error || !fs::exists(file), "cannot truncate " + file + ": " + error.message());
   }
   expect_status("view_get, after the files were truncated,", read_all(state.driver, kKeys),
                 KVS_E_CORRUPT);

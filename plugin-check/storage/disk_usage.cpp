@@ -34,15 +34,20 @@ uint64_t bytes_below(const std::string& dir) {
   return bytes;
 }
 
-void expect_shrinks(const std::string& dir, uint64_t bytes_max) {
-  constexpr int kIdleTicksMax = 100 * kSanitizerOverhead;
+uint64_t wait_until_smaller(const std::string& dir, uint64_t bytes_max, int idle_seconds) {
   uint64_t left = bytes_below(dir);
-  for (int idle = 0; left > bytes_max; idle += others_are_working() ? 0 : 1) {
-    KIT_REQUIRE(idle < kIdleTicksMax, "the files still have " + show(left) +
-                                          " bytes, expected at most " + show(bytes_max));
+  for (int idle = 0; left > bytes_max && idle < 10 * idle_seconds * kSanitizerOverhead;
+       idle += others_are_working() ? 0 : 1) {
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     left = bytes_below(dir);
   }
+  return left;
+}
+
+void expect_shrinks(const std::string& dir, uint64_t bytes_max) {
+  const uint64_t left = wait_until_smaller(dir, bytes_max, 10);
+  KIT_REQUIRE(left <= bytes_max,
+              "the files still have " + show(left) + " bytes, expected at most " + show(bytes_max));
 }
 
 }  // namespace kvstore::check

@@ -13,4 +13,7 @@ uint64_t bytes_below(const std::string& dir);
 // once the plugin has been idle for a few seconds.
 void expect_shrinks(const std::string& dir, uint64_t bytes_max);
 
+// Waits in the same way, but only until the plugin has been idle that long.  Returns the size.
+uint64_t wait_until_smaller(const std::string& dir, uint64_t bytes_max, int idle_seconds = 2);
+
 }  // namespace kvstore::check

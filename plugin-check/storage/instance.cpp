@@ -60,7 +60,11 @@ kvs_status open_log(const Plugin& plugin, const std::string& dir, const std::str
 
 kvs_status open_state(const Plugin& plugin, const std::string& dir, const std::string& config,
                       uint32_t flags, kvs_state** out, std::string* message) {
-  return open_instance(*plugin.state, OpenOptions(dir, config, flags), out, message);
+  const kvs_status status =
+      open_instance(*plugin.state, OpenOptions(dir, config, flags), out, message);
+  if (status == KVS_OK && plugin.upgrades && KVS_HAS(plugin.state, upgrade))
+    plugin.state->upgrade(*out);
+  return status;
 }
 
 kvs_status try_open(const Context& c, const std::string& dir, uint32_t flags,

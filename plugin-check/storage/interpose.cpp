@@ -40,7 +40,7 @@ struct FaultPlan {
 };
 
 std::atomic<uint64_t> sync_calls{0};
-std::atomic<bool> disk_is_full{false};
+std::atomic<uint64_t> free_bytes_max{UINT64_MAX};
 std::atomic<int> fast_syncs{0};
 std::atomic<bool> watching{false};  // a Fault or an Observer exists
 thread_local int exclusive_depth = 0;
@@ -202,7 +202,8 @@ ssize_t do_read(int fd, Call&& call) {
 
 template <typename Space>
 int report_space(int result, Space* out) {
-  if (result == 0 && disk_is_full) out->f_bavail = 0;
+  if (result == 0 && out->f_frsize != 0)
+    out->f_bavail = std::min<uint64_t>(out->f_bavail, free_bytes_max / out->f_frsize);
   return result;
 }
 
@@ -253,12 +254,12 @@ uint64_t Fault::hits() const {
   return fault_plan->hits;
 }
 
-FullDisk::FullDisk() {
-  disk_is_full = true;
+FullDisk::FullDisk(uint64_t free_bytes) {
+  free_bytes_max = free_bytes;
 }
 
 FullDisk::~FullDisk() {
-  disk_is_full = false;
+  free_bytes_max = UINT64_MAX;
 }
 
 FastSyncs::FastSyncs() {

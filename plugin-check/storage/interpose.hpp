@@ -37,9 +37,9 @@ class Fault {
   uint64_t hits() const;
 };
 
-// While this object exists, statvfs reports no free space.
+// While this object exists, statvfs reports at most `free_bytes`.
 struct FullDisk {
-  FullDisk();
+  explicit FullDisk(uint64_t free_bytes = 0);
   FullDisk(const FullDisk&) = delete;
   FullDisk& operator=(const FullDisk&) = delete;
   ~FullDisk();

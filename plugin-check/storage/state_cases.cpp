@@ -170,7 +170,8 @@ void unknown_batch_flag(Context& c) {
 void unknown_kind_is_refused(Context& c) {
   MirroredState state(c);
   state.write({put("a", "1")});
-  for (uint32_t kind : {0u, 4u, 99u, 0x101u, 0x10001u, 0x80000001u}) {
+  for (uint32_t kind :
+       {0u, has_heads(state.driver.api()) ? 5u : 4u, 99u, 0x101u, 0x10001u, 0x80000001u}) {
     const Step step("the second operation has the unknown kind " + show_flags(kind));
     Batch batch{{put("b", "2"), {kind, 0, "c", "3"}}, {1, 2}, "", false};
     state.refuse(batch, KVS_E_UNSUPPORTED);

@@ -34,6 +34,34 @@ kvs_status collect_found(void* ctx, uint32_t i, uint32_t found, const kvs_slice*
   }
 }
 
+// Returns "" if `head` fits the value, and otherwise what is wrong.
+std::string head_mismatch(const kvs_head* head, const std::optional<std::string_view>& value) {
+  if (head == nullptr || !value) return (head == nullptr) == !value ? "" : "wrong existence";
+  if (head->value_bytes != value->size())
+    return "value_bytes is " + show(head->value_bytes) + ", expected " + show(value->size());
+  return value->starts_with(sdk::view(head->bytes)) ? "" : "the bytes are no prefix of the value";
+}
+
+void expect_heads(const kvs_state_api& api, kvs_state* state, uint32_t table,
+                  const std::vector<kvs_slice>& keys,
+                  const std::vector<std::optional<std::string>>& values) {
+  struct Progress {
+    const std::vector<std::optional<std::string>>& values;
+    size_t next = 0;
+    std::string wrong = {};
+  } progress{values};
+  const kvs_head_sink compare = [](void* ctx, uint32_t i, const kvs_head* head) noexcept {
+    auto& p = *static_cast<Progress*>(ctx);
+    const bool is_next = i == p.next++ && i < p.values.size();
+    if (p.wrong.empty()) p.wrong = is_next ? head_mismatch(head, p.values[i]) : "wrong order";
+    return kvs_status{KVS_OK};
+  };
+  expect_call("get_heads", KVS_OK, api.get_heads, state, table, keys.data(),
+              static_cast<uint32_t>(keys.size()), compare, &progress);
+  KIT_REQUIRE(progress.wrong.empty(), "get_heads differs from get_many: " + progress.wrong);
+  KIT_REQUIRE(progress.next == keys.size(), "get_heads did not call the sink once for each key");
+}
+
 std::string describe(const Batch& batch) {
   return "write of " + show(batch.ops.size()) + " operations at " + show(batch.at);
 }
@@ -143,6 +171,7 @@ StateModel ViewDriver::contents() {
                       ", compared with a forward one");
       expect_pairs(backward, {pairs.rbegin(), pairs.rend()});
     }
+    if (has_heads(api_)) IterDriver(api_, view_, {.table = table}).expect_heads(pairs);
     for (size_t i = 0; i < pairs.size(); i += 1 + pairs.size() / 50) {
       expect_get(pairs[i].first, pairs[i].second, table);
     }
@@ -204,6 +233,25 @@ Pairs IterDriver::rest() {
   return out;
 }
 
+void IterDriver::expect_heads(const Pairs& pairs) {
+  std::vector<kvs_head> heads(scan_.cap);
+  uint32_t n = 0;
+  for (auto pair = pairs.begin(); pair != pairs.end();) {
+    expect_call("iter_next_heads", KVS_OK, api_.iter_next_heads, iter_, heads.data(), scan_.cap,
+                scan_.bytes_max, &n);
+    KIT_REQUIRE(n >= 1 && n <= scan_.cap && n <= pairs.end() - pair,
+                "iter_next_heads returned OK with " + show(n) + " heads");
+    for (uint32_t i = 0; i < n; ++i, ++pair) {
+      const bool is_same_key = sdk::view(heads[i].key) == pair->first;
+      const std::string wrong = is_same_key ? head_mismatch(&heads[i], pair->second) : "other key";
+      KIT_REQUIRE(wrong.empty(),
+                  "iter_next_heads differs from iter_next at " + show(pair->first) + ": " + wrong);
+    }
+  }
+  expect_call("iter_next_heads at the end", KVS_E_END, api_.iter_next_heads, iter_, heads.data(),
+              scan_.cap, scan_.bytes_max, &n);
+}
+
 // ---- state
 
 StateDriver::StateDriver(Context& context, const std::string& dir, uint32_t flags)
@@ -240,6 +288,9 @@ kvs_status StateDriver::write(const Batch& batch, std::string* message) {
   std::vector<kvs_kv_op> ops;
   for (const Op& op : batch.ops) {
     ops.push_back({op.kind, op.table, sdk::slice(op.key), sdk::slice(op.value)});
+    if (!op.suffix || !has_heads(*api_)) continue;
+    ops.back().value.len -= op.suffix->bytes;
+    ops.push_back({KVS_KV_APPEND_STORED, op.suffix->table, sdk::slice(op.suffix->key), {}});
   }
   kvs_applied applied{};
   applied.struct_size = sizeof applied;
@@ -287,6 +338,7 @@ std::vector<std::optional<std::string>> StateDriver::get_many(const std::vector<
   KIT_REQUIRE(
       status == KVS_OK && out.size() == keys.size(),
       "get_many of " + show(keys.size()) + " keys did not call the sink once for each, in order");
+  if (has_heads(*api_)) expect_heads(*api_, state_, table, slices, out);
   return out;
 }
 

@@ -36,6 +36,11 @@ void expect_pairs(const Pairs& found, const Pairs& expected);
 void expect_value(const std::string& call, const std::optional<std::string>& found,
                   const std::optional<std::string>& expected);
 
+// True if the plugin has the functions for heads, and so accepts APPEND_STORED.
+inline bool has_heads(const kvs_state_api& api) {
+  return KVS_HAS(&api, get_heads) && KVS_HAS(&api, iter_next_heads);
+}
+
 class StateDriver;
 
 // A view that is closed on destruction.
@@ -56,7 +61,7 @@ class ViewDriver {
                   uint32_t table = 0);
   void expect_scan(const StateModel& model, const Scan& scan);
   void expect_contents(const StateModel& model);
-  // Returns all pairs. Fails the case if forward scans, reverse scans and gets disagree.
+  // Returns all pairs. Fails the case if forward scans, reverse scans, heads and gets disagree.
   StateModel contents();
 
  private:
@@ -76,6 +81,8 @@ class IterDriver {
   bool next(Pairs* out);
   void seek(const std::string& key);
   Pairs rest();
+  // Requires iter_next_heads to deliver the heads of exactly these pairs.
+  void expect_heads(const Pairs& pairs);
 
  private:
   const kvs_state_api& api_;

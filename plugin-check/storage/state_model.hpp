@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,14 @@ struct Op {
   uint32_t table = 0;
   std::string key;
   std::string value;
+  // Says that the last bytes of a put's value are the value of another key.  A plugin that has
+  // APPEND_STORED gets that instead of the bytes.
+  struct Suffix {
+    uint32_t table;
+    std::string key;
+    size_t bytes;
+  };
+  std::optional<Suffix> suffix = {};
 };
 inline Op put(std::string key, std::string value, uint32_t table = 0) {
   return {KVS_KV_PUT, table, std::move(key), std::move(value)};

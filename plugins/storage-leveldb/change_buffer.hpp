@@ -46,7 +46,7 @@ class ChangeBuffer {
     *counter_ += bytes_;
   }
 
-  // Copies the operations.  `sequence` must increase with every call.
+  // Copies the operations.  `sequence` must not decrease.
   void add(std::span<const kvs_kv_op> ops, uint64_t sequence);
   // Only the writer may call these two.
   uint64_t bytes() const { return bytes_; }

@@ -58,6 +58,8 @@ class Database {
   ~Database();
 
   void write(WriteBatch* batch, bool sync);
+  // Reports values that earlier writes have replaced.
+  void on_obsolete(const Written& values) { reclaimer_->on_write(values); }
   // Until the next sync(), writes bypass the write-ahead file and cannot be synced individually.
   // A crash still leaves a prefix of the writes, because LevelDB stores whole memtables in order.
   void skip_wal();
@@ -70,6 +72,10 @@ class Database {
   std::unique_ptr<leveldb::Iterator> iterate(const Snapshot* snapshot);
   // See SafeEnv.
   void wait_for_space(bool on) { env_.wait_for_space(on); }
+  const std::atomic<bool>* waits_for_space() const { return env_.waits_for_space(); }
+  const std::string& dir() const { return dir_; }
+  // The block cache.  LevelDB's own keys in it have 16 bytes.
+  leveldb::Cache& cache() { return *cache_; }
   const SpaceBudget& space() const { return *space_; }
   leveldb::DB& raw() { return *db_; }
   // Returns a numeric LevelDB property, or 0 if the property is unknown.
@@ -88,6 +94,7 @@ class Database {
     sdk::Host host_;
   };
 
+  const std::string dir_;
   // Order matters: the database must be destroyed before the objects that it uses.
   SafeEnv env_;
   HostLogger logger_;

@@ -58,6 +58,7 @@ class SafeEnv : public leveldb::EnvWrapper {
   // Sets whether writes block while the disk is full (the default).  Turn this off to close the
   // database, and during a restore, because the live database may need the space.
   void wait_for_space(bool on) { waits_ = on; }
+  const std::atomic<bool>* waits_for_space() const { return &waits_; }
   // While this is on, appends to write-ahead files are discarded.  See Database::skip_wal().
   void skip_wal(bool on) { skips_wal_ = on; }
   bool skips_wal() const { return skips_wal_; }

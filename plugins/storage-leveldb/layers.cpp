@@ -7,8 +7,58 @@
 #include "state_format.hpp"
 
 namespace kvstore::storage_leveldb {
+namespace {
+
+// For a larger body, the system call matters little beside the copy.
+constexpr uint32_t kCachedBodyBytesMax = 1024;
+// The memory of a cache entry apart from the body.
+constexpr size_t kCachedBodyOverheadBytes = 160;
+
+// Like values.read(), but keeps small bodies in the cache.
+void read_cached(const ValueList& values, leveldb::Cache& cache, const Reference& reference,
+                 char* out) {
+  if (reference.body_bytes == 0 || reference.body_bytes > kCachedBodyBytesMax)
+    return values.read(reference, out);
+  char position[12];
+  put_be(position, reference.file);
+  put_be(position + 8, reference.offset);
+  const leveldb::Slice key(position, sizeof position);
+  char* const body = out + reference.head.copy(out, reference.head.size());
+  leveldb::Cache::Handle* entry = cache.Lookup(key);
+  if (entry != nullptr) {
+    static_cast<const std::string*>(cache.Value(entry))->copy(body, reference.body_bytes);
+  } else {
+    values.read(reference, out);
+    entry = cache.Insert(
+        key, new std::string(body, reference.body_bytes),
+        reference.body_bytes + kCachedBodyOverheadBytes,
+        [](const leveldb::Slice&, void* cached) { delete static_cast<std::string*>(cached); });
+  }
+  cache.Release(entry);
+}
+
+}  // namespace
 
 ChangeBuffer::Value Layers::get(uint32_t table, std::string_view key, std::string* scratch) const {
+  return resolve(get_stored(table, key, scratch), scratch);
+}
+
+ChangeBuffer::Value Layers::resolve(ChangeBuffer::Value stored, std::string* scratch) const {
+  const std::optional<Reference> reference = stored ? values->parse(*stored) : std::nullopt;
+  if (!reference) return stored;
+  std::string value(reference->value_bytes(), '\0');
+  read_cached(*values, db->cache(), *reference, value.data());
+  return *scratch = std::move(value);
+}
+
+sdk::Head Layers::head_of(std::string_view stored) const {
+  const std::optional<Reference> reference = values->parse(stored);
+  return reference ? sdk::Head{reference->head, reference->value_bytes()}
+                   : sdk::Head{stored, stored.size()};
+}
+
+ChangeBuffer::Value Layers::get_stored(uint32_t table, std::string_view key,
+                                       std::string* scratch) const {
   ChangeBuffer::Value value;
   if (active->find(table, key, sequence, &value)) return value;
   if (previous->find(table, key, sequence, &value)) return value;

@@ -12,6 +12,7 @@
 
 #include "change_buffer.hpp"
 #include "database.hpp"
+#include "value_files.hpp"
 
 namespace kvstore::storage_leveldb {
 
@@ -19,6 +20,12 @@ namespace kvstore::storage_leveldb {
 struct Layers {
   // Returns the key's value, which is valid as long as this object and `scratch`.
   ChangeBuffer::Value get(uint32_t table, std::string_view key, std::string* scratch) const;
+  // Like get(), but returns the reference of a value that is in a value file.
+  ChangeBuffer::Value get_stored(uint32_t table, std::string_view key, std::string* scratch) const;
+  // Returns the value that `stored` stands for.  It may point into `scratch`.
+  ChangeBuffer::Value resolve(ChangeBuffer::Value stored, std::string* scratch) const;
+  // Returns the part of a value that needs no value file.  It points into `stored`.
+  sdk::Head head_of(std::string_view stored) const;
 
   uint64_t sequence = 0;  // counts the batches since the state was opened
   kvs_log_id applied{};
@@ -30,9 +37,10 @@ struct Layers {
   // Has everything that is older than `previous`, and may have `previous` too.  It must be released
   // before `db`.
   std::shared_ptr<const Snapshot> snapshot;
+  std::shared_ptr<const ValueList> values;
 };
 
-// Iterates in one direction over the pairs of one table.  Must not outlive the layers.
+// Iterates in one direction over the stored pairs of one table.  Must not outlive the layers.
 class MergingIterator {
  public:
   // Starts at the first pair within the bounds of `options`.

@@ -17,7 +17,7 @@ const char kConfigSchema[] = R"json({
     "block_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 68719476736,
       "x-defaults": {"log": 8388608, "state": 67108864},
-      "description": "Size of the block cache."
+      "description": "Size of the block cache. The state also caches the keys that it writes, in half this size."
     },
     "max_file_bytes": {
       "type": "integer", "minimum": 1048576, "maximum": 1073741824, "default": 8388608,
@@ -37,7 +37,7 @@ const char kConfigSchema[] = R"json({
     },
     "compression": {
       "enum": ["none", "snappy"], "x-defaults": {"log": "none", "state": "snappy"},
-      "description": "Compression of table blocks."
+      "description": "Compression of table blocks and of large values."
     }
   }
 })json";

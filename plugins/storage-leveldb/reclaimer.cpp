@@ -79,6 +79,7 @@ void Reclaimer::run() {
     {
       std::lock_guard lock(mutex_);
       std::swap(deletions, written_.deletions);
+      written_.obsolete_bytes = 0;
       ranges.swap(written_.deleted);
     }
     const std::chrono::nanoseconds before = processor_time();
@@ -98,9 +99,9 @@ bool Reclaimer::due(uint64_t stored_bytes) {
     written_.deleted = {{std::string(1, '\0'), kLastKey}};
     return true;
   }
-  // Assume that deleted pairs have the average size.
+  // Assume that deleted pairs have the average size, unless they are known to be larger.
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
-  const uint64_t garbage = written_.deletions * average;
+  const uint64_t garbage = std::max(written_.deletions * average, written_.obsolete_bytes);
   if (written_.deletions >= kDeletionsMax && Clock::now() >= rests_until_) return true;
   // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
   if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;

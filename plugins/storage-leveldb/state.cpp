@@ -30,7 +30,7 @@ State::State(const sdk::StorageOptions& options)
       options_(parse_options(options.config_json, Role::kState)),
       generations_(options.dir, "leveldb"),
       latch_(options.latch),
-      write_back_(options_.write_buffer_bytes / 2, &options.latch) {
+      write_back_(options_.write_buffer_bytes / 2, options_.block_cache_bytes / 2, &options.latch) {
   const bool create = options.create;
   const uint64_t number = generations_.current();
   if (number == 0 && !create) throw corrupt("CURRENT is missing in " + options.dir);
@@ -48,29 +48,26 @@ State::State(const sdk::StorageOptions& options)
   finish_interrupted_write(db);
   std::string meta;
   db.get(kMetaKey, nullptr, &meta);
-  attach(current_, applied_of(db), std::move(meta));
+  const kvs_log_id applied = applied_of(db);
+  std::string key, list;
+  db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list);
+  current_->values().open(list);
+  attach(current_, applied, std::move(meta));
+  collector_.emplace(&write_back_, &options.latch);
 }
 
 void State::attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied,
                    std::string meta) {
-  write_back_.attach({generation, &generation->db()}, applied, std::move(meta));
+  write_back_.attach({generation, &generation->db()}, &generation->values(), applied,
+                     std::move(meta));
   generation_number_ = generation->dir().number();
   current_ = std::move(generation);
 }
 
 void State::write(const sdk::Batch& batch) {
+  collector_->make_room(batch);
   write_back_.write(batch);
   if (batch.sync) write_back_.sync();
-}
-
-kvs_status State::get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out) {
-  const Layers layers = write_back_.current();
-  std::string scratch;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const kvs_status status = out(i, layers.get(table, sdk::view(keys[i]), &scratch));
-    if (status != KVS_OK) return status;
-  }
-  return KVS_OK;
 }
 
 std::string State::stats() {
@@ -89,6 +86,9 @@ std::string State::stats() {
                         {"generation", generation_number_.load()},
                         {"table_files", files},
                         {"table_bytes", bytes},
+                        {"value_files", layers.values->files.size()},
+                        {"value_file_bytes", layers.values->bytes()},
+                        {"moved_value_bytes", collector_->moved_bytes()},
                         {"memory_bytes", db.property("leveldb.approximate-memory-usage")},
                         {"failed", latch_.is_set()}}
       .dump();
@@ -104,6 +104,9 @@ void State::commit(std::shared_ptr<Generation> next, const sdk::Applied& applied
   batch.put(to_leveldb(kAppliedKey), encode_applied(applied.at));
   if (!applied.meta.empty()) batch.put(to_leveldb(kMetaKey), applied.meta);
   next->db().wait_for_space(true);
+  std::string key;
+  const std::string list = next->values().list()->sync();
+  if (!list.empty()) batch.put(to_leveldb(table_key(kOwnTable, kValueListKey, &key)), list);
   next->db().write(&batch, true);
   // Keep this generation even if the update of CURRENT fails: it may have taken effect.
   next->dir().keep();
@@ -115,13 +118,25 @@ void State::commit(std::shared_ptr<Generation> next, const sdk::Applied& applied
 // ---- views
 
 kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
-  const ChangeBuffer::Value value = layers_.get(table, key, &scratch_);
+  std::string scratch;  // not a member, because an idle view would keep its largest value
+  const ChangeBuffer::Value value = layers_.get(table, key, &scratch);
   return value ? out(*value) : KVS_E_NOT_FOUND;
 }
 
 void Iter::fill(sdk::PairSink& out) {
-  while (it_.valid() && out.add(it_.key(), keys_only_ ? std::string_view() : it_.value()))
-    it_.next();
+  const ValueList& values = *layers_.values;
+  for (; it_.valid(); it_.next()) {
+    const std::optional<Reference> reference = values.parse(it_.value());
+    const auto read = [&](char* value) { values.read(*reference, value); };
+    const bool fits = reference ? out.add_read(it_.key(), reference->value_bytes(), read)
+                                : out.add(it_.key(), it_.value());
+    if (!fits) break;
+  }
+  it_.check_status();
+}
+
+void Iter::fill_heads(sdk::PairSink& out) {
+  while (it_.valid() && out.add_head(it_.key(), layers_.head_of(it_.value()))) it_.next();
   it_.check_status();
 }
 
@@ -130,13 +145,14 @@ void Iter::fill(sdk::PairSink& out) {
 void Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
   for (const kvs_pair& pair : pairs) {
     batch_.put(to_leveldb(table_key(table, sdk::view(pair.key), &key_)),
-               to_leveldb(sdk::view(pair.value)));
+               to_leveldb(next_->values().add(sdk::view(pair.value), state_.is_upgraded())));
     if (batch_.bytes() < kChunkBytes) continue;
     next_->db().write(&batch_, false);
     batch_.clear();
   }
   // Write in every call, so that a full disk is reported here and not by restore_commit.  The host
   // can abandon a restore, but cannot continue with a failed state.
+  next_->values().write();
   next_->db().write(&batch_, false);
   batch_.clear();
   // Also finish background work now if it might not fit. It needs two memory tables and one merge.

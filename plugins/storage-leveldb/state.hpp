@@ -4,12 +4,14 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include <kvstore/sdk/generations.hpp>
 #include <kvstore/sdk/state_table.hpp>
 
 #include "database.hpp"
+#include "value_collector.hpp"
 #include "write_back.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -20,14 +22,18 @@ class Generation {
  public:
   Generation(const kvs_host* host, sdk::GenerationDir dir, const Options& options, bool create,
              bool waits_for_space = true)
-      : dir_(std::move(dir)), db_(host, dir_.path(), options, create, waits_for_space) {}
+      : dir_(std::move(dir)),
+        db_(host, dir_.path(), options, create, waits_for_space),
+        values_(dir_.path(), options.compression, db_.waits_for_space()) {}
 
   sdk::GenerationDir& dir() { return dir_; }
   Database& db() { return db_; }
+  ValueWriter& values() { return values_; }
 
  private:
   sdk::GenerationDir dir_;
   Database db_;
+  ValueWriter values_;
 };
 
 // Concurrency: write(), get_many() and commit() on one thread.  Any thread may concurrently call
@@ -35,11 +41,21 @@ class Generation {
 // Errors: throws sdk::Error.  sdk::state_table() applies the failure latch.
 class State {
  public:
+  // The format with value files.
+  static constexpr uint32_t kNextFormat = 2;
+
   explicit State(const sdk::StorageOptions& options);
 
   void write(const sdk::Batch& batch);
   kvs_log_id sync() { return write_back_.sync(); }
-  kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
+  kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out) {
+    return write_back_.get_many(table, keys, out);
+  }
+  kvs_status get_heads(uint32_t table, std::span<const kvs_slice> keys, sdk::HeadSink out) {
+    return write_back_.get_heads(table, keys, out);
+  }
+  void upgrade() noexcept { write_back_.upgrade(); }
+  bool is_upgraded() const { return write_back_.is_upgraded(); }
   std::string stats();
   uint64_t disk_bytes_needed() const noexcept { return write_back_.disk_bytes_needed(); }
 
@@ -62,6 +78,7 @@ class State {
   std::atomic<uint64_t> generation_number_{0};
   std::shared_ptr<Generation> current_;  // only the writer uses it
   WriteBack write_back_;
+  std::optional<ValueCollector> collector_;
 };
 
 // A point-in-time view of the state.  Not thread-safe.
@@ -75,20 +92,19 @@ class View {
 
  private:
   const Layers layers_;
-  std::string scratch_;
 };
 
 // An iterator over a view.  Not thread-safe.
 class Iter {
  public:
-  Iter(View& view, const sdk::Range& range)
-      : keys_only_(range.keys_only), it_(view.layers(), range) {}
+  Iter(View& view, const sdk::Range& range) : layers_(view.layers()), it_(view.layers(), range) {}
 
   void fill(sdk::PairSink& out);
+  void fill_heads(sdk::PairSink& out);
   void seek(std::string_view key) { it_.seek(key); }
 
  private:
-  const bool keys_only_;
+  const Layers& layers_;
   MergingIterator it_;
 };
 

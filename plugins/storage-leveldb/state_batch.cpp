@@ -12,7 +12,8 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-// Passes each stored key in the range of `op` to `visit`.  Returns false as soon as `visit` does.
+// Passes each stored key in the range of `op` to `visit`, with the size of its value.  Returns
+// false as soon as `visit` does.
 template <typename Visit>
 bool for_each_key(Database& db, const kvs_kv_op& op, Visit visit) {
   std::string begin;
@@ -20,7 +21,7 @@ bool for_each_key(Database& db, const kvs_kv_op& op, Visit visit) {
   const std::string end = range_end(op.table, sdk::view(op.value));
   auto it = db.iterate(nullptr);
   for (it->Seek(begin); it->Valid() && it->key().compare(end) < 0; it->Next()) {
-    if (!visit(it->key())) return false;
+    if (!visit(it->key(), it->value().size())) return false;
   }
   check(it->status());
   return true;
@@ -51,8 +52,8 @@ bool is_in_any(std::span<const kvs_kv_op> ranges, const kvs_kv_op& op) {
 bool try_write(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& applied,
                std::string_view meta, bool has_redo_record) {
   WriteBatch batch;
-  const auto remove = [&](const leveldb::Slice& key) {
-    batch.remove(key);
+  const auto remove = [&](const leveldb::Slice& key, size_t value_bytes) {
+    batch.remove(key, value_bytes);
     if (batch.bytes() < kChunkBytes) return true;
     if (!has_redo_record) return false;
     db.write(&batch, false);

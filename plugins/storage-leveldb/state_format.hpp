@@ -4,6 +4,18 @@
 //   0x10 "A"                  applied mark: term, index (be64 each)
 //   0x10 "M"                  the core's meta blob
 //   0x10 "R"                  redo record: a large write in progress (state_batch.hpp)
+//   0x10 "V"                  the marker, then for each value file: number, synced size (be64 each)
+//
+// The value of a pair is stored as it is, or from format 2 as a reference to a value file:
+//
+//   marker(8 bytes) file(be64) offset, stored size, size, crc32c (be32 each) head
+//
+// The value is the head followed by the body at that position.  If the sizes differ, the body is
+// compressed.  The checksum covers the stored bytes.
+//
+// Format 1 has no byte that could tell the two apart, so each database chooses a random marker.  A
+// later value that begins with the marker is always stored by reference.  An earlier one does so
+// with a probability of 2^-64, which is far below that of damage that a checksum misses.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +38,9 @@ constexpr std::string_view kMetaKey =
 constexpr std::string_view kRedoKey =
     "\x10"
     "R";
+
+constexpr uint32_t kOwnTable = 0x10;
+constexpr std::string_view kValueListKey = "V";  // in kOwnTable
 
 // Prefixes `key` with its table.  The result points into `out`, a reusable buffer.
 inline std::string_view table_key(uint32_t table, std::string_view key, std::string* out) {

@@ -2,12 +2,13 @@
 //
 // A flush writes each changed key once and in key order, which costs LevelDB much less than many
 // small batches.  It is atomic, so a crash leaves the state after some flush.  The host applies the
-// rest again from its log.
+// rest again from its log.  A flush first syncs the value files that it refers to.
 #pragma once
 
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -17,6 +18,7 @@
 #include <kvstore/sdk/state_table.hpp>
 
 #include "layers.hpp"
+#include "pending_write.hpp"
 
 namespace kvstore::storage_leveldb {
 
@@ -32,14 +34,25 @@ class WriteBack {
   static constexpr uint64_t kPinnedBytesMin = 256u << 20;
 
   // A buffer is flushed at half the size of a memtable.  That is at most `buffer_bytes`.
-  WriteBack(uint64_t buffer_bytes, sdk::FailureLatch* latch);
+  WriteBack(uint64_t buffer_bytes, uint64_t cache_bytes, sdk::FailureLatch* latch);
   // Syncs the remaining writes, unless the disk is full or the latch is set.
   ~WriteBack();
 
   // Continues with the content of another database.  Drops the writes in the active buffer.
-  void attach(std::shared_ptr<Database> db, const kvs_log_id& applied, std::string meta);
-  // Waits only if both buffers are full.
+  // `values` must live as long as `db`.
+  void attach(std::shared_ptr<Database> db, ValueWriter* values, const kvs_log_id& applied,
+              std::string meta);
+  // Waits for the disk only to write large values, or if both buffers are full.
   void write(const sdk::Batch& batch);
+  // Allows value files.
+  void upgrade() { is_upgraded_ = true; }
+  bool is_upgraded() const { return is_upgraded_; }
+  // These read the newest state for the writer.
+  kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
+  kvs_status get_heads(uint32_t table, std::span<const kvs_slice> keys, sdk::HeadSink out);
+  // Makes a write that changes where values are stored, but no content.  Does nothing if `db` has
+  // been replaced.
+  void maintain(const Database* db, const std::function<void(PendingWrite&)>& change);
   // Makes all earlier writes durable, and returns their applied mark.
   kvs_log_id sync();
 
@@ -47,28 +60,39 @@ class WriteBack {
   // Like current(), for a reader that may keep the result.  Throws BUSY if other such readers keep
   // too much memory, except on the writer's thread.
   Layers view() const;
+  // The size of the values that write() has put into value files.
+  uint64_t added_bytes() const { return added_bytes_; }
   // See kvs_disk_space.
   uint64_t disk_bytes_needed() const;
 
  private:
   static bool is_full(const Layers& layers);
+  template <typename Change>
+  void commit(const sdk::Batch* batch, const Change& change);
+  ChangeBuffer::Value read_for_writer(const Layers& layers, uint32_t table, std::string_view key);
   void flush();
   void rotate();
   void wait_for_flush(std::unique_lock<std::mutex>& lock, uint64_t sequence);
   void run();
-  void store(Layers layers);
+  void store(Layers layers, const Written& obsolete);
 
   const uint64_t pinned_bytes_max_;
   sdk::FailureLatch* const latch_;
   std::atomic<uint64_t> pinned_bytes_{0};  // of the buffers that only views keep
 
   std::mutex writing_;  // held while the active buffer is changed or replaced; precedes mutex_
+  ValueWriter* values_ = nullptr;  // guarded by writing_
+  WriterCache cache_;              // guarded by writing_
+  Written obsolete_;               // of the active buffer; guarded by writing_
+  std::atomic<uint64_t> added_bytes_{0};
+  std::atomic<bool> is_upgraded_{false};
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   Layers layers_;
   std::optional<Layers> queued_;  // its active buffer is to be flushed
-  uint64_t rotated_ = 0;          // the last batch that is not in the active buffer
-  uint64_t flushed_ = 0;          // the last batch in the database
+  Written queued_obsolete_;
+  uint64_t rotated_ = 0;  // the last batch that is not in the active buffer
+  uint64_t flushed_ = 0;  // the last batch in the database
   uint64_t active_bytes_ = 0;
   uint64_t flushing_bytes_ = 0;
   std::thread::id writer_;

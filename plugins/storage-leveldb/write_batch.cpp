@@ -17,7 +17,13 @@ void Written::add_deletion(std::string_view key) {
   cover(key, key);
 }
 
+void Written::add_obsolete(std::string_view key, uint64_t bytes) {
+  obsolete_bytes += bytes;
+  cover(key, key);
+}
+
 void Written::add(const Written& other) {
+  obsolete_bytes += other.obsolete_bytes;
   puts += other.puts;
   put_bytes += other.put_bytes;
   deletions += other.deletions;
@@ -30,7 +36,8 @@ void WriteBatch::put(const leveldb::Slice& key, const leveldb::Slice& value) {
   written_.put_bytes += key.size() + value.size();
 }
 
-void WriteBatch::remove(const leveldb::Slice& key) {
+void WriteBatch::remove(const leveldb::Slice& key, uint64_t known_value_bytes) {
+  written_.obsolete_bytes += known_value_bytes;
   batch_.Delete(key);
   written_.add_deletion({key.data(), key.size()});
 }

@@ -158,7 +158,7 @@ void seed_snapshot_header(Seeds* out) {
   header.cluster.fill(3);
   header.meta.last = {{8}, {1000}};
   header.meta.configuration = sample_configuration();
-  for (const uint8_t format : {uint8_t{1}, uint8_t{2}}) {
+  for (const uint8_t format : {uint8_t{1}, uint8_t{2}, uint8_t{3}}) {
     header.format = format;
     out->push_back(*wire::encode_snapshot_header(header));
   }

@@ -25,7 +25,8 @@ def test_scans_do_not_starve_other_calls():
     with Cluster(settings={"limits.readers_max": 256}) as (node,):
         fill(node, 20_000)
         greedy, other = Client(node), Client(node)
-        scans = greedy.start_many(3000, RANGE, framed(pb.RangeRequest(**ALL, count_only=True)))
+        visits_every_key = pb.RangeRequest(**ALL, keys_only=True, min_mod_revision=1 << 40)
+        scans = greedy.start_many(3000, RANGE, framed(visits_every_key))
         greedy.ping()
         equal(other.call(RANGE, framed(pb.RangeRequest(**prefix(b"other/")))).code, "OK")
         renewal = framed(pb.LeaseKeepAliveRequest(ID=1))

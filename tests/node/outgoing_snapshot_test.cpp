@@ -32,9 +32,14 @@ TEST_CASE("the header carries the sender's term and the state's last entry") {
     REQUIRE(received.ok());
     CHECK(received->term == term.value);
     CHECK(received->from == kSelf.value);
+    CHECK(received->feature_level == wire::kVersionMax);
     CHECK(received->meta.last == raft::LogId{{5}, {40}});
     CHECK(sent->meta.configuration.members.size() == 1);
   }
+}
+
+TEST_CASE("earlier releases get a header that they know") {
+  CHECK(header_in({5}, mark(), kv::kValueFilesLevel - 1)->format == 2);
 }
 
 TEST_CASE("the largest configuration fits, except in clusters of the lowest feature level") {

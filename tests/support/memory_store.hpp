@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/assert.hpp"
 #include "kv/store.hpp"
 #include "kv/types.hpp"
 
@@ -26,7 +27,15 @@ struct MemoryData {
   kv::AppliedMark applied;
 
   void write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) {
-    for (const kv::WriteOp& op : ops) write(op);
+    for (size_t i = 0; i < ops.size(); i++) {
+      if (i + 1 == ops.size() || ops[i + 1].kind != kv::WriteOp::Kind::kAppendStored) {
+        write(ops[i]);
+        continue;
+      }
+      kv::WriteOp whole = ops[i++];
+      whole.value += tables.at(ops[i].table).at(ops[i].key);
+      write(whole);
+    }
     applied.term = mark.term;
     applied.index = mark.index;
     if (!mark.meta.empty()) applied.meta = mark.meta;
@@ -46,6 +55,8 @@ struct MemoryData {
         pairs.erase(pairs.lower_bound(op.key),
                     op.value.empty() ? pairs.end() : pairs.lower_bound(op.value));
         break;
+      case kv::WriteOp::Kind::kAppendStored:
+        KVS_ASSERT(!"kAppendStored must follow a put");
     }
   }
 
@@ -88,9 +99,16 @@ class MemoryCursor final : public kv::Cursor {
   Iterator begin_, end_, next_, at_;
 };
 
+// `bytes_max` is MemoryStore::head_bytes.
+inline kv::Head head_of(Bytes value, size_t bytes_max) {
+  const Bytes head = value.substr(0, bytes_max);
+  return {head, value.size() - head.size()};
+}
+
 class MemoryView final : public kv::View {
  public:
-  explicit MemoryView(std::shared_ptr<const MemoryData> data) : data_(std::move(data)) {}
+  explicit MemoryView(std::shared_ptr<const MemoryData> data, size_t head_bytes = SIZE_MAX)
+      : data_(std::move(data)), head_bytes_(head_bytes) {}
 
   Result<kv::AppliedMark> applied() override { return data_->applied; }
 
@@ -119,6 +137,11 @@ class MemoryView final : public kv::View {
     return Status();
   }
 
+  Status scan_heads(const kv::ScanOptions& options, const kv::HeadScanSink& sink) override {
+    return scan(options,
+                [&](Bytes key, Bytes value) { return sink(key, head_of(value, head_bytes_)); });
+  }
+
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override {
     return std::unique_ptr<kv::Cursor>(
         std::make_unique<MemoryCursor>(&table_of(options.table), options));
@@ -132,6 +155,7 @@ class MemoryView final : public kv::View {
   }
 
   std::shared_ptr<const MemoryData> data_;
+  size_t head_bytes_;
 };
 
 class MemoryStore final : public kv::Store {
@@ -152,6 +176,14 @@ class MemoryStore final : public kv::Store {
     return Status();
   }
 
+  bool shares_values() const override { return head_bytes != SIZE_MAX; }
+  Status get_heads(uint32_t table, std::span<const Bytes> keys,
+                   const kv::GetHeadsSink& sink) override {
+    return get_many(table, keys, [&](size_t i, bool found, Bytes value) {
+      sink(i, found, head_of(value, head_bytes));
+    });
+  }
+
   Status write(std::span<const kv::WriteOp> ops, const kv::AppliedMark& applied) override {
     std::lock_guard lock(mutex_);
     if (!next_write_.ok()) return std::exchange(next_write_, Status());
@@ -165,7 +197,7 @@ class MemoryStore final : public kv::Store {
   }
 
   Result<std::unique_ptr<kv::View>> open_view() override {
-    return std::unique_ptr<kv::View>(std::make_unique<MemoryView>(share()));
+    return std::unique_ptr<kv::View>(std::make_unique<MemoryView>(share(), head_bytes));
   }
 
   // The next write fails with this and has no effect.
@@ -190,6 +222,9 @@ class MemoryStore final : public kv::Store {
     std::lock_guard lock(mutex_);
     return *data_;
   }
+
+  // If lowered, the store shares values, and delivers heads of this size.
+  size_t head_bytes = SIZE_MAX;
 
   // For assertions by the writing thread: the mark and the number of operations of each write.
   std::vector<uint64_t> write_marks;

@@ -10,6 +10,7 @@ void Batch::load(const AppliedMark& applied, const MachineRecord& machine, uint3
   machine_ = written_machine_ = machine;
   feature_level_ = feature_level;
   empty_ranges_.clear();
+  if (key_observer_ != nullptr) key_observer_->reset(machine.revision);
 }
 
 void Batch::raise_feature_level(uint32_t level) {
@@ -42,13 +43,34 @@ Status Batch::fetch() {
   keys_.clear();
   for (const Slot& slot : slots_) keys_.push_back(slot.key);
   Status record_status;
-  Status read = store_->get_many(kTableUser, keys_, [&](size_t i, bool found, Bytes bytes) {
+  std::vector<uint32_t> too_short;
+  Status read = store_->get_heads(kTableUser, keys_, [&](size_t i, bool found, const Head& head) {
     if (!found || !record_status.ok()) return;
     KVS_ASSERT(i < slots_.size());
     slots_[i].present = true;
-    record_status = take_stored(&slots_[i], bytes);
+    if (head.missing == 0) {
+      record_status = take_stored(&slots_[i], head.bytes);
+    } else if (!take_head(&slots_[i], head)) {
+      too_short.push_back(static_cast<uint32_t>(i));
+    }
   });
-  return read.ok() ? record_status : read;
+  if (!read.ok() || !record_status.ok()) return read.ok() ? record_status : read;
+  for (const uint32_t number : too_short) {
+    if (Status s = load(number); !s.ok()) return s;
+    drop_loaded();
+  }
+  return Status();
+}
+
+// Returns false if the head does not contain all but the value.
+bool Batch::take_head(Slot* slot, const Head& head) {
+  slot->deferred = true;
+  if (head.bytes.size() > limits_.kept_bytes_max - kept_bytes_) return false;
+  kept_bytes_ += head.bytes.size();
+  slot->stored.assign(head.bytes);
+  const std::optional<Record> record = decode_record_head({slot->stored, head.missing});
+  if (record) slot->record = *record;
+  return slot->has_head = record.has_value();
 }
 
 Status Batch::take_stored(Slot* slot, Bytes bytes) {
@@ -70,7 +92,7 @@ Result<uint32_t> Batch::adopt(Bytes key, Bytes stored) {
   Slot& slot = slots_[number];
   if (slot.present && !slot.pristine) return number;  // already has the written record
   slot.present = slot.pristine = true;
-  slot.deferred = false;
+  slot.deferred = slot.has_head = false;
   slot.stored.assign(stored);
   auto record = decode_record_of(slot.key, slot.stored);
   if (!record) return record.status();
@@ -97,7 +119,7 @@ Status Batch::load(uint32_t number) {
   auto record = decode_record_of(slot.key, slot.stored);
   if (!found || !record) return Status(Code::kCorrupt, "a record changed while it was in use");
   slot.record = *record;
-  slot.deferred = false;
+  slot.deferred = slot.has_head = false;
   loaded_.push_back(number);
   return Status();
 }

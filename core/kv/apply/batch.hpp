@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kv/apply/empty_ranges.hpp"
+#include "kv/apply/key_observer.hpp"
 #include "kv/limits.hpp"
 #include "kv/records/record.hpp"
 #include "kv/records/system_records.hpp"
@@ -25,6 +26,7 @@ struct Slot {
   bool want_value = false;  // some operation needs the stored bytes, not only the revisions
   bool pristine = true;     // the record is unchanged since it was read
   bool deferred = false;    // pristine, and the stored bytes were not kept: load() first
+  bool has_head = false;    // deferred, but `stored` and `record` lack only the value
   uint64_t changed_by = 0;  // serial number of the last transaction that changed it
   uint32_t change = 0;      // that transaction's ChangePosition::number for this key
   Record record;            // borrows from `stored`, or from a command and keep()
@@ -50,7 +52,7 @@ class Batch {
   static constexpr uint32_t kNoSlot = UINT32_MAX;
   // Returns kNoSlot if the key has no slot.
   uint32_t find_key(Bytes key) const;
-  // Reads all slots from the store, in one call.
+  // Reads all slots from the store, in one call.  Large values may stay deferred.
   Status fetch();
 
   // Returns a slot for a key that may not appear in any command.  `stored` is its record in the
@@ -81,6 +83,8 @@ class Batch {
   void raise_feature_level(uint32_t level);
 
   Store& store() { return *store_; }
+  // Null if there is none.
+  KeyObserver*& key_observer() { return key_observer_; }
 
   // Records that all changes up to this entry are in ops() or written.
   void complete(uint64_t term, uint64_t index);
@@ -88,6 +92,8 @@ class Batch {
   void set_configuration(Bytes encoded) { done_.meta = encoded; }
   uint64_t completed_index() const { return done_.index; }
 
+  // Counts a value that ops() only names.  The store may still have to copy it.
+  void add_pending(uint64_t bytes) { pending_bytes_ += bytes; }
   // True if enough changes are pending that a flush() is due.
   bool is_full() const { return pending_bytes_ >= limits_.pending_bytes_max; }
 
@@ -105,6 +111,7 @@ class Batch {
   Status write();
   void drop_copies();
   Status take_stored(Slot* slot, Bytes bytes);
+  bool take_head(Slot* slot, const Head& head);
 
   Store* store_;
   const BatchLimits limits_;
@@ -124,6 +131,7 @@ class Batch {
   AppliedMark done_;
   std::unique_ptr<View> view_;
   EmptyRanges empty_ranges_;
+  KeyObserver* key_observer_ = nullptr;
 };
 
 }  // namespace kvstore::kv

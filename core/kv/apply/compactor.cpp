@@ -9,7 +9,8 @@
 namespace kvstore::kv {
 namespace {
 
-// Byte limit for one Compact, including previous versions.  Removing a change requires reading it.
+// Byte limit for one Compact, including previous versions.  Some stores read a change to
+// remove it.
 constexpr uint64_t kRemovedBytesMax = 16 << 20;
 
 }  // namespace
@@ -54,11 +55,10 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   uint64_t next_oldest = machine.oldest_watchable();
   uint64_t bytes = 0;
   Status record_status;
-  Status scanned = (*view)->scan(options, [&](Bytes key, Bytes value) {
+  Status scanned = (*view)->scan_heads(options, [&](Bytes key, const Head& head) {
     auto position = parse_change_key(key);
-    auto change = decode_change(value);
-    if (!position || !change) {
-      record_status = position ? change.status() : position.status();
+    if (!position) {
+      record_status = position.status();
       return false;
     }
     if (out->count == changes_max || bytes >= kRemovedBytesMax) {
@@ -68,8 +68,13 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
       return false;
     }
     out->count++;
-    bytes += value.size();
-    record_status = forget(*position, *change);
+    bytes += head.bytes.size() + head.missing;
+    record_status = forget(*position, head);
+    if (!record_status.ok() && head.missing != 0) {
+      const Status read = (*view)->get(
+          kTableChanges, key, [&](Bytes whole) { record_status = forget(*position, {whole}); });
+      if (!read.ok()) record_status = read;
+    }
     return record_status.ok();
   });
   if (!scanned.ok()) return scanned;
@@ -80,13 +85,20 @@ Status Compactor::remove(uint64_t changes_max, OpResult* out) {
   return Status();
 }
 
-// Removes the parts and the deletion record that belong to this change.
-Status Compactor::forget(ChangePosition position, const Change& change) {
+// Removes the parts and the deletion record that belong to this change.  Has no effect if it fails,
+// which it also does if the head is too short.
+Status Compactor::forget(ChangePosition position, const Head& stored) {
+  const Result<Change> decoded = decode_change(stored.bytes);
+  if (!decoded) return decoded.status();
+  const Change& change = *decoded;
   std::vector<WriteOp>& ops = batch_.ops();
   uint64_t value_bytes = 0;
-  if (!change.before.empty()) {
-    auto before = decode_record_of(change.key, change.before);
-    if (!before) return before.status();
+  if (!change.before.empty() || stored.missing != 0) {
+    const std::optional<Record> before = decode_record_head({change.before, stored.missing});
+    if (!before) {
+      const Status why = decode_record_of(change.key, change.before).status();
+      return why.ok() ? corrupt("change: wrong size") : why;
+    }
     value_bytes = before->value_bytes;
     if (before->in_parts() && !change.parts_kept) {
       remove_parts(before->upload_id, &ops);

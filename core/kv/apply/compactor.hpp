@@ -18,7 +18,7 @@ class Compactor {
 
  private:
   Status remove(uint64_t changes_max, OpResult* out);
-  Status forget(ChangePosition position, const Change& change);
+  Status forget(ChangePosition position, const Head& stored);
 
   Batch& batch_;
   Uploads& uploads_;

@@ -360,6 +360,16 @@ Result<std::unique_ptr<StateMachine>> StateMachine::open(Store* store, uint32_t 
   return machine;
 }
 
+void StateMachine::begin_replace() {
+  replacing_.store(true);
+  if (KeyObserver* observer = impl_->batch.key_observer()) observer->reset(UINT64_MAX);
+}
+
+void StateMachine::observe_keys(KeyObserver* observer) {
+  impl_->batch.key_observer() = observer;
+  observer->reset(revision());
+}
+
 Status StateMachine::reload() {
   if (Status s = impl_->load(); !s.ok()) return impl_->apply_status = s;
   publish();

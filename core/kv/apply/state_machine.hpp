@@ -23,6 +23,8 @@
 
 namespace kvstore::kv {
 
+class KeyObserver;
+
 struct LogEntry {
   enum class Kind : uint8_t { kNoop, kCommand, kConfiguration };
   uint64_t term = 0;
@@ -45,8 +47,11 @@ class StateMachine {
   // unsupported feature level.  The node must then stop, and only the store's own guarantees hold.
   Status apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
+  // `observer` must outlive this object.  [apply-thread]
+  void observe_keys(KeyObserver* observer);
+
   // Call before a snapshot install replaces the store's content, and reload() afterwards.
-  void begin_replace() { replacing_.store(true); }
+  void begin_replace();
   // Reloads the in-memory state after a snapshot install has replaced the store's content.
   Status reload();
 

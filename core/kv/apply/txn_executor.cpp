@@ -1,6 +1,7 @@
 #include "kv/apply/txn_executor.hpp"
 
 #include <algorithm>
+#include <iterator>
 
 #include <fmt/format.h>
 
@@ -14,6 +15,8 @@ namespace {
 
 // Overhead per item, in addition to its key and value.
 constexpr uint64_t kItemBytes = 64;
+// A smaller value that is in memory is copied into the history, which is cheaper than a lookup.
+constexpr uint64_t kSharedBytesMin = 1024;
 
 bool is_single(const Range& range) {
   return range.kind == Range::Kind::kKey;
@@ -220,7 +223,9 @@ bool TxnExecutor::apply<Op::Kind::kGet>(const Op& op, uint32_t number, OpResult*
     if (!slot.present) return true;
     out->count = 1;
     if (count_only) return true;
-    if (Status s = batch_.load(number); !s.ok()) return fail(s);
+    if ((op.flags & kOpKeysOnly) == 0) {
+      if (Status s = batch_.load(number); !s.ok()) return fail(s);
+    }
     return add_item(slot.key, slot.record, op.flags, out);
   }
   bool reverse = (op.flags & kOpReverse) != 0;
@@ -256,7 +261,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
   if (value.size() > kPartBytes)
     return reject(invalid(fmt::format("the value would exceed {} bytes", kPartBytes)));
   Slot& slot = batch_.slot(number);
-  if (!change(number)) return false;
+  if (!change(number, op.flags)) return false;
   if (slot.present && (op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out))
     return false;
   Record record;
@@ -299,7 +304,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
 bool TxnExecutor::delete_key(const Op& op, uint32_t number, OpResult* out) {
   Slot& slot = batch_.slot(number);
   if (!slot.present) return true;
-  if (!change(number)) return false;
+  if (!change(number, op.flags)) return false;
   if ((op.flags & kOpPrev) != 0 && !add_item(slot.key, slot.record, op.flags, out)) return false;
   release(slot.record);
   leases_.detach(slot.key, slot.record, &batch_.ops());
@@ -331,7 +336,7 @@ bool TxnExecutor::delete_range(const Op& op, OpResult* out) {
   for (uint32_t i = 0; i < batch_.slot_count(); i++) {
     Slot& slot = batch_.slot(i);
     if (!slot.present || !interval.contains(slot.key)) continue;
-    if (!change(i)) return false;
+    if (!change(i, 0)) return false;
     slot.present = false;
   }
   // Start at the first existing key, so that the engine need not skip earlier tombstones.
@@ -354,14 +359,17 @@ bool TxnExecutor::add_item(Bytes key, const Record& record, uint32_t flags, OpRe
 }
 
 // Call before modifying a slot.  Saves undo information and, on the transaction's first change to
-// the slot, records the superseded version.
-bool TxnExecutor::change(uint32_t number) {
+// the slot, records the superseded version.  Loads the old value if the `flags` of the operation
+// need it.
+bool TxnExecutor::change(uint32_t number, uint32_t flags) {
   Slot& slot = batch_.slot(number);
   const bool first = slot.changed_by != serial_;
-  if (first) {
+  const bool needs_value =
+      (flags & kOpKeepValue) != 0 || (flags & (kOpPrev | kOpKeysOnly)) == kOpPrev;
+  if (first && (needs_value || !slot.has_head)) {
     if (Status s = batch_.load(number); !s.ok()) return fail(s);
   }
-  undo_.push_back({number, slot.present, slot.pristine, slot.deferred, slot.record});
+  undo_.push_back({number, slot.present, slot.pristine, slot.deferred, slot.has_head, slot.record});
   if (first) {
     if (superseded_.size() == limits_.txn_changes_max) return reject_changes();
     slot.change = static_cast<uint32_t>(superseded_.size());
@@ -369,12 +377,17 @@ bool TxnExecutor::change(uint32_t number) {
     s.slot = number;
     s.present = slot.present;
     s.from_slot = slot.present && slot.pristine;
-    if (s.present && !s.from_slot) s.record = encode_record(slot.record);
+    s.shared = slot.present && (slot.has_head || is_worth_sharing(slot.record));
+    if (s.present && !s.from_slot && !s.shared) s.record = encode_record(slot.record);
     s.value_bytes = slot.present ? slot.record.value_bytes : 0;
   }
   slot.changed_by = serial_;
-  slot.pristine = slot.deferred = false;
+  slot.pristine = slot.deferred = slot.has_head = false;
   return true;
+}
+
+bool TxnExecutor::is_worth_sharing(const Record& record) {
+  return record.value.size() >= kSharedBytesMin && batch_.store().shares_values();
 }
 
 // Records the deletion of a key by a range delete.
@@ -396,6 +409,8 @@ bool TxnExecutor::supersede_deleted(Bytes key, const Record& record) {
   s.record = encode_record(record);
   s.value_bytes = record.value_bytes;
   history_bytes_ += key.size() + s.record.size();
+  s.shared = is_worth_sharing(record);
+  if (s.shared) std::string().swap(s.record);
   if (history_bytes_ <= limits_.txn_history_bytes_max) return true;
   return reject_size(
       fmt::format("the keys and values of the deleted range exceed {} bytes: "
@@ -422,6 +437,11 @@ void TxnExecutor::commit() {
   if (changed_) batch_.machine().revision = revision_;
   for (uint32_t number = 0; number < superseded_.size(); number++)
     write_change(number, &superseded_[number]);
+  std::vector<WriteOp>& ops = batch_.ops();
+  ops.insert(ops.begin() + static_cast<ptrdiff_t>(ops_begin_),
+             std::make_move_iterator(sharing_ops_.begin()),
+             std::make_move_iterator(sharing_ops_.end()));
+  sharing_ops_.clear();
   for (uint64_t id : consumed_) uploads_.consume(id, &batch_.ops());
   leases_.commit();
   for (uint64_t id : released_) uploads_.set_in_use(id, false);
@@ -432,18 +452,26 @@ void TxnExecutor::write_change(uint32_t number, Superseded* s) {
   Change change;
   change.key = slot != nullptr ? slot->key : Bytes(s->key);
   std::string& before = s->from_slot ? slot->stored : s->record;
-  change.before = before;
+  if (!s->shared) change.before = before;
   change.origin = origin_;
   change.has_after = slot != nullptr && slot->present;
   if (!s->present && !change.has_after) return;  // created and deleted in this transaction
+  if (s->present != change.has_after && batch_.key_observer() != nullptr)
+    batch_.key_observer()->on_change(revision_, change.key, change.has_after);
   change.deleted = s->present && !(change.has_after && slot->record.create_revision < revision_);
   if (s->value_kept && change.has_after) {
     change.parts_kept = slot->record.in_parts();
     if (s->from_slot && !change.parts_kept) batch_.copy_value(s->slot);  // `before` is freed below
   }
   std::vector<WriteOp>& ops = batch_.ops();
-  ops.push_back(
-      {WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}), encode_change(change)});
+  (s->shared ? sharing_ops_ : ops)
+      .push_back({WriteOp::Kind::kPut, kTableChanges, change_key({revision_, number}),
+                  encode_change(change)});
+  // The previous version is the last field of a change.
+  if (s->shared) {
+    sharing_ops_.push_back({WriteOp::Kind::kAppendStored, kTableUser, std::string(change.key), {}});
+    batch_.add_pending(s->value_bytes);
+  }
   // A batch may replace many large values.  An assignment would keep the memory.
   std::string().swap(before);
   batch_.machine().history_bytes += change_cost(change.key, s->value_bytes);
@@ -459,6 +487,7 @@ void TxnExecutor::roll_back() {
     slot.present = undo_[i].present;
     slot.pristine = undo_[i].pristine;
     slot.deferred = undo_[i].deferred;
+    slot.has_head = undo_[i].has_head;
     slot.record = undo_[i].record;
   }
   std::vector<WriteOp>& ops = batch_.ops();

@@ -50,6 +50,7 @@ class TxnExecutor {
     bool present;
     bool pristine;
     bool deferred;
+    bool has_head;
     Record record;
   };
   // A key that the transaction changed, with the version from before the transaction.  Its position
@@ -58,10 +59,11 @@ class TxnExecutor {
     uint32_t slot = kNoSlot;   // kNoSlot: touched only by a range delete
     bool present = false;      // there was a version
     bool from_slot = false;    // its bytes are the slot's `stored`
+    bool shared = false;       // the store has its bytes, and moves them into the history
     uint64_t value_bytes = 0;  // of that version, with its parts
     bool value_kept = false;   // the new version has its value
     std::string key;           // set only if there is no slot
-    std::string record;        // encoded, unless from_slot
+    std::string record;        // encoded, unless from_slot or shared
   };
   // An operation that the comparisons selected.
   struct Step {
@@ -106,7 +108,8 @@ class TxnExecutor {
   std::vector<const Slot*> changed_slots(const KeyInterval& interval, bool reverse) const;
   bool is_deleted(Bytes key) const;
   bool add_item(Bytes key, const Record& record, uint32_t flags, OpResult* out);
-  bool change(uint32_t slot);
+  bool change(uint32_t slot, uint32_t flags);
+  bool is_worth_sharing(const Record& record);
   bool supersede_deleted(Bytes key, const Record& record);
   void release(const Record& record);
 
@@ -131,6 +134,7 @@ class TxnExecutor {
   std::vector<Step> steps_;
   std::vector<Undo> undo_;
   std::vector<Superseded> superseded_;
+  std::vector<WriteOp> sharing_ops_;  // they must precede the transaction's other writes
   std::vector<KeyInterval> deleted_;
   std::vector<uint64_t> consumed_;  // uploads that became values
   std::vector<uint64_t> released_;  // consumed, and deleted again

@@ -13,31 +13,6 @@
 namespace kvstore::kv {
 namespace {
 
-// Counts one page of an interval.
-Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& interval, bool reverse) {
-  ScanResult result;
-  uint64_t keys = 0;
-  uint64_t bytes = 0;
-  const auto take = [&](Bytes key, bool exists, uint64_t read_bytes) {
-    if (exists) result.count++;
-    bytes += read_bytes;
-    if (++keys < kPastKeysMax && bytes < kPastBytesMax) return true;
-    result.more = true;
-    result.cursor = key;
-    if (!reverse) result.cursor.push_back('\0');
-    return false;
-  };
-  const auto take_newest = [&](Bytes key, Bytes) { return take(key, true, key.size()); };
-  const auto take_past = [&](const WalkedKey& walked) {
-    return take(walked.key, walked.version != nullptr, walked.read_bytes);
-  };
-  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, true};
-  Status s = at == 0 ? view.scan(options, take_newest)
-                     : walk_versions(view, interval, at, reverse, take_past);
-  if (!s.ok()) return s;
-  return result;
-}
-
 // Decides for each pair of a scan whether it still belongs to the page.
 class Page {
  public:
@@ -49,12 +24,6 @@ class Page {
         sink_(sink) {}
 
   // False ends the scan.
-  bool take(Bytes key, Bytes value) {
-    auto record = decode_record_of(key, value);
-    if (record) return take(key, *record);
-    record_status_ = record.status();
-    return false;
-  }
   bool take(Bytes key, const Record& record) {
     ItemView item = to_item(key, record, keys_only_);
     uint64_t item_bytes = item.key.size() + item.value.size();
@@ -76,7 +45,6 @@ class Page {
     return end(reverse_ ? std::string(walked.key) : std::string(walked.key) + '\0');
   }
 
-  const Status& bad() const { return record_status_; }
   ScanResult& result() { return result_; }
 
  private:
@@ -96,14 +64,13 @@ class Page {
   uint64_t walked_keys_ = 0;
   uint64_t read_bytes_ = 0;
   std::string last_key_;
-  Status record_status_;
 };
 
 Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interval, uint32_t flags,
                              uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
   const bool reverse = (flags & kOpReverse) != 0;
   Page page(flags, limit, bytes_max, sink);
-  Status s = walk_versions(view, interval, at, reverse,
+  Status s = walk_versions(view, interval, at, reverse, (flags & kOpKeysOnly) != 0,
                            [&page](const WalkedKey& walked) { return page.take(walked); });
   if (!s.ok()) return s;
   return std::move(page.result());
@@ -194,23 +161,47 @@ Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
   return s.ok() ? record_status : s;
 }
 
+Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& interval, bool reverse,
+                               FunctionRef<void(Bytes key)> visit) {
+  ScanResult result;
+  uint64_t keys = 0;
+  uint64_t bytes = 0;
+  const auto take = [&](Bytes key, bool exists, uint64_t read_bytes) {
+    if (exists) {
+      result.count++;
+      visit(key);
+    }
+    bytes += read_bytes;
+    if (++keys < kPastKeysMax && bytes < kPastBytesMax) return true;
+    result.more = true;
+    result.cursor = key;
+    if (!reverse) result.cursor.push_back('\0');
+    return false;
+  };
+  const auto take_newest = [&](Bytes key, Bytes) { return take(key, true, key.size()); };
+  const auto take_past = [&](const WalkedKey& walked) {
+    return take(walked.key, walked.version != nullptr, walked.read_bytes);
+  };
+  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, true};
+  Status s = at == 0 ? view.scan(options, take_newest)
+                     : walk_versions(view, interval, at, reverse, true, take_past);
+  if (!s.ok()) return s;
+  return result;
+}
+
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,
                               uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
   if (Status s = validate_range(range); !s.ok()) return s;
   KeyInterval interval(range);
   if (interval.empty()) return ScanResult();
   if ((flags & kOpCountOnly) != 0)
-    return count_items(view, at, interval, (flags & kOpReverse) != 0);
+    return count_items(view, at, interval, (flags & kOpReverse) != 0, [](Bytes) {});
   if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
-  ScanOptions options;
-  options.table = kTableUser;
-  options.lower = std::move(interval.lower);
-  options.upper = std::move(interval.upper);
-  options.reverse = (flags & kOpReverse) != 0;
   Page page(flags, limit, bytes_max, sink);
-  Status s = view.scan(options, [&page](Bytes key, Bytes value) { return page.take(key, value); });
+  const Status s =
+      scan_records(view, interval, (flags & kOpReverse) != 0, (flags & kOpKeysOnly) != 0,
+                   [&page](Bytes key, const Record& record) { return page.take(key, record); });
   if (!s.ok()) return s;
-  if (!page.bad().ok()) return page.bad();
   return std::move(page.result());
 }
 

@@ -5,6 +5,8 @@
 #include <functional>
 #include <string>
 
+#include "base/function_ref.hpp"
+#include "kv/range.hpp"
 #include "kv/records/record.hpp"
 #include "kv/store.hpp"
 #include "kv/types.hpp"
@@ -68,6 +70,9 @@ inline constexpr uint64_t kPastKeysMax = 10'000;
 inline constexpr uint64_t kPastBytesMax = 16 << 20;
 Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint32_t flags,
                               uint64_t limit, uint64_t bytes_max, const ItemSink& sink);
+// Like scan_items() with kOpCountOnly, and passes each counted key to `visit`.
+Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& interval, bool reverse,
+                               FunctionRef<void(Bytes key)> visit);
 // Delivers bytes offset..offset+bytes of the key's value, in pieces of at most kPartBytes; fewer at
 // its end.  NOT_FOUND when the key is absent; CORRUPT when a part is missing.
 Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t bytes,

@@ -146,8 +146,28 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
   }
 }
 
+Status scan_records(View& view, const KeyInterval& interval, bool reverse, bool keys_only,
+                    FunctionRef<bool(Bytes key, const Record&)> visit) {
+  Status record_status;
+  const auto take = [&](Bytes key, Bytes value) {
+    const Result<Record> record = decode_record_of(key, value);
+    if (!record) record_status = record.status();
+    return record && visit(key, *record);
+  };
+  const auto take_head = [&](Bytes key, const Head& head) {
+    if (const std::optional<Record> record = decode_record_head(head)) return visit(key, *record);
+    bool wanted = false;
+    const Status read = view.get(kTableUser, key, [&](Bytes value) { wanted = take(key, value); });
+    if (!read.ok()) record_status = read;
+    return wanted;
+  };
+  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false};
+  const Status scanned = keys_only ? view.scan_heads(options, take_head) : view.scan(options, take);
+  return scanned.ok() ? record_status : scanned;
+}
+
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
-                     FunctionRef<bool(const WalkedKey&)> visit) {
+                     bool keys_only, FunctionRef<bool(const WalkedKey&)> visit) {
   if (interval.empty()) return Status();
   DeletedKeys deleted;
   if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
@@ -180,15 +200,13 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
     return !deleted.at_end() && (reverse ? deleted.key() > key : deleted.key() < key);
   };
   Status record_status;
-  ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false};
-  Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
+  const auto take_existing = [&](Bytes key, const Record& newest) {
     while (wanted && record_status.ok() && comes_first(key))
       record_status = take(deleted.key(), nullptr);
-    if (!wanted || !record_status.ok()) return false;
-    auto newest = decode_record_of(key, value);
-    record_status = newest ? take(key, &*newest) : newest.status();
+    if (wanted && record_status.ok()) record_status = take(key, &newest);
     return wanted && record_status.ok();
-  });
+  };
+  const Status scanned = scan_records(view, interval, reverse, keys_only, take_existing);
   if (!scanned.ok()) return scanned;
   while (wanted && record_status.ok() && !deleted.at_end())
     record_status = take(deleted.key(), nullptr);

@@ -47,6 +47,11 @@ class VersionFinder {
   uint64_t read_bytes_ = 0;
 };
 
+// Visits the newest version of each key in the interval.  With `keys_only`, their values may be
+// empty.  The visitor returns false to stop.
+Status scan_records(View& view, const KeyInterval& interval, bool reverse, bool keys_only,
+                    FunctionRef<bool(Bytes key, const Record&)> visit);
+
 // A key visited by walk_versions().
 struct WalkedKey {
   Bytes key;
@@ -55,8 +60,8 @@ struct WalkedKey {
 };
 
 // Visits every existing or deleted key in the interval with its version at `at`, in key order or
-// reversed.  Uses bounded memory.  The visitor returns false to stop.
+// reversed.  Uses bounded memory.  `keys_only` and the visitor are as for scan_records().
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
-                     FunctionRef<bool(const WalkedKey&)> visit);
+                     bool keys_only, FunctionRef<bool(const WalkedKey&)> visit);
 
 }  // namespace kvstore::kv

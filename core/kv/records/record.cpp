@@ -93,6 +93,16 @@ Result<Record> decode_record(Bytes bytes) {
   return r;
 }
 
+std::optional<Record> decode_record_head(const Head& head) {
+  // The value comes last, so the head decodes as a record with a shorter one.
+  Result<Record> record = decode_record(head.bytes);
+  if (!record || (record->in_parts() && head.missing != 0)) return std::nullopt;
+  record->value = Bytes();
+  record->value_bytes += head.missing;
+  if (!record->in_parts() && record->value_bytes > kPartBytes) return std::nullopt;
+  return *record;
+}
+
 Result<Record> decode_record_of(Bytes key, Bytes bytes) {
   auto record = decode_record(bytes);
   if (record) return record;

@@ -2,8 +2,10 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "kv/store.hpp"
 #include "kv/types.hpp"
 
 namespace kvstore::kv {
@@ -29,6 +31,10 @@ struct Record {
 std::string encode_record(const Record& record);
 // CORRUPT for anything that encode_record() does not write.
 Result<Record> decode_record(Bytes bytes);
+
+// Decodes a record without its value, which stays empty.  Returns nullopt if the head is too short
+// or damaged; decoding the whole record then tells which.
+std::optional<Record> decode_record_head(const Head& head);
 
 // Like decode_record(), but errors name the key.
 Result<Record> decode_record_of(Bytes key, Bytes bytes);

@@ -101,6 +101,10 @@ sabotage_state(ignores-bytes-max iter-batch-sizes "but bytes_max is")
 sabotage_state(seek-clamps-to-the-lower-bound iter-seek-outside-bounds "REVERSE.*expected END")
 sabotage_state(binds-views-to-threads state-views-move-between-threads "iter_open returned INVALID")
 sabotage_state(restore-keeps-the-blob restore-empty-meta-clears-the-blob "the meta blob is .old meta.")
+kvs_sabotage(ignores-append-stored KIND state CASE state-append-stored PROBLEM "has the value"
+  PLUGIN sabotaged-state WRAPS storage-leveldb)
+kvs_sabotage(head-has-its-own-size KIND state CASE state-append-stored PROBLEM "value_bytes is 76"
+  PLUGIN sabotaged-state WRAPS storage-leveldb)
 
 # ---- transports
 kvs_wrapper(sabotaged-transport transport.cpp)

@@ -40,6 +40,7 @@ kvs_status write_state(kvs_state* s, const kvs_kv_batch* given, kvs_error* err) 
     if (is("range-delete-includes-its-end") && op.kind == KVS_KV_DELETE_RANGE && op.value.len > 0) {
       op.value = sdk::slice(ends.emplace_back(std::string(sdk::view(op.value)) + '\0'));
     }
+    if (op.kind == KVS_KV_APPEND_STORED && is("ignores-append-stored")) continue;
     ops.push_back(op);
   }
   if (is("applies-deletes-last")) {
@@ -91,6 +92,13 @@ kvs_status iter_next(kvs_iter* it, kvs_pair* out, uint32_t cap, uint64_t bytes_m
   return status;
 }
 
+kvs_status iter_next_heads(kvs_iter* it, kvs_head* out, uint32_t cap, uint64_t bytes_max,
+                           uint32_t* n, kvs_error* err) noexcept {
+  const kvs_status status = inner().iter_next_heads(it, out, cap, bytes_max, n, err);
+  if (is("head-has-its-own-size") && status == KVS_OK) out->value_bytes = out->bytes.len;
+  return status;
+}
+
 kvs_status iter_seek(kvs_iter* it, const kvs_slice* key, kvs_error* err) noexcept {
   const kvs_slice lower = sdk::slice(memory.lower);
   if (is("seek-clamps-to-the-lower-bound") && sdk::view(*key) < memory.lower) key = &lower;
@@ -115,6 +123,7 @@ void change_state(kvs_state_api& table) {
   table.view_open = view_open;
   table.iter_open = iter_open;
   table.iter_next = iter_next;
+  if (table.iter_next_heads != nullptr) table.iter_next_heads = iter_next_heads;
   table.iter_seek = iter_seek;
   table.iter_close = iter_close;
   table.restore_commit = restore_commit;

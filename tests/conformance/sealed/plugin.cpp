@@ -1,6 +1,7 @@
 // A plugin that puts the encrypting proxies in front of the storage plugin KVS_WRAPPED.
 #include "conformance/sabotaged/wrapper.hpp"
 #include "plugin/sealed.hpp"
+#include "plugin/state_features.hpp"
 
 namespace kvstore::sealed_plugin {
 namespace {
@@ -18,6 +19,10 @@ const void* sealed_table(const void* found) {
   static const Table table = [] {
     Table copy = *plugin::sealed_proxy(inner);
     copy.format = inner->format;
+    if constexpr (requires { copy.next_format; }) {
+      copy.next_format = plugin::next_format(inner);
+      if (copy.next_format == 0) copy.upgrade = nullptr;
+    }
     copy.open = [](const kvs_host* host, const kvs_storage_options* raw, auto** out,
                    kvs_error* err) noexcept {
       const plugin::SealedOptions<Table> options{*raw, inner, &keyring()};

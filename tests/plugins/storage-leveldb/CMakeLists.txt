@@ -8,4 +8,4 @@ kvs_test(storage_leveldb_test LABEL conformance
 target_include_directories(storage_leveldb_test PRIVATE ${plugin_dir})
 
 # tests/checked_plugins.cmake registers these cases.
-kvs_check_program(storage-leveldb-check SOURCES buffer_cases.cpp PARTS check_drivers check_disk_model)
+kvs_check_program(storage-leveldb-check SOURCES buffer_cases.cpp value_cases.cpp PARTS check_drivers check_disk_model)

@@ -120,10 +120,14 @@ void add_buffer_cases(Suite& suite) {
 }
 
 }  // namespace
+
+void add_value_file_cases(Suite& suite);
+
 }  // namespace kvstore::check
 
 int main(int argc, char** argv) {
   kvstore::check::Suite suite;
   kvstore::check::add_buffer_cases(suite);
+  kvstore::check::add_value_file_cases(suite);
   return kvstore::check::run(argc, argv, suite);
 }

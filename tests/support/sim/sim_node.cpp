@@ -142,6 +142,8 @@ void SimNode::start() {
   awake_since_us_ = world_->now_us();
   store_ = std::make_unique<test::MemoryStore>();
   store_->replace(found_);
+  // Stores with and without shared values must reach the same state.
+  if (life_ % 2 == 0) store_->head_bytes = 12;
   if (config.state_loss == StateLoss::kAnyPrefix) {
     store_->on_write = [this](std::span<const kv::WriteOp> ops, const kv::AppliedMark& mark) {
       unsynced_.push_back({{ops.begin(), ops.end()}, mark});

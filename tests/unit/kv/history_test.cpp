@@ -62,6 +62,19 @@ std::vector<std::string> awkward_keys() {
 
 }  // namespace
 
+TEST_CASE("values that the store moves into the history count as pending") {
+  Machine m;
+  m.store.head_bytes = 64;
+  std::vector<Command> deletes;
+  for (int i = 0; i < 40; i++) {
+    m.apply({put(std::to_string(i), std::string(1'000'000, 'v'))});
+    deletes.push_back(txn({del(std::to_string(i))}));
+  }
+  m.store.write_marks.clear();
+  m.apply(deletes);
+  CHECK(m.store.write_marks.size() == 3);
+}
+
 TEST_CASE("keys of old versions sort by key and revision, and decode again") {
   std::vector<std::pair<std::string, uint64_t>> versions;
   for (const std::string& key : awkward_keys()) {

@@ -146,7 +146,8 @@ constexpr size_t kChunk = 80;  // commands between comparisons with the model
 
 void check_seed(uint64_t seed, Outcomes* outcomes) {
   INFO("seed=" << seed);
-  Generator generator(seed);
+  // Every fifth seed has values that a store can share between a key and the history.
+  Generator generator(seed, {.value_bytes_end = seed % 5 == 0 ? 3000u : 3u});
   std::vector<TimedCommand> commands;
   for (size_t i = 0; i < kCommands; i++) commands.push_back(generator.next());
   // The history then has changes without and with an origin.
@@ -154,6 +155,7 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
   Log log = encode(commands);
 
   Machine reference(kRequestLimits);
+  if (seed % 2 == 0) reference.store.head_bytes = seed % 24;
   std::vector<CommandResult> results;
   Model model(kRequestLimits);
   std::map<uint64_t, LeaseChange> reported;
@@ -167,7 +169,8 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
                                          {commands[i].unix_time_ms(), commands[i].user()});
     expected.message = results[i].message;
     CHECK(results[i].code == expected.code);
-    CHECK((results[i] == expected));
+    // The model keeps large results whole.
+    CHECK((results[i] == expected || (results[i].shortened && seed % 5 == 0 && expected.replayed)));
     count(expected, commands[i].command, outcomes);
     if (i % kChunk == kChunk - 1) {
       check_content(reference, model);
@@ -181,6 +184,7 @@ void check_seed(uint64_t seed, Outcomes* outcomes) {
   for (size_t batch_max : {size_t{1}, size_t{5}, commands.size()}) {
     INFO("batches of up to " << batch_max);
     Machine other(kRequestLimits);
+    if ((seed + batch_max) % 3 != 0) other.store.head_bytes = (seed + batch_max) % 32;
     CHECK((run(other, log.entries, batch_max, generator) == results));
     CHECK((other.store.data().contents() == reference.store.data().contents()));
     CHECK(other.store.data().applied.index == reference.store.data().applied.index);

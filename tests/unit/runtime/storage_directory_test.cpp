@@ -38,6 +38,21 @@ bool says(const Status& status, Code code, std::string_view words) {
   return status.code() == code && status.message().find(words) != std::string::npos;
 }
 
+TEST_CASE_FIXTURE(Fixture, "the marker rises to the next format only on request") {
+  StorageOwner newer = kOurs;
+  newer.next_format = 3;
+  REQUIRE(open(newer, true).ok());
+  CHECK(open(kOurs).ok());
+  {
+    StorageDirectory claimed = StorageDirectory::claim(dir, newer, false).value();
+    CHECK_FALSE(claimed.has_next_format());
+    CHECK(claimed.allow_next_format().ok());
+  }
+  CHECK(open(newer).ok());
+  CHECK(StorageDirectory::claim(dir, newer, false)->has_next_format());
+  CHECK(says(open(kOurs), Code::kIncompatible, "has format 3"));
+}
+
 TEST_CASE_FIXTURE(Fixture, "a missing storage directory is created only if that is allowed") {
   CHECK(open(kOurs).code() == Code::kNotFound);
   CHECK_FALSE(fs::exists(dir));

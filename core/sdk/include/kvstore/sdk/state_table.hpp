@@ -35,6 +35,17 @@
 //     void commit(const sdk::Applied& applied);  // on the writer's thread
 //   };
 //
+// A plugin that stores large values apart from their keys adds these two functions.  Its batches
+// can then contain KVS_KV_APPEND_STORED.
+//
+//   kvs_status State::get_heads(uint32_t table, std::span<const kvs_slice> keys, sdk::HeadSink);
+//   void Iter::fill_heads(sdk::PairSink& out);  // like fill(), with out.add_head()
+//
+// For kvs_state_api.upgrade, add these to State:
+//
+//   static constexpr uint32_t kNextFormat = 2;
+//   void upgrade() noexcept;
+//
 // state.h describes each function.  The table validates all arguments before it calls the classes.
 // Report a failure by throwing sdk::Error.  The table converts it to a status, and poisons the
 // state if it is an environment error.  A failure of Restore() or put() ends only the restore.
@@ -46,107 +57,14 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <vector>
 
 #include <kvstore/abi/state.h>
+#include <kvstore/sdk/state_types.hpp>
 #include <kvstore/sdk/storage.hpp>
 
 namespace kvstore::sdk {
-
-// The applied mark and the blob.
-struct Applied {
-  kvs_log_id at{};
-  std::string meta;
-};
-
-// One atomic write.
-struct Batch {
-  std::span<const kvs_kv_op> ops;  // apply them in order
-  kvs_log_id at;                   // the new applied mark
-  std::string_view meta;           // the new blob; empty: keep the stored one
-  bool sync;                       // the batch and all earlier ones must be durable on return
-};
-
-// The keys of an iterator: lower <= key < upper.  `upper` can be one byte longer than the longest
-// key.
-struct Range {
-  uint32_t table = 0;
-  std::string lower;
-  std::optional<std::string> upper;  // nullopt: to the end of the table
-  bool reverse = false;              // descending order
-  bool keys_only = false;            // values are not needed, and PairSink drops them
-
-  bool contains(std::string_view key) const { return key >= lower && (!upper || key < *upper); }
-};
-
-// Passes one value to the host, which copies it.
-struct ValueSink {
-  kvs_status operator()(std::string_view value) const {
-    const kvs_slice s = slice(value);
-    return sink(ctx, &s);
-  }
-  kvs_slice_sink sink;
-  void* ctx;
-};
-
-// Passes the result for key i of get_many() to the host; nullopt means that the key is absent.
-// Return a status other than OK from get_many() at once.
-struct FoundSink {
-  kvs_status operator()(size_t i, std::optional<std::string_view> value) const {
-    const kvs_slice s = slice(value.value_or(""));
-    return sink(ctx, static_cast<uint32_t>(i), value ? 1 : 0, &s);
-  }
-  kvs_found_sink sink;
-  void* ctx;
-};
-
-// Copies the pairs of one call of iter_next() and applies its limits.
-class PairSink {
- public:
-  // Copies a pair, or returns false if it does not fit.  The first pair always fits.
-  bool add(std::string_view key, std::string_view value) {
-    if (keys_only_) value = {};
-    const bool fits = count() < cap_ && bytes_.size() < bytes_max_ &&
-                      key.size() + value.size() <= bytes_max_ - bytes_.size();
-    if (!fits && count() > 0) return false;
-    ends_.push_back(bytes_.append(key).size());
-    ends_.push_back(bytes_.append(value).size());
-    return true;
-  }
-
-  // The remaining functions are for the table.
-  void reset(uint32_t cap, uint64_t bytes_max, bool keys_only) {
-    if (bytes_.capacity() > kKeepBytes) std::string().swap(bytes_);
-    bytes_.clear();
-    ends_.clear();
-    cap_ = cap;
-    bytes_max_ = bytes_max;
-    keys_only_ = keys_only;
-  }
-  // Writes pairs that point into this object, and returns their number.
-  uint32_t export_to(kvs_pair* out) const {
-    const std::string_view bytes = bytes_;
-    size_t begin = 0;
-    for (size_t i = 0; i < ends_.size(); i += 2) {
-      out[i / 2] = {slice(bytes.substr(begin, ends_[i] - begin)),
-                    slice(bytes.substr(ends_[i], ends_[i + 1] - ends_[i]))};
-      begin = ends_[i + 1];
-    }
-    return count();
-  }
-
- private:
-  // A larger buffer is freed instead of reused.
-  static constexpr size_t kKeepBytes = 1u << 20;
-
-  uint32_t count() const { return static_cast<uint32_t>(ends_.size() / 2); }
-
-  std::string bytes_;
-  std::vector<size_t> ends_;  // end offsets of key, value, key, value, ...
-  uint32_t cap_ = 0;
-  uint64_t bytes_max_ = 0;
-  bool keys_only_ = false;
-};
 
 namespace detail {
 
@@ -171,16 +89,20 @@ inline void check_mark(const kvs_log_id& at, const kvs_log_id& stored) {
                                  std::to_string(stored.index) + ")");
 }
 
-inline Batch checked_batch(const kvs_kv_batch& b, const kvs_log_id& stored) {
+inline Batch checked_batch(const kvs_kv_batch& b, const kvs_log_id& stored, uint32_t kind_max) {
   check_flags(b.flags, KVS_KV_SYNC, "write");
   require(b.ops != nullptr || b.op_count == 0, "ops is NULL but op_count is not 0");
   const kvs_applied applied = checked_applied(b.applied);
   check_mark(applied.at, stored);
   const Batch batch{{b.ops, b.op_count}, applied.at, view(applied.meta), b.flags != 0};
+  uint32_t previous_kind = 0;
   for (const kvs_kv_op& op : batch.ops) {
-    if (op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
+    if (op.kind < KVS_KV_PUT || op.kind > kind_max) {
       throw Error(KVS_E_UNSUPPORTED, "unknown operation kind " + std::to_string(op.kind));
     }
+    require(op.kind != KVS_KV_APPEND_STORED || previous_kind == KVS_KV_PUT,
+            "APPEND_STORED does not follow a PUT");
+    previous_kind = op.kind;
     check_table(op.table);
     check_slice(op.key);
     check_slice(op.value);
@@ -202,6 +124,12 @@ inline Range checked_range(const kvs_iter_options& o) {
 // The objects behind the handles, and the functions of the table.
 template <typename State, typename View, typename Iter, typename Restore>
 struct StateAdapter {
+  static constexpr bool kHasHeads = requires(State & state, HeadSink out) {
+    state.get_heads(uint32_t{}, std::span<const kvs_slice>(), out);
+  };
+  static constexpr uint32_t kKindMax =
+      kHasHeads ? uint32_t{KVS_KV_APPEND_STORED} : uint32_t{KVS_KV_DELETE_RANGE};
+
   struct StateHandle {
     StateHandle(const kvs_host* host, const kvs_storage_options* options)
         : state(storage_options(host, options, latch)), mark(View(state).applied().at) {}
@@ -263,7 +191,7 @@ struct StateAdapter {
 
   static kvs_status write(kvs_state* s, const kvs_kv_batch* b, kvs_error* err) noexcept {
     return of(s).latch.write(err, [&] {
-      const Batch batch = checked_batch(copy_options(b), of(s).mark);
+      const Batch batch = checked_batch(copy_options(b), of(s).mark, kKindMax);
       call_void([&] { return of(s).state.write(batch); });
       of(s).mark = batch.at;
     });
@@ -278,6 +206,14 @@ struct StateAdapter {
     return of(s).latch.read(err, [&] {
       check_table(table);
       return get_each(of(s).state, table, {keys, n}, {sink, ctx});
+    });
+  }
+
+  static kvs_status get_heads(kvs_state* s, uint32_t table, const kvs_slice* keys, uint32_t n,
+                              kvs_head_sink sink, void* ctx, kvs_error* err) noexcept {
+    return of(s).latch.read(err, [&] {
+      check_table(table);
+      return of(s).state.get_heads(table, {keys, n}, HeadSink{keys, sink, ctx});
     });
   }
 
@@ -337,14 +273,21 @@ struct StateAdapter {
     });
   }
 
-  static kvs_status iter_next(kvs_iter* it, kvs_pair* out, uint32_t cap, uint64_t bytes_max,
+  template <typename Item>
+  static kvs_status iter_next(kvs_iter* it, Item* out, uint32_t cap, uint64_t bytes_max,
                               uint32_t* n, kvs_error* err) noexcept {
     IterHandle& self = of(it);
     return self.parent.latch.read(err, [&]() -> kvs_status {
       require(cap > 0, "cap is 0");
       *n = 0;
       self.pairs.reset(cap, bytes_max, self.whole.keys_only);
-      if (Iter* iter = self.get()) call_void([&] { return iter->fill(self.pairs); });
+      if (Iter* iter = self.get()) {
+        if constexpr (std::is_same_v<Item, kvs_head>) {
+          call_void([&] { return iter->fill_heads(self.pairs); });
+        } else {
+          call_void([&] { return iter->fill(self.pairs); });
+        }
+      }
       *n = self.pairs.export_to(out);
       return *n == 0 ? KVS_E_END : KVS_OK;
     });
@@ -403,7 +346,7 @@ constexpr kvs_state_api state_table(kvs_storage_format format = {}) {
   t.view_applied = Adapter::view_applied;
   t.view_get = Adapter::view_get;
   t.iter_open = Adapter::iter_open;
-  t.iter_next = Adapter::iter_next;
+  t.iter_next = Adapter::template iter_next<kvs_pair>;
   t.iter_seek = Adapter::iter_seek;
   t.iter_close = Adapter::close;
   t.restore_begin = Adapter::restore_begin;
@@ -413,6 +356,14 @@ constexpr kvs_state_api state_table(kvs_storage_format format = {}) {
   t.stats = [](kvs_state* s, kvs_slice_sink sink, void* ctx) noexcept {
     return detail::deliver_stats(Adapter::of(s).state, sink, ctx);
   };
+  if constexpr (Adapter::kHasHeads) {
+    t.get_heads = Adapter::get_heads;
+    t.iter_next_heads = Adapter::template iter_next<kvs_head>;
+  }
+  if constexpr (requires { State::kNextFormat; }) {
+    t.next_format = State::kNextFormat;
+    t.upgrade = [](kvs_state* s) noexcept { Adapter::of(s).state.upgrade(); };
+  }
   return t;
 }
 
