@@ -1,5 +1,7 @@
 #include "h2/message.hpp"
 
+#include <climits>
+
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <google/protobuf/descriptor.h>
@@ -84,6 +86,12 @@ class SizeEstimator {
 uint64_t message_length(std::string_view bytes) {
   uint64_t length = 0;
   for (size_t i = 1; i < kPrefixBytes; ++i) length = length << 8 | static_cast<uint8_t>(bytes[i]);
+  return length;
+}
+
+size_t encoded_length(const Message& message) {
+  const size_t length = message.ByteSizeLong();
+  if (length > INT_MAX) throw Status(Code::kResourceExhausted, "the response exceeds 2 GiB");
   return length;
 }
 

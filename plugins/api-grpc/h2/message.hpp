@@ -17,7 +17,10 @@ inline constexpr uint64_t kMessageFieldsMax = 100'000;
 // Returns the length in the prefix at the start of `bytes`.
 uint64_t message_length(std::string_view bytes);
 
-// Appends the prefix and the message.  `length` is the result of message.ByteSizeLong().
+// Throws Status if the message is too large to encode.
+size_t encoded_length(const Message& message);
+
+// Appends the prefix and the message.  `length` is the result of encoded_length().
 void append_message(const Message& message, size_t length, std::string* out);
 
 // Estimates the memory of the decoded message, without allocating any.  Throws Status if the

@@ -44,6 +44,7 @@ class Http2Session final : public Session {
   // Reopened as data arrives, so that a stream whose handler waits does not block the others.
   static constexpr int32_t kConnectionWindowBytes = 16 << 20;
   static constexpr size_t kOutputBytesPerTurn = 96 << 10;
+  static constexpr size_t kFrameBytes = 16 << 10;  // of a full DATA frame
   // Input is paused while more frames wait for a client that does not read.
   static constexpr size_t kQueuedFramesMax = 128;
   static constexpr size_t kInputSliceBytes = 4 << 10;
@@ -198,6 +199,8 @@ void Http2Session::send(std::string* output) {
     const ssize_t bytes = nghttp2_session_mem_send(shared_.library, &data);
     if (bytes < 0) throw std::runtime_error(nghttp2_strerror(static_cast<int>(bytes)));
     if (bytes == 0) break;
+    if (std::cmp_greater_equal(bytes, kFrameBytes))
+      output->reserve(kOutputBytesPerTurn + 2 * kFrameBytes);
     output->append(reinterpret_cast<const char*>(data), static_cast<size_t>(bytes));
   }
   if (is_paused_ || output->size() >= kOutputBytesPerTurn) shared_.wake();

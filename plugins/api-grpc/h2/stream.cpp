@@ -1,7 +1,6 @@
 #include "h2/stream.hpp"
 
 #include <algorithm>
-#include <climits>
 #include <utility>
 
 #include <kvstore/sdk/text/base64.hpp>
@@ -58,7 +57,7 @@ class Http2Stream::ChargedCall final : public Call {
 
 void Http2Stream::Buffer::consume(size_t count) {
   offset += count;
-  if (offset < size()) return;
+  if (offset < 3 * size()) return;  // copying the rest more often would slow large responses
   std::string(view()).swap(bytes);
   offset = 0;
 }
@@ -260,16 +259,37 @@ bool Http2Stream::can_send() const {
 }
 
 void Http2Stream::send(const Message& response) {
-  const size_t length = response.ByteSizeLong();
-  if (length > INT_MAX) throw Status(Code::kResourceExhausted, "the response exceeds 2 GiB");
-  if (output_.size() + length > kSmallBufferBytes && !shared_.account->has_room(length)) {
+  const size_t length = encoded_length(response);
+  begin_output(length);
+  append_message(response, length, &output_.bytes);
+  end_output();
+}
+
+Stream::Encoder Http2Stream::slow_encoder() const {
+  return [](const Message& response) {
+    std::string encoded;
+    append_message(response, encoded_length(response), &encoded);
+    return encoded;
+  };
+}
+
+void Http2Stream::send_encoded(std::string response) {
+  begin_output(response.size());
+  output_.bytes = std::move(response);  // it is the only one
+  end_output();
+}
+
+void Http2Stream::begin_output(size_t bytes) {
+  if (output_.size() + bytes > kSmallBufferBytes && !shared_.account->has_room(bytes)) {
     // Not "too many requests", because a write may already have taken effect.
     throw Status(Code::kUnavailable, kNoMemoryText);
   }
   if (output_.size() == 0) {
     send_timeout_ = net::TransferTimeout(options().send_timeout_ms, options().min_bytes_per_second);
   }
-  append_message(response, length, &output_.bytes);
+}
+
+void Http2Stream::end_output() {
   update_charge();
   if (!can_send()) {
     // By default, nghttp2 sends all output of one stream before that of the next.

@@ -53,6 +53,8 @@ class Http2Stream final : public Stream {
 
   Input receive(Message* request) override;
   void send(const Message& response) override;
+  Encoder slow_encoder() const override;
+  void send_encoded(std::string response) override;
   bool can_send() const override;
   void finish(const Status& status) override;
 
@@ -87,6 +89,8 @@ class Http2Stream final : public Stream {
   void close_input();
   void fail_input(Status status);
 
+  void begin_output(size_t bytes);
+  void end_output();
   void submit_headers();
   void submit_status(std::string_view http_status);
   ssize_t read_output(uint8_t* out, size_t bytes_max, uint32_t* flags);

@@ -32,8 +32,8 @@ class Stream {
   virtual bool is_costly() const { return false; }
   // Encodes and queues a response, even if can_send() is false.
   virtual void send(const Message& response) = 0;
-  // A transport whose encoding is slow returns a function that runs on any thread.  Its result for
-  // the only response of a call may be passed to send_encoded() instead of calling send().
+  // Returns a function for large responses that runs on any thread.  Its result for the only
+  // response of a call may be passed to send_encoded() instead of calling send().
   using Encoder = std::string (*)(const Message&);
   virtual Encoder slow_encoder() const { return nullptr; }
   virtual void send_encoded(std::string) {}
