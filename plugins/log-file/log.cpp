@@ -26,8 +26,8 @@ constexpr const char* kSegments = "/file-log";
 constexpr uint64_t kUnsyncedBytesMax = 1u << 20;
 // The active segment is extended with zeros in steps of this size.  Writes wait for each step.
 constexpr uint64_t kExtendBytes = 256u << 10;
-// Preallocation writes every byte twice, which pays only for frames below this size.
-constexpr uint64_t kSmallFrameBytes = 64u << 10;
+// Preallocation writes every byte twice, which pays only while recent frames average less.
+constexpr uint64_t kSmallFrameBytes = 32u << 10;
 // Nothing is preallocated on a disk with less free space.
 constexpr uint64_t kExtendFreeBytesMin = 32u << 20;
 // A smaller segment is not closed early, and none is with less free space.
@@ -235,7 +235,8 @@ void Log::flush() {
     tail_begin_ += full;
     frame_ = 0;
   }
-  if (header.records_bytes < kSmallFrameBytes) extend();
+  average_frame_bytes_ = (7 * average_frame_bytes_ + header.records_bytes) / 8;
+  if (average_frame_bytes_ < kSmallFrameBytes) extend();
 }
 
 // Preallocates space.  Overwriting it changes no file metadata, so it is cheaper than appending.

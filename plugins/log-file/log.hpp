@@ -49,6 +49,7 @@ class Log {
   sdk::FailureLatch& latch_;
   uint64_t log_id_ = 0;
   SyncedMark synced_;
+  uint64_t average_frame_bytes_ = 0;  // only the writer uses it
 
   // Changed by the writer only, under the mutex.
   mutable std::mutex mutex_;
