@@ -26,6 +26,8 @@ HTTP_PORT = int(os.environ.get("KVS_BENCH_HTTP_PORT", 18081))
 RAFT_PORT = int(os.environ.get("KVS_BENCH_RAFT_PORT", 17001))
 MIB = 1 << 20
 JSON, BINARY = b"application/json", b"application/octet-stream"
+CACHE = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
+ETCD = os.environ.get("ETCD") or shutil.which(f"{CACHE}/kvstore-bench/etcd") or "etcd"
 
 
 def fail(text):
@@ -172,10 +174,10 @@ class Cluster:
         self.leader = leaders[0] if leaders else None
         return bool(leaders)
 
-    def send(self, text, node=None):
+    def send(self, text, node=None, timeout=120):
         """Sends a request and returns the unread response.  Raises OSError unless it succeeded."""
         port = self.http_port + (self.leader if node is None else node)
-        with socket.create_connection(("127.0.0.1", port), timeout=120) as connection:
+        with socket.create_connection(("127.0.0.1", port), timeout=timeout) as connection:
             connection.sendall(text)
             response = http.client.HTTPResponse(connection)
         response.begin()
@@ -298,3 +300,36 @@ class Kvstore(Cluster):
     def batch(self, items):
         puts = b",".join([b'{"op":"put","key":"%s","value":"%s"}' % item for item in items])
         return request(b"POST", b"/api/v1/batch?timeout=100s", b'{"operations":[%s]}' % puts)
+
+
+class Etcd(Cluster):
+    BATCH_MAX = 128
+    SYNCS = "etcd_disk_(?:wal_fsync|backend_commit)_duration_seconds_count"
+
+    def command(self, node):
+        client, peer = (f"http://127.0.0.1:{base + node}" for base in (HTTP_PORT, RAFT_PORT))
+        members = ",".join(f"node{i}=http://127.0.0.1:{RAFT_PORT + i}" for i in self.nodes)
+        return [ETCD, "--name", f"node{node}", "--data-dir", f"{self.dir}/node{node}",
+                "--listen-client-urls", client, "--advertise-client-urls", client,
+                "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                "--initial-cluster", members, "--quota-backend-bytes", str(64 << 30),
+                "--logger", "zap", "--log-level", "error"]  # no warning for each slow request
+
+    def is_leader(self, node):
+        status = json.load(self.send(request(b"POST", b"/v3/maintenance/status", b"{}"), node))
+        return status.get("leader") == status["header"]["member_id"]
+
+    def partial_failures(self):
+        return 0  # a transaction is atomic
+
+    def put(self, name, value):
+        body = b'{"key":"%s","value":"%s"}' % (base64.b64encode(name), value)
+        return request(b"POST", b"/v3/kv/put", body)
+
+    def get(self, name):
+        return request(b"POST", b"/v3/kv/range", b'{"key":"%s"}' % base64.b64encode(name))
+
+    def batch(self, items):
+        puts = b",".join(b'{"requestPut":{"key":"%s","value":"%s"}}' % (base64.b64encode(name), value)
+                         for name, value in items)
+        return request(b"POST", b"/v3/kv/txn", b'{"success":[%s]}' % puts)
