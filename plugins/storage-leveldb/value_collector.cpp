@@ -33,8 +33,6 @@ constexpr uint64_t kScarceGainFraction = 256;
 constexpr uint64_t kMoveStepBytes = 1u << 20;
 // Moving values leaves this much space, in addition to what LevelDB needs.
 constexpr uint64_t kSpareBytes = 4u << 20;
-// The writer leaves this much space for the flush that precedes the removal of a file.
-constexpr uint64_t kSyncSpareBytes = 2u << 20;
 
 // Ends a pass when the state closes or the disk fills.
 struct Stopped {};
@@ -90,7 +88,6 @@ void ValueCollector::make_room(const sdk::Batch& batch) {
     wake_.notify_all();
     wake_.wait(lock, [this] { return !is_awaited_; });
   }
-  bytes += kSyncSpareBytes;
   for (sdk::SpaceWait space(db->dir(), db->waits_for_space());
        free_bytes < bytes && space.again(bytes); free_bytes = sdk::free_bytes(db->dir())) {
     latch_.check();
@@ -123,15 +120,24 @@ void ValueCollector::run() {
 // Closing a removed file frees its space, which takes too long for a reader's thread.
 void ValueCollector::close_removed_files() {
   std::erase_if(removed_, [](const auto& file) { return file.use_count() == 1; });
-  std::erase_if(pinned_, [](const auto& file) { return file.expired(); });
+  std::erase_if(pinned_, [](const Pinned& pinned) { return pinned.file.expired(); });
 }
 
-uint64_t ValueCollector::pinned_bytes() const {
+// Rewriting a file that an old view keeps only takes more space.  If such views keep too much
+// already, returns the highest number that they probably have; otherwise 0.
+uint64_t ValueCollector::last_pinned_file() const {
   uint64_t bytes = 0;
-  for (const std::weak_ptr<ValueFile>& pinned : pinned_) {
-    if (const std::shared_ptr<ValueFile> file = pinned.lock()) bytes += file->bytes();
+  uint64_t highest = 0;
+  uint64_t newest_of_oldest_view = UINT64_MAX;
+  for (const Pinned& pinned : pinned_) {
+    const std::shared_ptr<ValueFile> file = pinned.file.lock();
+    if (!file) continue;
+    bytes += file->bytes();
+    highest = std::max(highest, pinned.number);
+    newest_of_oldest_view = std::min(newest_of_oldest_view, pinned.newest);
   }
-  return bytes;
+  const bool is_too_much = bytes > state_.current().db->space().free_bytes() / 8;
+  return is_too_much ? std::max(highest, newest_of_oldest_view) : 0;
 }
 
 void ValueCollector::maintain(const Database* db,
@@ -167,13 +173,14 @@ void ValueCollector::check(bool is_awaited) {
 
 // Returns true if no further pass is needed under these conditions.
 bool ValueCollector::collect(const Conditions& conditions) {
-  bool lacks_space = false;
-  const std::set<uint64_t> files = choose(remove_empty_files(), conditions, &lacks_space);
+  Usages usages = remove_empty_files();
   close_removed_files();
+  const auto unpinned = usages.upper_bound(last_pinned_file());
+  bool lacks_space = unpinned != usages.begin();
+  usages.erase(usages.begin(), unpinned);
+  const std::set<uint64_t> files = choose(usages, conditions, &lacks_space);
   if (files.empty()) return !lacks_space;
-  // While an old view keeps the removed files, a rewrite only takes more space.
-  if (pinned_bytes() <= state_.current().db->space().free_bytes() / 8)
-    move_values(conditions.db, files);
+  move_values(conditions.db, files);
   return false;
 }
 
@@ -219,7 +226,7 @@ ValueCollector::Usages ValueCollector::remove_empty_files() {
     usages.erase(number);
     // If this fails, the next open removes the file.
     ::unlink(removed_.emplace_back(list.files.at(number))->path().c_str());
-    pinned_.push_back(removed_.back());
+    pinned_.push_back({removed_.back(), number, list.files.rbegin()->first});
   }
   return usages;
 }

@@ -57,11 +57,16 @@ class ValueCollector {
     uint64_t live_bytes = 0;
   };
   using Usages = std::map<uint64_t, Usage>;  // by the number of the file
+  struct Pinned {
+    std::weak_ptr<ValueFile> file;
+    uint64_t number = 0;
+    uint64_t newest = 0;  // the highest number at its removal
+  };
 
   void run();
   bool wait(Clock::duration time);
   void close_removed_files();
-  uint64_t pinned_bytes() const;
+  uint64_t last_pinned_file() const;
   void maintain(const Database* db, const std::function<void(PendingWrite&)>& change);
   void check(bool is_awaited);
   bool collect(const Conditions& conditions);
@@ -84,7 +89,7 @@ class ValueCollector {
   Clock::time_point scan_end_;
   Clock::duration scan_time_{};
   std::vector<std::shared_ptr<ValueFile>> removed_;  // still open in a view
-  std::vector<std::weak_ptr<ValueFile>> pinned_;     // the same, also while a write may wait
+  std::vector<Pinned> pinned_;                       // the same, also while a write may wait
   std::atomic<uint64_t> moved_bytes_{0};
 
   std::mutex mutex_;

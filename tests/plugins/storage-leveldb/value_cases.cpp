@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -200,6 +201,16 @@ void waiting_write_allows_sync(Context& c) {
   KIT_REQUIRE(sync.wait_for(20s) == std::future_status::ready, "the sync waits for the write");
 }
 
+void last_bytes_can_be_used(Context& c) {
+  std::optional<interpose::FullDisk> nearly_full(kMiB);
+  MirroredState state(c);
+  std::future<void> write = std::async(std::launch::async, [&] { put_many(state, 2); });
+  const bool is_written = write.wait_for(20s) == std::future_status::ready;
+  nearly_full.reset();
+  write.get();
+  KIT_REQUIRE(is_written, "a write waits for more space than it needs");
+}
+
 void garbage_does_not_outrun_the_collector(Context& c) {
   const interpose::FullDisk nearly_full(32 * kMiB);
   const interpose::FastSyncs fast;
@@ -227,8 +238,14 @@ void pinned_files_are_not_rewritten(Context& c) {
     for (int i = 0; i < 600 && rewritten() == 0; ++i) std::this_thread::sleep_for(50ms);
     std::this_thread::sleep_for(4s);
     KIT_REQUIRE(rewritten() <= 2, std::to_string(rewritten()) + " files were rewritten in vain");
+
+    // The view has none of the later files.
+    const uint64_t before = bytes_below(state.driver.dir());
+    for (uint64_t i = 0; i < kKeys; ++i)
+      state.write({put(i % 16 == 0 ? "kept" + show(i) : "replaced", large(i))});
+    expect_shrinks(state.driver.dir(), before + 32 * kMiB);
   }
-  expect_shrinks(state.driver.dir(), kKeys * kLargeBytes / 2 + 10 * kMiB);
+  expect_shrinks(state.driver.dir(), kKeys * kLargeBytes / 2 + 16 * kMiB);
 }
 
 template <void (*kCase)(Context&)>
@@ -261,6 +278,8 @@ void add_value_file_cases(Suite& suite) {
        kStates, with_defaults<open_frees_what_a_crash_left>},
       {"state-waiting-write-allows-sync", "A write that waits for space blocks no sync.", kMust,
        kStates, with_defaults<waiting_write_allows_sync>},
+      {"state-last-bytes-can-be-used", "A write that fits does not wait for space.", kMust, kStates,
+       with_defaults<last_bytes_can_be_used>},
       {"state-garbage-does-not-outrun-the-collector", "A nearly full disk paces the writer.", kMust,
        kStates, with_defaults<garbage_does_not_outrun_the_collector>},
       {"state-pinned-files-are-not-rewritten",
