@@ -39,7 +39,7 @@ Result<std::string> resolve_path(std::string path, std::vector<std::string>* war
   }
   if (const auto expanded = below_home(path)) return *expanded;
   return invalid("cannot expand \"" + path +
-                 "\", only ~/ while HOME is set; give an absolute path");
+                 "\": only a leading ~/ is expanded, if HOME is set; give an absolute path");
 }
 
 }  // namespace kvstore::host
