@@ -79,7 +79,9 @@ class Linters:
                            "--config", HERE / "ruff.toml", *files], self.root)
         # Folders are checked apart, because modules in different folders may have the same name.
         for number, group in enumerate(groups(self.without_tests(files), lambda f: f.parent).values()):
-            yield Job("mypy", ["/usr/bin/mypy", "--config-file", HERE / "mypy.ini",
+            # mypy does not search beside a script whose name lacks ".py".
+            yield Job("mypy", ["env", f"MYPYPATH={group[0].parent}",
+                               "/usr/bin/mypy", "--config-file", HERE / "mypy.ini",
                                f"--cache-dir={self.scratch}/mypy{number}", *group], self.root)
 
     def javascript(self) -> Iterator[Job]:
