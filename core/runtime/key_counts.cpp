@@ -116,6 +116,15 @@ Result<kv::ScanResult> KeyCounts::scan(kv::View& view, uint64_t at, uint64_t rev
   return result;
 }
 
+// An interval between two others can be small from the start, so no deletion ever removes it.
+void KeyCounts::forget_small() {
+  std::erase_if(intervals_, [this](const Intervals::value_type& interval) {
+    const bool is_small = interval.second.keys <= limits_.interval_keys / 16;
+    if (is_small) intervals_bytes_ -= bytes_of(interval);
+    return is_small;
+  });
+}
+
 void KeyCounts::remember(uint64_t revision, Intervals found) {
   std::lock_guard lock(mutex_);
   if (revision < oldest_revision_) return;
@@ -123,6 +132,9 @@ void KeyCounts::remember(uint64_t revision, Intervals found) {
     const auto interval = find(found, c->key);
     if (interval != found.end()) c->exists ? ++interval->second.keys : --interval->second.keys;
   }
+  uint64_t bytes = intervals_bytes_;
+  for (const auto& interval : found) bytes += bytes_of(interval);
+  if (bytes > limits_.intervals_bytes_max) forget_small();
   for (const auto& interval : found) {
     // Another count may have added the same keys meanwhile.
     const auto after = intervals_.lower_bound(interval.second.upper);

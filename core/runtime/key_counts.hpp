@@ -60,6 +60,7 @@ class KeyCounts final : public kv::KeyObserver {
   static uint64_t bytes_of(const Intervals::value_type& interval);
   Gap skip_known(uint64_t revision, kv::KeyInterval rest, uint64_t* count);
   Result<kv::ScanResult> scan(kv::View& view, uint64_t at, uint64_t revision, const Gap& gap);
+  void forget_small();
   void remember(uint64_t revision, Intervals found);
 
   const Limits limits_{};

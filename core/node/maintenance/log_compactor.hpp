@@ -32,7 +32,7 @@ class LogCompactor {
   void on_state_synced(raft::LogId durable);
   void on_snapshot_installed(raft::LogId last);
   raft::LogId state_durable() const { return state_durable_; }
-  // Whether the disk is nearly full, and the log should not grow before its next compaction. A
+  // True if the disk is nearly full, and the log should not grow before its next compaction. A
   // follower that lags would otherwise need space for all that it has missed, in both stores.
   bool is_full() const;
 

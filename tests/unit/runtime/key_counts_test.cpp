@@ -110,4 +110,34 @@ TEST_CASE("a repeated count visits only the ends of its range, also after writes
   CHECK(visits(m.machine->revision(), 0, kKeys - 9) >= kKeys - 9);
 }
 
+TEST_CASE("empty intervals do not take the place of useful ones") {
+  KeyCounts counts;
+  Machine m;
+  m.machine->observe_keys(&counts);
+  const auto fill = [&](const std::string& prefix) {
+    for (uint64_t first = 0; first < 3000; first += 100) {
+      std::vector<Op> puts;
+      for (uint64_t i = first; i < first + 100; ++i) puts.push_back(put(prefix + key_of(i), "v"));
+      m.apply(std::move(puts));
+    }
+  };
+  const auto visits = [&](const std::string& lower, const std::string& upper) {
+    VisitCounter view(m.store);
+    CHECK(count(counts, view, m.machine->revision(), until(lower, upper)) == 3000);
+    return view.visits;
+  };
+  fill("m");
+  visits("m", "n");
+  // Each count begins a little earlier, and leaves an empty interval before the known ones.
+  const std::string padding(1000, '-');
+  for (uint64_t i = KeyCounts::Limits().intervals_bytes_max / (2 * padding.size()); i != 0; --i) {
+    VisitCounter view(m.store);
+    const Range range = until(key_of(i) + padding, i % 100 == 0 ? "n" : key_of(i + 2) + padding);
+    count(counts, view, m.machine->revision(), range);
+  }
+  fill("x" + padding);
+  visits("x", "y");
+  CHECK(visits("x", "y") < 600);
+}
+
 }  // namespace kvstore::kv::test::key_counts_test
