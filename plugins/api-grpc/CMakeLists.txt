@@ -4,7 +4,7 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 # Everything but the ABI table, so that fuzz targets can link it.
 add_library(api_grpc STATIC
   options.cpp services.cpp
-  rpc/call.cpp rpc/engine.cpp rpc/request_metrics.cpp rpc/scheduler.cpp rpc/subscription.cpp
+  rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/request_metrics.cpp rpc/scheduler.cpp rpc/subscription.cpp
   server/connection.cpp server/server.cpp
   h2/headers.cpp h2/message.cpp h2/session.cpp h2/stream.cpp
   gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/response.cpp gateway/routes.cpp

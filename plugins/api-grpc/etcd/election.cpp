@@ -96,7 +96,7 @@ Task<> follow_elected(Call& call, const QueueRange& queue, std::string_view key,
     }
     if (batch->compacted_revision != 0) co_return;
     for (const Change& change : batch->changes) {
-      const kvs_item item = change.now.view();
+      const kvs_item& item = change.now->view();
       if (elected.empty()) elected = sdk::view(item.key);
       if (elected != sdk::view(item.key)) continue;
       if (change.is_delete) co_return;

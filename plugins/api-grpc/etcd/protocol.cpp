@@ -117,15 +117,6 @@ std::optional<kvs_range> to_range(std::string_view key, std::string_view range_e
   return range;
 }
 
-void to_key_value(const kvs_item& item, mvccpb::KeyValue* out) {
-  out->set_key(item.key.data, item.key.len);
-  if (item.value.len != 0) out->set_value(item.value.data, item.value.len);
-  out->set_create_revision(static_cast<int64_t>(item.create_revision));
-  out->set_mod_revision(static_cast<int64_t>(item.mod_revision));
-  out->set_version(static_cast<int64_t>(item.version));
-  out->set_lease(static_cast<int64_t>(item.lease));
-}
-
 uint64_t key_value_bytes(const kvs_item& item) {
   return sizeof(mvccpb::KeyValue) + 2 * sizeof(std::string) + item.key.len + item.value.len;
 }

@@ -8,6 +8,7 @@
 #include <etcd/header.pb.h>
 #include <etcd/mvcc.pb.h>
 
+#include "rpc/change.hpp"
 #include "rpc/engine.hpp"
 
 namespace kvstore::grpc::etcd {
@@ -30,8 +31,6 @@ Task<> set_header_after_write(Call& call, pb::ResponseHeader* header);
 kvs_range to_engine_range(std::string_view key, std::string_view range_end);
 // The same, but returns nothing if the range cannot contain a key.
 std::optional<kvs_range> to_range(std::string_view key, std::string_view range_end);
-// The value stays empty if the item omits it (item.value.len < item.value_bytes).
-void to_key_value(const kvs_item& item, mvccpb::KeyValue* out);
 // Returns the memory that the result of to_key_value() takes.
 uint64_t key_value_bytes(const kvs_item& item);
 

@@ -11,6 +11,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include <etcd/watch.pb.h>
 
@@ -24,7 +25,7 @@ namespace kvstore::grpc::etcd {
 // One call of Watch.  It reads requests and takes changes only while the client reads responses.
 class WatchSession {
  public:
-  explicit WatchSession(Call& call) : call_(call), subscriptions_(call) {}
+  explicit WatchSession(Call& call) : call_(call), subscriptions_(call) { reset_response(); }
 
   Task<> run();
 
@@ -59,6 +60,7 @@ class WatchSession {
   void schedule_notifications();
   void deliver(const ChangeBatch& batch);
   void add_event(const ChangeBatch& batch, const Watch& watch, const Change& change);
+  mvccpb::KeyValue* borrow(const SharedItem& item);
   void send(int64_t id, uint64_t revision);
   void reset_response();
   // A lagging member may not have reached the start of a watch.
@@ -73,7 +75,10 @@ class WatchSession {
   std::optional<uint64_t> progress_revision_;  // of the progress request being served
   uint64_t notify_ns_ = net::kNever;
 
-  pb::WatchResponse response_;  // being built
+  // The response that is being built.  In an arena, it can borrow the items of its events.
+  std::vector<SharedItem> borrowed_;
+  google::protobuf::Arena arena_;
+  pb::WatchResponse* response_ = nullptr;
   uint64_t response_bytes_ = 0;
   bool is_within_revision_ = false;
 };
@@ -199,14 +204,14 @@ Task<> WatchSession::create(const pb::WatchCreateRequest& request) {
   }
   watches_.emplace(id, watch);
   if (watch.wants_notifications) schedule_notifications();
-  response_.set_created(true);
+  response_->set_created(true);
   send(id, revision_);
 }
 
 void WatchSession::refuse(const std::string& reason) {
-  response_.set_created(true);
-  response_.set_canceled(true);
-  response_.set_cancel_reason(reason);
+  response_->set_created(true);
+  response_->set_canceled(true);
+  response_->set_cancel_reason(reason);
   send(kNoId, revision_);
 }
 
@@ -217,9 +222,9 @@ void WatchSession::cancel(int64_t id, uint64_t compacted_revision, const char* r
   subscriptions_.close(id);
   is_within_revision_ = false;
   reset_response();
-  response_.set_canceled(true);
-  response_.set_compact_revision(static_cast<int64_t>(compacted_revision));
-  response_.set_cancel_reason(reason);
+  response_->set_canceled(true);
+  response_->set_compact_revision(static_cast<int64_t>(compacted_revision));
+  response_->set_cancel_reason(reason);
   send(id, revision_);
 }
 
@@ -266,40 +271,47 @@ void WatchSession::deliver(const ChangeBatch& batch) {
     call_.reserve_memory(response_bytes_);
     return;
   }
-  if (response_.events().empty() && !watch.is_notification_due) return;
-  watch.is_idle = response_.events().empty();
+  if (response_->events().empty() && !watch.is_notification_due) return;
+  watch.is_idle = response_->events().empty();
   watch.is_notification_due = false;
   send(batch.id, batch.revision);
 }
 
 void WatchSession::add_event(const ChangeBatch& batch, const Watch& watch, const Change& change) {
-  const kvs_item now = change.now.view();
+  const kvs_item& now = change.now->view();
   const uint64_t bytes =
       key_value_bytes(now) + (change.prev ? key_value_bytes(change.prev->view()) : 0);
   const uint64_t fragment_bytes_max = call_.context().options.message_bytes_max();
   if (watch.allows_fragments && response_bytes_ != 0 &&
       response_bytes_ + bytes > fragment_bytes_max) {
-    response_.set_fragment(true);
+    response_->set_fragment(true);
     send(batch.id, batch.changes.back().revision);
   }
   response_bytes_ += bytes;
-  mvccpb::Event* const event = response_.add_events();
+  mvccpb::Event* const event = response_->add_events();
   if (change.is_delete) event->set_type(mvccpb::Event::DELETE);
-  to_key_value(now, event->mutable_kv());
-  if (change.prev) to_key_value(change.prev->view(), event->mutable_prev_kv());
+  event->unsafe_arena_set_allocated_kv(borrow(change.now));
+  if (change.prev) event->unsafe_arena_set_allocated_prev_kv(borrow(change.prev));
+}
+
+// The response only reads the result.
+mvccpb::KeyValue* WatchSession::borrow(const SharedItem& item) {
+  return const_cast<mvccpb::KeyValue*>(&borrowed_.emplace_back(item)->message());
 }
 
 void WatchSession::send(int64_t id, uint64_t revision) {
   revision_ = std::max(revision_, revision);
-  response_.set_watch_id(id);
-  set_header(call_, revision, response_.mutable_header());
+  response_->set_watch_id(id);
+  set_header(call_, revision, response_->mutable_header());
   call_.release_memory();  // the transport counts the encoded response
-  call_.send(response_);
+  call_.send(*response_);
   reset_response();
 }
 
 void WatchSession::reset_response() {
-  response_ = pb::WatchResponse();  // Clear() would keep the memory
+  arena_.Reset();
+  borrowed_ = std::vector<SharedItem>();  // clear() would keep the memory
+  response_ = google::protobuf::Arena::CreateMessage<pb::WatchResponse>(&arena_);
   response_bytes_ = 0;
   call_.release_memory();
 }

@@ -45,6 +45,7 @@ class Http2Session final : public Session {
   static constexpr int32_t kConnectionWindowBytes = 16 << 20;
   static constexpr size_t kOutputBytesPerTurn = 96 << 10;
   static constexpr size_t kFrameBytes = 16 << 10;  // of a full DATA frame
+  static constexpr size_t kFrameHeaderBytes = 9;
   // Input is paused while more frames wait for a client that does not read.
   static constexpr size_t kQueuedFramesMax = 128;
   static constexpr size_t kInputSliceBytes = 4 << 10;
@@ -77,12 +78,15 @@ class Http2Session final : public Session {
                 const uint8_t* value, size_t value_bytes, uint8_t flags);
   int on_data(uint8_t flags, int32_t id, const uint8_t* data, size_t bytes);
   int on_frame_received(const nghttp2_frame* frame);
+  int send_data(nghttp2_frame* frame, const uint8_t* header, size_t bytes,
+                nghttp2_data_source* source);
   int on_frame_sent(const nghttp2_frame* frame);
   int on_stream_closed(int32_t id, uint32_t error_code);
 
   SharedState shared_;
   std::map<int32_t, Http2Stream> streams_;
-  int32_t last_stream_id_ = 0;  // the last that was accepted
+  std::string* output_ = nullptr;  // during send()
+  int32_t last_stream_id_ = 0;     // the last that was accepted
   bool is_stopping_ = false;
   bool has_final_goaway_ = false;
   uint64_t goaway_due_ns_ = net::kNever;
@@ -126,6 +130,7 @@ void Http2Session::create_library_session() {
   nghttp2_session_callbacks_set_on_data_chunk_recv_callback(table, Callback<&Self::on_data>::run);
   nghttp2_session_callbacks_set_on_frame_recv_callback(table,
                                                        Callback<&Self::on_frame_received>::run);
+  nghttp2_session_callbacks_set_send_data_callback(table, Callback<&Self::send_data>::run);
   nghttp2_session_callbacks_set_on_frame_send_callback(table, Callback<&Self::on_frame_sent>::run);
   nghttp2_session_callbacks_set_on_stream_close_callback(table,
                                                          Callback<&Self::on_stream_closed>::run);
@@ -194,13 +199,12 @@ void Http2Session::send(std::string* output) {
     if (!std::exchange(is_done_, true)) append_failure(output);
     return;
   }
+  output_ = output;
   while (output->size() < kOutputBytesPerTurn) {
     const uint8_t* data = nullptr;
     const ssize_t bytes = nghttp2_session_mem_send(shared_.library, &data);
     if (bytes < 0) throw std::runtime_error(nghttp2_strerror(static_cast<int>(bytes)));
     if (bytes == 0) break;
-    if (std::cmp_greater_equal(bytes, kFrameBytes))
-      output->reserve(kOutputBytesPerTurn + 2 * kFrameBytes);
     output->append(reinterpret_cast<const char*>(data), static_cast<size_t>(bytes));
   }
   if (is_paused_ || output->size() >= kOutputBytesPerTurn) shared_.wake();
@@ -315,6 +319,15 @@ int Http2Session::on_frame_received(const nghttp2_frame* frame) {
   if (frame->hd.type == NGHTTP2_HEADERS) stream->on_headers_end();
   if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) stream->on_input_end();
   return 0;
+}
+
+// Writes a DATA frame, without the copy into nghttp2's buffer.  Frames have no padding.
+int Http2Session::send_data(nghttp2_frame*, const uint8_t* header, size_t bytes,
+                            nghttp2_data_source* source) {
+  if (bytes >= kFrameBytes) output_->reserve(kOutputBytesPerTurn + 2 * kFrameBytes);
+  output_->append(reinterpret_cast<const char*>(header), kFrameHeaderBytes);
+  static_cast<Http2Stream*>(source->ptr)->send_data(bytes, output_);
+  return output_->size() < kOutputBytesPerTurn ? 0 : NGHTTP2_ERR_PAUSE;
 }
 
 int Http2Session::on_frame_sent(const nghttp2_frame* frame) {

@@ -317,10 +317,10 @@ void Http2Stream::submit_headers() {
                                header_field("content-type", "application/grpc")};
   nghttp2_data_provider provider{};
   provider.source.ptr = this;
-  provider.read_callback = [](nghttp2_session*, int32_t, uint8_t* out, size_t bytes_max,
+  provider.read_callback = [](nghttp2_session*, int32_t, uint8_t*, size_t bytes_max,
                               uint32_t* flags, nghttp2_data_source* source, void*) -> ssize_t {
     try {
-      return static_cast<Http2Stream*>(source->ptr)->read_output(out, bytes_max, flags);
+      return static_cast<Http2Stream*>(source->ptr)->prepare_data(bytes_max, flags);
     } catch (const std::exception&) {
       return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
@@ -353,23 +353,27 @@ void Http2Stream::submit_status(std::string_view http_status) {
   }
 }
 
-// Fills one DATA frame.
-ssize_t Http2Stream::read_output(uint8_t* out, size_t bytes_max, uint32_t* flags) {
+// Returns the length of the next DATA frame.  nghttp2 then calls send_data() for its content.
+ssize_t Http2Stream::prepare_data(size_t bytes_max, uint32_t* flags) {
   if (output_.size() == 0 && phase_ != Phase::kFinished) {
     is_deferred_ = true;
     return NGHTTP2_ERR_DEFERRED;
   }
+  *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+  if (output_.size() <= bytes_max && phase_ == Phase::kFinished) {
+    *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+    submit_status("200");
+  }
+  return static_cast<ssize_t>(std::min(output_.size(), bytes_max));
+}
+
+void Http2Stream::send_data(size_t bytes, std::string* out) {
   const bool was_full = !can_send();
-  const size_t bytes = output_.view().copy(reinterpret_cast<char*>(out), bytes_max);
+  out->append(output_.view().substr(0, bytes));
   output_.consume(bytes);
   update_charge();
   send_timeout_.on_transferred(shared_.now_ns, bytes);
   if (was_full && can_send() && call_ != nullptr) call_->wake();
-  if (output_.size() == 0 && phase_ == Phase::kFinished) {
-    *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
-    submit_status("200");
-  }
-  return static_cast<ssize_t>(bytes);
 }
 
 }  // namespace kvstore::grpc::h2

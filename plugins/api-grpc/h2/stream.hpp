@@ -43,6 +43,8 @@ class Http2Stream final : public Stream {
   void on_headers_end();
   void on_data(std::string_view data);
   void on_input_end();
+  // Moves the content of a DATA frame to `out`.
+  void send_data(size_t bytes, std::string* out);
 
   // Starts the handler.
   void start();
@@ -93,7 +95,7 @@ class Http2Stream final : public Stream {
   void end_output();
   void submit_headers();
   void submit_status(std::string_view http_status);
-  ssize_t read_output(uint8_t* out, size_t bytes_max, uint32_t* flags);
+  ssize_t prepare_data(size_t bytes_max, uint32_t* flags);
 
   SharedState& shared_;
   const int32_t id_;

@@ -265,7 +265,7 @@ Task<> send_changes(Call& call, const ChangeBatch& batch, v1::WatchResponse* res
     v1::Event* event = response->add_events();
     event->set_type(change.is_delete ? v1::Event::DELETE : v1::Event::PUT);
     event->set_more(change.has_more);
-    copy_item(change.now.view(), !change.is_delete, event->mutable_item());
+    copy_item(change.now->view(), !change.is_delete, event->mutable_item());
     if (change.prev) copy_item(change.prev->view(), true, event->mutable_prev());
     bytes += event->ByteSizeLong();
     if (bytes < kChunkBytes && &change != &batch.changes.back()) continue;

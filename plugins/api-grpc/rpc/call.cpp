@@ -149,7 +149,9 @@ Task<> Call::send_one(const Message& response) {
     co_return;
   }
   std::string encoded;
-  const auto encode = [&] { encoded = encoder(response); };
+  const auto encode = [&] {
+    if (!is_cancelled_) encoded = encoder(response);
+  };
   co_await run_blocking(*this, encode);
   stream().send_encoded(std::move(encoded));
 }

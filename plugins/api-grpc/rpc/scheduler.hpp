@@ -19,6 +19,7 @@
 #include "net/event_loop.hpp"
 #include "net/work_pool.hpp"
 #include "options.hpp"
+#include "rpc/change.hpp"
 #include "rpc/count_cache.hpp"
 #include "rpc/scan_queue.hpp"
 
@@ -36,6 +37,7 @@ struct Context {
   RequestMetrics* const metrics;
   std::atomic<uint64_t> memory_bytes{0};  // counted against options.max_memory_bytes
   CountCache counts{};
+  RecentChanges changes{};
   ScanQueue scans{pool};
   // The newest revision that a transaction has returned, and that catch_up() has waited for.
   std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
@@ -79,7 +81,8 @@ class Scheduler final : public net::Channel {
  private:
   friend class Call;
   int fd() const override { return kNoFd; }
-  void run_ready();
+  // Returns true if work is left.
+  bool run_ready();
   void add_waiter(uint64_t until_ns, Call* call);
 
   Context* const context_;
@@ -89,6 +92,7 @@ class Scheduler final : public net::Channel {
   bool is_stopping_ = false;
   bool has_deferred_ = false;
   std::vector<Ready> running_;
+  size_t next_running_ = 0;
 
   std::mutex mutex_;  // guards ready_
   std::condition_variable posted_;

@@ -22,12 +22,12 @@ uint64_t buffered_size(const kvs_event& event) {
 }
 
 uint64_t buffered_size(const Change& change) {
-  return sizeof(Change) + change.now.stored_bytes() +
+  return sizeof(Change) + change.now->stored_bytes() +
          (change.prev ? change.prev->stored_bytes() : 0);
 }
 
 bool lacks_values(const Change& change) {
-  return change.now.lacks_value() || (change.prev && change.prev->lacks_value());
+  return change.now->lacks_value() || (change.prev && change.prev->lacks_value());
 }
 
 // Waits until memory is not short, then counts the values of `batch` in `charge`.
@@ -43,39 +43,24 @@ Task<> charge_values(Call& call, const ChangeBatch& batch, MemoryCharge* charge)
   call.wake();  // waiting may have consumed a wake-up
   for (const Change& change : batch.changes) {
     const uint64_t prev_bytes = change.prev ? change.prev->view().value_bytes : 0;
-    charge->set(charge->bytes() + change.now.view().value_bytes + prev_bytes);
+    charge->set(charge->bytes() + change.now->view().value_bytes + prev_bytes);
   }
 }
 
 // Returns false if the value has been compacted.
-Task<bool> load_item_value(Call& call, OwnedItem* item, uint64_t revision) {
-  if (!item->lacks_value()) co_return true;
-  const std::string_view key = sdk::view(item->view().key);
+Task<bool> load_item_value(Call& call, SharedItem* item, uint64_t revision) {
+  if (!(*item)->lacks_value()) co_return true;
+  const kvs_item& known = (*item)->view();
   try {
-    std::string value = co_await read_value(call, key, revision);
-    item->set_value(std::move(value));
+    std::string value = co_await read_value(call, sdk::view(known.key), revision);
+    *item = std::make_shared<OwnedItem>(known, std::move(value));
   } catch (const EngineError& error) {
     if (error.status != KVS_E_COMPACTED) throw;
   }
-  co_return !item->lacks_value();
+  co_return !(*item)->lacks_value();
 }
 
 }  // namespace
-
-kvs_item OwnedItem::view() const {
-  kvs_item item = item_;
-  item.key = sdk::slice(key_);
-  item.value = sdk::slice(value_);
-  return item;
-}
-
-Change::Change(const kvs_event& event)
-    : revision(event.revision),
-      is_delete(event.kind == KVS_EVENT_DELETE),
-      has_more((event.flags & KVS_EVENT_MORE) != 0),
-      now(event.now) {
-  if (event.prev != nullptr) prev.emplace(*event.prev);
-}
 
 struct SubscriptionSet::Entry {
   // Returns the revision up to which the handler has everything.
@@ -226,7 +211,7 @@ void SubscriptionSet::store(Entry* entry, std::span<const kvs_event> events, uin
     entry->received = events.front().revision - 1;
     return;
   }
-  for (const kvs_event& event : events) entry->buffer.emplace_back(event);
+  call_.context().changes.append(events, &entry->buffer);
   entry->received = revision;
   buffered_bytes_ += bytes;
   call_.context().memory_bytes += bytes;
@@ -336,7 +321,7 @@ Task<bool> SubscriptionSet::load_large_values(Entry* entry, ChangeBatch* batch) 
     }
     if (!change.prev) continue;
     // Ending the watch instead would make it impossible to start at the compacted revision.
-    const bool has_prev = co_await load_item_value(call_, &*change.prev, change.revision - 1);
+    const bool has_prev = co_await load_item_value(call_, &change.prev, change.revision - 1);
     if (!has_prev) change.prev.reset();
   }
   co_return true;

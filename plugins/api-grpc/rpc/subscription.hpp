@@ -14,36 +14,10 @@
 #include <string>
 #include <vector>
 
+#include "rpc/change.hpp"
 #include "rpc/engine.hpp"
 
 namespace kvstore::grpc {
-
-// A kvs_item that owns its key and value.
-class OwnedItem {
- public:
-  explicit OwnedItem(const kvs_item& item)
-      : item_(item), key_(sdk::view(item.key)), value_(sdk::view(item.value)) {}
-
-  // The result refers to this object.
-  kvs_item view() const;
-  uint64_t stored_bytes() const { return key_.size() + value_.size(); }
-  bool lacks_value() const { return value_.size() < item_.value_bytes; }
-  void set_value(std::string value) { value_ = std::move(value); }
-
- private:
-  kvs_item item_;  // its slices are invalid
-  std::string key_, value_;
-};
-
-struct Change {
-  explicit Change(const kvs_event& event);
-
-  uint64_t revision;
-  bool is_delete;
-  bool has_more;                  // further changes of this revision follow
-  OwnedItem now;                  // for a delete: only the key and mod_revision
-  std::optional<OwnedItem> prev;  // with KVS_WATCH_PREV, unless it is large and was compacted
-};
 
 // Whole revisions, or a piece of a single revision.  Large values are included.
 struct ChangeBatch {
