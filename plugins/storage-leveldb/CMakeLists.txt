@@ -1,5 +1,6 @@
 find_library(LEVELDB_LIBRARY leveldb REQUIRED)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
+find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 find_package(Threads REQUIRED)
 
 kvs_add_plugin(NAME storage-leveldb

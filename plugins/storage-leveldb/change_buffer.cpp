@@ -8,44 +8,69 @@ namespace kvstore::storage_leveldb {
 namespace {
 
 // The size of a node of std::map with a key and a pointer.
-constexpr uint64_t kIndexEntryBytes = 56;
+constexpr uint64_t kSortedEntryBytes = 56;
+// The writer waits while this many keys are sorted.
+constexpr size_t kSortStepKeys = 64;
 
 }  // namespace
 
 void ChangeBuffer::add(std::span<const kvs_kv_op> ops, uint64_t sequence) {
   for (const kvs_kv_op& op : ops) {
     Table& table = tables_[op.table];
-    Value value;
-    if (op.kind == KVS_KV_PUT) value = copy(sdk::view(op.value), values_);
-    std::lock_guard lock(mutex_);
     if (op.kind == KVS_KV_DELETE_RANGE) {
       delete_range(table, {sdk::view(op.key), sdk::view(op.value)}, sequence);
-    } else {
-      add_version(find_or_insert(table, sdk::view(op.key)), value, sequence);
+      continue;
+    }
+    Value value;
+    if (op.kind == KVS_KV_PUT) value = copy(sdk::view(op.value), values_);
+    const HashedKey key(sdk::view(op.key));
+    std::lock_guard lock(mutex_);
+    add_version(find_or_insert(table, key), value, sequence);
+  }
+}
+
+void ChangeBuffer::prefetch(std::span<const kvs_kv_op> ops) const {
+  for (const kvs_kv_op& op : ops)
+    tables_[op.table].index.prefetch_slot(HashedKey(sdk::view(op.key)));
+}
+
+// Adds all entries that exist now to `sorted`.
+void ChangeBuffer::sort(const Table& table) const {
+  Sorted& sorted = table.sorted;
+  for (size_t end = SIZE_MAX;;) {
+    std::lock_guard lock(mutex_);
+    end = std::min(end, table.entries.size());
+    for (size_t i = 0; i < kSortStepKeys; ++i) {
+      if (sorted.size() >= end) return;
+      Entry* const entry = table.entries[sorted.size()];
+      // With the hint, ascending keys such as those of the history need no search.
+      sorted.emplace_hint(sorted.end(), entry->key, entry);
     }
   }
 }
 
-ChangeBuffer::Index::iterator ChangeBuffer::find_or_insert(Table& table, std::string_view key) {
-  Index& index = table.index;
-  // Ascending keys, such as those of the history, need no search.
-  const bool is_last = index.empty() || index.rbegin()->first < key;
-  const auto entry = is_last ? index.end() : index.lower_bound(key);
-  if (!is_last && entry->first == key) return entry;
-  bytes_ += kIndexEntryBytes;
-  return index.emplace_hint(entry, copy(key, table.memory), nullptr);
+ChangeBuffer::Entry* ChangeBuffer::find_or_insert(Table& table, const HashedKey& key) {
+  if (Entry* const entry = table.index.find(key)) return entry;
+  bytes_ += sizeof(Entry) + sizeof(Entry*) + table.index.kBytesPerEntry + kSortedEntryBytes;
+  void* const memory = table.memory.allocate(sizeof(Entry), alignof(Entry));
+  auto* const entry = new (memory) Entry{copy(key.key, table.memory), nullptr};
+  table.entries.push_back(entry);
+  table.index.insert(key, entry);
+  return entry;
 }
 
-void ChangeBuffer::add_version(Index::iterator entry, Value value, uint64_t sequence) {
+void ChangeBuffer::add_version(Entry* entry, Value value, uint64_t sequence) {
   bytes_ += sizeof(Version);
   void* memory = values_.allocate(sizeof(Version), alignof(Version));
-  entry->second = new (memory) Version{sequence, entry->second, value};
+  entry->newest = new (memory) Version{sequence, entry->newest, value};
 }
 
 void ChangeBuffer::delete_range(Table& table, KeyRange keys, uint64_t sequence) {
-  auto entry = table.index.lower_bound(keys.begin);
-  for (; entry != table.index.end() && keys.ends_after(entry->first); ++entry) {
-    if (entry->second->value) add_version(entry, std::nullopt, sequence);
+  sort(table);
+  std::lock_guard lock(mutex_);
+  auto at = table.sorted.lower_bound(keys.begin);
+  for (; at != table.sorted.end() && keys.ends_after(at->first); ++at) {
+    if (at->second->newest->value) add_version(at->second, std::nullopt, sequence);
   }
   table.ranges.push_back(
       {{copy(keys.begin, table.memory), copy(keys.end, table.memory)}, sequence});
@@ -64,16 +89,15 @@ const ChangeBuffer::Version* ChangeBuffer::visible(const Version* newest, uint64
   return newest;
 }
 
-bool ChangeBuffer::find(uint32_t table, std::string_view key, uint64_t sequence,
+bool ChangeBuffer::find(uint32_t table, const HashedKey& key, uint64_t sequence,
                         Value* value) const {
   const Table& changes = tables_[table];
   std::lock_guard lock(mutex_);
-  const auto entry = changes.index.find(key);
-  const Version* version =
-      entry != changes.index.end() ? visible(entry->second, sequence) : nullptr;
+  const Entry* const entry = changes.index.find(key);
+  const Version* version = entry != nullptr ? visible(entry->newest, sequence) : nullptr;
   *value = version != nullptr ? version->value : std::nullopt;
   return version != nullptr || std::ranges::any_of(changes.ranges, [&](const DeletedRange& range) {
-           return range.sequence <= sequence && range.keys.contains(key);
+           return range.sequence <= sequence && range.keys.contains(key.key);
          });
 }
 
@@ -95,10 +119,15 @@ std::vector<kvs_kv_op> ChangeBuffer::net_changes() const {
     }
   }
   for (uint32_t table = 0; table < tables_.size(); ++table) {
-    for (const auto& [key, version] : tables_[table].index) {
-      const uint32_t kind = version->value ? KVS_KV_PUT : KVS_KV_DELETE;
-      ops.push_back({kind, table, sdk::slice(key), sdk::slice(version->value.value_or(""))});
+    const size_t first = ops.size();
+    for (const Entry* entry : tables_[table].entries) {
+      const Value& value = entry->newest->value;
+      const uint32_t kind = value ? KVS_KV_PUT : KVS_KV_DELETE;
+      ops.push_back({kind, table, sdk::slice(entry->key), sdk::slice(value.value_or(""))});
     }
+    const std::span changes = std::span(ops).subspan(first);
+    const auto key_of = [](const kvs_kv_op& op) { return sdk::view(op.key); };
+    if (!std::ranges::is_sorted(changes, {}, key_of)) std::ranges::sort(changes, {}, key_of);
   }
   return ops;
 }
@@ -107,10 +136,10 @@ void ChangeBuffer::Cursor::seek(KeyRange keys) {
   keys_ = keys;
   std::lock_guard lock(mutex_);
   if (reverse_) {
-    entry_ = keys.end.empty() ? index_.end() : index_.lower_bound(keys.end);
+    entry_ = keys.end.empty() ? sorted_.end() : sorted_.lower_bound(keys.end);
     step();
   } else {
-    entry_ = index_.lower_bound(keys.begin);
+    entry_ = sorted_.lower_bound(keys.begin);
   }
   skip_invisible();
 }
@@ -124,7 +153,7 @@ void ChangeBuffer::Cursor::next() {
 // Moves to end() after the last entry, in either direction.
 void ChangeBuffer::Cursor::step() {
   if (reverse_) {
-    entry_ = entry_ == index_.begin() ? index_.end() : std::prev(entry_);
+    entry_ = entry_ == sorted_.begin() ? sorted_.end() : std::prev(entry_);
   } else {
     ++entry_;
   }
@@ -132,9 +161,9 @@ void ChangeBuffer::Cursor::step() {
 
 void ChangeBuffer::Cursor::skip_invisible() {
   version_ = nullptr;
-  for (; entry_ != index_.end() && keys_.contains(entry_->first); step()) {
+  for (; entry_ != sorted_.end() && keys_.contains(entry_->first); step()) {
     key_ = entry_->first;
-    version_ = visible(entry_->second, sequence_);
+    version_ = visible(entry_->second->newest, sequence_);
     if (version_ != nullptr) return;
   }
 }

@@ -1,5 +1,8 @@
 // Recent changes of the state, in memory.  Each change has the sequence number of its batch, so a
 // reader can ignore the batches that came after its view.
+//
+// Keys are found by their hash.  They are sorted only for a scan, a range deletion or a flush,
+// because a search in a tree would take most of the time of a write.
 #pragma once
 
 #include <array>
@@ -14,6 +17,8 @@
 #include <vector>
 
 #include <kvstore/abi/state.h>
+
+#include "key_index.hpp"
 
 namespace kvstore::storage_leveldb {
 
@@ -48,12 +53,13 @@ class ChangeBuffer {
 
   // Copies the operations.  `sequence` must not decrease.
   void add(std::span<const kvs_kv_op> ops, uint64_t sequence);
-  // Only the writer may call these two.
+  // Only the writer may call these three.  The first speeds up add() for the keys of `ops`.
+  void prefetch(std::span<const kvs_kv_op> ops) const;
   uint64_t bytes() const { return bytes_; }
   size_t range_count() const { return range_count_; }
 
   // Returns false if no batch up to `sequence` changed the key.
-  bool find(uint32_t table, std::string_view key, uint64_t sequence, Value* value) const;
+  bool find(uint32_t table, const HashedKey& key, uint64_t sequence, Value* value) const;
   // Returns the ranges that overlap `bounds` and were deleted by batches up to `sequence`.  They
   // hide older data only: the buffer has its own deletion for each of its keys in such a range.
   std::vector<KeyRange> deleted_ranges(uint32_t table, KeyRange bounds, uint64_t sequence) const;
@@ -72,21 +78,28 @@ class ChangeBuffer {
     KeyRange keys;
     uint64_t sequence;
   };
-  using Index = std::pmr::map<std::string_view, const Version*>;
+  struct Entry {
+    std::string_view key;
+    const Version* newest;
+  };
+  using Sorted = std::pmr::map<std::string_view, Entry*>;
   struct Table {
-    // Holds the index and its keys apart from the values, so that a search touches few pages.
+    // Holds the entries and their keys apart from the values, so that a search touches few pages.
     std::pmr::monotonic_buffer_resource memory;
-    Index index{&memory};
+    std::vector<Entry*> entries;  // in the order of their creation
+    KeyIndex<Entry> index;
+    mutable Sorted sorted{&memory};  // the first entries; see sort()
     std::vector<DeletedRange> ranges;
   };
 
   static const Version* visible(const Version* newest, uint64_t sequence);
-  Index::iterator find_or_insert(Table& table, std::string_view key);
-  void add_version(Index::iterator entry, Value value, uint64_t sequence);
+  void sort(const Table& table) const;
+  Entry* find_or_insert(Table& table, const HashedKey& key);
+  void add_version(Entry* entry, Value value, uint64_t sequence);
   void delete_range(Table& table, KeyRange keys, uint64_t sequence);
   std::string_view copy(std::string_view bytes, std::pmr::memory_resource& memory);
 
-  mutable std::mutex mutex_;  // guards the indexes and the ranges
+  mutable std::mutex mutex_;  // guards the tables
   std::array<Table, KVS_STATE_TABLES> tables_;
   std::pmr::monotonic_buffer_resource values_;
   uint64_t bytes_ = 0;
@@ -99,9 +112,11 @@ class ChangeBuffer::Cursor {
  public:
   Cursor(const ChangeBuffer& buffer, uint32_t table, uint64_t sequence, bool reverse)
       : mutex_(buffer.mutex_),
-        index_(buffer.tables_[table].index),
+        sorted_(buffer.tables_[table].sorted),
         sequence_(sequence),
-        reverse_(reverse) {}
+        reverse_(reverse) {
+    buffer.sort(buffer.tables_[table]);
+  }
 
   // Moves to the first key of `keys`, or to the last one in reverse.  Iteration ends with the
   // range, whose bounds must stay valid until the next seek().
@@ -116,11 +131,11 @@ class ChangeBuffer::Cursor {
   void skip_invisible();
 
   std::mutex& mutex_;
-  const Index& index_;
+  const Sorted& sorted_;
   const uint64_t sequence_;
   const bool reverse_;
   KeyRange keys_;
-  Index::const_iterator entry_;
+  Sorted::const_iterator entry_;
   std::string_view key_;
   const Version* version_ = nullptr;
 };

@@ -76,7 +76,7 @@ Database::Database(const kvs_host* host, const std::string& dir, const Options& 
   db_.reset(db);
   check(status);
   space_ = std::make_unique<SpaceBudget>(db, cache_.get(), dir, options);
-  reclaimer_ = std::make_unique<Reclaimer>(db, space_.get(), &writes_);
+  reclaimer_ = std::make_unique<Reclaimer>(db, space_.get(), &writes_, env_.background_thread());
 }
 
 Database::~Database() {

@@ -19,6 +19,7 @@
 #include <utility>
 
 #include <leveldb/env.h>
+#include <pthread.h>
 
 namespace kvstore::storage_leveldb {
 
@@ -65,6 +66,7 @@ class SafeEnv : public leveldb::EnvWrapper {
 
   // Returns when the background thread has no work left.
   void wait_until_idle();
+  pthread_t background_thread() { return background_.native_handle(); }
 
  private:
   // Makes all completed writes to the current write-ahead file durable.

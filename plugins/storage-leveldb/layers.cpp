@@ -60,8 +60,9 @@ sdk::Head Layers::head_of(std::string_view stored) const {
 ChangeBuffer::Value Layers::get_stored(uint32_t table, std::string_view key,
                                        std::string* scratch) const {
   ChangeBuffer::Value value;
-  if (active->find(table, key, sequence, &value)) return value;
-  if (previous->find(table, key, sequence, &value)) return value;
+  const HashedKey hashed(key);
+  if (active->find(table, hashed, sequence, &value)) return value;
+  if (previous->find(table, hashed, sequence, &value)) return value;
   std::string stored_key;
   if (!db->get(table_key(table, key, &stored_key), snapshot.get(), scratch)) return std::nullopt;
   return *scratch;

@@ -20,16 +20,16 @@ const char kConfigSchema[] = R"json({
       "description": "Size of the block cache. The state also caches the keys that it writes, in half this size."
     },
     "max_file_bytes": {
-      "type": "integer", "minimum": 1048576, "maximum": 1073741824, "default": 8388608,
-      "description": "Size of one table file. LevelDB may compact 25 files at a time, and needs that much free space."
+      "type": "integer", "minimum": 1048576, "maximum": 1073741824, "default": 2097152,
+      "description": "Size of one table file. LevelDB may compact 25 files at a time, and needs that much free space. Larger files need fewer descriptors, but each sync can rewrite ten of them."
     },
     "block_bytes": {
       "type": "integer", "minimum": 1024, "maximum": 1048576, "default": 4096,
       "description": "Size of one table block before compression."
     },
     "open_files_max": {
-      "type": "integer", "minimum": 64, "maximum": 50000, "default": 1000, "x-descriptors": 1,
-      "description": "Maximum number of open table files."
+      "type": "integer", "minimum": 64, "maximum": 50000, "default": 1000, "x-descriptors": 2,
+      "description": "Maximum number of open table files. As many descriptors again are set aside for value files."
     },
     "bloom_bits": {
       "type": "integer", "minimum": 0, "maximum": 32, "x-defaults": {"log": 0, "state": 10},
@@ -52,7 +52,7 @@ Options parse_options(const kvs_slice& config_json, Role role) {
   out.write_buffer_bytes = in.unsigned_integer("write_buffer_bytes", 32 * kMiB, 64 * kKiB, kGiB);
   out.block_cache_bytes =
       in.unsigned_integer("block_cache_bytes", (state ? 64 : 8) * kMiB, 64 * kKiB, 64 * kGiB);
-  out.max_file_bytes = in.unsigned_integer("max_file_bytes", 8 * kMiB, kMiB, kGiB);
+  out.max_file_bytes = in.unsigned_integer("max_file_bytes", 2 * kMiB, kMiB, kGiB);
   out.block_bytes = in.unsigned_integer("block_bytes", 4 * kKiB, kKiB, kMiB);
   out.open_files_max = in.unsigned_integer("open_files_max", 1000, 64, 50000);
   out.bloom_bits = in.unsigned_integer("bloom_bits", state ? 10 : 0, 0, 32);

@@ -5,6 +5,7 @@
 namespace kvstore::storage_leveldb {
 
 void PendingWrite::add(std::span<const kvs_kv_op> ops, bool may_separate) {
+  layers_.active->prefetch(ops);
   for (size_t i = 0; i < ops.size(); ++i) {
     const kvs_kv_op& op = ops[i];
     if (op.kind != KVS_KV_PUT) {

@@ -20,7 +20,7 @@ constexpr uint64_t kScarceGarbageBytesMin = 1u << 20;
 constexpr uint64_t kCheckIntervalMs = 1000;
 constexpr uint64_t kQuietBytes = 1u << 20;
 constexpr uint64_t kQuietChecks = 3;
-// Runs triggered by kDeletionsMax use at most 1/kRestFactor of a CPU.
+// Under load, the runs for kDeletionsMax and their compactions use at most 1/kRestFactor of a CPU.
 constexpr int kRestFactor = 20;
 // The distance between probed keys, and the number of reads for each.  LevelDB compacts a table
 // after one unsuccessful seek per 16 KiB of its size, with a minimum of 100.
@@ -35,17 +35,18 @@ constexpr size_t kKeyBytesMax = 64;
 // Sorts after every key of this plugin.
 const char kLastKey[] = "\xff";
 
-// Returns the CPU time used by this thread.
-std::chrono::nanoseconds processor_time() {
+// Returns the CPU time used by a thread.
+std::chrono::nanoseconds processor_time(pthread_t thread) {
+  clockid_t clock{};
   timespec used{};
-  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  if (::pthread_getcpuclockid(thread, &clock) == 0) ::clock_gettime(clock, &used);
   return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
 }
 
 }  // namespace
 
-Reclaimer::Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes)
-    : db_(db), space_(space), writes_(writes) {
+Reclaimer::Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes, pthread_t compactor)
+    : db_(db), space_(space), writes_(writes), compactor_(compactor) {
   thread_ = std::thread([this] { run(); });
 }
 
@@ -82,9 +83,12 @@ void Reclaimer::run() {
       written_.obsolete_bytes = 0;
       ranges.swap(written_.deleted);
     }
-    const std::chrono::nanoseconds before = processor_time();
+    const auto used = [this] {
+      return processor_time(pthread_self()) + processor_time(compactor_);
+    };
+    const std::chrono::nanoseconds before = used();
     reclaim(ranges, deletions >= kDeletionsMax);
-    rests_until_ = Clock::now() + kRestFactor * (processor_time() - before);
+    rests_until_ = Clock::now() + kRestFactor * (used() - before);
   }
 }
 
@@ -102,11 +106,11 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   // Assume that deleted pairs have the average size, unless they are known to be larger.
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
   const uint64_t garbage = std::max(written_.deletions * average, written_.obsolete_bytes);
-  if (written_.deletions >= kDeletionsMax && Clock::now() >= rests_until_) return true;
+  const bool quiet = quiet_checks_ >= kQuietChecks;
+  if (written_.deletions >= kDeletionsMax && (quiet || Clock::now() >= rests_until_)) return true;
   // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
   if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;
-  return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) &&
-         (scarce || quiet_checks_ >= kQuietChecks);
+  return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) && (scarce || quiet);
 }
 
 void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include <leveldb/db.h>
+#include <pthread.h>
 
 #include "space_budget.hpp"
 #include "write_batch.hpp"
@@ -36,7 +37,8 @@ class Reclaimer {
   static constexpr uint64_t kDeletionsMax = 50'000;
 
   // Keeps `space` up to date.  The caller must hold `writes` during each non-empty write.
-  Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes);
+  // `compactor` is LevelDB's background thread.
+  Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes, pthread_t compactor);
   Reclaimer(const Reclaimer&) = delete;
   Reclaimer& operator=(const Reclaimer&) = delete;
   ~Reclaimer();
@@ -61,6 +63,7 @@ class Reclaimer {
   leveldb::DB* db_;
   SpaceBudget* const space_;
   std::mutex* const writes_;
+  const pthread_t compactor_;
 
   std::mutex mutex_;
   std::condition_variable wake_;

@@ -44,7 +44,7 @@ class ValueCollector {
 
  private:
   using Clock = std::chrono::steady_clock;
-  // What decides the outcome of a pass.
+  // The inputs that decide the outcome of a pass.
   struct Conditions {
     const Database* db = nullptr;
     uint64_t sequence = 0;

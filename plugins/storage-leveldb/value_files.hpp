@@ -89,9 +89,10 @@ struct ValueList {
 // Appends to the value files of one database.  Not thread-safe.
 class ValueWriter {
  public:
-  // LevelDB keeps this much of each value, for get_heads().
-  static constexpr size_t kHeadBytes = 64;
-  // A smaller value takes less than twice the space of a reference, which is not worth a read.
+  // LevelDB keeps this much of each value, for get_heads().  That holds the host's revisions for
+  // nearly all keys, and each further byte slows the compactions.
+  static constexpr size_t kHeadBytes = 40;
+  // A smaller value takes little more space than a reference, which is not worth a read.
   static constexpr size_t kSeparateBytesMin = 192;
 
   ValueWriter(std::string dir, bool compresses, const std::atomic<bool>* waits);

@@ -90,6 +90,7 @@ kvs_status WriteBack::get_heads(uint32_t table, std::span<const kvs_slice> keys,
                                 sdk::HeadSink out) {
   std::lock_guard writing(writing_);
   const Layers layers = current();
+  cache_.prefetch(table, keys);
   for (size_t i = 0; i < keys.size(); ++i) {
     const ChangeBuffer::Value stored = read_for_writer(layers, table, sdk::view(keys[i]));
     const kvs_status status =

@@ -1,12 +1,14 @@
 #include "writer_cache.hpp"
 
+#include <utility>
+
 #include <kvstore/sdk/slice.hpp>
 
 namespace kvstore::storage_leveldb {
 namespace {
 
-// The memory of an entry apart from its key and value.
-constexpr uint64_t kCacheEntryBytes = 128;
+// A value may grow by this much in place, as it does when its revisions get longer.
+constexpr size_t kGrowthBytes = 8;
 constexpr size_t kCachedValueBytesMax = 1024;
 // The cache is emptied when it has refused this many times its size.
 constexpr uint64_t kRefusedCachesMax = 4;
@@ -14,44 +16,59 @@ constexpr uint64_t kRefusedCachesMax = 4;
 }  // namespace
 
 ChangeBuffer::Value WriterCache::get(const Layers& layers, uint32_t table, std::string_view key) {
+  if (refused_bytes_ > kRefusedCachesMax * bytes_max_) clear();
   Table& cached = tables_[table];
-  if (const auto found = cached.values.find(key); found != cached.values.end())
-    return found->second ? ChangeBuffer::Value(*found->second) : std::nullopt;
+  const HashedKey hashed(key);
+  Entry* entry = cached.index.find(hashed);
+  if (entry != nullptr && entry->is_known) return entry->value;
   const ChangeBuffer::Value stored = layers.get_stored(table, key, &scratch_);
-  const size_t value_bytes = stored ? stored->size() : 0;
-  if (value_bytes > kCachedValueBytesMax) return stored;
-  const uint64_t bytes = kCacheEntryBytes + key.size() + value_bytes;
-  if (bytes_ + bytes > bytes_max_) {
-    refused_bytes_ += bytes;
-    if (refused_bytes_ > kRefusedCachesMax * bytes_max_) clear();
-    return stored;
+  if (stored && stored->size() > kCachedValueBytesMax) return stored;
+  if (entry == nullptr) {
+    if (!reserve(cached, sizeof(Entry) + key.size() + cached.index.kBytesPerEntry)) return stored;
+    void* const memory = cached.memory.allocate(sizeof(Entry) + key.size(), alignof(Entry));
+    char* const copy = static_cast<char*>(memory) + sizeof(Entry);
+    entry = new (memory) Entry{.key = {copy, key.copy(copy, key.size())}};
+    cached.index.insert(hashed, entry);
   }
-  cached.values.emplace(key, stored);
-  cached.bytes += bytes;
-  bytes_ += bytes;
+  store(cached, entry, stored);
   return stored;
+}
+
+void WriterCache::prefetch(uint32_t table, std::span<const kvs_slice> keys) const {
+  const KeyIndex<Entry>& index = tables_[table].index;
+  for (const kvs_slice& key : keys) index.prefetch_slot(HashedKey(sdk::view(key)));
+  for (const kvs_slice& key : keys) index.prefetch_entry(HashedKey(sdk::view(key)));
 }
 
 void WriterCache::on_write(const kvs_kv_op& op) {
   Table& cached = tables_[op.table];
-  if (cached.values.empty()) return;
+  if (cached.index.empty()) return;
   if (op.kind == KVS_KV_DELETE_RANGE) return clear(cached);
-  const auto found = cached.values.find(sdk::view(op.key));
-  if (found == cached.values.end()) return;
-  std::optional<std::string>& value = found->second;
-  // A string keeps its memory, so the counts only grow until the next clear().
-  const size_t capacity = value ? value->capacity() : 0;
-  const size_t growth = op.value.len > capacity ? op.value.len - capacity : 0;
-  if (op.kind == KVS_KV_DELETE || op.value.len > kCachedValueBytesMax ||
-      bytes_ + growth > bytes_max_) {
-    cached.values.erase(found);
-  } else if (value && growth == 0) {
-    value->assign(sdk::view(op.value));
-  } else {
-    value.emplace(sdk::view(op.value));
-    cached.bytes += growth;
-    bytes_ += growth;
+  if (Entry* const entry = cached.index.find(HashedKey(sdk::view(op.key))))
+    store(cached, entry, op.kind == KVS_KV_PUT ? std::optional(sdk::view(op.value)) : std::nullopt);
+}
+
+void WriterCache::store(Table& table, Entry* entry, ChangeBuffer::Value value) {
+  entry->is_known = false;
+  if (value && value->size() > entry->room.size()) {
+    const size_t bytes = value->size() + kGrowthBytes;
+    if (value->size() > kCachedValueBytesMax || !reserve(table, bytes)) return;
+    entry->room = {static_cast<char*>(table.memory.allocate(bytes, 1)), bytes};
   }
+  char* const data = entry->room.data();
+  entry->value = value ? ChangeBuffer::Value({data, value->copy(data, value->size())}) : value;
+  entry->is_known = true;
+}
+
+// Memory returns only when a table is cleared.
+bool WriterCache::reserve(Table& table, uint64_t bytes) {
+  if (bytes_ + bytes > bytes_max_) {
+    refused_bytes_ += bytes;
+    return false;
+  }
+  table.bytes += bytes;
+  bytes_ += bytes;
+  return true;
 }
 
 void WriterCache::clear() {
@@ -60,8 +77,9 @@ void WriterCache::clear() {
 }
 
 void WriterCache::clear(Table& table) {
-  bytes_ -= table.bytes;
-  table = Table();
+  bytes_ -= std::exchange(table.bytes, 0);
+  table.index = {};
+  table.memory.release();
 }
 
 }  // namespace kvstore::storage_leveldb

@@ -6,11 +6,12 @@
 
 #include <array>
 #include <cstdint>
-#include <optional>
+#include <memory_resource>
+#include <span>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 
+#include "key_index.hpp"
 #include "layers.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -23,19 +24,27 @@ class WriterCache {
 
   // Like layers.get_stored() on the newest layers.  The result is valid until the next call.
   ChangeBuffer::Value get(const Layers& layers, uint32_t table, std::string_view key);
+  // Speeds up get() for these keys.
+  void prefetch(uint32_t table, std::span<const kvs_slice> keys) const;
   // Call it for every operation that the change buffer gets.
   void on_write(const kvs_kv_op& op);
   void clear();
 
  private:
-  struct Hash : std::hash<std::string_view> {
-    using is_transparent = void;
+  struct Entry {
+    std::string_view key;
+    std::span<char> room{};  // for the value
+    ChangeBuffer::Value value{};
+    bool is_known = false;  // false if the value did not fit
   };
   struct Table {
-    std::unordered_map<std::string, std::optional<std::string>, Hash, std::equal_to<>> values;
+    std::pmr::monotonic_buffer_resource memory;
+    KeyIndex<Entry> index;
     uint64_t bytes = 0;
   };
 
+  void store(Table& table, Entry* entry, ChangeBuffer::Value value);
+  bool reserve(Table& table, uint64_t bytes);
   void clear(Table& table);
 
   const uint64_t bytes_max_;
