@@ -138,8 +138,9 @@ def test_a_refused_start_changes_no_file():
                 refuses_with(node, "newer version", marker, "storage 1", "storage 2")
                 refuses_with(node, "holds the", marker, "engine .*", "engine other")
             refuses_with(node, "another version", "data/node.json", r'"format": \d', '"format": 9')
-            refuses_with(node, "has feature level 99", "data/node.json", "{",
-                         '{"feature_level": 99,')
+            identity = json.loads(Path("data/node.json").read_text()) | {"feature_level": 99}
+            refuses_with(node, "has feature level 99", "data/node.json", "(?s).+",
+                         json.dumps(identity))
             refuses_with(node, "belongs to node", "data/node.json", "node1", "other")
             for port in (node.http_port, int(node.raft_address.rpartition(":")[2])):
                 with socket.create_server(("127.0.0.1", port)):
