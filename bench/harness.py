@@ -24,6 +24,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 HTTP_PORT = int(os.environ.get("KVS_BENCH_HTTP_PORT", 18081))
 RAFT_PORT = int(os.environ.get("KVS_BENCH_RAFT_PORT", 17001))
+GRPC_PORT = HTTP_PORT + 100
 MIB = 1 << 20
 JSON, BINARY = b"application/json", b"application/octet-stream"
 CACHE = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
@@ -300,6 +301,11 @@ class Kvstore(Cluster):
     def batch(self, items):
         puts = b",".join([b'{"op":"put","key":"%s","value":"%s"}' % item for item in items])
         return request(b"POST", b"/api/v1/batch?timeout=100s", b'{"operations":[%s]}' % puts)
+
+
+class GrpcKvstore(Kvstore):
+    def command(self, node):
+        return super().command(node) + ["--compatibility", "etcd", "--grpc-port", str(GRPC_PORT + node)]
 
 
 class Etcd(Cluster):
