@@ -205,3 +205,23 @@ def test_connection_limit_per_address():
         second.send(h2.PREFACE + frame(h2.SETTINGS))
         second.wait_closed()
         equal(first.call(PUT, PUT_KEY).code, "OK")
+
+
+def test_unread_small_changes_count_as_memory():
+    limit = 128 * MIB
+    with Cluster(options={"max_memory_bytes": limit}) as (node,), contextlib.ExitStack() as clients:
+        for batch in range(800):
+            node.kv.Txn(success=[{"request_put": {"key": b"k%05d" % (batch % 50 * 128 + i)}}
+                                 for i in range(128)])
+        before, starts = node.rss(), itertools.count(0, 97)  # watches at one revision would share
+        for _ in range(6):
+            client = clients.enter_context(contextlib.closing(Client(node, window=0)))
+            for _ in range(10):
+                creations = [prefix(b"k") | {"start_revision": 60 + next(starts) % 700, "prev_kv": True}
+                             for _ in range(16)]
+                client.start(WATCH, b"".join(framed(pb.WatchRequest(create_request=one))
+                                             for one in creations), end=False)
+        wait_for("full buffers", lambda: metric(node, "memory_bytes") > limit // 4)
+        growth, counted = node.rss() - before, metric(node, "memory_bytes")
+        print(f"{counted // MIB} MiB are counted, and the memory grew by {growth // MIB} MiB")
+        assert SANITIZED or growth < 3 * counted

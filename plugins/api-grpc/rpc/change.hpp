@@ -26,11 +26,17 @@ class OwnedItem {
   OwnedItem(const kvs_item& item, std::string value);
   OwnedItem(const OwnedItem&) = delete;
 
+  // Returns the memory that a shared copy of `item` takes.
+  static uint64_t bytes_for(const kvs_item& item) {
+    constexpr uint64_t kControlBlockBytes = 16;
+    return kControlBlockBytes + sizeof(OwnedItem) + 2 * sizeof(std::string) + item.key.len +
+           item.value.len;
+  }
+
   // The result refers to this object.
   const kvs_item& view() const { return item_; }
   // Responses can borrow this instead of copying the value.
   const mvccpb::KeyValue& message() const { return message_; }
-  uint64_t stored_bytes() const { return item_.key.len + item_.value.len; }
   bool lacks_value() const { return item_.value.len < item_.value_bytes; }
 
  private:

@@ -61,10 +61,9 @@ void Scheduler::add_waiter(uint64_t until_ns, Call* call) {
 }
 
 void Scheduler::on_turn(uint32_t) {
-  for (const auto& [until_ns, call] : waiters_) {
-    if (until_ns > loop().now_ns()) break;
-    call->wake();
-  }
+  // Remove them now, because they may not run for several turns.
+  while (!waiters_.empty() && waiters_.begin()->first <= loop().now_ns())
+    waiters_.extract(waiters_.begin()).value().second->wake();
   if (run_ready()) wake();
   // A time in the past would fire again in this round, and could keep the loop from its sockets.
   set_due(waiters_.empty() ? net::kNever : std::max(waiters_.begin()->first, loop().now_ns() + 1));

@@ -16,14 +16,14 @@ constexpr uint32_t kSubscriptionCredit = 8;
 // A single change may exceed it.
 constexpr uint64_t kChangeBatchBytesMax = 256 << 10;
 
-uint64_t buffered_size(const kvs_event& event) {
-  const uint64_t prev = event.prev != nullptr ? event.prev->key.len + event.prev->value.len : 0;
-  return sizeof(Change) + event.now.key.len + event.now.value.len + prev;
+// Counts each item in full, because the watches that share it may end first.
+uint64_t buffered_size(const kvs_item& now, const kvs_item* prev) {
+  return sizeof(Change) + OwnedItem::bytes_for(now) +
+         (prev != nullptr ? OwnedItem::bytes_for(*prev) : 0);
 }
 
 uint64_t buffered_size(const Change& change) {
-  return sizeof(Change) + change.now->stored_bytes() +
-         (change.prev ? change.prev->stored_bytes() : 0);
+  return buffered_size(change.now->view(), change.prev ? &change.prev->view() : nullptr);
 }
 
 bool lacks_values(const Change& change) {
@@ -201,7 +201,7 @@ void SubscriptionSet::store(Entry* entry, std::span<const kvs_event> events, uin
   if (events.empty()) return;
 
   uint64_t bytes = 0;
-  for (const kvs_event& event : events) bytes += buffered_size(event);
+  for (const kvs_event& event : events) bytes += buffered_size(event.now, event.prev);
   // Reopening within a revision reads it again from its beginning.
   const bool is_needed_now =
       entry == awaited_ &&
