@@ -28,7 +28,7 @@ const char kConfigSchema[] = R"json({
       "description": "Size of one table block before compression."
     },
     "open_files_max": {
-      "type": "integer", "minimum": 64, "maximum": 50000, "default": 1000, "x-descriptors": 2,
+      "type": "integer", "minimum": 32, "maximum": 50000, "default": 1000, "x-descriptors": 2,
       "description": "Maximum number of open table files. As many descriptors again are set aside for value files."
     },
     "bloom_bits": {
@@ -54,7 +54,7 @@ Options parse_options(const kvs_slice& config_json, Role role) {
       in.unsigned_integer("block_cache_bytes", (state ? 64 : 8) * kMiB, 64 * kKiB, 64 * kGiB);
   out.max_file_bytes = in.unsigned_integer("max_file_bytes", 2 * kMiB, kMiB, kGiB);
   out.block_bytes = in.unsigned_integer("block_bytes", 4 * kKiB, kKiB, kMiB);
-  out.open_files_max = in.unsigned_integer("open_files_max", 1000, 64, 50000);
+  out.open_files_max = in.unsigned_integer("open_files_max", 1000, 32, 50000);
   out.bloom_bits = in.unsigned_integer("bloom_bits", state ? 10 : 0, 0, 32);
   const std::string compression = in.string("compression", state ? "snappy" : "none");
   in.reject_unknown();

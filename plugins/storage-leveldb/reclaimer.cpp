@@ -107,7 +107,9 @@ bool Reclaimer::due(uint64_t stored_bytes) {
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
   const uint64_t garbage = std::max(written_.deletions * average, written_.obsolete_bytes);
   const bool quiet = quiet_checks_ >= kQuietChecks;
-  if (written_.deletions >= kDeletionsMax && (quiet || Clock::now() >= rests_until_)) return true;
+  const bool deletes = std::exchange(deletions_seen_, written_.deletions) != written_.deletions;
+  if (written_.deletions >= kDeletionsMax && ((quiet && !deletes) || Clock::now() >= rests_until_))
+    return true;
   // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
   if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;
   return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) && (scarce || quiet);

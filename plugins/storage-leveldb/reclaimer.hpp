@@ -68,8 +68,9 @@ class Reclaimer {
   std::mutex mutex_;
   std::condition_variable wake_;
   bool stopping_ = false;
-  Written written_;          // puts since the open, deletions since the last run
-  uint64_t bytes_seen_ = 0;  // written_.put_bytes at the last check
+  Written written_;              // puts since the open, deletions since the last run
+  uint64_t bytes_seen_ = 0;      // written_.put_bytes at the last check
+  uint64_t deletions_seen_ = 0;  // likewise
   uint64_t quiet_checks_ = 0;
   bool first_check_ = true;
   Clock::time_point rests_until_;

@@ -159,6 +159,8 @@ void ValueCollector::check(bool is_awaited) {
     now = {layers.db.get(), layers.sequence, quiet_checks_ >= kQuietIntervals,
            free_bytes < std::max(kScarceBytes, layers.values->bytes() / 8)};
   }
+  // A restored state numbers its files from 1 again.
+  if (std::exchange(pinned_in_, now.db) != now.db) pinned_.clear();
   if (now == collected_ && !is_unfinished_) return;
   const bool is_urgent =
       is_unfinished_ || now.is_scarce ||

@@ -90,6 +90,7 @@ class ValueCollector {
   Clock::duration scan_time_{};
   std::vector<std::shared_ptr<ValueFile>> removed_;  // still open in a view
   std::vector<Pinned> pinned_;                       // the same, also while a write may wait
+  const Database* pinned_in_ = nullptr;
   std::atomic<uint64_t> moved_bytes_{0};
 
   std::mutex mutex_;
