@@ -2,6 +2,7 @@
 
 Method: etcdctl against real servers, and direct calls for what etcdctl 3.4 cannot send.
 """
+import concurrent.futures
 import hashlib
 import json
 import shutil
@@ -248,3 +249,25 @@ def test_moving_from_etcd():
         equal(imported[0].http("POST", "/api/v1/admin/bump-revision", {"revision": 10**9})[0], 200)
         equal(dump(imported), dump(old))
         refused(imported, "has been compacted", "watch", "--rev=20", "0")
+
+
+def test_a_write_that_a_new_leader_replaces_may_be_retried():
+    with Cluster(3, settings={"raft.election_timeout_ms": 1500}) as cluster, \
+            concurrent.futures.ThreadPoolExecutor(1) as pool:
+        old, others = cluster.leader(), cluster.followers()
+        old.kv.Put(key=b"key", value=b"first")
+        before = old.status()["last_index"]
+        for node in others:
+            node.kill()
+        write = pool.submit(old.kv.Put, key=b"key", value=b"replaced")
+        wait_for("the entry", lambda: old.status()["last_index"] > before)
+        old.pause()
+        for node in others:
+            node.start()
+        cluster.leader().kv.Put(key=b"other")
+        old.resume()
+        error = write.exception()
+        equal(error.code().name, "UNAVAILABLE")
+        # A slow machine reaches the timeout first.
+        assert error.details() in ("etcdserver: leader changed", "etcdserver: request timed out")
+        equal(cluster.leader().kv.Range(key=b"key").kvs[0].value, b"first")

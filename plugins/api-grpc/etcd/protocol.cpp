@@ -63,7 +63,7 @@ Status translate(const EngineError& error) {
     case KVS_E_CLOSED:
       return etcd_error(Code::kUnavailable, "server stopped");
     case KVS_E_NOT_LEADER:
-      return etcd_error(Code::kFailedPrecondition, "not leader");
+      return etcd_error(Code::kUnavailable, "leader changed");
     case KVS_E_UNAUTHENTICATED:
       return etcd_error(Code::kUnauthenticated, "invalid auth token");
     case KVS_E_DENIED:
