@@ -182,7 +182,7 @@ class Cluster:
             connection.sendall(text)
             response = http.client.HTTPResponse(connection)
         response.begin()
-        if response.status not in (200, 201):
+        if response.status not in (200, 201, 202):
             raise OSError(f"status {response.status}: {response.read()[-300:]}")
         return response
 
