@@ -29,7 +29,7 @@ const char kConfigSchema[] = R"json({
     },
     "open_files_max": {
       "type": "integer", "minimum": 32, "maximum": 50000, "default": 1000, "x-descriptors": 2,
-      "description": "Maximum number of open table files. As many descriptors again are set aside for value files."
+      "description": "Maximum number of open table files, but LevelDB allows itself 64. As many descriptors again are set aside for value files."
     },
     "bloom_bits": {
       "type": "integer", "minimum": 0, "maximum": 32, "x-defaults": {"log": 0, "state": 10},

@@ -24,7 +24,7 @@ class Generation {
              bool waits_for_space = true)
       : dir_(std::move(dir)),
         db_(host, dir_.path(), options, create, waits_for_space),
-        values_(dir_.path(), options.compression, db_.waits_for_space()) {}
+        values_(dir_.path(), options, db_.waits_for_space()) {}
 
   sdk::GenerationDir& dir() { return dir_; }
   Database& db() { return db_; }

@@ -23,6 +23,8 @@ namespace {
 // A new file gets this fraction of the size of all files.  That keeps the number of descriptors
 // small, and also the space that is needed to rewrite one file.
 constexpr uint64_t kFilesPerTotal = 64;
+// With few descriptors the fraction is larger, so that they last for a thousandfold growth.
+constexpr uint64_t kDescriptorsPerFraction = 8;
 constexpr uint64_t kFileBytesMin = 8u << 20;
 constexpr uint64_t kFileBytesMax = 1u << 30;
 // Writeback is started in steps of this size, because one large sync would delay the Raft log.
@@ -49,10 +51,6 @@ void append_be(Int number, std::string* out) {
   char bytes[sizeof number];
   put_be(bytes, number);
   out->append(bytes, sizeof bytes);
-}
-
-uint64_t file_bytes_max(const ValueList& list) {
-  return std::clamp(list.bytes() / kFilesPerTotal, kFileBytesMin, kFileBytesMax);
 }
 
 }  // namespace
@@ -211,8 +209,15 @@ uint64_t ValueList::bytes() const {
 
 // ---- ValueWriter
 
-ValueWriter::ValueWriter(std::string dir, bool compresses, const std::atomic<bool>* waits)
-    : dir_(std::move(dir)), compresses_(compresses), waits_(waits) {}
+ValueWriter::ValueWriter(std::string dir, const Options& options, const std::atomic<bool>* waits)
+    : dir_(std::move(dir)),
+      compresses_(options.compression),
+      files_per_total_(std::min(kFilesPerTotal, options.open_files_max / kDescriptorsPerFraction)),
+      waits_(waits) {}
+
+uint64_t ValueWriter::file_bytes_max(const ValueList& list) const {
+  return std::clamp(list.bytes() / files_per_total_, kFileBytesMin, kFileBytesMax);
+}
 
 std::string ValueWriter::path_of(uint64_t number) const {
   char digits[32];

@@ -18,6 +18,8 @@
 
 #include <sys/uio.h>
 
+#include "options.hpp"
+
 namespace kvstore::storage_leveldb {
 
 // A value that consists of `head`, followed by a body in a value file.
@@ -95,7 +97,7 @@ class ValueWriter {
   // A smaller value takes little more space than a reference, which is not worth a read.
   static constexpr size_t kSeparateBytesMin = 192;
 
-  ValueWriter(std::string dir, bool compresses, const std::atomic<bool>* waits);
+  ValueWriter(std::string dir, const Options& options, const std::atomic<bool>* waits);
   // Opens the files that the record lists, and removes what a crash left beside them.  An empty
   // record lists none.
   void open(std::string_view record);
@@ -120,12 +122,14 @@ class ValueWriter {
 
  private:
   std::string path_of(uint64_t number) const;
+  uint64_t file_bytes_max(const ValueList& list) const;
   std::string_view compress(std::string_view body);
   void append_pending();
   void start_file();
 
   const std::string dir_;
   const bool compresses_;
+  const uint64_t files_per_total_;
   const std::atomic<bool>* const waits_;
   std::shared_ptr<const ValueList> list_ = std::make_shared<ValueList>();
   uint64_t newest_ = 0;

@@ -248,6 +248,14 @@ void pinned_files_are_not_rewritten(Context& c) {
   expect_shrinks(state.driver.dir(), kKeys * kLargeBytes / 2 + 16 * kMiB);
 }
 
+void few_descriptors_mean_few_files(Context& c) {
+  c.config = R"({"open_files_max": 32})";
+  MirroredState state(c);
+  for (uint64_t i = 0; i < 1200; ++i) state.write({put(show(i), make_entry(1, i, kMiB / 4).data)});
+  const size_t files = value_files(state.driver.dir()).size();
+  KIT_REQUIRE(files <= 16, "300 MiB took " + std::to_string(files) + " files");
+}
+
 template <void (*kCase)(Context&)>
 void with_defaults(Context& c) {
   c.config = "{}";
@@ -285,6 +293,8 @@ void add_value_file_cases(Suite& suite) {
       {"state-pinned-files-are-not-rewritten",
        "Reclaiming under an old view does not fill the disk.", kMust, kStates,
        with_defaults<pinned_files_are_not_rewritten>},
+      {"state-few-descriptors-mean-few-files", "Value files grow to fit open_files_max.", kMust,
+       kStates, with_defaults<few_descriptors_mean_few_files>},
   });
 }
 
