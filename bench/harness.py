@@ -138,13 +138,15 @@ class Cluster:
         shutil.rmtree(self.dir)
 
     def start(self):
-        with open(self.dir / "log", "a") as log:
-            for node in self.nodes:
-                command = self.command(node)
-                if not shutil.which(command[0]):
-                    fail(f"{command[0]} is missing; run scripts/build")
-                self.processes.append(subprocess.Popen(command, stdout=log, stderr=log))
+        for node in self.nodes:
+            self.launch(self.command(node))
         self.wait_for("a leader", self.find_leader)
+
+    def launch(self, command: list[str]) -> None:
+        if not shutil.which(command[0]):
+            fail(f"{command[0]} is missing; run scripts/build")
+        with open(self.dir / "log", "a") as log:
+            self.processes.append(subprocess.Popen(command, stdout=log, stderr=log))
 
     def stop(self, how):
         for process in self.processes:

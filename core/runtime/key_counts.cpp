@@ -34,7 +34,8 @@ void KeyCounts::on_change(uint64_t revision, Bytes key, bool exists) {
   const auto interval = find(intervals_, key);
   if (interval == intervals_.end()) return;
   uint64_t& keys = interval->second.keys;
-  if (exists ? ++keys < 2 * limits_.interval_keys : --keys > limits_.interval_keys / 16) return;
+  exists ? ++keys : --keys;
+  if (exists ? keys < 2 * limits_.interval_keys : !is_small(interval->second)) return;
   intervals_bytes_ -= bytes_of(*interval);
   intervals_.erase(interval);
 }
@@ -70,6 +71,10 @@ KeyCounts::Intervals::iterator KeyCounts::find(Intervals& intervals, Bytes key) 
 
 uint64_t KeyCounts::bytes_of(const Intervals::value_type& interval) {
   return kEntryBytes + interval.first.size() + interval.second.upper.size();
+}
+
+bool KeyCounts::is_small(const Interval& interval) const {
+  return interval.keys <= limits_.interval_keys / 16;
 }
 
 // Adds the intervals at the beginning of `rest` to *count, and returns the gap after them.
@@ -119,9 +124,9 @@ Result<kv::ScanResult> KeyCounts::scan(kv::View& view, uint64_t at, uint64_t rev
 // An interval between two others can be small from the start, so no deletion ever removes it.
 void KeyCounts::forget_small() {
   std::erase_if(intervals_, [this](const Intervals::value_type& interval) {
-    const bool is_small = interval.second.keys <= limits_.interval_keys / 16;
-    if (is_small) intervals_bytes_ -= bytes_of(interval);
-    return is_small;
+    if (!is_small(interval.second)) return false;
+    intervals_bytes_ -= bytes_of(interval);
+    return true;
   });
 }
 

@@ -58,6 +58,7 @@ class KeyCounts final : public kv::KeyObserver {
 
   static Intervals::iterator find(Intervals& intervals, Bytes key);
   static uint64_t bytes_of(const Intervals::value_type& interval);
+  bool is_small(const Interval& interval) const;
   Gap skip_known(uint64_t revision, kv::KeyInterval rest, uint64_t* count);
   Result<kv::ScanResult> scan(kv::View& view, uint64_t at, uint64_t revision, const Gap& gap);
   void forget_small();

@@ -7,9 +7,10 @@
 #include <kvstore/sdk/file.hpp>
 
 #include <fcntl.h>
-#include <isa-l/crc.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "crc32c.hpp"
 
 namespace kvstore::storage_leveldb {
 namespace {
@@ -24,7 +25,7 @@ enum Piece : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
 
 // The CRC-32C as LevelDB stores it.
 uint32_t masked_crc32c(const uint8_t* data, size_t size) {
-  const uint32_t crc = ~crc32_iscsi(const_cast<uint8_t*>(data), static_cast<int>(size), 0xffffffff);
+  const uint32_t crc = crc32c(data, size);
   return (crc >> 15 | crc << 17) + 0xa282ead8u;
 }
 

@@ -10,11 +10,11 @@
 #include <utility>
 
 #include <fcntl.h>
-#include <isa-l/crc.h>
 #include <snappy.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "crc32c.hpp"
 #include "state_format.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -39,11 +39,6 @@ constexpr std::string_view kValueFileSuffix = ".val";
 
 sdk::Error damaged(const std::string& what) {
   return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
-}
-
-uint32_t checksum_of(const char* data, size_t size) {
-  auto* bytes = reinterpret_cast<unsigned char*>(const_cast<char*>(data));
-  return ~crc32_iscsi(bytes, static_cast<int>(size), 0xffffffff);
 }
 
 template <typename Int>
@@ -144,7 +139,7 @@ void ValueFile::read(const Reference& reference, char* out) const {
       throw sdk::system_error("read", path_, error);
     }
   }
-  if (checksum_of(out, reference.stored_bytes) != reference.checksum)
+  if (crc32c(out, reference.stored_bytes) != reference.checksum)
     throw fail(" has a wrong checksum");
 }
 
@@ -255,7 +250,7 @@ std::string_view ValueWriter::add(std::string_view value, bool may_separate) {
   added_bytes_ += stored.size();
   return add_stored({.stored_bytes = static_cast<uint32_t>(stored.size()),
                      .body_bytes = static_cast<uint32_t>(body.size()),
-                     .checksum = checksum_of(stored.data(), stored.size()),
+                     .checksum = crc32c(stored.data(), stored.size()),
                      .head = head},
                     stored);
 }

@@ -117,8 +117,4 @@ std::optional<kvs_range> to_range(std::string_view key, std::string_view range_e
   return range;
 }
 
-uint64_t key_value_bytes(const kvs_item& item) {
-  return sizeof(mvccpb::KeyValue) + 2 * sizeof(std::string) + item.key.len + item.value.len;
-}
-
 }  // namespace kvstore::grpc::etcd

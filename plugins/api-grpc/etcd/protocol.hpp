@@ -31,7 +31,5 @@ Task<> set_header_after_write(Call& call, pb::ResponseHeader* header);
 kvs_range to_engine_range(std::string_view key, std::string_view range_end);
 // The same, but returns nothing if the range cannot contain a key.
 std::optional<kvs_range> to_range(std::string_view key, std::string_view range_end);
-// Returns the memory that the result of to_key_value() takes.
-uint64_t key_value_bytes(const kvs_item& item);
 
 }  // namespace kvstore::grpc::etcd

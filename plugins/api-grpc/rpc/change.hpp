@@ -17,6 +17,10 @@ namespace kvstore::grpc {
 
 // The value stays empty if the item omits it (item.value.len < item.value_bytes).
 void to_key_value(const kvs_item& item, mvccpb::KeyValue* out);
+// Returns the memory that the result of to_key_value() takes.
+inline uint64_t key_value_bytes(const kvs_item& item) {
+  return sizeof(mvccpb::KeyValue) + 2 * sizeof(std::string) + item.key.len + item.value.len;
+}
 
 // A kvs_item that owns its key and value.
 class OwnedItem {
@@ -29,8 +33,7 @@ class OwnedItem {
   // Returns the memory that a shared copy of `item` takes.
   static uint64_t bytes_for(const kvs_item& item) {
     constexpr uint64_t kControlBlockBytes = 16;
-    return kControlBlockBytes + sizeof(OwnedItem) + 2 * sizeof(std::string) + item.key.len +
-           item.value.len;
+    return kControlBlockBytes + sizeof(kvs_item) + key_value_bytes(item);
   }
 
   // The result refers to this object.
