@@ -1,5 +1,6 @@
 #include "state.hpp"
 
+#include <kvstore/sdk/host.hpp>
 #include <kvstore/sdk/slice.hpp>
 
 #include <nlohmann/json.hpp>
@@ -21,6 +22,15 @@ kvs_log_id applied_of(Database& db) {
     throw corrupt("the applied mark is missing or damaged");
   }
   return at;
+}
+
+// Files that were written under a higher limit take the descriptors of clients and of the log.
+void warn_of_many_files(const kvs_host* host, uint64_t files, uint64_t open_files_max) {
+  if (files <= open_files_max) return;
+  sdk::Host(host).log(KVS_LEVEL_WARN,
+                      "the state has " + std::to_string(files) +
+                          " value files, but open_files_max is " + std::to_string(open_files_max) +
+                          ": raise it and the open file limit, or the node may run out and stop");
 }
 
 }  // namespace
@@ -52,6 +62,7 @@ State::State(const sdk::StorageOptions& options)
   std::string key, list;
   db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list);
   current_->values().open(list);
+  warn_of_many_files(host_, current_->values().list()->files.size(), options_.open_files_max);
   attach(current_, applied, std::move(meta));
   collector_.emplace(&write_back_, &options.latch);
 }

@@ -11,6 +11,9 @@
 #include <thread>
 #include <vector>
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include "runner/runner.hpp"
 #include "storage/disk_usage.hpp"
 #include "storage/interpose.hpp"
@@ -248,12 +251,41 @@ void pinned_files_are_not_rewritten(Context& c) {
   expect_shrinks(state.driver.dir(), kKeys * kLargeBytes / 2 + 16 * kMiB);
 }
 
+void put_300_mib(MirroredState& state) {
+  for (uint64_t i = 0; i < 1200; ++i) state.write({put(show(i), make_entry(1, i, kMiB / 4).data)});
+}
+
 void few_descriptors_mean_few_files(Context& c) {
   c.config = R"({"open_files_max": 32})";
   MirroredState state(c);
-  for (uint64_t i = 0; i < 1200; ++i) state.write({put(show(i), make_entry(1, i, kMiB / 4).data)});
+  put_300_mib(state);
   const size_t files = value_files(state.driver.dir()).size();
   KIT_REQUIRE(files <= 16, "300 MiB took " + std::to_string(files) + " files");
+}
+
+// The kit's host writes its log to stderr.
+std::string log_of_reopen(Context& c, MirroredState& state) {
+  const std::string path = c.sub("log");
+  const int original = ::dup(STDERR_FILENO), file = ::creat(path.c_str(), 0600);
+  ::dup2(file, STDERR_FILENO);
+  state.driver.reopen();
+  ::dup2(original, STDERR_FILENO);
+  ::close(original);
+  ::close(file);
+  std::string log;
+  std::getline(std::ifstream(path), log, '\0');
+  return log;
+}
+
+void too_many_files_are_reported(Context& c) {
+  MirroredState state(c);
+  put_300_mib(state);
+  KIT_REQUIRE(log_of_reopen(c, state).empty(), "a warning at the default options");
+  c.config = R"({"open_files_max": 32})";
+  const std::string log = log_of_reopen(c, state);
+  const std::string files = std::to_string(value_files(state.driver.dir()).size());
+  KIT_REQUIRE(log.find(files + " value files, but open_files_max is 32") != log.npos,
+              "the log has: " + log);
 }
 
 template <void (*kCase)(Context&)>
@@ -295,6 +327,8 @@ void add_value_file_cases(Suite& suite) {
        with_defaults<pinned_files_are_not_rewritten>},
       {"state-few-descriptors-mean-few-files", "Value files grow to fit open_files_max.", kMust,
        kStates, with_defaults<few_descriptors_mean_few_files>},
+      {"state-too-many-files-are-reported", "Open warns of more files than open_files_max.", kMust,
+       kStates, with_defaults<too_many_files_are_reported>},
   });
 }
 
