@@ -267,6 +267,7 @@ void few_descriptors_mean_few_files(Context& c) {
 std::string log_of_reopen(Context& c, MirroredState& state) {
   const std::string path = c.sub("log");
   const int original = ::dup(STDERR_FILENO), file = ::creat(path.c_str(), 0600);
+  if (original < 0 || file < 0) throw Failure("cannot redirect stderr to " + path);
   ::dup2(file, STDERR_FILENO);
   state.driver.reopen();
   ::dup2(original, STDERR_FILENO);
