@@ -187,7 +187,7 @@ class Node {
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};
   SnapshotTransfers snapshots_{ctx_, compaction_};
-  HistoryCompactor history_{ctx_, proposer_, reserve_, level_check_};
+  HistoryCompactor history_{ctx_, proposer_, reserve_};
   HashComparer hashes_{ctx_, proposer_, forwarder_};
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};

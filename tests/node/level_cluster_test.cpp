@@ -158,6 +158,19 @@ TEST_CASE("a member that never ran does not delay the first command of a new clu
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
 }
 
+TEST_CASE("requests that need the newest level wait while it is being raised") {
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    CAPTURE(seed);
+    SimCluster cluster(seed);
+    start_majority(cluster);
+    const WritePtr write = cluster.propose(0, kv::RaiseLevel{wire::kVersionMax});
+    const ControlCallPtr grant =
+        cluster.control(1, "lease.grant", R"({"id": 9223372036854775806, "ttl_ms": 60000})");
+    CHECK(toString(cluster.wait(write)) == toString(Code::kOk));
+    CHECK(toString(cluster.wait(grant)) == toString(Code::kOk));
+  }
+}
+
 TEST_CASE("the level rises after the last member was upgraded, and requests say who is missing") {
   SimCluster cluster(3);
   form_old(cluster, 3);

@@ -28,12 +28,8 @@ uint64_t take_revision(Control* control) {
 }  // namespace
 
 HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
-                                   const DiskReserve& reserve, const LevelCheck& level)
-    : ctx_(ctx),
-      proposer_(proposer),
-      reserve_(reserve),
-      level_(level),
-      retention_(ctx.options().history) {
+                                   const DiskReserve& reserve)
+    : ctx_(ctx), proposer_(proposer), reserve_(reserve), retention_(ctx.options().history) {
   on_state_replaced();
 }
 
@@ -79,8 +75,6 @@ void HistoryCompactor::compact(ControlPtr control) {
 void HistoryCompactor::bump_revision(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
-  if (Status supported = level_.check_level(kv::kBumpRevisionLevel); !supported.ok())
-    return control->finish(supported.code(), supported.message());
   auto done = [](ControlPtr call, const ProposalOutcome& outcome) {
     const uint64_t reached = outcome.result.revision;
     if (outcome.code != Code::kOk) return call->fail(outcome.status());

@@ -4,15 +4,13 @@
 #include "node/context.hpp"
 #include "node/maintenance/history_retention.hpp"
 #include "node/requests/disk_reserve.hpp"
-#include "node/requests/level_check.hpp"
 #include "node/requests/proposer.hpp"
 
 namespace kvstore::node {
 
 class HistoryCompactor {
  public:
-  HistoryCompactor(const Context& ctx, Proposer& proposer, const DiskReserve& reserve,
-                   const LevelCheck& level);
+  HistoryCompactor(const Context& ctx, Proposer& proposer, const DiskReserve& reserve);
 
   // The verbs admin.compact and admin.bump-revision.
   void compact(ControlPtr control);
@@ -28,7 +26,6 @@ class HistoryCompactor {
   const Context& ctx_;
   Proposer& proposer_;
   const DiskReserve& reserve_;
-  const LevelCheck& level_;
 
   HistoryRetention retention_;
   bool compaction_proposed_ = false;

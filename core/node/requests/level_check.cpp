@@ -89,11 +89,15 @@ Status LevelCheck::check_supported(const Proposal& proposal) const {
   return check_level(level);
 }
 
-void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals) const {
-  std::erase_if(*proposals, [this](ProposalPtr& proposal) {
+void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals,
+                                    std::vector<ProposalPtr>* deferred) const {
+  std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     const Status supported = check_supported(*proposal);
     if (supported.ok()) return false;
-    proposal->fail(supported.code(), supported.message(), Committed::kNo);
+    if (deferred != nullptr && supported.code() != Code::kInvalid)
+      deferred->push_back(std::move(proposal));
+    else
+      proposal->fail(supported.code(), supported.message(), Committed::kNo);
     return true;
   });
 }

@@ -31,8 +31,10 @@ class LevelCheck {
   // Returns true if the state is still at revision 0, but the cluster's first command is expected
   // to create revision 1.
   bool first_revision_pending() const;
-  // Fails and removes the proposals that need a higher level or are too large.
-  void refuse_unsupported(std::vector<ProposalPtr>* proposals) const;
+  // Fails and removes the proposals that need a higher level or are too large. If `deferred` is
+  // given, those that need a higher level move there instead.
+  void refuse_unsupported(std::vector<ProposalPtr>* proposals,
+                          std::vector<ProposalPtr>* deferred = nullptr) const;
 
  private:
   Status check_supported(const Proposal& proposal) const;

@@ -1,5 +1,6 @@
 #include "node/requests/proposer.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "kv/commands/command_codec.hpp"
@@ -21,8 +22,9 @@ Proposer::Proposer(Context& ctx, const LevelCheck& level, DiskReserve& reserve,
 
 void Proposer::propose(std::vector<ProposalPtr> proposals) {
   fail_expired(&proposals, ctx_.now_ms());
-  level_.refuse_unsupported(&proposals);
   std::vector<ProposalPtr> deferred;
+  const bool is_raising = appended_level() > ctx_.applied().feature_level;
+  level_.refuse_unsupported(&proposals, is_raising ? &deferred : nullptr);
   const bool deletes = reserve_.enforce(&proposals, &deferred);
   reserve_.throttle_backlog(&proposals, &deferred);
   reserve_.throttle_copies(&proposals, &deferred);
@@ -50,8 +52,8 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   for (const raft::ProposeResult& result : std::exchange(ctx_.output().proposals, {})) {
     ProposalPtr proposal = std::move(proposals[result.token]);
     if (result.code == Code::kOk) {
-      if (unix_time_ms == 0 && kv::raised_level(commands[result.token].view()) >= kv::kOriginLevel)
-        raised_in_ = ctx_.raft().term();
+      const uint32_t level = kv::raised_level(commands[result.token].view());
+      if (level > appended_level()) raise_ = {ctx_.raft().term(), level};
       table_.add(result.id, std::move(proposal));
     } else if (proposal->may_forward &&
                (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
@@ -70,8 +72,13 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
 // Older versions stop at the raise, so they never apply a command that follows it in the log. The
 // first writes of a new cluster therefore need not wait until the raise is applied.
 bool Proposer::stamps_unix_time() const {
-  return ctx_.applied().feature_level >= kv::kOriginLevel ||
-         (ctx_.leads() && raised_in_ == ctx_.raft().term());
+  return appended_level() >= kv::kOriginLevel;
+}
+
+// Returns the feature level that holds once this leader's entries are applied.
+uint32_t Proposer::appended_level() const {
+  const bool is_current = ctx_.leads() && raise_.term == ctx_.raft().term();
+  return std::max(ctx_.applied().feature_level, is_current ? raise_.level : 0);
 }
 
 void Proposer::propose(ProposalPtr proposal) {

@@ -47,6 +47,7 @@ class Proposer {
   void propose_as(const kv::auth::Caller& caller, const kv::Command& command, uint64_t deadline_ms,
                   std::function<void(ProposalOutcome&&)> done);
   bool stamps_unix_time() const;
+  uint32_t appended_level() const;
 
   Context& ctx_;
   const LevelCheck& level_;
@@ -56,7 +57,10 @@ class Proposer {
 
   ProposalTable table_;
   LogClock log_clock_;
-  raft::Term raised_in_;  // the term in which this node appended the raise to kv::kOriginLevel
+  struct {
+    raft::Term term;
+    uint32_t level = 0;
+  } raise_;  // the latest RaiseLevel that this node appended
 };
 
 }  // namespace kvstore::node
