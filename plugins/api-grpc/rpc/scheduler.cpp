@@ -7,22 +7,32 @@
 namespace kvstore::grpc {
 namespace {
 
-// A change can wake thousands of watches.  Between their turns, the loop reads new requests, and
-// sends the output while it is still in the CPU's cache.
+// A change can wake thousands of watches.  Between their turns, the loop reads new requests,
+// responds to finished ones, and sends the output while it is still in the CPU's cache.
 constexpr size_t kWakesPerTurn = 16;
 
 }  // namespace
 
-void Scheduler::post(Ready ready) {
+template <typename Ready>
+void Scheduler::enqueue(Ready ready, std::vector<Ready>* queue) {
   std::shared_ptr<Channel> self;  // drain() may return as soon as the lock is released
   {
     std::lock_guard lock(mutex_);
-    ready_.push_back(std::move(ready));
-    if (ready_.size() > 1) return;
+    const bool was_ready = has_ready();
+    queue->push_back(std::move(ready));
+    if (was_ready) return;
     self = shared_from_this();
   }
   posted_.notify_one();
   wake();
+}
+
+void Scheduler::post(std::coroutine_handle<> coroutine) {
+  enqueue(coroutine, &completed_);
+}
+
+void Scheduler::post(std::shared_ptr<Call> call) {
+  enqueue(std::move(call), &woken_);
 }
 
 uint32_t Scheduler::defer_engine_call() {
@@ -35,24 +45,20 @@ void Scheduler::end_round() {
 }
 
 bool Scheduler::run_ready() {
-  if (running_.empty()) {
+  {
     std::lock_guard lock(mutex_);
-    running_.swap(ready_);
+    resuming_.swap(completed_);
+    if (waking_.empty()) waking_.swap(woken_);
   }
-  for (size_t wakes = 0; next_running_ < running_.size() && wakes < kWakesPerTurn;) {
-    const Ready ready = std::move(running_[next_running_++]);
-    if (auto* call = std::get_if<std::shared_ptr<Call>>(&ready)) {
-      ++wakes;
-      (*call)->on_wake();
-    } else {
-      std::get<std::coroutine_handle<>>(ready).resume();
-    }
-  }
-  if (next_running_ < running_.size()) return true;
-  running_.clear();
-  next_running_ = 0;
+  for (const std::coroutine_handle<> coroutine : resuming_) coroutine.resume();
+  resuming_.clear();
+  const size_t end = std::min(next_waking_ + kWakesPerTurn, waking_.size());
+  while (next_waking_ < end) std::exchange(waking_[next_waking_++], nullptr)->on_wake();
+  if (next_waking_ < waking_.size()) return true;
+  waking_.clear();
+  next_waking_ = 0;
   std::lock_guard lock(mutex_);
-  return !ready_.empty();
+  return has_ready();
 }
 
 void Scheduler::add_waiter(uint64_t until_ns, Call* call) {
@@ -78,9 +84,9 @@ void Scheduler::on_stop() {
 
 void Scheduler::drain() {
   while (calls_ != 0) {
-    if (running_.empty()) {
+    if (waking_.empty()) {
       std::unique_lock lock(mutex_);
-      posted_.wait(lock, [this] { return !ready_.empty(); });
+      posted_.wait(lock, [this] { return has_ready(); });
     }
     run_ready();
     end_round();

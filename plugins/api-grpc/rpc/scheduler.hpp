@@ -10,7 +10,6 @@
 #include <set>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include <kvstore/abi/api.h>
@@ -62,12 +61,12 @@ struct NodeInfo {
 // Concurrency: post() is [any-thread].  Everything else runs on the event loop.
 class Scheduler final : public net::Channel {
  public:
-  // A coroutine to resume, or a call whose wait() should return.
-  using Ready = std::variant<std::coroutine_handle<>, std::shared_ptr<Call>>;
-
   Scheduler(net::EventLoop* loop, Context* context) : Channel(loop), context_(context) {}
 
-  void post(Ready ready);
+  // Resumes the coroutine in the next turn, ahead of any woken calls.
+  void post(std::coroutine_handle<> coroutine);
+  // Makes the call's wait() return.
+  void post(std::shared_ptr<Call> call);
   // Returns the kvs_call flags that defer an engine call until end_round().
   uint32_t defer_engine_call();
   void end_round();
@@ -81,6 +80,9 @@ class Scheduler final : public net::Channel {
  private:
   friend class Call;
   int fd() const override { return kNoFd; }
+  template <typename Ready>
+  void enqueue(Ready ready, std::vector<Ready>* queue);
+  bool has_ready() const { return !completed_.empty() || !woken_.empty(); }  // requires mutex_
   // Returns true if work is left.
   bool run_ready();
   void add_waiter(uint64_t until_ns, Call* call);
@@ -91,12 +93,14 @@ class Scheduler final : public net::Channel {
   std::set<std::pair<uint64_t, Call*>> waiters_;  // calls in wait(), by their timeouts
   bool is_stopping_ = false;
   bool has_deferred_ = false;
-  std::vector<Ready> running_;
-  size_t next_running_ = 0;
+  std::vector<std::coroutine_handle<>> resuming_;
+  std::vector<std::shared_ptr<Call>> waking_;
+  size_t next_waking_ = 0;
 
-  std::mutex mutex_;  // guards ready_
+  std::mutex mutex_;  // guards the members below
   std::condition_variable posted_;
-  std::vector<Ready> ready_;  // at most one entry for each call and each pending engine call
+  std::vector<std::coroutine_handle<>> completed_;  // at most one for each pending engine call
+  std::vector<std::shared_ptr<Call>> woken_;        // each at most once
 };
 
 }  // namespace kvstore::grpc

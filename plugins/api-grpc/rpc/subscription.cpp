@@ -12,7 +12,9 @@ namespace kvstore::grpc {
 namespace {
 
 // A watch without credit leaves the engine's shared scan and reads the history separately.
-constexpr uint32_t kSubscriptionCredit = 8;
+constexpr uint32_t kSubscriptionCredit = 12;
+// Returning credit wakes the engine's thread, so it is not done after every batch.
+constexpr uint32_t kReturnedCreditMin = 4;
 // A single change may exceed it.
 constexpr uint64_t kChangeBatchBytesMax = 256 << 10;
 
@@ -298,7 +300,8 @@ std::optional<ChangeBatch> SubscriptionSet::serve(Entry* entry) {
 
   if (!entry->buffer.empty() || entry->status != KVS_OK) {
     (batch.revision < barrier_ ? ready_ : withheld_).insert(entry->id);
-  } else if (const uint32_t credit = std::exchange(entry->used_credit, 0); credit != 0) {
+  } else if (entry->used_credit >= kReturnedCreditMin) {
+    const uint32_t credit = std::exchange(entry->used_credit, 0);
     lock.unlock();
     engine_.watch_credit(entry->watch, credit);
   }
