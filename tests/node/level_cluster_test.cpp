@@ -171,6 +171,35 @@ TEST_CASE("requests that need the newest level wait while it is being raised") {
   }
 }
 
+TEST_CASE("requests wait for a raise that an earlier leader appended") {
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    CAPTURE(seed);
+    SimCluster cluster(seed);
+    form_old(cluster, 3);
+    REQUIRE(cluster.wait(cluster.put(0, "a", "1")) == Code::kOk);
+    for (size_t i = 0; i < 3; ++i) {
+      cluster[i].config.options.hold_feature_level = true;
+      upgrade(cluster, i);
+    }
+    cluster.run_for(2 * kSecond);
+    const size_t leader = *cluster.leader(), follower = (leader + 1) % 3;
+    cluster.isolate(leader);
+    cluster.control(leader, "admin.raise-level", "{}");
+    cluster.run_for(kSecond / 20);
+    cluster.crash(follower);
+    cluster.crash((leader + 2) % 3);
+    REQUIRE(cluster.run_until([&] { return !cluster.leader(); }));
+    cluster.network.heal();
+    cluster.network.slow_down(cluster[leader].address(), cluster[follower].address(), 100'000);
+    cluster[follower].start();
+    REQUIRE(
+        cluster.run_until([&] { return cluster[leader].raft().role() == raft::Role::kLeader; }));
+    REQUIRE(cluster[leader].node().applied().feature_level == wire::kVersionMin);
+    const WritePtr write = cluster.propose(leader, kv::RaiseLevel{wire::kVersionMax});
+    CHECK(toString(cluster.wait(write)) == toString(Code::kOk));
+  }
+}
+
 TEST_CASE("the level rises after the last member was upgraded, and requests say who is missing") {
   SimCluster cluster(3);
   form_old(cluster, 3);

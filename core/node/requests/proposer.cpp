@@ -23,8 +23,7 @@ Proposer::Proposer(Context& ctx, const LevelCheck& level, DiskReserve& reserve,
 void Proposer::propose(std::vector<ProposalPtr> proposals) {
   fail_expired(&proposals, ctx_.now_ms());
   std::vector<ProposalPtr> deferred;
-  const bool is_raising = appended_level() > ctx_.applied().feature_level;
-  level_.refuse_unsupported(&proposals, is_raising ? &deferred : nullptr);
+  level_.refuse_unsupported(&proposals, may_be_raising() ? &deferred : nullptr);
   const bool deletes = reserve_.enforce(&proposals, &deferred);
   reserve_.throttle_backlog(&proposals, &deferred);
   reserve_.throttle_copies(&proposals, &deferred);
@@ -73,6 +72,12 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
 // first writes of a new cluster therefore need not wait until the raise is applied.
 bool Proposer::stamps_unix_time() const {
   return appended_level() >= kv::kOriginLevel;
+}
+
+// A new leader may have inherited a raise.
+bool Proposer::may_be_raising() const {
+  return appended_level() > ctx_.applied().feature_level ||
+         (ctx_.leads() && ctx_.raft().log().term_at(ctx_.applied().index) != ctx_.raft().term());
 }
 
 // Returns the feature level that holds once this leader's entries are applied.

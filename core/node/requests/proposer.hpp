@@ -47,6 +47,7 @@ class Proposer {
   void propose_as(const kv::auth::Caller& caller, const kv::Command& command, uint64_t deadline_ms,
                   std::function<void(ProposalOutcome&&)> done);
   bool stamps_unix_time() const;
+  bool may_be_raising() const;
   uint32_t appended_level() const;
 
   Context& ctx_;
