@@ -6,7 +6,6 @@
 #include <climits>
 #include <cstdlib>
 #include <cstring>
-#include <ctime>
 #include <mutex>
 #include <optional>
 #include <vector>
@@ -15,12 +14,12 @@
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <fcntl.h>
-#include <fmt/chrono.h>
 #include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bounded_queue.hpp"
+#include "base/utc.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -35,10 +34,7 @@ std::atomic<uint64_t> g_dropped{0};
 std::string timestamp() {
   auto now = std::chrono::system_clock::now().time_since_epoch();
   auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
-  std::time_t seconds = static_cast<std::time_t>(ms / 1000);
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", utc, ms % 1000);
+  return fmt::format("{}.{:03}Z", format_utc(ms / 1000, "%FT%T").value_or(""), ms % 1000);
 }
 
 std::string in_quotes(std::string_view text) {

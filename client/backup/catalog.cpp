@@ -9,17 +9,16 @@
 
 #include <fmt/format.h>
 
+#include "base/utc.hpp"
+
 namespace kvstore::backup {
 namespace {
 
 constexpr const char* kNameTime = "%Y%m%dT%H%M%S";
 
 std::string format_time(uint64_t ms, const char* format) {
-  const auto seconds = static_cast<std::time_t>(ms / 1000);
-  std::tm utc{};
-  char text[64] = "";
-  if (::gmtime_r(&seconds, &utc) != nullptr) std::strftime(text, sizeof text, format, &utc);
-  return fmt::format("{}.{:03}Z", text, ms % 1000);
+  const auto text = format_utc(static_cast<int64_t>(ms / 1000), format);
+  return fmt::format("{}.{:03}Z", text.value_or(""), ms % 1000);
 }
 
 // The fields of "REVISION[-REVISION]-TIME...".  Those of a malformed name are arbitrary.

@@ -52,7 +52,7 @@ struct PartFile {
 };
 
 // A base and change files that continue it without a gap.  A file may begin at or before the last
-// revision of its predecessor.  read_chain() skips these revisions.
+// revision of its predecessor.  A reader skips these revisions.
 struct Chain {
   BaseFile base;
   std::vector<ChangeFile> changes;

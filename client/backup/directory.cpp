@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "backup/catalog.hpp"
+#include "base/sync_directory.hpp"
 
 namespace kvstore::backup {
 namespace {
@@ -14,8 +15,7 @@ namespace {
 namespace fs = std::filesystem;
 
 Status sync_folder(const fs::path& folder) {
-  const Descriptor fd(::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC));
-  return fd.get() < 0 || ::fsync(fd.get()) != 0 ? file_error(folder) : Status();
+  return sync_directory(folder) ? Status() : file_error(folder);
 }
 
 Status make_folders(const fs::path& folder) {

@@ -21,19 +21,6 @@ Status read_changes(Destination& destination, const Catalog& catalog, const Chan
   return status.ok() ? named(reader.finish(sink)) : status;
 }
 
-Status read_chain(Destination& destination, const Catalog& catalog, const Chain& chain,
-                  const seal::KeyPtr& key, ChangeSink sink) {
-  uint64_t delivered = chain.base.revision;
-  const auto deliver = [&](const Change& change) {
-    return change.revision > delivered ? sink(change) : Status();
-  };
-  for (const ChangeFile& file : chain.changes) {
-    if (Status s = read_changes(destination, catalog, file, key, deliver); !s.ok()) return s;
-    delivered = file.last;
-  }
-  return Status();
-}
-
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain) {
   Result<ScratchFile> file = ScratchFile::create();
   if (!file) return file.status();

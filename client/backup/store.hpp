@@ -14,10 +14,6 @@ Result<Contents> read_contents(Destination& destination);
 Status read_changes(Destination& destination, const Catalog& catalog, const ChangeFile& file,
                     const seal::KeyPtr& key, ChangeSink sink);
 
-// Like read_changes(), for all files of a chain.  Delivers each change after the base exactly once.
-Status read_chain(Destination& destination, const Catalog& catalog, const Chain& chain,
-                  const seal::KeyPtr& key, ChangeSink sink);
-
 // Records that the chain was verified.  Pruning keeps the newest verified chain.
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain);
 

@@ -89,7 +89,7 @@ std::optional<kv::KeyInterval> interval_of(const Json& object) {
   const auto start = key_field(object, "start");
   if (!start) return std::nullopt;
   const std::string end = key_field(object, "end").value_or("");
-  return kv::KeyInterval(*start, object.contains("end_bytes") ? kv::prefix_successor(end) : end);
+  return kv::KeyInterval(*start, object.contains("end_bytes") ? sdk::end_of_prefix(end) : end);
 }
 
 // The condition of --key or --prefix.

@@ -1,7 +1,6 @@
 // snapshot save, status, restore.
 #include <cerrno>
 #include <cstring>
-#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -10,6 +9,7 @@
 
 #include <unistd.h>
 
+#include "base/utc.hpp"
 #include "commands_backup.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
@@ -31,14 +31,7 @@ using Failure = std::optional<std::string>;
 constexpr size_t kPieceBytes = 256 << 10;
 
 std::string time_text(uint64_t ms) {
-  const auto seconds = static_cast<std::time_t>(ms / 1000);
-  std::tm utc{};
-  char text[32];
-  if (::gmtime_r(&seconds, &utc) == nullptr ||
-      std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc) == 0) {
-    return std::to_string(ms) + " ms";
-  }
-  return text;
+  return format_utc(static_cast<int64_t>(ms / 1000)).value_or(std::to_string(ms) + " ms");
 }
 
 Json document_of(const SnapshotFileReader& reader) {

@@ -9,6 +9,8 @@
 
 #include <fmt/format.h>
 
+#include "base/utc.hpp"
+
 namespace kvstore::cli {
 namespace {
 
@@ -86,10 +88,7 @@ std::string count_text(uint64_t count, const std::string& noun) {
 }
 
 std::string utc_text(std::time_t time) {
-  std::tm parts{};
-  char text[32] = "?";
-  if (::gmtime_r(&time, &parts) != nullptr) std::strftime(text, sizeof text, "%FT%TZ", &parts);
-  return text;
+  return format_utc(time).value_or("?");
 }
 
 std::string shorten(std::string_view bytes, size_t columns) {

@@ -8,19 +8,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/sync_directory.hpp"
 #include "value_io.hpp"
 
 namespace kvstore::cli {
 
 std::optional<std::string> sync_directory(const std::string& directory) {
-  const std::string path = directory.empty() ? "." : directory;
-  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return file_error(path);
-  const int result = ::fsync(fd);
-  std::optional<std::string> error;
-  if (result != 0) error = file_error(path);
-  ::close(fd);
-  return error;
+  if (kvstore::sync_directory(directory)) return std::nullopt;
+  return file_error(directory.empty() ? "." : directory);
 }
 
 DurableOutput::DurableOutput(std::string path, std::string temporary)

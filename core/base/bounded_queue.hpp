@@ -43,16 +43,6 @@ class BoundedQueue {
     return swap_out(out);
   }
 
-  // Like drain(), but returns true with an empty `out` after `timeout`.
-  template <typename Duration>
-  bool drain_for(std::vector<T>* out, Duration timeout) {
-    out->clear();
-    std::unique_lock lock(mutex_);
-    ready_.wait_for(lock, timeout, [this] { return closed_ || !items_.empty(); });
-    if (!closed_ && items_.empty()) return true;
-    return swap_out(out);
-  }
-
   // Refuses further items; queued items can still be drained.
   void close() {
     std::lock_guard lock(mutex_);

@@ -10,4 +10,4 @@ kvs_library(kvstore_kv
     apply/namespaces.cpp apply/replayer.cpp apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
     read/reader.cpp read/state_hash.cpp read/versions.cpp
     watch/change_reader.cpp watch/watch_hub.cpp watch/watch_index.cpp
-  LINK kvstore_base)
+  LINK kvstore_base kvstore_sdk)

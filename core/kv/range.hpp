@@ -3,6 +3,8 @@
 
 #include <string>
 
+#include <kvstore/sdk/text/prefix.hpp>
+
 #include "kv/types.hpp"
 
 namespace kvstore::kv {
@@ -20,8 +22,5 @@ struct KeyInterval {
   // No key can lie inside.
   bool empty() const { return !upper.empty() && lower >= upper; }
 };
-
-// The smallest string above every string that begins with `prefix`; empty when there is none.
-std::string prefix_successor(Bytes prefix);
 
 }  // namespace kvstore::kv

@@ -42,11 +42,10 @@ std::vector<Verb> Node::verbs() {
 Node::Node(Start start, const Ports& ports)
     : ctx_(std::move(start.options), std::move(start.identity), std::move(start.restored),
            start.applied, ports),
-      formation_(ctx_, peers_, dialer_, view_, start.new_cluster,
-                 [this](const Status& why) { stop_for(why); }) {
+      discovery_(ctx_, manager_, start.new_cluster, [this](const Status& why) { stop_for(why); }) {
   leases_.on_applied(start.applied.leases);
   on_configuration_changed();
-  view_.publish();
+  discovery_.view.publish();
 }
 
 Node::~Node() {
@@ -62,7 +61,7 @@ void Node::tick() {
   const uint64_t now_ms = ctx_.now_ms();
   ctx_.step(raft::Tick{});
   proposer_.expire(now_ms);
-  formation_.tick(now_ms);
+  discovery_.formation.tick(now_ms);
   const std::string no_leader = health_.missing_leader().why;
   forwarder_.expire(now_ms, no_leader);
   reads_.tick(now_ms, no_leader);
@@ -71,13 +70,10 @@ void Node::tick() {
   sessions_.tick(now_ms);
 
   changes_.tick(now_ms);
-  for (ControlPtr& report : dialer_.search_members(now_ms)) router_.control(std::move(report));
-  auto_membership_.remove_silent(now_ms);
-  dialer_.tick(now_ms);
+  discovery_.tick(now_ms, [this](ControlPtr report) { router_.control(std::move(report)); });
   changes_.settle_removals();
-  claim_.expire(now_ms);
   // Repeat on every tick: a transfer may fail, and this node may be elected again.
-  if (claim_.active() || ctx_.draining()) transfer_.step_down();
+  if (discovery_.claim.active() || ctx_.draining()) transfer_.step_down();
 
   log_.maybe_sync_state(now_ms);
   tasks_.maybe_save_holdings(now_ms);
@@ -106,11 +102,11 @@ void Node::control(ControlPtr control) {
 void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
   if (failed()) return;
   Result<wire::FrameKind> kind = wire::frame_kind(payload.view());
-  if (!kind || !formation_.accept_cluster_of(from)) {
+  if (!kind || !discovery_.formation.accept_cluster_of(from)) {
     ++ctx_.counters().messages_dropped;
     return;
   }
-  peers_.on_heard(from, ctx_.now_ms());
+  discovery_.peers.on_heard(from, ctx_.now_ms());
   level_.before_requests();
   switch (*kind) {
     case wire::FrameKind::kRaft:
@@ -128,18 +124,18 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
 }
 
 void Node::on_connected(raft::NodeId peer) {
-  peers_.set_connected(peer, true);
+  discovery_.peers.set_connected(peer, true);
   if (is_provisional(peer)) return;
-  peers_.on_heard(peer, ctx_.now_ms());
+  discovery_.peers.on_heard(peer, ctx_.now_ms());
   sessions_.on_connected(peer);
   ctx_.step(raft::PeerConnected{peer});
   // The voters of a new cluster elect their first leader without waiting for a timeout.
   if (raft().log().last().index.value == 1 && !raft().leader()) ctx_.step(raft::Campaign{});
-  if (peer == raft().leader()) view_.publish();
+  if (peer == raft().leader()) discovery_.view.publish();
 }
 
 void Node::on_disconnected(raft::NodeId peer) {
-  peers_.set_connected(peer, false);
+  discovery_.peers.set_connected(peer, false);
   if (is_provisional(peer)) return;
   changes_.settle_removals();
   forwarder_.on_disconnected(peer);
@@ -151,21 +147,21 @@ void Node::on_peer_writable(raft::NodeId peer, Lane lane) {
 }
 
 void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
-  dialer_.on_rejected(why, dialed, by_peer);
+  discovery_.dialer.on_rejected(why, dialed, by_peer);
   // An empty node may still take part in a new cluster.
   if (by_peer && is_removal(why) && !ctx_.is_empty()) on_removed();
 }
 
 void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
-  peers_.on_handshake(handshake, dialed, ctx_.now_ms());
-  auto_membership_.bind_joining_node(handshake, level_.required());
-  if (ctx_.membership().find({handshake.node}) == nullptr) dialer_.refresh();
-  if (raft::NodeId{handshake.node} == raft().leader()) view_.publish();
+  discovery_.peers.on_handshake(handshake, dialed, ctx_.now_ms());
+  discovery_.auto_membership.bind_joining_node(handshake, level_.required());
+  if (ctx_.membership().find({handshake.node}) == nullptr) discovery_.dialer.refresh();
+  if (raft::NodeId{handshake.node} == raft().leader()) discovery_.view.publish();
 }
 
 void Node::set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses) {
   ctx_.mutable_identity().api_addresses = std::move(addresses);
-  view_.publish();
+  discovery_.view.publish();
 }
 
 // ---- storage
@@ -229,7 +225,7 @@ void Node::on_snapshot_sent(raft::NodeId peer, Code code, raft::LogId last) {
 void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId& cluster,
                               std::unique_ptr<StagedSnapshot> snapshot,
                               std::function<void(Status)> decided) {
-  if (failed() || ctx_.installing() || !formation_.accept_cluster(cluster)) {
+  if (failed() || ctx_.installing() || !discovery_.formation.accept_cluster(cluster)) {
     decided(Status(Code::kBusy, "this node cannot install the snapshot now"));
     return;
   }
@@ -268,7 +264,7 @@ void Node::flush() {
   }
   if (failed()) return;
   settle_own_removal();
-  view_.publish_if_settled();
+  discovery_.view.publish_if_settled();
 }
 
 // Passes the pending Raft output to the ports. Returns false if it was empty.
@@ -306,24 +302,24 @@ void Node::on_role_changed() {
     forwarder_.on_leader_changed();
     if (known_leader_) {
       ++ctx_.counters().leader_changes;
-      peers_.set_refusal({});
+      discovery_.peers.set_refusal({});
     }
     KVS_LOG(kInfo, "node", "role={} term={} leader={:016x}", role_name(raft().role()),
             raft().term().value, known_leader_.value);
   }
-  dialer_.invalidate();
+  discovery_.dialer.invalidate();
   level_.maybe_raise();  // in a new cluster this is the first command
   leases_.maybe_begin_leading();
-  view_.publish();
+  discovery_.view.publish();
 }
 
 void Node::on_configuration_changed() {
   Result<Membership> decoded = Membership::decode(raft().configuration());
   if (!decoded) return stop_for(decoded.status());
   ctx_.set_membership(std::move(*decoded));
-  dialer_.refresh();
-  dialer_.invalidate();  // refresh again when the change is committed
-  view_.publish();
+  discovery_.dialer.refresh();
+  discovery_.dialer.invalidate();  // refresh again when the change is committed
+  discovery_.view.publish();
 }
 
 // ---- stopping
@@ -332,7 +328,7 @@ void Node::on_removed() {
   if (ctx_.removed()) return;
   ctx_.set_removed();
   KVS_LOG(kWarn, "node", "{}", health_.missing_leader().why);
-  view_.publish();
+  discovery_.view.publish();
 }
 
 // The members do not talk to a removed node, so its waiting requests would only time out.

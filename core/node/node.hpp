@@ -24,16 +24,11 @@
 #include "node/maintenance/log_compactor.hpp"
 #include "node/maintenance/periodic_tasks.hpp"
 #include "node/maintenance/snapshot_transfers.hpp"
-#include "node/members/auto_membership.hpp"
-#include "node/members/dialer.hpp"
-#include "node/members/foreign_claim.hpp"
-#include "node/members/formation.hpp"
+#include "node/members/discovery.hpp"
 #include "node/members/leadership_transfer.hpp"
 #include "node/members/level_raiser.hpp"
 #include "node/members/member_changes.hpp"
 #include "node/members/membership_manager.hpp"
-#include "node/members/peer_directory.hpp"
-#include "node/members/view_publisher.hpp"
 #include "node/namespaces/namespace_verbs.hpp"
 #include "node/raft_messages.hpp"
 #include "node/reads/reads.hpp"
@@ -83,7 +78,9 @@ class Node {
   // A handshake passed validate_handshake(). `dialed` is kNoNode for an incoming connection.
   void on_handshake(const wire::Handshake& handshake, raft::NodeId dialed = raft::kNoNode);
   // A handshake arrived for which claims_us() is true.
-  void on_foreign_handshake(const wire::Handshake& handshake) { claim_.on_handshake(handshake); }
+  void on_foreign_handshake(const wire::Handshake& handshake) {
+    discovery_.claim.on_handshake(handshake);
+  }
 
   // ---- storage
   void on_persisted(uint64_t sequence);
@@ -161,11 +158,12 @@ class Node {
 
   // Each part uses only parts above it.
   Context ctx_;
-  PeerDirectory peers_{ctx_.ports().transport};
+  MembershipManager manager_;
+  Discovery discovery_;
 
   HeldCalls held_;
   Forwarder forwarder_{ctx_};
-  LevelCheck level_check_{ctx_, peers_};
+  LevelCheck level_check_{ctx_, discovery_.peers};
   DiskReserve reserve_{ctx_};
   Proposer proposer_{ctx_, level_check_, reserve_, forwarder_, held_};
   Reads reads_{ctx_};
@@ -174,15 +172,9 @@ class Node {
   Leases leases_{ctx_, proposer_, leader_check_, forwarder_, held_};
   NamespaceVerbs namespaces_{ctx_, proposer_, leader_check_, forwarder_, held_};
 
-  ViewPublisher view_{ctx_, peers_};
-  Dialer dialer_{ctx_, peers_};
-  Formation formation_;
-  ForeignClaim claim_{ctx_};
-  MembershipManager manager_;
-  MemberChanges changes_{ctx_, peers_, dialer_, manager_, forwarder_};
-  AutoMembership auto_membership_{ctx_, manager_};
+  MemberChanges changes_{ctx_, discovery_.peers, discovery_.dialer, manager_, forwarder_};
   LeadershipTransfer transfer_{ctx_};
-  LevelRaiser level_{ctx_, level_check_, proposer_, view_};
+  LevelRaiser level_{ctx_, level_check_, proposer_, discovery_.view};
 
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};
@@ -192,9 +184,10 @@ class Node {
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};
 
-  Health health_{ctx_, peers_, formation_, claim_, reserve_};
-  StatusReport status_{ctx_, peers_, changes_, reserve_, health_, forwarder_};
-  Router router_{ctx_, claim_, level_check_, proposer_, reads_, forwarder_, leader_check_, verbs()};
+  Health health_{ctx_, discovery_.peers, discovery_.formation, discovery_.claim, reserve_};
+  StatusReport status_{ctx_, discovery_.peers, changes_, reserve_, health_, forwarder_};
+  Router router_{ctx_,   discovery_.claim, level_check_,  proposer_,
+                 reads_, forwarder_,       leader_check_, verbs()};
 
   raft::NodeId known_leader_;
 };

@@ -6,10 +6,17 @@ add_subdirectory(auth)
 
 kvs_library(kvstore_runtime
   SOURCES auth/auth_metrics.cpp auth/auth_startup.cpp auth/auth_verbs.cpp auth/gate.cpp auth/gate_waiting.cpp
-          apply_thread.cpp ballast.cpp clock.cpp damage_mark.cpp disk_monitor.cpp durable_file.cpp engine.cpp engine_blob.cpp engine_control.cpp engine_convert.cpp engine_read.cpp engine_txn.cpp engine_watch.cpp
-          holdings_file.cpp identity_file.cpp log_thread.cpp node_metrics.cpp peer_authenticator.cpp peer_metrics.cpp raft_thread.cpp recovery.cpp removal_guard.cpp restore_file.cpp restore_pairs.cpp server.cpp server_stop.cpp
-          snapshot_streams.cpp state_hasher.cpp storage_directory.cpp storage_limits.cpp transport_host.cpp watch_service.cpp
-          key_counts.cpp keyring_file.cpp node_info.cpp listen_check.cpp startup_checks.cpp state_migration.cpp store_opener.cpp
+          clock.cpp listen_check.cpp node_info.cpp server.cpp data_dir/ballast.cpp data_dir/damage_mark.cpp
+          data_dir/disk_monitor.cpp data_dir/durable_file.cpp data_dir/holdings_file.cpp
+          data_dir/identity_file.cpp data_dir/keyring_file.cpp data_dir/restore_file.cpp
+          data_dir/restore_pairs.cpp data_dir/startup_checks.cpp data_dir/storage_directory.cpp
+          engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
+          engine/engine_read.cpp engine/engine_txn.cpp engine/engine_watch.cpp engine/removal_guard.cpp
+          peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
+          replica/apply_thread.cpp replica/key_counts.cpp replica/log_thread.cpp replica/node_metrics.cpp
+          replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
+          replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
+          replica/store_opener.cpp replica/watch_service.cpp
   LINK kvstore_credentials kvstore_node kvstore_plugin kvstore_abi)
 target_link_libraries(kvstore_runtime PRIVATE Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
 target_link_libraries(kvstore_runtime PUBLIC kvstore_audit)

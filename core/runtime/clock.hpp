@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "node/ports.hpp"
 
@@ -16,5 +17,8 @@ class SystemClock : public Clock {
   uint64_t now_ms() override { return boot_time_ns() / 1'000'000; }
   uint64_t wall_ms() override;
 };
+
+// Polls `done` until it returns true, for at most `limit_ms`.
+void wait_until(uint64_t limit_ms, const std::function<bool()>& done);
 
 }  // namespace kvstore::node::runtime

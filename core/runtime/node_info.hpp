@@ -3,10 +3,19 @@
 
 #include <string>
 
+#include "base/log.hpp"
 #include "runtime/server.hpp"
 
 namespace kvstore::node::runtime {
 
 std::string node_info_json(const ServerOptions& options);
+
+// Logs the `stats` of a storage or transport plugin at the level `debug`.
+template <typename Instance>
+void log_statistics(const char* role, const Instance& instance) {
+  if (!instance.is_open() || !log_enabled(LogLevel::kDebug, "server")) return;
+  Result<std::string> stats = instance.stats();
+  KVS_LOG(kDebug, "server", "{} statistics: {}", role, stats ? *stats : stats.status().to_string());
+}
 
 }  // namespace kvstore::node::runtime

@@ -1,30 +1,84 @@
 #include "runtime/server.hpp"
 
-#include <chrono>
-#include <thread>
+#include <atomic>
 
 #include <fmt/format.h>
 
 #include "base/log.hpp"
+#include "base/node_names.hpp"
+#include "plugin/api.hpp"
 #include "runtime/addresses.hpp"
-#include "runtime/damage_mark.hpp"
-#include "runtime/holdings_file.hpp"
+#include "runtime/clock.hpp"
+#include "runtime/data_dir/ballast.hpp"
+#include "runtime/data_dir/damage_mark.hpp"
+#include "runtime/data_dir/startup_checks.hpp"
+#include "runtime/engine/removal_guard.hpp"
 #include "runtime/listen_check.hpp"
 #include "runtime/node_info.hpp"
-#include "runtime/recovery.hpp"
-#include "runtime/server_impl.hpp"
-#include "runtime/startup_checks.hpp"
-#include "runtime/state_migration.hpp"
+#include "runtime/replica/replica.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
-
-using std::chrono::milliseconds;
 
 // Limit on the wait for the log's replay at startup, so that a slow disk does not hide the probes.
 constexpr uint64_t kReplayWaitMs = 5'000;
 
 }  // namespace
+
+struct Server::Impl {
+  explicit Impl(ServerOptions o) : options(std::move(o)) {}
+
+  Status start();
+  Status start_parts();
+  void stop();
+
+  Status load_identity();
+  Status prepare_salvage();
+  Status open_transport();
+  Status open_apis();
+  Status finish_first_start();
+  Status start_apis();
+
+  void on_view(const NodeView& view);
+  void record_feature_level(uint32_t level);
+  void on_removed();
+  Status save_identity(const Identity& joined);
+  void on_disk_use(const DiskUse& use);
+  void fatal(const Status& why);
+
+  ServerOptions options;
+  SystemClock clock;
+  DataDirLock lock;
+  Ballast ballast{options.data_dir, options.node.disk_reserve_bytes};
+  bool fresh = false;
+  bool salvages = false;  // see is_salvage_requested()
+  IdentityFile file;
+  Identity identity;
+  std::optional<RestoreFile> restore;            // the file to create a new cluster from
+  std::optional<ServerOptions> restart_options;  // set while a restore is deferred
+  KeyringFile keys;
+  std::atomic<bool> failed{false};
+  std::atomic<bool> damaged{false};
+  std::atomic<bool> removed{false};
+  std::atomic<const char*> stop_step{"the first step"};
+
+  EngineBudgets budgets{options.limits};
+  GateResources gate_resources{&clock};
+  PeerMetrics peer_metrics{options.metrics};
+  Replica replica{{&options, &clock, &host, &transport, &peer_metrics, &budgets, &gate_resources,
+                   &stop_step, std::bind_front(&Impl::on_view, this),
+                   std::bind_front(&Impl::save_identity, this),
+                   std::bind_front(&Impl::fatal, this)}};
+  TransportHost host{&replica.raft_thread(),
+                     &peer_metrics,
+                     options.node.membership,
+                     {options.peers_tls_required, options.metrics}};
+  plugin::Transport transport;
+  DiskMonitor disk_monitor;
+  std::vector<std::unique_ptr<RemovalGuard>> frontends;
+  std::vector<plugin::Api> apis;
+  std::vector<std::pair<std::string, std::string>> api_addresses;
+};
 
 // Adds the directory and the remedy to every corruption error, whichever component reports it.
 Status Server::Impl::start() {
@@ -51,23 +105,21 @@ Status Server::Impl::start_parts() {
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
-  Result<std::vector<raft::Holding>> holdings = read_holdings(options.data_dir);
-  if (!holdings) return holdings.status();
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
-  if (Status s = stores.claim(options, fresh, restore || restart_options); !s.ok()) return s;
+  if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
   warn_if_full(options.data_dir);
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
-  if (Status s = stores.open(options, keys, &log_store, &state_store); !s.ok()) return s;
+  if (Status s = replica.open(keys); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
-  if (Status s = migrate_stores(&log_store, &state_store); !s.ok()) return s;
-  if (Status s = build_node(std::move(*holdings)); !s.ok()) return s;
-  start_threads();
+  if (Status s = replica.start(identity, file.removed, salvages); !s.ok()) return s;
+  disk_monitor.start({options.data_dir + "/log", options.data_dir + "/state"},
+                     std::bind_front(&Impl::on_disk_use, this));
   // The state may lag far behind the log, and stale reads and snapshots would show that.
   wait_until(salvages ? UINT32_MAX : kReplayWaitMs,
-             [this] { return failed || machine->applied_index() >= known_commit.value; });
+             [this] { return failed || replica.has_replayed(); });
   return start_apis();
 }
 
@@ -78,17 +130,6 @@ Status Server::Impl::prepare_salvage() {
   }
   host.isolate();
   options.auth.stale_ms_max = 0;  // no leader will ever confirm the access rules
-  return Status();
-}
-
-// A write is acknowledged before the followers learn that it is committed, so the end of the log
-// may hold acknowledged writes. The outcome of any other entry there is unknown to its client.
-Status Server::Impl::commit_whole_log(raft::Restored* restored) {
-  if (Status s = mark_salvaged(options.data_dir); !s.ok()) return s;
-  const raft::LogId last = restored->log.last();
-  KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: this node can never rejoin",
-          last.term.value, last.index.value);
-  restored->hard_state.commit = last.index;
   return Status();
 }
 
@@ -168,6 +209,32 @@ Status Server::Impl::open_transport() {
   return Status();
 }
 
+void Server::Impl::on_view(const NodeView& view) {
+  name_node(identity.id.value, identity.name);
+  for (const MemberInfo& member : view.membership.members())
+    name_node(member.id.value, member.name);
+  record_feature_level(view.identity.version_min);
+  if (view.removed && !salvages) on_removed();
+  replica.publish(view);
+  host.set_identity(view.identity, view.membership);
+  if (options.on_voters) options.on_voters(view.voters);
+  if (restart_options && !view.voters.empty()) {
+    restart_options.reset();
+    discard_restore_file(options.data_dir);
+  }
+}
+
+Status Server::Impl::save_identity(const Identity& joined) {
+  if (restart_options) {
+    if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
+  }
+  IdentityFile changed = file;
+  changed.cluster = joined.cluster;
+  Status s = write_identity(options.data_dir, changed);
+  if (s.ok()) file = changed;
+  return s;
+}
+
 // A failure is harmless: the state has the level too.
 void Server::Impl::record_feature_level(uint32_t level) {
   if (level <= std::max(file.feature_level, kv::kFeatureLevelMin)) return;
@@ -179,8 +246,7 @@ void Server::Impl::record_feature_level(uint32_t level) {
 // Ends the calls in progress. RemovalGuard refuses new ones.
 void Server::Impl::on_removed() {
   if (removed.exchange(true)) return;
-  engine->stop_blobs();
-  watches->cancel_all();
+  replica.cancel_streams();
   if (std::exchange(file.removed, true)) return;
   if (Status s = write_identity(options.data_dir, file); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the removal: {}", s.message());
@@ -190,153 +256,23 @@ void Server::Impl::on_removed() {
 Status Server::Impl::finish_first_start() {
   if (restore) {
     const MemberInfo self{identity.id, identity.name, identity.raft_address};
-    // The new cluster will rise to the highest level, and the restored values should benefit.
-    if (!options.node.hold_feature_level)
-      stores.upgrade_state(options.node.feature_level_max, &state_store);
-    Status s = restore_cluster(options.data_dir, *restore, self, &file, &log_store, &state_store);
+    Status s = replica.restore(*restore, self, &file);
     identity.cluster = file.cluster;
     restore.reset();
     return s;
   }
   if (!fresh) return Status();
-  if (Status s = check_stores_are_new(options.data_dir, log_store, &state_store); !s.ok()) return s;
+  if (Status s = replica.check_is_new(); !s.ok()) return s;
   if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
 
-// Creates the parts that do the node's I/O. start_threads() starts them.
-void Server::Impl::build_workers() {
-  auto on_fatal = [this](const Status& why) { fatal(why); };
-  kv::WatchLimits watch_limits;
-  watch_limits.lag_bytes_max = options.limits.watch_lag_bytes_max;
-  watches = std::make_unique<WatchService>(&state_store, machine.get(), options.limits.watches_max,
-                                           watch_limits, on_fatal);
-  engine = std::make_unique<Engine>(
-      Engine::Parts{&raft_thread, &state_store, machine.get(), &key_counts, watches.get(), &clock,
-                    options.metrics_text, on_fatal, options.audit},
-      options);
-  log_thread = std::make_unique<LogThread>(
-      &log_store, LogThread::Callbacks{
-                      [this](uint64_t sequence) {
-                        raft_thread.dispatch([this, sequence] { node->on_persisted(sequence); });
-                      },
-                      [this](raft::EntriesLoaded loaded) {
-                        raft_thread.post([this, loaded = std::move(loaded)]() mutable {
-                          node->on_loaded(std::move(loaded));
-                        });
-                      },
-                      on_fatal});
-  apply_thread = std::make_unique<ApplyThread>(
-      &state_store, machine.get(),
-      ApplyThread::Callbacks{
-          [this](const AppliedReport& r) {
-            stores.upgrade_state(machine->feature_level(), &state_store);
-            raft_thread.dispatch([this, r] { node->on_applied(r); });
-          },
-          [this](uint64_t revision) { watches->advanced(revision); },
-          [this](uint64_t revision) { watches->await_live_scan(revision); },
-          [this](raft::LogId durable) {
-            raft_thread.post([this, durable] { node->on_state_synced(durable); });
-          },
-          [this](std::unique_ptr<kv::View> view) { hasher.add(std::move(view)); }, on_fatal});
-  SnapshotStreams::Parts parts;
-  parts.raft_thread = &raft_thread;
-  parts.transport = &transport;
-  parts.state = &state_store;
-  parts.apply = apply_thread.get();
-  parts.log = log_thread.get();
-  parts.self = identity.id;
-  parts.chunk_timeout_ms = options.snapshot_chunk_timeout_ms;
-  parts.finish_timeout_ms = options.snapshot_finish_timeout_ms;
-  parts.cluster = [this] {
-    auto view = engine->view();
-    return view ? view->cluster : wire::ClusterId{};
-  };
-  parts.on_feature_level = [this](uint32_t level) { stores.upgrade_state(level, &state_store); };
-  parts.fatal = on_fatal;
-  snapshots = std::make_unique<SnapshotStreams>(std::move(parts));
-}
-
-Status Server::Impl::build_node(std::vector<raft::Holding> holdings) {
-  // Open the state machine first. It rejects data from a newer version before recover() can change
-  // the log.
-  Result<std::unique_ptr<kv::StateMachine>> opened =
-      kv::StateMachine::open(&state_store, options.node.feature_level_max);
-  if (!opened) return opened.status();
-  machine = std::move(*opened);
-  machine->observe_keys(&key_counts);
-  stores.upgrade_state(machine->feature_level(), &state_store);
-  Result<raft::Restored> restored =
-      recover(&log_store, &state_store, options.node.raft.entry_cache_bytes);
-  if (!restored) return restored.status();
-  options.node.raft.id = identity.id;
-  if (options.node.raft.seed == 1) options.node.raft.seed = make_node_id().value;
-  if (Status s = raft::check_restored(options.node.raft, *restored); !s.ok()) return s;
-  if (Status s = salvages ? commit_whole_log(&*restored) : Status(); !s.ok()) return s;
-  known_commit = restored->hard_state.commit;
-
-  build_workers();
-
-  Start start;
-  start.options = options.node;
-  start.options.node_info_json = node_info_json(options);
-  start.identity = identity;
-  start.restored = std::move(*restored);
-  start.restored.holdings = std::move(holdings);
-  start.applied = AppliedReport::of(machine.get());
-  start.new_cluster = make_cluster_id();
-  Ports ports;
-  ports.clock = &clock;
-  ports.executor = &raft_thread;
-  ports.log = log_thread.get();
-  ports.state = apply_thread.get();
-  ports.transport = &host;
-  ports.snapshot = snapshots.get();
-  ports.observer = this;
-  node = std::make_unique<Node>(std::move(start), ports);
-  if (file.removed) node->on_removed();
-  metrics = std::make_unique<NodeMetrics>(options.metrics, &peer_metrics);
-  return node->failed() ? Status(Code::kCorrupt, "the recorded membership is damaged") : Status();
-}
-
-void Server::Impl::start_threads() {
-  log_thread->start();
-  holdings_writer.start("holdings", [this](std::vector<std::vector<raft::Holding>>* waiting) {
-    const Status written = write_holdings(options.data_dir, waiting->back());
-    if (written.code() == Code::kIo) return fatal(written);  // the disk can no longer be trusted
-    if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
-  });
-  watches->start();
-  hasher.start(
-      [this](const kv::StateHash& hash) {
-        raft_thread.post([this, hash] { node->on_state_hash(hash); });
-      },
-      [this](const Status& why) { fatal(why); });
-  node->share_sessions(engine->gate().sessions());
-  apply_thread->start();
-  snapshots->start(node.get());
-  host.open_for_peers(node.get(),
-                      [this](const kvs_stream_info& info) { return snapshots->accept(info); });
-  raft_thread.start(node.get(), [this] {
-    metrics->update(*node, *engine, clock.now_ms());
-    engine->after_round(*node);
-  });
-  disk_monitor.start(
-      {options.data_dir + "/log", options.data_dir + "/state"}, [this](const DiskUse& use) {
-        const uint64_t reserve = options.node.disk_reserve_bytes;
-        const uint64_t needed = log_store.disk_bytes_needed() + state_store.disk_bytes_needed();
-        const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
-        ballast.on_free_space(available);
-        const bool is_low = available < reserve + reserve / 8;
-        engine->set_disk_low(is_low);
-        if (is_low) release_idle_views(&engine->view_holders());
-        raft_thread.post([this, use, needed] {
-          metrics->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
-          node->on_disk_space(use.free_bytes, needed);
-          node->on_state_bytes(use.used_bytes[1]);
-        });
-      });
-  threads_running = true;
+void Server::Impl::on_disk_use(const DiskUse& use) {
+  const uint64_t reserve = options.node.disk_reserve_bytes;
+  const uint64_t needed = replica.disk_bytes_needed();
+  const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
+  ballast.on_free_space(available);
+  replica.on_disk_use(use, needed, /*is_low=*/available < reserve + reserve / 8);
 }
 
 Status Server::Impl::open_apis() {
@@ -360,7 +296,7 @@ Status Server::Impl::open_apis() {
 Status Server::Impl::start_apis() {
   for (size_t i = 0; i < apis.size(); ++i) {
     const ApiUse& use = options.apis[i];
-    frontends[i]->attach(engine.get());
+    frontends[i]->attach(replica.engine());
     if (Status s = apis[i].start(); !s.ok()) return with_role("api", use.plugin, s);
     std::string advertise = advertised_address(use, identity.raft_address);
     Result<std::string> bound = apis[i].bound_address();
@@ -371,15 +307,14 @@ Status Server::Impl::start_apis() {
     }
     api_addresses.emplace_back(use.name, advertise);
   }
-  raft_thread.post([this, addresses = api_addresses] { node->set_api_addresses(addresses); });
+  replica.post([addresses = api_addresses](Node& node) { node.set_api_addresses(addresses); });
   return Status();
 }
 
 void Server::Impl::fatal(const Status& why) {
   const bool first = !failed.exchange(true);
   // Stop voting and serving before doing anything that may block on the disk.
-  if (first) raft_thread.post([this, why] { node->fail(why); });
-  if (engine) engine->stop_blobs();
+  if (first) replica.fail(why);
   if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
     KVS_LOG(kError, "server", "{} is damaged: {}; {}", options.data_dir, why.message(),
             rebuild_advice(options.data_dir));
@@ -388,9 +323,33 @@ void Server::Impl::fatal(const Status& why) {
   if (first && options.on_fatal) options.on_fatal(why);
 }
 
-void Server::Impl::wait_until(uint64_t limit_ms, const std::function<bool()>& done) {
-  uint64_t end_ms = clock.now_ms() + limit_ms;
-  while (!done() && clock.now_ms() < end_ms) std::this_thread::sleep_for(milliseconds(10));
+// Transfers leadership and drains requests. Then stops the front ends, the transport and the
+// threads, and finally releases the resources that they used.
+void Server::Impl::stop() {
+  stop_step = "the leadership transfer";
+  replica.drain();
+  gate_resources.login.cancel();
+  stop_step = "the requests in progress";
+  wait_until(1'000,
+             [this] { return budgets.proposals.items() == 0 && budgets.reads.items() == 0; });
+  stop_step = "the API plugins";
+  for (plugin::Api& api : apis) api.stop();
+  stop_step = "the disk monitor";
+  disk_monitor.stop();
+  stop_step = "the access checks";
+  gate_resources.login.stop();
+  replica.stop_serving();
+  stop_step = "the transport plugin";
+  log_statistics("transport", transport);
+  if (transport.is_open()) transport.stop();
+  replica.stop_threads();
+  stop_step = "the closing of the API plugins";
+  apis.clear();
+  replica.release();
+  frontends.clear();
+  stop_step = "the closing of the transport plugin";
+  if (transport.is_open()) transport.close();
+  replica.close();
 }
 
 Server::Server(ServerOptions options) : impl_(std::make_unique<Impl>(std::move(options))) {}
@@ -419,8 +378,8 @@ Status Server::update_keyring(const MasterKeys& master) {
 
 void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
   impl_->host.set_policy(membership);
-  impl_->raft_thread.post([impl = impl_.get(), history, membership] {
-    impl->node->set_policies(history, membership);
+  impl_->replica.post([impl = impl_.get(), history, membership](Node& node) {
+    node.set_policies(history, membership);
     if (!impl->restart_options) return;
     impl->restart_options->node.history = history;
     impl->restart_options->node.membership = membership;
@@ -428,7 +387,7 @@ void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& 
 }
 
 void Server::control(ControlPtr control) {
-  impl_->raft_thread.control(std::move(control));
+  impl_->replica.raft_thread().control(std::move(control));
 }
 
 const char* Server::stop_step() const noexcept {

@@ -1,4 +1,4 @@
-// kvs_engine for an event loop.  Nothing in this file is specific to Redis.
+// Passes the results of sdk::Engine to an event loop.  Nothing in this file is specific to Redis.
 //
 // The host runs completions on its own threads.  They must not block, and their arguments are only
 // borrowed.  Each completion therefore copies its result and posts it to the loop.
@@ -10,9 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include <kvstore/abi/api.h>
-#include <kvstore/sdk/guard.hpp>
-#include <kvstore/sdk/slice.hpp>
+#include <kvstore/sdk/engine.hpp>
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -22,13 +20,6 @@ namespace redis {
 
 namespace asio = boost::asio;
 namespace sdk = kvstore::sdk;
-
-// Calls a function of the engine whose last parameter is a kvs_error.  Throws if it fails.
-void call_or_throw(auto function, auto... arguments) {
-  kvs_error err = sdk::make_error();
-  const kvs_status status = function(arguments..., &err);
-  if (status != KVS_OK) throw sdk::Error(status, err.message);
-}
 
 struct Item {
   bool exists = false;
@@ -41,58 +32,10 @@ inline Item copy_item(const kvs_item& item) {
           item.value_bytes, item.mod_revision};
 }
 
-// A consistent view of the store.  Its functions may wait for the disk, and throw sdk::Error.
-class Reader {
- public:
-  struct Page {
-    std::vector<Item> items;  // without values
-    std::string next;         // the key to continue from; empty at the end
-  };
-
-  Reader(const kvs_engine* table, kvs_reader* raw) : table_(table), raw_(raw, table->read_close) {}
-
-  Item get(std::string_view key) const {
-    const auto on_item = [](void* out, const kvs_item* item) noexcept {
-      return sdk::guard(nullptr, [&] { *static_cast<Item*>(out) = copy_item(*item); });
-    };
-    Item item;
-    const kvs_slice name = sdk::slice(key);
-    kvs_error err = sdk::make_error();
-    const kvs_status status = table_->get(raw_.get(), &name, on_item, &item, &err);
-    if (status != KVS_OK && status != KVS_E_NOT_FOUND) throw sdk::Error(status, err.message);
-    return item;
-  }
-
-  // Reads the value if get() has omitted it.
-  void load_value(Item& item) const {
-    if (item.value.size() == item.value_bytes) return;
-    const kvs_slice key = sdk::slice(item.key);
-    call_or_throw(table_->value_read, raw_.get(), &key, 0u, item.value_bytes, sdk::append_to_string,
-                  &item.value);
-  }
-
-  Page scan(const kvs_range& range, uint64_t limit, uint64_t bytes_max) const {
-    const auto on_item = [](void* to, const kvs_item* it) noexcept {
-      return sdk::guard(nullptr, [&] { static_cast<Page*>(to)->items.push_back(copy_item(*it)); });
-    };
-    const auto on_next = [](void* to, const kvs_slice* key) noexcept {
-      return sdk::append_to_string(&static_cast<Page*>(to)->next, key);
-    };
-    Page page;
-    call_or_throw(table_->scan, raw_.get(), &range, KVS_OP_KEYS_ONLY, limit, bytes_max, on_item,
-                  &page, on_next);
-    return page;
-  }
-
- private:
-  const kvs_engine* table_;
-  std::unique_ptr<kvs_reader, void (*)(kvs_reader*)> raw_;
-};
-
 struct Result {
   kvs_status status = KVS_OK;
-  std::string message;
-  Reader reader;           // of read()
+  std::string message{};
+  sdk::Reader reader{};    // of read()
   bool succeeded = false;  // of txn(): the comparisons held
   uint64_t count = 0;      // of txn(): the keys that its operations matched
   Item item{};             // of txn(): the last item that it read
@@ -104,7 +47,7 @@ class Engine {
  public:
   using Callback = std::function<void(const Result&)>;
 
-  explicit Engine(const kvs_engine* engine) : table(engine) {}
+  explicit Engine(const kvs_engine* table) : calls(table) {}
   ~Engine() { const std::lock_guard wait_for_post(mutex_); }
 
   // Runs `task` on the loop.  Any thread may call this.
@@ -114,73 +57,65 @@ class Engine {
   }
 
   void txn(kvs_call call, const kvs_txn& txn, Callback callback) {
-    Pending* pending = begin(call, std::move(callback));
-    kvs_error err = sdk::make_error();
-    const kvs_status status = table->txn(table->ctx, &call, &txn, on_done, pending, &err);
-    if (status != KVS_OK) finish(pending, {status, err.message, {table, nullptr}});
+    start(call, std::move(callback), [&](Pending done) { calls.txn(call, txn, done); });
   }
-
-  void control(kvs_call call, const char* verb, kvs_slice json, Callback callback) {
-    Pending* pending = begin(call, std::move(callback));
-    kvs_error err = sdk::make_error();
-    const kvs_status status =
-        table->control(table->ctx, &call, verb, &json, on_done, pending, &err);
-    if (status != KVS_OK) finish(pending, {status, err.message, {table, nullptr}});
+  void control(kvs_call call, const char* verb, std::string_view json, Callback callback) {
+    start(call, std::move(callback), [&](Pending done) { calls.control(&call, verb, json, done); });
   }
-
   void read(kvs_call call, Callback callback) {
-    Pending* pending = begin(call, std::move(callback));
-    const kvs_read_options options{.struct_size = sizeof options,
-                                   .consistency = KVS_READ_LINEARIZABLE};
-    kvs_reader* now = nullptr;
-    kvs_error err = sdk::make_error();
-    const kvs_status status =
-        table->read_open(table->ctx, &call, &options, complete, pending, &now, &err);
-    if (status != KVS_OK || now != nullptr) finish(pending, {status, err.message, {table, now}});
+    start(call, std::move(callback), [&](Pending done) {
+      sdk::Reader now = calls.read(call, sdk::read_options(KVS_READ_LINEARIZABLE), done);
+      if (now) done.finish({.reader = std::move(now)});
+    });
   }
 
-  const kvs_engine* const table;
+  const sdk::Engine calls;
   asio::io_context loop{1};
   uint64_t watch_count = 0;
 
  private:
+  // A call in progress.  It completes exactly once, and the loop's thread then frees it.
   struct Pending {
+    struct State {
+      Callback callback;
+      asio::executor_work_guard<asio::io_context::executor_type> keeps_loop_running;
+    };
+
+    void operator()(const kvs_result& r, sdk::Reader reader = {}) const {
+      Result result{r.committed == KVS_COMMITTED_UNKNOWN ? KVS_E_INDETERMINATE : r.status,
+                    std::string(sdk::view(r.message)), std::move(reader), r.succeeded != 0};
+      result.json = sdk::view(r.json);
+      for (const kvs_op_result& op : std::span(r.ops, r.op_count)) {
+        result.count += op.count;
+        if (op.item_count > 0) result.item = copy_item(op.items[0]);
+      }
+      finish(std::move(result));
+    }
+    void finish(Result result) const {
+      engine->post([owned = std::unique_ptr<State>(state), copy = std::move(result)] {
+        owned->callback(copy);
+      });
+    }
+
     Engine* engine;
-    Callback callback;
-    asio::executor_work_guard<asio::io_context::executor_type> keeps_loop_running;
+    State* state;
   };
 
   // The calls of one iteration of the loop start together, and wake the host's threads only once.
-  Pending* begin(kvs_call& call, Callback callback) {
+  void start(kvs_call& call, Callback callback, auto submit) {
     call.flags |= KVS_CALL_MORE;
     if (!std::exchange(has_deferred_calls_, true)) {
       post([this] {
         has_deferred_calls_ = false;
-        table->calls_end(table->ctx);
+        calls.end_calls();
       });
     }
-    return new Pending{this, std::move(callback), asio::make_work_guard(loop)};
-  }
-
-  static void on_done(void* user, const kvs_result* r) noexcept { complete(user, r, nullptr); }
-  static void complete(void* user, const kvs_result* r, kvs_reader* reader) noexcept {
-    auto* pending = static_cast<Pending*>(user);
-    Result result{r->committed == KVS_COMMITTED_UNKNOWN ? KVS_E_INDETERMINATE : r->status,
-                  std::string(sdk::view(r->message)),
-                  {pending->engine->table, reader},
-                  r->succeeded != 0};
-    result.json = sdk::view(r->json);
-    for (uint32_t i = 0; i < r->op_count; ++i) {
-      result.count += r->ops[i].count;
-      if (r->ops[i].item_count > 0) result.item = copy_item(r->ops[i].items[0]);
+    const Pending done{this, new Pending::State{std::move(callback), asio::make_work_guard(loop)}};
+    try {
+      submit(done);
+    } catch (const sdk::EngineError& error) {
+      done.finish({error.status, error.message});
     }
-    finish(pending, std::move(result));
-  }
-
-  static void finish(Pending* pending, Result result) {
-    pending->engine->post([owned = std::unique_ptr<Pending>(pending), copy = std::move(result)] {
-      owned->callback(copy);
-    });
   }
 
   std::mutex mutex_;
@@ -196,30 +131,22 @@ class Watch : public std::enable_shared_from_this<Watch> {
   Watch(Engine& engine, Callback callback) : engine_(engine), callback_(std::move(callback)) {
     ++engine_.watch_count;
   }
-  ~Watch() {
-    if (raw_ != nullptr) engine_.table->watch_close(raw_);  // waits for a running on_events()
-    --engine_.watch_count;
-  }
+  ~Watch() { --engine_.watch_count; }
 
   void open(const kvs_call& call, const kvs_range& range) {
-    const kvs_watch_options options{.struct_size = sizeof options, .range = range, .credit = 1};
-    call_or_throw(engine_.table->watch_open, engine_.table->ctx, &call, &options, on_events, this,
-                  &raw_);
+    watch_.open(call, range, /*from_revision=*/0, /*flags=*/0, /*credit=*/1);
   }
-
   void resume() {
-    if (std::exchange(is_paused_, false)) engine_.table->watch_credit(raw_, 1);
+    if (std::exchange(is_paused_, false)) watch_.add_credit(1);
   }
 
  private:
-  static void on_events(void* user, kvs_status status, const kvs_event* events, uint32_t count,
-                        uint64_t /*revision*/) noexcept {
+  void on_events(kvs_status status, std::span<const kvs_event> events, uint64_t /*revision*/) {
     std::vector<Item> items;
-    for (uint32_t i = 0; i < count; ++i) {
-      items.emplace_back(copy_item(events[i].now)).exists = events[i].kind == KVS_EVENT_PUT;
+    for (const kvs_event& event : events) {
+      items.emplace_back(copy_item(event.now)).exists = event.kind == KVS_EVENT_PUT;
     }
-    auto* self = static_cast<Watch*>(user);
-    self->engine_.post([weak = self->weak_from_this(), status, batch = std::move(items)] {
+    engine_.post([weak = weak_from_this(), status, batch = std::move(items)] {
       if (const auto watch = weak.lock()) {
         watch->is_paused_ |= !batch.empty();  // an empty batch uses no credit
         watch->callback_(status, batch);
@@ -229,8 +156,8 @@ class Watch : public std::enable_shared_from_this<Watch> {
 
   Engine& engine_;
   Callback callback_;
-  kvs_watch* raw_ = nullptr;
   bool is_paused_ = false;
+  sdk::Watch watch_{engine_.calls, std::bind_front(&Watch::on_events, this)};
 };
 
 }  // namespace redis

@@ -11,8 +11,7 @@
 namespace redis {
 namespace {
 
-constexpr size_t kValueBytesMax = 1 << 20;  // a larger value would need an upload
-constexpr int64_t kTtlMsMin = 100;          // the shortest TTL of kvstore
+constexpr int64_t kTtlMsMin = 100;  // the shortest TTL of kvstore
 constexpr int kIncrAttemptsMax = 1000;
 constexpr uint64_t kIncrQueueNsMax = 5'000'000'000;
 constexpr size_t kCursorsMax = 10'000;
@@ -30,6 +29,17 @@ std::string failure(kvs_status status, const std::string& message) {
   return error((is_transient ? "TRYAGAIN " : "ERR ") + message);
 }
 
+// Returns the reply for the exception that is being handled.
+std::string current_failure() {
+  try {
+    throw;
+  } catch (const sdk::EngineError& e) {
+    return failure(e.status, e.message);
+  } catch (const sdk::Error& e) {
+    return failure(e.code(), e.what());
+  }
+}
+
 int64_t require_integer(std::string_view text) {
   const auto number = parse_integer(text);
   sdk::require(number.has_value(), "value is not an integer or out of range");
@@ -45,27 +55,9 @@ kvs_range range_of(std::string_view key, uint32_t kind = KVS_RANGE_KEY) {
   return {.key = sdk::slice(key), .kind = kind};
 }
 
-// Returns the first key after all keys with the prefix, or an empty string if there is none.
-std::string prefix_end(std::string prefix) {
-  prefix.erase(prefix.find_last_not_of('\xff') + 1);
-  if (!prefix.empty()) ++prefix.back();
-  return prefix;
-}
-
 // A key that does not exist has the revision 0.
 kvs_compare revision_is(std::string_view key, uint32_t op, uint64_t revision) {
   return {.target = KVS_CMP_MOD_REVISION, .op = op, .range = range_of(key), .number = revision};
-}
-
-kvs_txn make_txn(const kvs_compare* condition, std::span<const kvs_op> ops,
-                 const kvs_op* otherwise = nullptr) {
-  return {.struct_size = sizeof(kvs_txn),
-          .compares = condition,
-          .then_ops = ops.data(),
-          .else_ops = otherwise,
-          .compare_count = condition != nullptr,
-          .then_count = static_cast<uint32_t>(ops.size()),
-          .else_count = otherwise != nullptr};
 }
 
 }  // namespace
@@ -80,8 +72,8 @@ void Session::execute(Arguments arguments) {
   is_running_ = true;
   try {
     dispatch(name);
-  } catch (const sdk::Error& e) {
-    reply(failure(e.code(), e.what()));
+  } catch (...) {
+    reply(current_failure());
   }
 }
 
@@ -142,8 +134,8 @@ Engine::Callback Session::reply_with(Replier replier) {
   return [this, self = shared_from_this(), make = std::move(replier)](const Result& result) {
     try {
       reply(result.status == KVS_OK ? make(result) : failure(result.status, result.message));
-    } catch (const sdk::Error& e) {
-      reply(failure(e.code(), e.what()));
+    } catch (...) {
+      reply(current_failure());
     }
     advance();
   };
@@ -171,7 +163,7 @@ void Session::auth() {
   };
   kvs_call attempt = call();
   attempt.credential = sdk::slice(credential);
-  shared_.engine.control(attempt, "auth.status", sdk::slice("{}"), on_done);
+  shared_.engine.control(attempt, "auth.status", "{}", on_done);
 }
 
 void Session::ping() {
@@ -192,10 +184,11 @@ void Session::get(bool is_mget) {
     std::string text = is_mget ? array(args_.size() - 1) : "";
     uint64_t bytes = 0;
     for (const std::string& key : std::span(args_).subspan(1)) {
-      Item item = result.reader.get(key);
+      Item item;
+      result.reader.get(key, [&](const kvs_item& found) { item = copy_item(found); });
       bytes += item.value_bytes;
       sdk::require(bytes <= shared_.reply_bytes_max, "the reply is larger than max_reply_bytes");
-      result.reader.load_value(item);
+      if (item.value.size() < item.value_bytes) item.value = result.reader.value(key);
       text += item.exists ? bulk(item.value) : kNull;
     }
     return text;
@@ -205,7 +198,9 @@ void Session::get(bool is_mget) {
 
 void Session::exists() {
   const auto replier = [this](const Result& result) {
-    const auto is_stored = [&](const std::string& key) { return result.reader.get(key).exists; };
+    const auto is_stored = [&](const std::string& key) {
+      return result.reader.get(key, [](const kvs_item&) {});
+    };
     return integer(std::count_if(args_.begin() + 1, args_.end(), is_stored));
   };
   shared_.engine.read(call(), reply_with(replier));
@@ -225,7 +220,8 @@ void Session::set() {
     }
   }
   sdk::require(!(nx && xx) && !(seconds && ms), "syntax error");
-  sdk::require(args_[2].size() <= kValueBytesMax, "the value is larger than 1 MiB: use HTTP");
+  sdk::require(args_[2].size() <= sdk::kInlineValueBytesMax,
+               "the value is larger than 1 MiB: use HTTP");
   kvs_op put{.kind = KVS_OP_PUT, .range = range_of(args_[1]), .value = sdk::slice(args_[2])};
   if (seconds || ms) {
     const int64_t ttl = require_integer(seconds ? *seconds : *ms);
@@ -233,7 +229,7 @@ void Session::set() {
     put.ttl_ms = static_cast<uint64_t>(std::max(seconds ? ttl * 1000 : ttl, kTtlMsMin));
   }
   const kvs_compare condition = revision_is(args_[1], nx ? KVS_CMP_EQ : KVS_CMP_NE, 0);
-  shared_.engine.txn(call(), make_txn(nx || xx ? &condition : nullptr, {&put, 1}),
+  shared_.engine.txn(call(), sdk::make_txn({&condition, nx || xx ? 1u : 0u}, {&put, 1}),
                      reply_with([](const Result& r) { return r.succeeded ? kOk : kNull; }));
 }
 
@@ -242,7 +238,7 @@ void Session::del() {
   for (const std::string& key : std::span(args_).subspan(1)) {
     ops.push_back({.kind = KVS_OP_DELETE, .range = range_of(key)});
   }
-  shared_.engine.txn(call(), make_txn(nullptr, ops),
+  shared_.engine.txn(call(), sdk::make_txn({}, ops),
                      reply_with([](const Result& r) { return integer(r.count); }));
 }
 
@@ -273,7 +269,7 @@ void Session::try_incr(const Item& seen, int attempt) {
     if (result.succeeded) return finish_incr(integer(*number + 1));
     try_incr(result.item, attempt + 1);
   };
-  shared_.engine.txn(call(), make_txn(&unchanged, {&put, 1}, &read), on_done);
+  shared_.engine.txn(call(), sdk::make_txn({&unchanged, 1}, {&put, 1}, {&read, 1}), on_done);
 }
 
 void Session::finish_incr(const std::string& text) {
@@ -310,19 +306,23 @@ void Session::scan() {
   const auto saved = shared_.cursors.find(*cursor);
   sdk::require(cursor == 0u || (saved != shared_.cursors.end() && saved->second.first == user_),
                "invalid cursor: it has expired or is of another node or user; start again at 0");
-  const std::string prefix = glob_prefix(pattern), end = prefix_end(prefix);
+  const std::string prefix = glob_prefix(pattern), end = sdk::end_of_prefix(prefix);
   const std::string from = cursor == 0u ? prefix : std::max(prefix, saved->second.second);
   const auto replier = [this, pattern, from, end, limit](const Result& result) {
     kvs_range range = range_of(from, end.empty() ? KVS_RANGE_FROM : KVS_RANGE_UNTIL);
     range.end = sdk::slice(end);  // the user may have no permission beyond the prefix
-    Reader::Page page = result.reader.scan(range, limit, kPageBytesMax);
-    const bool has_more = !page.next.empty();
-    if (has_more) shared_.cursors[++shared_.last_cursor] = {user_, page.next};
+    std::vector<std::string> keys;
+    const std::string next = result.reader.scan(range, KVS_OP_KEYS_ONLY, limit, kPageBytesMax,
+                                                [&](const kvs_item& item) {
+                                                  if (glob_matches(pattern, sdk::view(item.key)))
+                                                    keys.emplace_back(sdk::view(item.key));
+                                                  return true;
+                                                });
+    if (!next.empty()) shared_.cursors[++shared_.last_cursor] = {user_, next};
     if (shared_.cursors.size() > kCursorsMax) shared_.cursors.erase(shared_.cursors.begin());
-    std::erase_if(page.items, [&](const Item& item) { return !glob_matches(pattern, item.key); });
-    std::string text = array(2) + bulk(std::to_string(has_more ? shared_.last_cursor : 0));
-    text += array(page.items.size());
-    for (const Item& item : page.items) text += bulk(item.key);
+    std::string text = array(2) + bulk(std::to_string(next.empty() ? 0 : shared_.last_cursor));
+    text += array(keys.size());
+    for (const std::string& key : keys) text += bulk(key);
     return text;
   };
   shared_.engine.read(call(), reply_with(replier));

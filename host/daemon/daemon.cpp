@@ -39,7 +39,7 @@
 #include "host/tls/quorum_guard.hpp"
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
-#include "runtime/identity_file.hpp"
+#include "runtime/data_dir/identity_file.hpp"
 
 namespace kvstore::host {
 namespace {

@@ -6,6 +6,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "base/utc.hpp"
 #include "seal/sha256.hpp"
 
 namespace kvstore::host::tls {
@@ -148,11 +149,7 @@ int64_t to_seconds(const ASN1_TIME* time) {
 }
 
 std::string time_text(int64_t seconds) {
-  const std::time_t time = seconds;
-  std::tm parts{};
-  ::gmtime_r(&time, &parts);
-  char text[32];
-  return {text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)};
+  return format_utc(seconds).value_or("?");
 }
 
 }  // namespace kvstore::host::tls

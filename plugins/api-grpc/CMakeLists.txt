@@ -3,11 +3,10 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 
 # Everything but the ABI table, so that fuzz targets can link it.
 add_library(api_grpc STATIC
-  options.cpp services.cpp
-  rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/request_metrics.cpp rpc/scheduler.cpp rpc/subscription.cpp
-  server/connection.cpp server/server.cpp
+  options.cpp service.cpp services.cpp
+  rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/request_metrics.cpp rpc/subscription.cpp
   h2/headers.cpp h2/message.cpp h2/session.cpp h2/stream.cpp
-  gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/response.cpp gateway/routes.cpp
+  gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/routes.cpp
   gateway/session.cpp
   etcd/auth.cpp etcd/cluster.cpp etcd/cluster_view.cpp etcd/election.cpp etcd/kv.cpp etcd/leader_guard.cpp
   etcd/lease.cpp etcd/lock.cpp etcd/lock_queue.cpp etcd/maintenance.cpp etcd/protocol.cpp etcd/range.cpp
@@ -16,7 +15,7 @@ add_library(api_grpc STATIC
   native/writes.cpp
   standard/health.cpp standard/reflection.cpp)
 target_include_directories(api_grpc PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(api_grpc PUBLIC kvstore_net kvstore_etcd_proto kvstore_proto_documents PkgConfig::NGHTTP2
+target_link_libraries(api_grpc PUBLIC kvstore_api kvstore_etcd_proto kvstore_proto_documents PkgConfig::NGHTTP2
   isal nlohmann_json::nlohmann_json)
 set_target_properties(api_grpc PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)

@@ -2,10 +2,6 @@
 
 #include <algorithm>
 
-#include <kvstore/sdk/options.hpp>
-
-#include "net/server_options.hpp"
-
 namespace kvstore::grpc {
 
 const char kOptionsSchema[] = R"json({
@@ -20,8 +16,8 @@ const char kOptionsSchema[] = R"json({
       "description": "Interval between progress notifications on an idle watch that asks for them."},
     "max_request_bytes": {"type": "integer", "minimum": 1024, "maximum": 268435456, "default": 1572864,
       "description": "Maximum size of a write request, like --max-request-bytes in etcd. Any message may be 512 KiB larger."},
-    "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 10000, "default": 128,
-      "description": "Maximum number of operations in one branch of etcd's Txn. Raise limits.txn_operations_max with it."},
+    "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 10000,
+      "description": "A lower limit than limits.txn_operations_max for the operations in one branch of etcd's Txn."},
     "max_memory_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736, "default": 536870912,
       "description": "Memory for the calls in progress and their messages."},
     "event_loops": {"type": "integer", "minimum": 0, "maximum": 64, "default": 0,
@@ -74,38 +70,17 @@ void check_emulated_version(const std::string& text) {
 
 }  // namespace
 
-Options parse_options(const kvs_api_options& api) {
-  sdk::Options given(api.config_json);
-  const nlohmann::json schema = nlohmann::json::parse(kOptionsSchema).at("properties");
-  const auto number = [&](const char* key) {
-    const auto rule = [&](const char* name) { return schema.at(key).at(name).get<uint64_t>(); };
-    return given.unsigned_integer(key, rule("default"), rule("minimum"), rule("maximum"));
-  };
+Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
+  net::OptionReader given(config_json, kOptionsSchema);
   Options options;
-  options.name = sdk::view(api.name);
-  options.node_name = sdk::view(api.node_name);
-  options.emulated_version =
-      given.string("emulated_version", schema.at("emulated_version").value("default", ""));
+  given.read(&options);
+  options.emulated_version = given.string("emulated_version", given.default_of("emulated_version"));
   check_emulated_version(options.emulated_version);
-  options.progress_notify_ms = number("progress_notify_ms");
-  options.max_request_bytes = number("max_request_bytes");
-  options.max_txn_operations = number("max_txn_operations");
-  options.max_memory_bytes = number("max_memory_bytes");
-  options.event_loops = number("event_loops");
-  options.work_threads = number("work_threads");
-  options.max_connections = number("max_connections");
-  options.max_connections_per_address = number("max_connections_per_address");
-  options.max_streams_per_connection = number("max_streams_per_connection");
-  options.max_header_bytes = number("max_header_bytes");
-  options.header_timeout_ms = number("header_timeout_ms");
-  options.body_timeout_ms = number("body_timeout_ms");
-  options.send_timeout_ms = number("send_timeout_ms");
-  options.min_bytes_per_second = number("min_bytes_per_second");
-  options.keep_alive_timeout_ms = number("keep_alive_timeout_ms");
-  options.allowed_origins = given.strings("allowed_origins");
-  for (const std::string& origin : options.allowed_origins) net::check_origin(origin);
-  options.allowed_hosts = given.strings("allowed_hosts");
-  for (const std::string& host : options.allowed_hosts) net::check_host(host);
+  options.progress_notify_ms = given.number("progress_notify_ms");
+  options.max_request_bytes = given.number("max_request_bytes");
+  options.max_txn_operations = given.number("max_txn_operations", limits.txn_operations_max);
+  options.max_memory_bytes = given.number("max_memory_bytes");
+  options.max_streams_per_connection = given.number("max_streams_per_connection");
   options.open_member_list = given.boolean("open_member_list", false);
   options.lease_refusals_in_body = given.boolean("lease_refusals_in_body", false);
   given.reject_unknown();

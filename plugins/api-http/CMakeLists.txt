@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 # The OpenAPI document is compiled in, with one fragment for each group of handlers.
 set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin namespaces auth health)
@@ -36,22 +35,20 @@ set_target_properties(api_http_ui PROPERTIES
 
 # Everything but the ABI table, so that unit tests can link it.
 add_library(api_http STATIC
-  api_error.cpp context.cpp engine.cpp exchange.cpp instance.cpp options.cpp params.cpp
-  request_metrics.cpp router.cpp service.cpp
+  api_error.cpp context.cpp exchange.cpp message.cpp options.cpp params.cpp
+  request_metrics.cpp router.cpp service.cpp session.cpp
   text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_scanner.cpp text/json_text.cpp text/key_range.cpp
-  text/percent.cpp text/put_body.cpp text/request_digest.cpp text/scalar.cpp text/watch_text.cpp
+  text/percent.cpp text/put_body.cpp text/scalar.cpp text/watch_text.cpp
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
-  handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_upload.cpp handlers/kv_write.cpp
+  handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_write.cpp
   handlers/metrics.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
-  handlers/batch.cpp handlers/batch_plan.cpp handlers/batch_txn.cpp handlers/idempotent_request.cpp handlers/txn.cpp handlers/txn_document.cpp
+  handlers/batch.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/auth.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
   console/files.cpp handlers/console.cpp tickets.cpp
-  stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp
-  server/call.cpp server/call_exchange.cpp server/connection.cpp
-  server/response_text.cpp server/server.cpp server/source_reader.cpp)
+  stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(api_http PUBLIC kvstore_net kvstore::sdk nlohmann_json::nlohmann_json Poco::Net
+target_link_libraries(api_http PUBLIC kvstore_api kvstore::sdk nlohmann_json::nlohmann_json Poco::Net
   Poco::Foundation PRIVATE api_http_ui)
 set_target_properties(api_http PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)

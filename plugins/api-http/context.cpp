@@ -32,7 +32,7 @@ kvs_call make_call(const Context& context, const Request& request, const Params&
   if (timeout && *timeout == 0) throw bad_request("parameter \"timeout\" must not be zero");
   const uint64_t timeout_ms =
       timeout.value_or(deadline_ms != 0 ? deadline_ms : context.config.request_timeout_ms);
-  if (timeout_ms != 0) call.deadline_ns = context.host().now_ns() + timeout_ms * kNsPerMs;
+  if (timeout_ms != 0) call.deadline_ns = context.host.now_ns() + timeout_ms * kNsPerMs;
   std::string_view credential = request.header("Authorization");
   // This scheme would extend the token; see VERBS.md.
   if (sdk::after_scheme(credential, "session")) credential = "invalid";

@@ -2,9 +2,7 @@
 #pragma once
 
 #include <atomic>
-#include <memory>
 
-#include "engine.hpp"
 #include "exchange.hpp"
 #include "options.hpp"
 #include "params.hpp"
@@ -14,14 +12,19 @@
 namespace kvstore::http {
 
 // One per started server; outlives every handler.
-struct Context {
-  std::shared_ptr<Engine> engine;
-  const Config& config;
-  const StatsSampler& stats;
-  Tickets tickets{};
-  std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
+class Context : public api::Context {
+ public:
+  // Borrows `options`.
+  Context(const api::Setup& setup, const Config& options)
+      : api::Context(setup, options, "http", "Open connections, excluding watches.",
+                     options.threads),
+        config(options),
+        stats(engine, host) {}
 
-  const sdk::Host& host() const { return engine->host(); }
+  const Config& config;
+  const StatsSampler stats;
+  Tickets tickets;
+  std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
 };
 
 // Returns a kvs_call with the deadline, flags and credentials of `request`, from which it borrows.

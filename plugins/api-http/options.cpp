@@ -4,11 +4,8 @@
 #include <filesystem>
 
 #include <kvstore/sdk/guard.hpp>
-#include <kvstore/sdk/options.hpp>
-#include <kvstore/sdk/text/host_port.hpp>
 
 #include "net/work_pool.hpp"
-#include "text/scalar.hpp"
 
 namespace kvstore::http {
 
@@ -43,13 +40,14 @@ const char kConfigSchema[] = R"json({
     "max_watches": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 2048,
       "x-descriptors": 1,
       "description": "Maximum number of concurrent watches. Further watches receive 429. Watches do not count towards max_connections."},
-    "max_key_bytes": {"type": "integer", "minimum": 1, "maximum": 8192, "default": 4096},
+    "max_key_bytes": {"type": "integer", "minimum": 1, "maximum": 8192,
+      "description": "A lower limit for keys than limits.key_bytes_max."},
     "max_value_bytes": {"type": "integer", "minimum": 1, "maximum": 1073741824,
-      "default": 67108864},
+      "description": "A lower limit for values than limits.value_bytes_max."},
     "max_list_items": {"type": "integer", "minimum": 1, "maximum": 100000, "default": 10000,
       "description": "Largest `limit` of a list page."},
-    "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 128,
-      "description": "Maximum number of compares, and of operations per branch, in a transaction. Must not exceed limits.txn_operations_max."},
+    "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 65536,
+      "description": "A lower limit than limits.txn_operations_max for the compares, and for the operations per branch, of a transaction."},
     "max_batch_operations": {"type": "integer", "minimum": 1, "maximum": 10000, "default": 1000,
       "description": "Maximum number of operations in a batch."},
     "max_header_bytes": {"type": "integer", "minimum": 1024, "maximum": 65536, "default": 32768,
@@ -82,42 +80,25 @@ const char kConfigSchema[] = R"json({
   }
 })json";
 
-Config parse_config(const kvs_slice& config_json) {
-  sdk::Options options(config_json);
+Config parse_config(const kvs_slice& config_json, const kvs_limits& limits) {
+  net::OptionReader options(config_json, kConfigSchema);
   Config c{};
-  c.event_loops = options.unsigned_integer("event_loops", 0, 0, 64);
-  c.work_threads = options.unsigned_integer("work_threads", 4, 1, net::WorkPool::kThreadsMax);
-  c.threads = options.unsigned_integer("threads", net::WorkPool::kThreadsMax, 8, 16384);
-  c.max_connections = options.unsigned_integer("max_connections", 6144, 8, 65536);
-  c.max_connections_per_address =
-      options.unsigned_integer("max_connections_per_address", 0, 0, 65536);
-  c.max_data_requests = options.unsigned_integer("max_data_requests", 4096, 1, 65536);
-  c.max_waiting_requests = options.unsigned_integer("max_waiting_requests", 16, 1, 16384);
-  c.max_watches = options.unsigned_integer("max_watches", 2048, 1, 65536);
-  c.max_body_bytes = options.unsigned_integer("max_body_bytes", 1ull << 30, 1ull << 24, 1ull << 36);
-  // These limited only the requests that had to wait, so they must not lower the total.
+  options.read(&c);
+  c.threads = options.number("threads", net::WorkPool::kThreadsMax);
+  // The former options limited only the requests that had to wait, so they must not lower the
+  // total.
   c.max_data_requests =
-      std::max(c.max_data_requests, options.unsigned_integer("max_parked_requests", 1, 1, 65536));
-  c.max_body_bytes =
-      std::max(c.max_body_bytes,
-               options.unsigned_integer("max_parked_bytes", 1ull << 20, 1ull << 20, 1ull << 36));
-  c.max_key_bytes = options.unsigned_integer("max_key_bytes", 4096, 1, 8192);
-  c.max_value_bytes = options.unsigned_integer("max_value_bytes", 64ull << 20, 1, 1ull << 30);
-  c.max_list_items = options.unsigned_integer("max_list_items", 10000, 1, 100000);
-  c.max_txn_operations = options.unsigned_integer("max_txn_operations", 128, 1, 65536);
-  c.max_batch_operations = options.unsigned_integer("max_batch_operations", 1000, 1, 10000);
-  c.max_header_bytes = options.unsigned_integer("max_header_bytes", 32768, 1024, 65536);
-  c.request_timeout_ms = options.unsigned_integer("request_timeout_ms", 0, 0, 86400000);
-  c.header_timeout_ms = options.unsigned_integer("header_timeout_ms", 5000, 1, 600000);
-  c.body_timeout_ms = options.unsigned_integer("body_timeout_ms", 10000, 1, 600000);
-  c.send_timeout_ms = options.unsigned_integer("send_timeout_ms", 10000, 1, 600000);
-  c.min_bytes_per_second = options.unsigned_integer("min_bytes_per_second", 16384, 1, 1ull << 30);
-  c.keep_alive_timeout_ms = options.unsigned_integer("keep_alive_timeout_ms", 75000, 1, 3600000);
-  c.watch_heartbeat_ms = options.unsigned_integer("watch_heartbeat_ms", 15000, 10, 600000);
-  c.allowed_origins = options.strings("allowed_origins");
-  for (const std::string& origin : c.allowed_origins) net::check_origin(origin);
-  c.allowed_hosts = options.strings("allowed_hosts");
-  for (const std::string& host : c.allowed_hosts) net::check_host(host);
+      std::max(options.number("max_data_requests"), options.number("max_parked_requests"));
+  c.max_body_bytes = std::max(options.number("max_body_bytes"), options.number("max_parked_bytes"));
+  c.max_waiting_requests = options.number("max_waiting_requests");
+  c.max_watches = options.number("max_watches");
+  c.max_key_bytes = options.number("max_key_bytes", limits.key_bytes_max);
+  c.max_value_bytes = options.number("max_value_bytes", limits.value_bytes_max);
+  c.max_list_items = options.number("max_list_items");
+  c.max_txn_operations = options.number("max_txn_operations", limits.txn_operations_max);
+  c.max_batch_operations = options.number("max_batch_operations");
+  c.request_timeout_ms = options.number("request_timeout_ms");
+  c.watch_heartbeat_ms = options.number("watch_heartbeat_ms");
   c.ui = options.boolean("ui", true);
   c.ui_dir = options.string("ui_dir", "");
   std::error_code ignored;

@@ -6,11 +6,15 @@
 #include <string_view>
 #include <vector>
 
-#include "exchange.hpp"
+#include "api/task.hpp"
+#include "message.hpp"
 
 namespace kvstore::http {
 
-struct Context;
+using api::Task;
+
+class Context;
+class Exchange;
 
 // Selects the concurrency limit and the metrics that apply to a route.
 enum class RouteClass : uint8_t {
@@ -21,7 +25,7 @@ enum class RouteClass : uint8_t {
 };
 
 struct Route {
-  using Handler = void (*)(Context& context, const Request& request, const ExchangePtr& exchange);
+  using Handler = Task<> (*)(Context& context, const Request& request, Exchange& exchange);
   // Validates the request header before the body is read. Throws ApiError.
   using HeadCheck = void (*)(const Context& context, const Request& request);
   // Returns true if the request may have to wait. Examines only the header.
@@ -38,7 +42,7 @@ struct Route {
   std::string_view name;  // label in metrics
   Handler handler;
   uint64_t body_bytes_max = 0;  // 0: the request has no body
-  bool streams_body = false;    // the handler reads a longer body with Exchange::read_body
+  bool streams_body = false;    // the handler reads a longer body with Exchange::read_more
   HeadCheck check_head = nullptr;
   WaitCheck may_wait = nullptr;  // null: any request may wait
   bool is_anonymous = false;     // the body is read even if the client has no user

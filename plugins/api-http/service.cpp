@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "handlers/routes.hpp"
+#include "session.hpp"
 #include "text/json_text.hpp"
 
 namespace kvstore::http {
@@ -16,10 +17,14 @@ namespace {
 constexpr uint64_t kFetchIntervalNs = 10'000'000;
 // Requests with bodies up to this size are bounded by their number alone.
 constexpr uint64_t kSmallBodyBytes = 64 << 10;
-// Memory charged for a BodySource: one piece, and the buffer from which it was encoded.
+// Memory charged for a response in pieces: one piece, and the buffer from which it was encoded.
 constexpr uint64_t kSourceBytes = 2 << 20;
 // The engine normally returns its status immediately. If it does not, the server must still start.
 constexpr std::chrono::milliseconds kStatusWait{500};
+// Send timeout for responses that no concurrency limit applies to.
+constexpr uint64_t kUnlimitedSendMs = 2000;
+// Enough for the headers of a usual response.
+constexpr size_t kUsualHeaderBytes = 200;
 constexpr size_t kShownClusterBytesMax = 64;  // length limit for a cluster id in a message
 
 // The error for a client that did not get `slots`.
@@ -94,42 +99,52 @@ net::Load requests_of(const sdk::Host& host, std::string_view instance_name, con
 
 }  // namespace
 
-// A dummy exchange for fetch_status(), which has no client.
-class Service::StatusQuery final : public Exchange {
- public:
-  void respond(Response) override {}
-  void post(UniqueFunction<void()>) override {}
-  void read_body(UniqueFunction<void(const BodyPiece&)>) override {}
-};
-
-Service::Service(std::shared_ptr<Engine> engine, const Config& config, const StatsSampler& stats,
-                 std::string_view instance_name, std::string node_name, bool on_loopback)
-    : context_{std::move(engine), config, stats},
-      node_name_(std::move(node_name)),
+Service::Service(const api::Setup& setup, const Config& options)
+    : Context(setup, options),
       router_(served_routes(config)),
-      web_access_(config.allowed_origins, config.allowed_hosts, on_loopback),
-      metrics_(context_.host(), router_, instance_name),
-      connections_(context_.host(), "kvstore_http_connections",
-                   "Open connections, excluding watches.", instance_name, "",
-                   config.max_connections),
-      data_load_(requests_of(context_.host(), instance_name, "data", config.max_data_requests)),
-      waiting_load_(requests_of(context_.host(), instance_name, "administration",
-                                config.max_waiting_requests)),
-      watch_load_(requests_of(context_.host(), instance_name, "watch", config.max_watches)),
+      metrics_(host, router_, setup.name),
+      data_load_(requests_of(host, setup.name, "data", config.max_data_requests)),
+      waiting_load_(requests_of(host, setup.name, "administration", config.max_waiting_requests)),
+      watch_load_(requests_of(host, setup.name, "watch", config.max_watches)),
       data_requests_(config.max_data_requests, &data_load_),
       waiting_requests_(config.max_waiting_requests, &waiting_load_),
       watches_(config.max_watches, &watch_load_),
-      body_bytes_(config.max_body_bytes) {}
+      body_bytes_(config.max_body_bytes) {
+  fetch_status();
+  std::unique_lock lock(status_->mutex);
+  status_->arrival.wait_for(lock, kStatusWait, [this] { return status_->has_arrived; });
+}
 
-Service::Admission Service::admit(Request* request) {
+void Service::announce(const std::string& address, const net::ServerTls& tls) const {
+  const std::string url = (tls.is_off() ? "http://" : "https://") + address;
+  host.log(KVS_LEVEL_INFO, "listening on " + url);
+  if (config.ui) host.log(KVS_LEVEL_INFO, "the web console is at " + url + "/ui/");
+}
+
+std::unique_ptr<net::Session> Service::open_session(std::string_view /*start*/,
+                                                    net::SessionContext context) {
+  return std::make_unique<Session>(this, std::move(context));
+}
+
+std::string Service::refusal(const char* option, uint64_t limit) {
+  ApiError error(503, "busy",
+                 "more than " + std::to_string(limit) + " connections (" + option + ")");
+  error.retryable = true;
+  error.retry_after_s = 1;
+  std::string text;
+  net::append_response(error_response(error), {}, &text);
+  return text;
+}
+
+Admission Service::admit(Request* request) {
   Admission admission;
-  admission.started_ns = host().now_ns();
+  admission.started_ns = host.now_ns();
   admission.is_background =
       request->method == Method::kGet && request->header("X-Kvstore-Background") == "true";
   const Router::Match match = router_.match(request->method, request->path);
-  admission.fields = web_access_.response_fields(request->method, *request->headers, match.allow);
+  admission.fields = web_access.response_fields(request->method, *request->headers, match.allow);
   try {
-    if (const auto refusal = web_access_.check(*request->headers, request->is_encrypted)) {
+    if (const auto refusal = web_access.check(*request->headers, request->is_encrypted)) {
       throw ApiError(refusal->http_status, refusal->code, to_utf8(refusal->what()));
     }
     if (request->method == Method::kOptions) {
@@ -154,7 +169,7 @@ bool Service::has_shares() {
   for (const auto* limit : {&data_requests_, &waiting_requests_, &watches_, &body_bytes_}) {
     if (limit->used() > limit->limit() / 4) fetch_status();
   }
-  return is_auth_enforced_.load(std::memory_order_relaxed);
+  return status_->is_auth_enforced.load(std::memory_order_relaxed);
 }
 
 // A client can specify the cluster id, so that no other cluster executes its request.
@@ -195,7 +210,7 @@ void Service::check_and_enter(const Request& request, Admission* admission) {
       throw saturated(limit.option, *limit.slots, admission->client);
     }
   }
-  if (route.check_head != nullptr) route.check_head(context_, request);
+  if (route.check_head != nullptr) route.check_head(*this, request);
   if (route.body_bytes_max == 0 || route.is_anonymous) return;
   admission->awaits_user = route.route_class == RouteClass::kWaiting
                                ? is_half_used(waiting_requests_)
@@ -221,7 +236,7 @@ void Service::reserve_bytes(uint64_t bytes, Admission* admission) {
 void Service::bound_response(const Request& request, Admission* admission, Response* response) {
   if (admission->route == nullptr || admission->route->route_class != RouteClass::kData) return;
   admission->body.release();  // the request body
-  const uint64_t bytes = response->source != nullptr ? kSourceBytes : response->body.size();
+  const uint64_t bytes = response->more_bytes != 0u ? kSourceBytes : response->body.size();
   if (bytes <= kSmallBodyBytes) return;
   try {
     reserve_bytes(bytes, admission);
@@ -230,49 +245,53 @@ void Service::bound_response(const Request& request, Admission* admission, Respo
   }
 }
 
-// Opening a reader requires a user but no permission, and a stale one needs no leader.
-void Service::check_user(const Request& request, const ExchangePtr& exchange) {
-  guarded(host(), *exchange, [&] {
-    kvs_read_options options{};
-    options.struct_size = sizeof options;
-    options.consistency = KVS_READ_STALE;
-    context_.engine->read_open(exchange, make_call(context_, request, Params("", {})), options,
-                               [exchange](Reader) { exchange->respond(Response()); });
-  });
-}
-
-void Service::handle(const Admission& admission, const Request& request,
-                     const ExchangePtr& exchange) {
-  guarded(host(), *exchange, [&] { admission.route->handler(context_, request, exchange); });
+void Service::send(const Admission& admission, Response response, net::HttpSession* session) {
+  const uint64_t term = newest(&newest_term_, response.term);
+  const uint64_t revision = newest(&newest_revision_, response.revision);
+  response.headers.reserve(kUsualHeaderBytes);
+  response.headers.append(admission.fields);
+  if (response.status != 401) {  // a client without a user learns nothing about the cluster
+    if (revision != 0) response.set_header("X-Kvstore-Revision", std::to_string(revision));
+    if (term != 0) response.set_header("X-Kvstore-Term", std::to_string(term));
+  }
+  if (!node_name.empty()) response.set_header("X-Kvstore-Node", node_name);
+  if (const std::string_view id = cluster_id(); !id.empty())
+    response.set_header("X-Kvstore-Cluster", id);
+  const bool is_limited = admission.route != nullptr && !admission.response &&
+                          admission.route->route_class != RouteClass::kProbe;
+  session->set_send_timeout(
+      std::min(config.send_timeout_ms, is_limited ? UINT64_MAX : kUnlimitedSendMs));
+  session->respond(response);
 }
 
 void Service::count(const Admission& admission, int http_status, const std::string& error_code) {
   if (admission.is_background) return metrics_.count_background(http_status, error_code);
-  metrics_.count(admission.route, http_status, error_code, host().now_ns() - admission.started_ns);
-}
-
-void Service::learn_cluster_id() {
-  fetch_status();
-  std::unique_lock lock(status_mutex_);
-  status_arrived_.wait_for(lock, kStatusWait, [this] { return has_status_; });
+  metrics_.count(admission.route, http_status, error_code, host.now_ns() - admission.started_ns);
 }
 
 void Service::fetch_status() {
-  const uint64_t now = host().now_ns();
+  const uint64_t now = host.now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
-  const auto take = [this](const kvs_result& result) {
-    const auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
-    std::string id = status.value("cluster_id", "");
-    is_auth_enforced_.store(status.value("auth_enforced", false), std::memory_order_relaxed);
-    std::lock_guard lock(status_mutex_);
-    // The id goes into a header field.
-    if (id.find_first_of("\r\n") == std::string::npos) cluster_id_.set(std::move(id));
-    has_status_ = true;
-    status_arrived_.notify_all();
+  const auto take = [known = status_](const kvs_result& result) {
+    sdk::guard(nullptr, [&] {
+      if (result.status != KVS_OK) return;
+      const auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
+      std::string id = status.value("cluster_id", "");
+      known->is_auth_enforced.store(status.value("auth_enforced", false),
+                                    std::memory_order_relaxed);
+      std::lock_guard lock(known->mutex);
+      // The id goes into a header field.
+      if (id.find_first_of("\r\n") == std::string::npos) known->cluster_id.set(std::move(id));
+      known->has_arrived = true;
+      known->arrival.notify_all();
+    });
   };
-  context_.engine->control_own(std::make_shared<StatusQuery>(), "cluster.status",
-                               R"({"local":true})", take);
+  try {
+    engine.control(nullptr, "cluster.status", R"({"local":true})", take);
+  } catch (const EngineError&) {
+    // A later request asks again.
+  }
 }
 
 uint64_t Service::newest(std::atomic<uint64_t>* seen, uint64_t own) {

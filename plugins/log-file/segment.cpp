@@ -5,8 +5,6 @@
 #include <cstring>
 #include <utility>
 
-#include <isa-l/crc.h>
-
 namespace kvstore::log_file {
 namespace {
 
@@ -36,18 +34,6 @@ bool is_torn(uint64_t at, const char* records, uint64_t bytes) {
 }
 
 }  // namespace
-
-uint32_t crc32c(const void* data, size_t bytes) {
-  auto* rest = static_cast<unsigned char*>(const_cast<void*>(data));  // ISA-L only reads it
-  uint32_t state = ~0u;
-  while (bytes > 0) {
-    const int piece = static_cast<int>(std::min(bytes, size_t{1} << 30));
-    state = crc32_iscsi(rest, piece, state);
-    rest += piece;
-    bytes -= static_cast<size_t>(piece);
-  }
-  return ~state;
-}
 
 const char* Window::get(uint64_t at, size_t bytes, size_t ahead) {
   if (at < begin_ || at + bytes > begin_ + buffer_.size()) {

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include <kvstore/abi/log.h>
+#include <kvstore/sdk/crc32c.hpp>
 
 #include "block_file.hpp"
 #include "contents.hpp"
@@ -41,7 +42,7 @@ static_assert(sizeof(FrameHeader) == 32);
 
 constexpr uint64_t kFrameUnit = sizeof(FrameHeader);
 
-uint32_t crc32c(const void* data, size_t bytes);
+using sdk::crc32c;
 
 // A buffered file reader with read-ahead.
 class Window {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include <sys/epoll.h>
+#include "net/event_loop.hpp"
 
 namespace kvstore::net {
 namespace {
@@ -21,21 +21,17 @@ void clear(std::string* buffer) {
 }  // namespace
 
 void BufferedSocket::take_events(uint32_t events) {
-  if ((events & ~uint32_t{EPOLLOUT}) != 0 || socket_.is_in_handshake()) may_receive_ = true;
-  if ((events & EPOLLOUT) != 0) may_send_ = true;
-  if ((events & EPOLLRDHUP) != 0) half_closed_ = true;
-  if ((events & (EPOLLHUP | EPOLLERR)) != 0) broken_ = true;
+  if ((events & kReadable) != 0 || socket_.is_handshake_blocked()) may_receive_ = true;
+  if ((events & kWritable) != 0) may_send_ = true;
 }
 
-Socket::Io BufferedSocket::receive(std::span<char> scratch, uint64_t now_ns) {
+Socket::Io BufferedSocket::receive(std::span<char> scratch) {
   if (!may_receive_) return Io::kLater;
   size_t bytes = 0;
   const Io io = socket_.receive(scratch, &bytes);
-  // After a short read, new data raises a new event. An EOF that was already reported does not.
-  const bool is_drained = bytes < scratch.size() && !half_closed_ && !socket_.has_buffered_input();
+  const bool is_drained = bytes < scratch.size() && !socket_.has_buffered_input();
   if (io == Io::kLater || is_drained) may_receive_ = false;
   if (io != Io::kOk) return io;
-  receive_timeout.on_transferred(now_ns, bytes);
   input_.erase(0, std::exchange(used_, 0));
   input_.append(scratch.data(), bytes);
   return io;

@@ -22,18 +22,18 @@ class BufferedSocket {
   int fd() const { return socket_.fd(); }
   void end_sending() { socket_.end_sending(); }
   void close() { socket_.close(); }
+  bool is_half_closed() const { return socket_.is_half_closed(); }
   bool is_encrypted() const { return socket_.is_encrypted(); }
   std::string_view principal() const { return socket_.principal(); }
 
-  // Records epoll events. They are edge-triggered, so each stays set until an I/O call exhausts it.
+  // Records the events of a Channel. Each stays set until an I/O call exhausts it.
   void take_events(uint32_t events);
-  // Returns true if the peer has stopped sending. Unread input may remain.
-  bool is_half_closed() const { return half_closed_; }
-  bool is_broken() const { return broken_; }
   bool may_receive() const { return may_receive_; }
+  // Returns true if output or a TLS handshake can continue only after the event kWritable.
+  bool awaits_writable() const { return !may_send_ || socket_.is_handshake_blocked(); }
 
   // Appends at most scratch.size() bytes to input(). Returns kLater if no data is available.
-  Io receive(std::span<char> scratch, uint64_t now_ns);
+  Io receive(std::span<char> scratch);
   std::string_view input() const { return std::string_view(input_).substr(used_); }
   void consume(size_t bytes);
 
@@ -43,11 +43,11 @@ class BufferedSocket {
   // Returns kOk if any bytes were sent, or kLater if the buffer is empty or the socket would block.
   Io send(uint64_t now_ns);
 
-  TransferTimeout receive_timeout, send_timeout;
+  TransferTimeout send_timeout;
 
  private:
   Socket socket_;
-  bool may_send_ = true, may_receive_ = true, half_closed_ = false, broken_ = false;
+  bool may_send_ = true, may_receive_ = true;
   std::string input_, output_;
   size_t used_ = 0, sent_ = 0;  // offsets into input_ and output_
 };

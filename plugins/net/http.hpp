@@ -9,10 +9,6 @@
 
 namespace kvstore::net {
 
-// The field that every response with status 401 must have (RFC 9110, section 11.6.1).
-inline constexpr std::string_view kChallengeField =
-    "WWW-Authenticate: Bearer realm=\"kvstore\"\r\n";
-
 enum class Method : uint8_t { kGet, kHead, kPut, kPost, kDelete, kOptions, kOther };
 std::string_view method_name(Method method);
 

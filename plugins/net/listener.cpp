@@ -78,7 +78,7 @@ void Listener::on_turn(uint32_t) {
 }
 
 void Listener::accept_failed(int why) {
-  if (why == EAGAIN || why == EWOULDBLOCK) return;
+  if (why == EAGAIN || why == EWOULDBLOCK) return wait_for(kReadable);
   host_.log(KVS_LEVEL_WARN, std::string("cannot accept a connection: ") + std::strerror(why));
   if (why == EMFILE || why == ENFILE) on_no_descriptor_();
   set_due(loop().now_ns() + kPauseNs);

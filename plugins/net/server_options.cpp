@@ -6,20 +6,7 @@
 #include <kvstore/sdk/guard.hpp>
 
 namespace kvstore::net {
-
-sdk::HostPort parse_listen_address(const std::string& text) {
-  std::string error;
-  const auto address =
-      sdk::parse_host_port(text.starts_with(':') ? "0.0.0.0" + text : text, &error);
-  if (!address) throw sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + error);
-  return *address;
-}
-
-size_t loop_count(uint64_t event_loops) {
-  constexpr size_t kDefaultMax = 4;
-  if (event_loops != 0) return event_loops;
-  return std::clamp<size_t>(std::thread::hardware_concurrency() / 2, 1, kDefaultMax);
-}
+namespace {
 
 void check_origin(const std::string& origin) {
   const size_t slashes = origin.find("://");
@@ -37,6 +24,45 @@ void check_host(const std::string& host) {
   if (!host.empty() && host.find_first_of("/:") == std::string::npos) return;
   throw sdk::Error(KVS_E_INVALID, "/allowed_hosts: \"" + host +
                                       "\" must be a name without a port, such as kv.example.com");
+}
+
+}  // namespace
+
+uint64_t OptionReader::number(const char* key, uint64_t fallback) {
+  const nlohmann::json& rules = schema_.at(key);
+  return unsigned_integer(key, rules.value("default", fallback), rules.at("minimum"),
+                          rules.at("maximum"));
+}
+
+void OptionReader::read(ServerOptions* out) {
+  out->event_loops = number("event_loops");
+  out->work_threads = number("work_threads");
+  out->max_connections = number("max_connections");
+  out->max_connections_per_address = number("max_connections_per_address");
+  out->max_header_bytes = number("max_header_bytes");
+  out->header_timeout_ms = number("header_timeout_ms");
+  out->body_timeout_ms = number("body_timeout_ms");
+  out->send_timeout_ms = number("send_timeout_ms");
+  out->min_bytes_per_second = number("min_bytes_per_second");
+  out->keep_alive_timeout_ms = number("keep_alive_timeout_ms");
+  out->allowed_origins = strings("allowed_origins");
+  for (const std::string& origin : out->allowed_origins) check_origin(origin);
+  out->allowed_hosts = strings("allowed_hosts");
+  for (const std::string& host : out->allowed_hosts) check_host(host);
+}
+
+sdk::HostPort parse_listen_address(const std::string& text) {
+  std::string error;
+  const auto address =
+      sdk::parse_host_port(text.starts_with(':') ? "0.0.0.0" + text : text, &error);
+  if (!address) throw sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + error);
+  return *address;
+}
+
+size_t loop_count(uint64_t event_loops) {
+  constexpr size_t kDefaultMax = 4;
+  if (event_loops != 0) return event_loops;
+  return std::clamp<size_t>(std::thread::hardware_concurrency() / 2, 1, kDefaultMax);
 }
 
 }  // namespace kvstore::net

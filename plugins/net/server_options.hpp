@@ -4,19 +4,51 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
+#include <kvstore/sdk/options.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
 
 namespace kvstore::net {
+
+// The schema of each plugin has their defaults, ranges and meanings.
+struct ServerOptions {
+  uint64_t event_loops = 0;  // 0: depends on the number of cores
+  uint64_t work_threads = 0;
+  uint64_t max_connections = 0;
+  uint64_t max_connections_per_address = 0;  // 0: no limit
+  uint64_t max_memory_bytes = UINT64_MAX;    // not an option of every plugin
+  uint64_t max_header_bytes = 0;
+  uint64_t header_timeout_ms = 0;
+  uint64_t body_timeout_ms = 0;
+  uint64_t send_timeout_ms = 0;
+  uint64_t min_bytes_per_second = 0;
+
+  // These three apply only to HTTP/1.1.
+  uint64_t keep_alive_timeout_ms = 0;
+  std::vector<std::string> allowed_origins;
+  std::vector<std::string> allowed_hosts;
+};
+
+// Reads options with the defaults and ranges of their JSON Schema. Throws like sdk::Options.
+class OptionReader : public sdk::Options {
+ public:
+  OptionReader(const kvs_slice& config_json, const char* schema)
+      : Options(config_json), schema_(nlohmann::json::parse(schema).at("properties")) {}
+
+  const nlohmann::json& default_of(const char* key) const { return schema_.at(key).at("default"); }
+  // `fallback` applies if the schema has no default.
+  uint64_t number(const char* key, uint64_t fallback = 0);
+  void read(ServerOptions* out);
+
+ private:
+  const nlohmann::json schema_;
+};
 
 // Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
 sdk::HostPort parse_listen_address(const std::string& text);
 
 // Returns `event_loops`, or the default for this machine if it is 0.
 size_t loop_count(uint64_t event_loops);
-
-// Check one entry of allowed_origins or allowed_hosts. They throw sdk::Error(KVS_E_INVALID).
-void check_origin(const std::string& origin);
-void check_host(const std::string& host);
 
 }  // namespace kvstore::net

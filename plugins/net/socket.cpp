@@ -5,6 +5,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -73,6 +74,7 @@ Socket::Io Socket::choose_protocol() {
 Socket::Io Socket::shake_hands() {
   kvs_error err = sdk::make_error();
   const sdk::TlsStep step = tls_->session.handshake(&err);
+  tls_->is_blocked = step.ok() && step.want == KVS_TLS_WANT_WRITE;
   if (!step.ok()) {
     tls_->server->host.log(KVS_LEVEL_DEBUG, std::string("TLS handshake failed: ") + err.message);
     // The client may have sent a request already. Closing now would reset the connection, and the
@@ -94,7 +96,6 @@ Socket::Io Socket::decrypt(std::span<char> room, size_t* got) {
   return step.bytes != 0 ? Io::kOk : Io::kLater;
 }
 
-// A client that sends more than this at once is closed by its timeout, or at its next event.
 Socket::Io Socket::discard(std::span<char> room) const {
   constexpr int kDiscardsAtOnce = 16;
   for (int i = 0; i < kDiscardsAtOnce; ++i) {
@@ -135,6 +136,11 @@ Socket::Io Socket::send_plain(std::string_view bytes, size_t* sent) const {
   if (n < 0) return io_error();
   *sent = static_cast<size_t>(n);
   return Io::kOk;
+}
+
+bool Socket::is_half_closed() const {
+  pollfd descriptor{fd_, POLLRDHUP, 0};
+  return ::poll(&descriptor, 1, 0) > 0;
 }
 
 void Socket::end_sending() {

@@ -41,6 +41,8 @@ class Socket {
   // the bytes that were not sent.
   Io send(std::string_view bytes, size_t* sent);
   void end_sending();
+  // Returns true if the peer has stopped sending, even if some of its input is unread.
+  bool is_half_closed() const;
   // Makes the kernel break an idle connection about two minutes after the peer has disappeared.
   void enable_keepalive() const;
   void close();
@@ -48,7 +50,7 @@ class Socket {
   // Returns true if a short receive() has left input that will raise no event.
   bool has_buffered_input() const { return tls_ != nullptr && tls_->has_input; }
   // Returns true if receive() must also be called when the socket becomes writable.
-  bool is_in_handshake() const { return tls_ != nullptr && tls_->phase == Phase::kHandshake; }
+  bool is_handshake_blocked() const { return tls_ != nullptr && tls_->is_blocked; }
 
   // These are final once receive() has returned data.
   bool is_encrypted() const { return tls_ != nullptr && tls_->phase == Phase::kEstablished; }
@@ -64,7 +66,7 @@ class Socket {
     sdk::TlsSession session;
     std::string principal;
     Phase phase = Phase::kFirstByte;
-    bool has_input = false;
+    bool has_input = false, is_blocked = false;
   };
 
   Io receive_plain(std::span<char> room, int flags, size_t* got) const;

@@ -61,8 +61,8 @@ State::State(const sdk::StorageOptions& options)
   const kvs_log_id applied = applied_of(db);
   std::string key, list;
   db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list);
+  warn_of_many_files(host_, ValueWriter::count_files(list), options_.open_files_max);
   current_->values().open(list);
-  warn_of_many_files(host_, current_->values().list()->files.size(), options_.open_files_max);
   attach(current_, applied, std::move(meta));
   collector_.emplace(&write_back_, &options.latch);
 }

@@ -4,13 +4,12 @@
 #include <array>
 #include <cerrno>
 
+#include <kvstore/sdk/crc32c.hpp>
 #include <kvstore/sdk/file.hpp>
 
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "crc32c.hpp"
 
 namespace kvstore::storage_leveldb {
 namespace {
@@ -25,7 +24,7 @@ enum Piece : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
 
 // The CRC-32C as LevelDB stores it.
 uint32_t masked_crc32c(const uint8_t* data, size_t size) {
-  const uint32_t crc = crc32c(data, size);
+  const uint32_t crc = sdk::crc32c(data, size);
   return (crc >> 15 | crc << 17) + 0xa282ead8u;
 }
 

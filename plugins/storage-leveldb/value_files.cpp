@@ -9,12 +9,13 @@
 #include <span>
 #include <utility>
 
+#include <kvstore/sdk/crc32c.hpp>
+
 #include <fcntl.h>
 #include <snappy.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "crc32c.hpp"
 #include "state_format.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -139,7 +140,7 @@ void ValueFile::read(const Reference& reference, char* out) const {
       throw sdk::system_error("read", path_, error);
     }
   }
-  if (crc32c(out, reference.stored_bytes) != reference.checksum)
+  if (sdk::crc32c(out, reference.stored_bytes) != reference.checksum)
     throw fail(" has a wrong checksum");
 }
 
@@ -220,6 +221,10 @@ std::string ValueWriter::path_of(uint64_t number) const {
   return dir_ + digits + std::string(kValueFileSuffix);
 }
 
+uint64_t ValueWriter::count_files(std::string_view record) {
+  return (record.size() - std::min(record.size(), kMarkerBytes)) / kListEntryBytes;
+}
+
 void ValueWriter::open(std::string_view record) {
   if (!record.empty() && record.size() % kListEntryBytes != kMarkerBytes)
     throw damaged("the list of value files is damaged");
@@ -250,7 +255,7 @@ std::string_view ValueWriter::add(std::string_view value, bool may_separate) {
   added_bytes_ += stored.size();
   return add_stored({.stored_bytes = static_cast<uint32_t>(stored.size()),
                      .body_bytes = static_cast<uint32_t>(body.size()),
-                     .checksum = crc32c(stored.data(), stored.size()),
+                     .checksum = sdk::crc32c(stored.data(), stored.size()),
                      .head = head},
                     stored);
 }

@@ -101,6 +101,7 @@ class ValueWriter {
   // Opens the files that the record lists, and removes what a crash left beside them.  An empty
   // record lists none.
   void open(std::string_view record);
+  static uint64_t count_files(std::string_view record);
 
   // Changes only when a file is created, closed or dropped.
   const std::shared_ptr<const ValueList>& list() const { return list_; }

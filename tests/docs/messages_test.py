@@ -12,8 +12,8 @@ NOT_PROVOKED = {
     "the outcome of the write is unknown": "core/node/requests/proposal_table.cpp",
     "the write was not committed in time": "core/node/requests/proposal_table.cpp",
     "the disk of": "core/node/requests/disk_reserve.cpp",
-    "too many writes": "core/runtime/engine_txn.cpp",
-    "too many reads": "core/runtime/engine_read.cpp",
+    "too many writes": "core/runtime/engine/engine_txn.cpp",
+    "too many reads": "core/runtime/engine/engine_read.cpp",
     "the client read the changes": "plugins/api-http/handlers/watch_stream.cpp",
     "this request needs feature level": "core/node/requests/level_check.cpp",
 }

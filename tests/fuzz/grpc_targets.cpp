@@ -4,8 +4,7 @@
 
 #include "h2/headers.hpp"
 #include "h2/message.hpp"
-#include "rpc/request_metrics.hpp"
-#include "server/session.hpp"
+#include "service.hpp"
 #include "support/quiet_host.hpp"
 #include "target.hpp"
 
@@ -92,14 +91,14 @@ grpc::Router echo_router() {
 // Passes the input to a session and returns its output.  The first bytes choose the size of the
 // pieces, the speed of the clock, the turn at which the server stops, and how often the client
 // reads.
-std::string converse(grpc::Session* session, grpc::Scheduler* scheduler, Bytes input) {
+std::string converse(net::Session* session, api::Scheduler* scheduler, Bytes input) {
   const size_t piece_bytes = 1 + take_choice(&input, 256);
   const uint64_t turn_ns = take_choice(&input, 4) * uint64_t{2'000'000'000};
   const unsigned stop_turn = take_choice(&input, 256);
   const unsigned read_period = 1 + take_choice(&input, 4);
   const size_t turns = input.size() / piece_bytes + 8;
   std::string pending, output;
-  for (size_t turn = 1; turn <= turns && session->state() != grpc::Session::State::kDone; ++turn) {
+  for (size_t turn = 1; turn <= turns && session->state() != net::Session::State::kDone; ++turn) {
     pending.append(input.substr(0, piece_bytes));
     input.remove_prefix(std::min(input.size(), piece_bytes));
     if (turn == stop_turn) session->stop();
@@ -109,7 +108,8 @@ std::string converse(grpc::Session* session, grpc::Scheduler* scheduler, Bytes i
     if (turn % read_period != 0) continue;
     scheduler->on_turn(0);
     std::string piece;
-    session->send(&piece);
+    net::TransferTimeout timeout;
+    session->send(&piece, &timeout);
     output += piece;
   }
   return output;
@@ -118,17 +118,19 @@ std::string converse(grpc::Session* session, grpc::Scheduler* scheduler, Bytes i
 // After the connection has closed, every handler returns and all memory is released.
 std::string run_session(decltype(grpc::make_http2_session) make_session, Bytes input) {
   static const grpc::Router router = echo_router();
-  static const grpc::Options options = grpc::parse_options(kvs_api_options{});
-  const sdk::Host host(test::quiet_host());
-  grpc::RequestMetrics metrics(host, router, "fuzz");
-  grpc::Context context{host, nullptr, options, nullptr, &metrics};
-  net::EventLoop loop(host, "fuzz");  // not started: converse() runs the scheduler
-  const auto scheduler = std::make_shared<grpc::Scheduler>(&loop, &context);
-  auto session =
-      make_session({&context, scheduler.get(), &router, "client:1", "", false, false, [] {}});
-  std::string output = converse(session.get(), scheduler.get(), input);
+  static const grpc::Options options = grpc::parse_options({}, sdk::kDefaultLimits);
+  static kvs_engine no_engine{};
+  no_engine.get_extension = [](void*, const char*) noexcept -> const void* { return nullptr; };
+  const api::Setup setup{
+      sdk::Host(test::quiet_host()), sdk::Engine(&no_engine), "fuzz", "node-x", {"0.0.0.0", 0}};
+  static grpc::Service context(setup, options, router);
+  static net::EventLoop loop(setup.host, "fuzz");  // not started: converse() runs the scheduler
+  if (context.nodes.empty()) context.add_loop(&loop);
+  auto session = make_session({&context, 0, "client:1", "", false, [] {}});
+  std::string output = converse(session.get(), context.scheduler(0), input);
   session.reset();
-  scheduler->drain();
+  while (context.scheduler(0)->has_calls()) context.scheduler(0)->on_turn(0);
+  context.scheduler(0)->on_turn(0);  // releases calls that were woken after they ended
   KVS_ASSERT(context.memory_bytes == 0);
   return output;
 }

@@ -9,11 +9,10 @@
 #include <nlohmann/json.hpp>
 
 #include "api/engine/fake_engine.hpp"
-#include "engine.hpp"
 #include "net/body_decoder.hpp"
+#include "net/connection.hpp"
 #include "net/request_head.hpp"
 #include "options.hpp"
-#include "server/connection.hpp"
 #include "service.hpp"
 #include "sockets.hpp"
 #include "support/quiet_host.hpp"
@@ -177,25 +176,21 @@ bool take_answer(Bytes* stream) {
 // ends, every response is well formed, and no engine handle stays open.
 void run_http_connection(Bytes input) {
   static const TcpPairs pairs;
-  static const http::Config config = http::parse_config(sdk::slice(Bytes("{}")));
+  static const http::Config config =
+      http::parse_config(sdk::slice(Bytes(R"({"work_threads": 1})")));
   check::FakeEngine fake;
   fake.put("k", "value");
   std::string answers;
   {
-    const sdk::Host host(test::quiet_host());
-    auto engine = std::make_shared<http::Engine>(fake.table(), host);
-    const http::StatsSampler stats(*engine);
-    http::Service service(engine, config, stats, "fuzz", "node-x", /*on_loopback=*/false);
-    net::Clients clients(service.connections());
-    http::ServerLoop home(host, "fuzz");
-    net::WorkPool pool("fuzz", 1);
-    home.service = &service;
-    home.clients = &clients;
-    home.pool = &pool;
+    const api::Setup setup{
+        sdk::Host(test::quiet_host()), sdk::Engine(fake.table()), "fuzz", "node-x", {"0.0.0.0", 0}};
+    http::Service service(setup, config);
+    net::Clients clients(&service.connections);
+    net::ServerLoop home(&service, &clients, "fuzz", 0);
     const auto [server, client] = pairs.make();
-    std::make_shared<http::Connection>(&home, net::Socket(server), Poco::Net::SocketAddress())
-        ->wake();
-    home.loop.start([&service] { service.end_round(); });
+    home.loop.add(
+        std::make_shared<net::Connection>(&home, net::Socket(server), Poco::Net::SocketAddress()));
+    home.loop.start();
     send_all(client, input);
     ::shutdown(client, SHUT_WR);
     char buffer[4096];
@@ -205,9 +200,7 @@ void run_http_connection(Bytes input) {
     close_at_once(client);
     home.loop.begin_stop(std::chrono::seconds(1));
     home.loop.join();
-    pool.stop();
     fake.drain();
-    KVS_ASSERT(engine->shut());
   }
   for (Bytes rest = answers; !rest.empty();) KVS_ASSERT(take_answer(&rest));
   KVS_ASSERT(fake.open_readers() == 0 && fake.open_uploads() == 0);

@@ -9,8 +9,8 @@
 #include <nlohmann/json.hpp>
 
 #include "api_error.hpp"
-#include "exchange.hpp"
-#include "handlers/batch_plan.hpp"
+#include "handlers/txn_document.hpp"
+#include "message.hpp"
 #include "options.hpp"
 #include "params.hpp"
 #include "target.hpp"
@@ -317,9 +317,9 @@ void run_batch_document(Bytes input) {
     KVS_ASSERT(!ops.empty() && ops.size() <= 8);
     KVS_ASSERT(json::parse(input).at("operations").size() == ops.size());
     size_t planned = 0;
-    for (const http::BatchWave& wave : http::plan_batch(ops, {})) {
+    for (const api::BatchWave& wave : api::plan_batch(http::to_abi(ops), {})) {
       planned += wave.gets.size();
-      for (const http::BatchUnit& unit : wave.writes) planned += unit.size();
+      for (const api::BatchUnit& unit : wave.writes) planned += unit.size();
     }
     KVS_ASSERT(planned == ops.size());
     for (const http::BatchOp& op : ops) KVS_ASSERT(op.op.range.is_key());

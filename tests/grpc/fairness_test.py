@@ -118,3 +118,11 @@ def test_first_calls_share_one_status_request():
         client = Client(node)
         for stream in client.start_many(500, RANGE, framed(pb.RangeRequest(key=b"k", serializable=True))):
             assert client.finish(stream).messages(pb.RangeResponse)[0].header.cluster_id
+
+
+def test_queued_reads_stay_below_a_low_limit_on_readers():
+    with Cluster(settings={"limits.readers_max": 32}) as (node,):
+        node.kv.Put(key=b"k")
+        client = Client(node)
+        for stream in client.start_many(500, RANGE, framed(pb.RangeRequest(key=b"k"))):
+            equal(client.finish(stream).code, "OK")

@@ -255,3 +255,17 @@ def test_raised_limit_on_operations():
         equal(len(cluster.leader().kv.Txn(success=puts[1:]).responses), 5000)
         with fails("INVALID_ARGUMENT", "etcdserver: too many operations in txn request"):
             cluster.leader().kv.Txn(success=puts)
+
+
+def test_both_apis_follow_the_limits_of_the_node():
+    limits = {"limits.txn_operations_max": 200, "limits.key_bytes_max": 10000}
+    with Cluster(settings=limits) as (node,):
+        puts = [{"request_put": {"key": b"%d" % i}} for i in range(201)]
+        equal(len(node.kv.Txn(success=puts[1:]).responses), 200)
+        with fails("INVALID_ARGUMENT", "etcdserver: too many operations in txn request"):
+            node.kv.Txn(success=puts)
+        gets = [{"op": "get", "key": "k"}] * 201
+        equal(node.http("POST", "/api/v1/txn", {"then": gets[1:]})[0], 200)
+        equal(node.http("POST", "/api/v1/txn", {"then": gets})[0], 400)
+        equal(node.http("PUT", "/api/v1/kv/" + "k" * 10000, b"v")[0], 200)
+        equal(node.http("PUT", "/api/v1/kv/" + "k" * 10001, b"v")[0], 400)

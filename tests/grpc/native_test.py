@@ -222,8 +222,8 @@ def test_without_quorum():
             equal((status, error.retryable), ("UNAVAILABLE" if is_safe else "UNKNOWN", is_safe))
         wait_for("the leader to step down", lambda: store.Health().status == "unavailable")
         assert not store.ClusterStatus().HasField("leader")
-        results = store.Batch(operations=[put(b"k")] * 2, header={"timeout_ms": 50}).results
-        assert results[0].error.retryable and results[1].error.message.startswith("not started")
+        results = store.Batch(operations=[put(b"k"), put(b"k"), put(b"other")], header={"timeout_ms": 50}).results
+        assert results[0].error.retryable and all(later.error.message.startswith("not started") for later in results[1:])
         equal(store.Get(key=b"k", read={"consistency": "STALE"}).item.version, 1)
 
 

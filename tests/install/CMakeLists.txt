@@ -43,6 +43,7 @@ kvs_plugin_project(log-minimal ${examples}/log-minimal KINDS log QUICK "symbol|r
 kvs_plugin_project(storage-lmdb ${examples}/storage-lmdb KINDS log state QUICK "symbol|reopen")
 kvs_plugin_project(storage-memory ${examples}/storage-memory KINDS log state QUICK "symbol|manifest")
 kvs_plugin_project(transport-loopback ${examples}/transport-loopback KINDS transport QUICK "symbol|manifest")
+kvs_plugin_project(api-minimal ${examples}/api-minimal KINDS api QUICK "symbol|stop-closes")
 
 # api_redis_test.py uses the plugin that install.api-redis has built.
 kvs_plugin_project(api-redis ${examples}/api-redis KINDS api QUICK "symbol|stop-closes")

@@ -43,7 +43,7 @@ const Rule kRules[] = {
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/migration/", "", {"base", "kv", "migration"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "migration", "wire"}, {}, kImpure},
-    {"core/kv/", "", {"base", "kv"}, {}, kImpure},
+    {"core/kv/", "", {"base", "kv"}, {kText}, kImpure},
     {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/runtime/",
      "",
@@ -54,6 +54,7 @@ const Rule kRules[] = {
     // The TLS service implements a function table, as a plugin does.
     {"host/tls/", "", {"base", "seal", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
+    {"plugins/net/event_loop.cpp", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},  // on Asio
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
     {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
@@ -137,7 +138,7 @@ TEST_CASE("the rules detect violations") {
   CHECK(count("core/raft/a.cpp", "#include <chrono>\n") == 1);
   CHECK(count("core/kv/a.cpp", "  #  include <mutex>\n") == 1);
   CHECK(count("core/node/a.cpp", "#include <boost/asio.hpp>\n") == 1);
-  CHECK(count("core/node/a.cpp", "#include \"runtime/engine.hpp\"\n") == 1);
+  CHECK(count("core/node/a.cpp", "#include \"runtime/engine/engine.hpp\"\n") == 1);
   CHECK(count("core/runtime/a.cpp", "#include <boost/asio.hpp>\n#include <thread>\n") == 0);
   CHECK(count("core/runtime/a.cpp", "#include \"host/config.hpp\"\n") == 1);
   CHECK(count("core/base/a.cpp", "#include <kvstore/abi/base.h>\n") == 1);

@@ -1,3 +1,3 @@
-foreach(layer base seal raft wire kv rules namespaces runtime audit plugin host tls client sdk net http history disk)
+foreach(layer base seal raft wire kv rules namespaces runtime audit plugin host tls client sdk net api http history disk)
   add_subdirectory(${layer})
 endforeach()

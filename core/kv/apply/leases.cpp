@@ -46,7 +46,7 @@ Status Leases::load(View& view) {
   ScanOptions options;
   options.table = kTableSystem;
   options.lower = kLeasePrefix;
-  options.upper = prefix_successor(kLeasePrefix);
+  options.upper = sdk::end_of_prefix(kLeasePrefix);
   Status record_status;
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
     auto id = parse_lease_key(key);

@@ -79,7 +79,7 @@ Status Namespaces::measure(Namespace* space, Status* refusal) {
     return space->keys <= limits_.namespace_scan_keys_max &&
            read_bytes <= limits_.namespace_scan_bytes_max;
   };
-  const ScanOptions options{kTableUser, space->prefix, prefix_successor(space->prefix)};
+  const ScanOptions options{kTableUser, space->prefix, sdk::end_of_prefix(space->prefix)};
   const Status scanned = (*view)->scan(options, [&](Bytes key, Bytes stored) {
     const Result<Record> record = decode_record_of(key, stored);
     decoded = record.status();

@@ -118,7 +118,7 @@ Status Requests::load(View& view) {
   ScanOptions options;
   options.table = kTableSystem;
   options.lower = kRequestPrefix;
-  options.upper = prefix_successor(kRequestPrefix);
+  options.upper = sdk::end_of_prefix(kRequestPrefix);
   Status record_status;
   const Status scanned = view.scan(options, [&](Bytes key, Bytes stored) {
     const auto number = parse_request_key(key);
@@ -138,7 +138,7 @@ Status Requests::load_dropped(View& view) {
   dropped_revision_ = *revision;
   user_dropped_.clear();
   const ScanOptions users{kTableSystem, std::string(kUserDroppedPrefix),
-                          prefix_successor(kUserDroppedPrefix)};
+                          sdk::end_of_prefix(kUserDroppedPrefix)};
   const Status scanned = view.scan(users, [&](Bytes key, Bytes bytes) {
     key.remove_prefix(kUserDroppedPrefix.size());
     revision = decode_dropped_requests(bytes);

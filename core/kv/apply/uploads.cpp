@@ -40,7 +40,7 @@ Status Uploads::load(View& view) {
   ScanOptions options;
   options.table = kTableSystem;
   options.lower = kUploadPrefix;
-  options.upper = prefix_successor(kUploadPrefix);
+  options.upper = sdk::end_of_prefix(kUploadPrefix);
   Status record_status;
   Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
     auto id = parse_upload_key(key);

@@ -148,7 +148,7 @@ Rules::MergedRole::MergedRole(Role role) : Role(std::move(role)) {
 Result<RulesPtr> Rules::load(View* view) {
   auto rules = std::make_shared<Rules>();
   Status decoded;
-  ScanOptions all{kTableSystem, std::string(kPrefix), prefix_successor(kPrefix)};
+  ScanOptions all{kTableSystem, std::string(kPrefix), sdk::end_of_prefix(kPrefix)};
   const Status scanned = view->scan(all, [&](Bytes key, Bytes value) {
     decoded = rules->put(key, value);
     return decoded.ok();

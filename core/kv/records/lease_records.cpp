@@ -67,7 +67,7 @@ std::string lease_keys_begin(uint64_t id) {
 }
 
 std::string lease_keys_end(uint64_t id) {
-  return prefix_successor(lease_keys_begin(id));
+  return sdk::end_of_prefix(lease_keys_begin(id));
 }
 
 std::string lease_index_key(uint64_t id, Bytes key) {

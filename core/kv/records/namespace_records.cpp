@@ -29,7 +29,7 @@ std::string encode_namespace(const Namespace& record) {
 Result<std::vector<Namespace>> read_namespaces(View& view) {
   std::vector<Namespace> all;
   bool is_valid = true;
-  const ScanOptions options{kTableSystem, namespace_key(""), prefix_successor(kNamespacePrefix)};
+  const ScanOptions options{kTableSystem, namespace_key(""), sdk::end_of_prefix(kNamespacePrefix)};
   const Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
     const Bytes prefix = key.substr(kNamespacePrefix.size());
     Decoder d(value);

@@ -10,16 +10,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/sync_directory.hpp"
+
 namespace kvstore::node::runtime {
 namespace {
 
 // Makes the names in a directory durable.  Only EIO is an error: a directory need not be readable.
 bool sync_names(const std::filesystem::path& directory) {
-  const int fd = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return true;
-  const bool failed = ::fsync(fd) != 0 && errno == EIO;
-  ::close(fd);
-  return !failed;
+  return sync_directory(directory) || errno != EIO;
 }
 
 }  // namespace

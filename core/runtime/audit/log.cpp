@@ -9,6 +9,7 @@
 #include <pthread.h>
 
 #include "base/log.hpp"
+#include "base/utc.hpp"
 #include "runtime/audit/fields.hpp"
 
 namespace kvstore::node::runtime {
@@ -94,10 +95,7 @@ void AuditLog::append_line(Bytes fields) {
   clock_gettime(CLOCK_REALTIME, &now);
   if (now.tv_sec != second_) {
     second_ = now.tv_sec;
-    tm parts{};
-    char text[64];
-    gmtime_r(&now.tv_sec, &parts);
-    second_text_.assign(text, strftime(text, sizeof text, R"({"ts":"%Y-%m-%dT%H:%M:%S.)", &parts));
+    second_text_ = format_utc(second_, R"({"ts":"%FT%T.)").value_or("");
   }
   const size_t before = lines_.size();
   lines_ += second_text_;

@@ -105,7 +105,7 @@ Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call&
   }
   const Bytes address = plugin::to_bytes(call.remote_address);
   const Bytes host = basic ? client_host(address) : Bytes();
-  const uint64_t delays = basic ? attempts_.delays() : 0;
+  const uint64_t delays = basic ? parts_.attempts->delays() : 0;
   CachedCredential& slot = cache_slot(text, host);
   if (slot.authenticator == serial_ && slot.caller.rules_revision == rules.revision() &&
       slot.delays == delays && slot.host == host && secrets_equal(slot.text, text) &&
@@ -184,7 +184,7 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   PasswordAttempt attempt{client_network(address), std::string(name),
                           hmac_sha256(fingerprint_key_, hash + '\0' + pair), hash,
                           std::string(client_host(address))};
-  const PasswordAttempts::Outcome outcome = attempts_.begin(attempt, parts_.now_ms());
+  const PasswordAttempts::Outcome outcome = parts_.attempts->begin(attempt, parts_.now_ms());
   if (outcome.kind == PasswordAttempts::Outcome::kRemembered && user != nullptr)
     return identify_caller(rules, {user->number, user->generation}, "password");
   Identified out = wrong_password();
@@ -208,7 +208,7 @@ bool Authenticator::verify(const UnverifiedPassword& password) {
   const bool correct =
       password_matches(password.password, hash.empty() ? unknown_user_hash_ : hash) &&
       !hash.empty();
-  attempts_.finish(password.attempt, correct, parts_.now_ms());
+  parts_.attempts->finish(password.attempt, correct, parts_.now_ms());
   return correct;
 }
 

@@ -46,6 +46,7 @@ class Authenticator {
     std::function<uint64_t()> wall_ms;        // Unix time
     std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
     uint64_t session_ms = 0;                  // the time by which use extends a session
+    PasswordAttempts* attempts = nullptr;
   };
   static constexpr size_t kCacheSlots = 1'024;  // per thread
 
@@ -69,7 +70,6 @@ class Authenticator {
   const uint64_t serial_;  // distinguishes the cache entries of several nodes in one process
   const std::string fingerprint_key_;
   const std::string unknown_user_hash_;
-  PasswordAttempts attempts_;
   SessionTable sessions_;
 };
 

@@ -17,10 +17,6 @@ uint64_t next_gate_serial() {
   return ++last;
 }
 
-std::array<SharedBudget, 3> queue_budgets(uint64_t all, uint64_t source) {
-  return {{{all, source}, {all, source}, {all, source}}};
-}
-
 Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user,
                  const kv::auth::Caller& caller, const Access& access) {
   if (access.txn != nullptr) return rules.check_txn(user, *access.txn);
@@ -75,20 +71,12 @@ Gate::Gate(Parts parts, AuthOptions options)
       metrics_(parts_.metrics),
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
-           parts_.cluster_id, options_.session_ms},
+           parts_.cluster_id, options_.session_ms, &parts_.shared->attempts},
           options_.hash_cost),
-      catching_up_(parts_.catching_up),
-      waiting_(queue_budgets(kUnitsMax, kSourceUnitsMax)),
-      blocked_(queue_budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax)),
-      login_([this] { return parts_.clock->now_ms(); }) {
+      catching_up_(parts_.catching_up) {
   worker_.start("kvs-auth", [](std::vector<std::function<void()>>* tasks) {
     for (auto& task : *tasks) std::exchange(task, nullptr)();
   });
-}
-
-void Gate::stop() {
-  login_.stop();
-  worker_.stop();
 }
 
 kv::auth::RulesPtr& Gate::thread_rules() const {

@@ -1,11 +1,10 @@
 // Authenticates and authorizes every engine call.  README.md describes the steps.
 //
-// Lifecycle: the constructor starts the threads `kvs-auth` and `kvs-login`.  cancel() when the node
-// stops serving; stop() after the front ends have stopped.
+// Lifecycle: the constructor starts the thread `kvs-auth`.  stop() after the front ends and the
+// login thread have stopped.
 // Concurrency: [any-thread].  Only await() and stop() block.
 #pragma once
 
-#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -17,11 +16,10 @@
 #include "runtime/audit/record.hpp"
 #include "runtime/auth/auth_metrics.hpp"
 #include "runtime/auth/authenticator.hpp"
-#include "runtime/auth/login_thread.hpp"
+#include "runtime/auth/gate_resources.hpp"
 #include "runtime/auth/options.hpp"
-#include "runtime/auth/shared_budget.hpp"
 #include "runtime/auth/verdict.hpp"
-#include "runtime/raft_thread.hpp"
+#include "runtime/replica/raft_thread.hpp"
 #include "runtime/worker.hpp"
 
 namespace kvstore::node::runtime {
@@ -36,26 +34,16 @@ class Gate {
     RaftThread* raft_thread = nullptr;
     kv::StateMachine* machine = nullptr;
     Clock* clock = nullptr;
+    GateResources* shared = nullptr;
     const kvs_metrics* metrics = nullptr;     // may be null
     std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
     uint64_t request_timeout_ms = 0;
     bool catching_up = false;  // the node started empty, and has never been up to date
   };
 
-  // Limits on waiting requests.  They apply separately to requests without a usable credential,
-  // with an unverified password, and with any other credential.  A request takes one unit, and one
-  // more for each kUnitBytes that it holds.
-  static constexpr uint64_t kUnitsMax = 4'096;
-  static constexpr uint64_t kSourceUnitsMax = 512;  // per user, or per network without one
-  static constexpr uint64_t kUnitBytes = 64 << 10;
-  static constexpr uint64_t kBlockedThreadsMax = 8;  // in await()
-  static constexpr uint64_t kSourceBlockedThreadsMax = 4;
-
   Gate(Parts parts, AuthOptions options);
   ~Gate() { stop(); }
-  // Makes passwords that wait for a hash fail.
-  void cancel() { login_.cancel(); }
-  void stop();
+  void stop() { worker_.stop(); }
 
   // ---- Admission.  Every engine function that takes a call uses one of these.
 
@@ -133,7 +121,11 @@ class Gate {
   uint64_t deadline_ms(const kvs_call& call) const;
 
  private:
-  enum Queue : uint8_t { kAnonymous, kPasswords, kCredentials };
+  enum Queue : uint8_t {
+    kAnonymous,
+    kPasswords,
+    kCredentials
+  };  // indexes of GateResources::Budgets
   struct Waiting;
   using WaitingPtr = std::shared_ptr<Waiting>;
 
@@ -166,10 +158,7 @@ class Gate {
   Authenticator authenticator_;
   std::atomic<bool> catching_up_;
   alignas(64) std::atomic<uint64_t> fresh_ms_{0};  // changes often, unlike the members above
-  std::array<SharedBudget, 3> waiting_;            // by Queue
-  std::array<SharedBudget, 3> blocked_;
   Worker<std::function<void()>> worker_;
-  LoginThread login_;
 };
 
 }  // namespace kvstore::node::runtime

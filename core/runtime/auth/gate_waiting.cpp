@@ -61,8 +61,8 @@ bool Gate::defer(const kvs_call& call, const Access& access, uint64_t bytes, Ver
                  std::function<void(Verdict)> done) {
   const Queue queue = queue_of(call, *verdict);
   std::string source = waiting_source(call, *verdict);
-  const uint64_t units = 1 + (bytes + call.credential.len) / kUnitBytes;
-  if (!waiting_[queue].try_acquire(source, units)) {
+  const uint64_t units = 1 + (bytes + call.credential.len) / GateResources::kUnitBytes;
+  if (!parts_.shared->waiting[queue].try_acquire(source, units)) {
     overflow(queue, verdict);
     return false;
   }
@@ -86,7 +86,7 @@ void Gate::after_barrier(const WaitingPtr& w) {
   // A cluster without users ignores passwords.
   const bool ignored = w->verdict.status.ok() && thread_rules()->users().empty();
   if (!w->verdict.unverified || ignored) return finish(w);
-  login_.push(w->source, w->deadline_ms, [this, w](bool in_time) {
+  parts_.shared->login.push(w->source, w->deadline_ms, [this, w](bool in_time) {
     if (in_time) {
       verify_password(w);
     } else if (!w->verdict.status.ok()) {
@@ -124,7 +124,7 @@ void Gate::finish(const WaitingPtr& w) {
   verdict.deferred = true;
   verdict.unverified.reset();
   count(verdict);
-  waiting_[w->queue].release(w->source, w->units);
+  parts_.shared->waiting[w->queue].release(w->source, w->units);
   w->done(std::move(verdict));
 }
 
@@ -136,7 +136,7 @@ Verdict Gate::await(const kvs_call& call, const Access& access) {
   }
   const Queue queue = queue_of(call, verdict);
   const std::string source = waiting_source(call, verdict);
-  if (!blocked_[queue].try_acquire(source, 1)) {
+  if (!parts_.shared->blocked[queue].try_acquire(source, 1)) {
     overflow(queue, &verdict);
     return verdict;
   }
@@ -153,7 +153,7 @@ Verdict Gate::await(const kvs_call& call, const Access& access) {
     else if (!verdict.status.ok())
       verdict.status = {Code::kTimeout, "the access check did not finish in time"};
   }
-  blocked_[queue].release(source, 1);
+  parts_.shared->blocked[queue].release(source, 1);
   return verdict;
 }
 
@@ -173,13 +173,14 @@ void Gate::barrier(uint64_t deadline_ms, std::function<void(Status)> done) {
 
 void Gate::hash(const kv::auth::Caller& caller, std::string password, uint64_t deadline_ms,
                 std::function<void(Result<std::string>)> done) {
-  login_.push(user_source(caller), deadline_ms,
-              [this, password = std::move(password), done = std::move(done)](bool in_time) {
-                if (in_time) metrics_.hashed();
-                const Result<std::string> hashed =
-                    in_time ? hash_password(password, options_.hash_cost) : logins_waiting();
-                post([done, hashed] { done(hashed); });
-              });
+  parts_.shared->login.push(
+      user_source(caller), deadline_ms,
+      [this, password = std::move(password), done = std::move(done)](bool in_time) {
+        if (in_time) metrics_.hashed();
+        const Result<std::string> hashed =
+            in_time ? hash_password(password, options_.hash_cost) : logins_waiting();
+        post([done, hashed] { done(hashed); });
+      });
 }
 
 }  // namespace kvstore::node::runtime

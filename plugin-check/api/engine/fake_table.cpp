@@ -11,7 +11,7 @@
 #include "kv/commands/txn_tree.hpp"
 #include "kv/read/reader.hpp"
 #include "plugin/status.hpp"
-#include "runtime/engine_convert.hpp"
+#include "runtime/engine/engine_convert.hpp"
 
 namespace kvstore::check {
 namespace {

@@ -207,7 +207,7 @@ json role_with_range(const std::string& role, const std::string& key, const std:
     out["key_base64"] = sdk::base64_encode(key);
   } else if (end == kOpenEnd && key.empty()) {
     out["all"] = true;
-  } else if (end == end_of_prefix(key)) {
+  } else if (end == sdk::end_of_prefix(key)) {
     out["prefix_base64"] = sdk::base64_encode(key);
   } else {
     out["start_base64"] = sdk::base64_encode(key);
@@ -235,7 +235,7 @@ void add_permission(const json& permission, pb::AuthRoleGetResponse* response) {
   out->set_key(bound_of(permission, "key"));
   if (!out->key().empty()) return;
   const std::string prefix = bound_of(permission, "prefix");
-  const std::string end = prefix.empty() ? bound_of(permission, "end") : end_of_prefix(prefix);
+  const std::string end = prefix.empty() ? bound_of(permission, "end") : sdk::end_of_prefix(prefix);
   out->set_key(prefix.empty() ? bound_of(permission, "start") : prefix);
   out->set_range_end(end.empty() ? std::string(kOpenEnd) : end);
 }

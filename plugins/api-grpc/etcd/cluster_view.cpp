@@ -47,7 +47,7 @@ Task<ClusterView> view_cluster_as(Call& call, std::optional<kvs_call> caller) {
   // Anyone can cause the plugin's own call, so it must not wait for the leader.
   if (!caller) request["local"] = true;
   const nlohmann::json status = co_await control(call, caller, "cluster.status", request);
-  ClusterView view = to_cluster_view(status, call.context().options.name);
+  ClusterView view = to_cluster_view(status, call.context().name);
   // Clients compare the header with the rest of the response.
   call.node().member_id = view.self;
   call.node().term = std::max(call.node().term, view.term);

@@ -13,28 +13,6 @@
 namespace kvstore::grpc::etcd {
 namespace {
 
-// The engine's limit on the changes of one revision.
-constexpr uint64_t kDeleteStepKeys = 10'000;
-
-// Adds the result to `response`.  Returns the number of deleted keys.
-Task<uint64_t> delete_step(Call& call, const kvs_op& op, pb::DeleteRangeResponse* response) {
-  const kvs_txn txn = make_txn({}, {&op, 1}, {});
-  ReturnedItems items(call);
-  uint64_t revision = 0, deleted = 0;
-  const auto take = [&](const kvs_result& result) {
-    revision = result.revision;
-    deleted = result.ops->count;
-    for (const kvs_item& item : std::span(result.ops->items, result.ops->item_count)) {
-      items.copy(item, response->add_prev_kvs());
-    }
-  };
-  co_await transact(call, engine_call(call), txn, take);
-  co_await items.complete(revision - 1);
-  response->set_deleted(response->deleted() + static_cast<int64_t>(deleted));
-  set_header(call, revision, response->mutable_header());
-  co_return deleted;
-}
-
 Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionResponse* response) {
   if (request.revision() <= 0) throw EngineError(KVS_E_COMPACTED, "");
   nlohmann::json arguments;
@@ -75,11 +53,10 @@ Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response)
   check_size(call, request);
   if (request.lease() < 0) throw etcd_error(Code::kNotFound, "requested lease not found");
   kvs_op op = to_op(request);
-  Upload large(nullptr, nullptr);
+  api::ValueWriter large(call, engine_call(call), request.key(), request.prev_kv(), op.value.len);
   if (op.value.len > kInlineValueBytesMax) {
-    large = co_await upload(call, request.key(), request.value(), request.prev_kv());
-    op.value = {};
-    op.upload = large.get();
+    co_await large.append(request.value(), /*is_last=*/true);
+    large.attach(&op);
   }
   const kvs_txn txn = make_txn({}, {&op, 1}, {});
   ReturnedItems items(call);
@@ -98,18 +75,27 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
                     pb::DeleteRangeResponse* response) {
   validate(request);
   check_size(call, request);
-  kvs_op op = to_op(request);
-  while (true) {
+  api::RangeDelete steps(to_op(request));
+  for (bool has_more = true; has_more;) {
+    ReturnedItems items(call);
+    uint64_t revision = 0, term = 0;
+    const auto take = [&](const kvs_result& result) {
+      term = result.at.term;
+      note_revision(call, revision = result.revision);
+      response->set_deleted(response->deleted() + static_cast<int64_t>(result.ops->count));
+      for (const kvs_item& item : std::span(result.ops->items, result.ops->item_count)) {
+        items.copy(item, response->add_prev_kvs());
+      }
+    };
     try {
-      const uint64_t deleted = co_await delete_step(call, op, response);
-      if (op.limit == 0 || deleted < op.limit) co_return;
+      has_more = co_await steps.step(call, engine_call(call), std::ref(take));
     } catch (EngineError& error) {
       error.may_have_committed |= response->deleted() != 0;
-      if (error.code != "txn_too_large" || op.limit == 1) throw;
-      op.limit = op.limit == 0 ? kDeleteStepKeys : op.limit / 10;
-      // Values that are read afterwards do not count against the limit on results.
-      if (request.prev_kv()) op.flags |= KVS_OP_KEYS_ONLY;
+      throw;
     }
+    call.node().term = std::max(call.node().term, term);
+    co_await items.complete(revision - 1);
+    set_header(call, revision, response->mutable_header());
   }
 }
 

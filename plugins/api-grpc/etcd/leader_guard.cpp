@@ -29,8 +29,7 @@ Task<bool> is_outside_cluster(Call& call) {
 Task<> LeaderGuard::wait(uint64_t until_ns) {
   co_await call_.wait(std::min(until_ns, due_ns_));
   if (call_.now_ns() < due_ns_) co_return;
-  if (sdk::is_removed(call_.context().engine))
-    throw etcd_error(Code::kUnavailable, "server stopped");
+  if (call_.context().engine.is_removed()) throw etcd_error(Code::kUnavailable, "server stopped");
   co_await refresh_node(call_);
   due_ns_ = call_.now_ns() + kIntervalNs;
   misses_ = call_.node().has_leader ? 0 : misses_ + 1;

@@ -93,7 +93,7 @@ void Contender::find_predecessor(const Reader& reader) {
   bool is_queued = false;
   uint64_t nearest = 0;
   predecessor_.clear();
-  reader.scan(queue_.view(), KVS_OP_KEYS_ONLY, 0, [&](const kvs_item& item) {
+  scan_all(call_, reader, queue_.view(), KVS_OP_KEYS_ONLY, 0, [&](const kvs_item& item) {
     if (sdk::view(item.key) == own_.key) {
       is_queued = item.create_revision == own_.create_revision;
     } else if (nearest < item.create_revision && item.create_revision < own_.create_revision) {

@@ -1,12 +1,12 @@
 // etcd's Maintenance service.
 #include <algorithm>
 
+#include <kvstore/sdk/crc32c.hpp>
 #include <kvstore/sdk/guard.hpp>
 
 #include <Poco/SHA2Engine.h>
 #include <endian.h>
 #include <etcd/maintenance.pb.h>
-#include <isa-l/crc.h>
 #include <nlohmann/json.hpp>
 
 #include "etcd/cluster_view.hpp"
@@ -58,16 +58,10 @@ Task<> report_alarms(Call& call, const pb::AlarmRequest& request, pb::AlarmRespo
 }
 
 // Returns the CRC-32C of all keys with their values and metadata.
-uint32_t hash_all_keys(const Reader& reader) {
-  uint32_t state = ~0u;
-  const auto add = [&](const void* data, size_t bytes) {
-    auto* input = static_cast<unsigned char*>(const_cast<void*>(data));  // ISA-L only reads it
-    for (size_t at = 0; at < bytes; at += kInlineValueBytesMax) {
-      state = crc32_iscsi(input + at, static_cast<int>(std::min(bytes - at, kInlineValueBytesMax)),
-                          state);
-    }
-  };
-  reader.scan({{}, {}, KVS_RANGE_ALL, 0}, 0, 0, [&](const kvs_item& item) {
+uint32_t hash_all_keys(const Call& call, const Reader& reader) {
+  uint32_t hash = 0;
+  const auto add = [&](const void* data, size_t bytes) { hash = sdk::crc32c(data, bytes, hash); };
+  scan_all(call, reader, {{}, {}, KVS_RANGE_ALL, 0}, 0, 0, [&](const kvs_item& item) {
     uint64_t numbers[] = {item.key.len,      item.value_bytes, item.create_revision,
                           item.mod_revision, item.version,     item.lease};
     for (uint64_t& number : numbers) number = htole64(number);
@@ -75,7 +69,7 @@ uint32_t hash_all_keys(const Reader& reader) {
     add(item.key.data, item.key.len);
     add(item.value.data, item.value.len);
   });
-  return ~state;
+  return hash;
 }
 
 Task<> hash_at_revision(Call& call, const pb::HashKVRequest& request,
@@ -83,7 +77,7 @@ Task<> hash_at_revision(Call& call, const pb::HashKVRequest& request,
   auto revision = static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0));
   const auto compute = [&](const Reader& reader) {
     revision = reader.revision();
-    response->set_hash(hash_all_keys(reader));
+    response->set_hash(hash_all_keys(call, reader));
   };
   const ClusterView cluster = co_await view_cluster(call);
   co_await read(call, read_options(KVS_READ_STALE, revision), compute, ReadCost::kScan);
@@ -104,24 +98,13 @@ Task<> hash_latest(Call& call, const pb::HashRequest&, pb::HashResponse* respons
 // The engine's snapshot file, padded to whole blocks.
 class PaddedSnapshot {
  public:
-  explicit PaddedSnapshot(Call& call) : engine_(*call.context().engine) {
-    const kvs_call caller = engine_call(call);
-    kvs_error error = sdk::make_error();
-    check(engine_.blob_open(engine_.ctx, &caller, "snapshot", &blob_, &error), error);
-  }
-  PaddedSnapshot(const PaddedSnapshot&) = delete;
-  ~PaddedSnapshot() { engine_.blob_close(blob_); }
+  explicit PaddedSnapshot(Call& call) : file_(call.context().engine.snapshot(engine_call(call))) {}
 
   // Returns the next piece, or an empty string at the end.  May block on the disk.
   std::string next() {
     std::string piece;
-    kvs_error error = sdk::make_error();
-    const kvs_status status =
-        engine_.blob_read(blob_, kSnapshotPieceBytes, sdk::append_to_string, &piece, &error);
-    if (status == KVS_E_END) {
+    if (!file_.read(kSnapshotPieceBytes, &piece)) {
       piece.resize((kSnapshotBlockBytes - bytes_ % kSnapshotBlockBytes) % kSnapshotBlockBytes);
-    } else {
-      check(status, error);
     }
     bytes_ += piece.size();
     sha256_.update(piece);
@@ -134,8 +117,7 @@ class PaddedSnapshot {
   }
 
  private:
-  const kvs_engine& engine_;
-  kvs_blob* blob_ = nullptr;
+  const sdk::Download file_;
   uint64_t bytes_ = 0;
   Poco::SHA2Engine sha256_{Poco::SHA2Engine::SHA_256};
 };

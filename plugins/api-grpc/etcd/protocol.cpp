@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include <kvstore/sdk/membership.hpp>
-
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -78,7 +76,7 @@ Status translate(const EngineError& error) {
 Task<> admit(Call& call) {
   // A removed member of etcd exits.  Its Go client sends a write to another endpoint only if the
   // error has exactly this text (isSafeRetryMutableRPC in client/v3/retry.go).
-  if (sdk::is_removed(call.context().engine))
+  if (call.context().engine.is_removed())
     throw Status(Code::kUnavailable, "there is no address available");
   co_await refresh_node(call);
   if (call.metadata().requires_leader && !call.node().has_leader) {

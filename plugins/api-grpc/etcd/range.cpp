@@ -103,7 +103,7 @@ void read_range(Call& call, const Reader& reader, const pb::RangeRequest& reques
     call.reserve_memory(key_value_bytes(item));
     to_key_value(item, response->add_kvs());
   };
-  reader.scan(op.range, op.flags, op.limit, std::ref(take));
+  scan_all(call, reader, op.range, op.flags, op.limit, std::ref(take));
   arrange(request, response);
   if (op.limit != 0 && response->more()) count = count_for_page(call, reader, request, *response);
   response->set_count(static_cast<int64_t>(count));

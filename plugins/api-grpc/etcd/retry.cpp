@@ -1,7 +1,5 @@
 #include "etcd/retry.hpp"
 
-#include <kvstore/sdk/membership.hpp>
-
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -23,7 +21,7 @@ Task<> retry(Call& call, std::function<Task<>()> attempt) {
     } catch (const EngineError& error) {
       call.check_active();
       if (!is_transient(error.status) || call.now_ns() >= deadline_ns) throw;
-      if (sdk::is_removed(call.context().engine)) throw;
+      if (call.context().engine.is_removed()) throw;
     }
     // If it is this node that is stopping, wait() throws.
     const uint64_t resume_ns = call.now_ns() + kRetryPauseNs;

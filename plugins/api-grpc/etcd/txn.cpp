@@ -80,28 +80,28 @@ bool holds_for_item(const kvs_compare& compare, const kvs_item& item) {
   return compare.op == KVS_CMP_NE || compare.op == (order < 0 ? KVS_CMP_LT : KVS_CMP_GT);
 }
 
-bool holds_for_range(const Reader& reader, const kvs_compare& compare) {
+bool holds_for_range(const Call& call, const Reader& reader, const kvs_compare& compare) {
   const bool needs_values = compare.target == KVS_CMP_VALUE;
   bool found = false, holds = true;
-  reader.scan(compare.range, needs_values ? 0 : uint32_t{KVS_OP_KEYS_ONLY}, 0,
-              [&](const kvs_item& item) {
-                found = true;
-                holds = holds && holds_for_item(compare, item);
-              });
+  scan_all(call, reader, compare.range, needs_values ? 0 : uint32_t{KVS_OP_KEYS_ONLY}, 0,
+           [&](const kvs_item& item) {
+             found = true;
+             holds = holds && holds_for_item(compare, item);
+           });
   return found ? holds : !needs_values && holds_for_item(compare, {});
 }
 
 // Evaluates the comparisons at all levels, and appends the operations that they select.
-void select_steps(const Reader& reader, const pb::TxnRequest& txn, pb::TxnResponse* response,
-                  std::vector<TxnStep>* steps) {
+void select_steps(const Call& call, const Reader& reader, const pb::TxnRequest& txn,
+                  pb::TxnResponse* response, std::vector<TxnStep>* steps) {
   response->mutable_header();
   response->set_succeeded(std::all_of(txn.compare().begin(), txn.compare().end(), [&](auto& c) {
-    return holds_for_range(reader, to_compare(c));
+    return holds_for_range(call, reader, to_compare(c));
   }));
   for (const pb::RequestOp& op : response->succeeded() ? txn.success() : txn.failure()) {
     pb::ResponseOp* out = response->add_responses();
     if (op.has_request_txn()) {
-      select_steps(reader, op.request_txn(), out->mutable_response_txn(), steps);
+      select_steps(call, reader, op.request_txn(), out->mutable_response_txn(), steps);
     } else {
       steps->push_back({&op, out});
     }
@@ -126,11 +126,11 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
                        pb::TxnResponse* response) {
   uint64_t revision = 0;
   std::vector<TxnStep> steps;
-  const bool may_be_denied = has_identity(call);
+  const bool may_be_denied = api::has_identity(engine_call(call));
   const auto fill = [&](const Reader& reader) {
     if (may_be_denied) check_all_ranges(reader, request);
     revision = reader.revision();
-    select_steps(reader, request, response, &steps);
+    select_steps(call, reader, request, response, &steps);
     for (const TxnStep& step : steps) {
       if (reads_history(*step.request)) continue;
       call.check_active();
@@ -213,8 +213,10 @@ class WritingTxn {
         return compare.key() == put.key() && compare.mod_revision() >= 0;
       };
       const bool reads = put.prev_kv() || std::ranges::any_of(request_.compare(), reveals);
-      Upload large = co_await upload(call_, put.key(), put.value(), reads);
-      uploads_.emplace(&op, std::move(large));
+      api::ValueWriter& writer =
+          uploads_.try_emplace(&op, call_, engine_call(call_), put.key(), reads, put.value().size())
+              .first->second;
+      co_await writer.append(put.value(), /*is_last=*/true);
     } else if (reads_history(op)) {
       pb::RangeRequest linearizable = op.request_range();
       linearizable.set_serializable(false);
@@ -241,7 +243,7 @@ class WritingTxn {
     const auto find = [this](const Reader& reader) {
       pb::TxnResponse unused;
       std::vector<TxnStep> steps;
-      select_steps(reader, request_, &unused, &steps);
+      select_steps(call_, reader, request_, &unused, &steps);
       for (const TxnStep& step : steps) {
         if (failures_.contains(step.request)) throw failures_[step.request].status;
         const pb::PutRequest& put = step.request->request_put();
@@ -276,10 +278,7 @@ class WritingTxn {
       if (op.limit != 0) op.flags |= KVS_OP_TOTAL;
     } else if (request.has_request_put()) {
       op = to_op(request.request_put());
-      if (uploads_.contains(&request)) {
-        op.value = {};
-        op.upload = uploads_.at(&request).get();
-      }
+      if (uploads_.contains(&request)) uploads_.at(&request).attach(&op);
     } else if (request.has_request_delete_range()) {
       op = to_op(request.request_delete_range());
     } else {
@@ -348,7 +347,7 @@ class WritingTxn {
   Call& call_;
   const pb::TxnRequest& request_;
   std::string_view written_key_;  // of the first write
-  std::map<const pb::RequestOp*, Upload> uploads_;
+  std::map<const pb::RequestOp*, api::ValueWriter> uploads_;
   std::map<const pb::RequestOp*, pb::RangeResponse> history_;
   std::map<const pb::RequestOp*, Failure> failures_;
   std::list<Level> levels_;

@@ -101,9 +101,19 @@ bool Exchange::is_costly() const {
   return unread_.size() > kCostPerTurn * kBytesPerElement || cost_of(unread_) > kCostPerTurn;
 }
 
+void Exchange::respond(Reply reply) {
+  reply.headers = fields_;
+  session_->respond(reply);
+}
+
+void Exchange::send_line(std::string_view line) {
+  if (!session_->is_streaming()) respond({.more_bytes = std::nullopt});
+  session_->send_piece(line);
+}
+
 void Exchange::send(const Message& response) {
   if (method_->streams_responses) {
-    writer_->write_line(R"({"result":)" + encode_message(response) + "}\n");
+    send_line(R"({"result":)" + encode_message(response) + "}\n");
   } else {
     call_->reply.body = encode_message(response);
   }
@@ -118,16 +128,15 @@ void Exchange::send_encoded(std::string response) {
 }
 
 void Exchange::finish(const Status& status) {
-  is_finished_ = true;
   const auto encode = method_->streams_responses ? encode_stream_error : encode_error;
-  if (writer_->is_streaming() ||
+  if (session_->is_streaming() ||
       (call_->context().options.lease_refusals_in_body && is_lease_refusal(*method_, status))) {
-    if (status.code != Code::kOk) writer_->write_line(encode(status));
-    writer_->end_stream();
+    if (status.code != Code::kOk) send_line(encode(status));
+    session_->end_response();
   } else if (status.code != Code::kOk) {
-    writer_->write({http_status_of(status.code), encode(status)});
+    respond({http_status_of(status.code), encode(status)});
   } else {
-    writer_->write(std::exchange(call_->reply, {}));
+    respond(std::exchange(call_->reply, {}));
   }
 }
 

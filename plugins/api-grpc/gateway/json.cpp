@@ -7,7 +7,7 @@
 #include <google/protobuf/util/json_util.h>
 #include <nlohmann/json.hpp>
 
-#include "gateway/response.hpp"
+#include "net/response_text.hpp"
 
 namespace kvstore::grpc::gateway {
 namespace {
@@ -147,8 +147,8 @@ std::string encode_stream_error(const Status& status) {
   const int http_status = http_status_of(status.code);
   return R"({"error":{"code":)" + code + R"(,"grpc_code":)" + code + R"(,"http_code":)" +
          std::to_string(http_status) + R"(,"http_status":)" +
-         quote_json(reason_phrase(http_status)) + R"(,"message":)" + quote_json(status.message) +
-         "}}\n";
+         quote_json(net::reason_phrase(http_status)) + R"(,"message":)" +
+         quote_json(status.message) + "}}\n";
 }
 
 std::string quote_json(std::string_view text) {

@@ -1,7 +1,5 @@
 #include "gateway/probes.hpp"
 
-#include <kvstore/sdk/membership.hpp>
-
 #include <nlohmann/json.hpp>
 
 #include "gateway/json.hpp"
@@ -39,7 +37,7 @@ Task<> read_linearizably(Call& call) {
 
 // Returns why the node is unhealthy, in etcd's words, or an empty string.
 Task<std::string> find_problem(Call& call, bool needs_quorum, bool needs_space) {
-  if (sdk::is_removed(call.context().engine)) co_return "MEMBER REMOVED";
+  if (call.context().engine.is_removed()) co_return "MEMBER REMOVED";
   try {
     const nlohmann::json checks = co_await node_checks(call);
     const auto fails = [&](const char* name) { return !checks.at(name).at("ok").get<bool>(); };

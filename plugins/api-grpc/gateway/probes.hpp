@@ -3,10 +3,12 @@
 
 #include <string_view>
 
-#include "gateway/response.hpp"
+#include "net/response_text.hpp"
+#include "rpc/call.hpp"
 
 namespace kvstore::grpc::gateway {
 
+using Reply = net::HttpResponse;
 using Probe = Task<> (*)(Call& call, std::string_view query, Reply* reply);
 
 // Returns null for an unknown path.

@@ -4,7 +4,7 @@
 #include <atomic>
 #include <cstdint>
 
-#include "rpc/scheduler.hpp"
+#include "rpc/context.hpp"
 
 namespace kvstore::grpc::h2 {
 

@@ -1,6 +1,4 @@
 // The HTTP/2 session of one connection.  nghttp2 handles frames, HPACK and window accounting.
-#include "server/session.hpp"
-
 #include <algorithm>
 #include <map>
 #include <new>
@@ -8,6 +6,7 @@
 #include <utility>
 
 #include "h2/stream.hpp"
+#include "service.hpp"
 
 namespace kvstore::grpc {
 namespace h2 {
@@ -27,13 +26,13 @@ struct Callback<kMethod, int (Self::*)(Args...)> {
   }
 };
 
-class Http2Session final : public Session {
+class Http2Session final : public net::Session {
  public:
-  explicit Http2Session(SessionContext context);
+  explicit Http2Session(net::SessionContext context);
   ~Http2Session() override { nghttp2_session_del(shared_.library); }
 
   size_t receive(std::string_view input, uint64_t now_ns) override;
-  void send(std::string* output) override;
+  void send(std::string* output, net::TransferTimeout* timeout) override;
   void stop() override;
   void stop_now() override;
   State state() const override;
@@ -103,7 +102,7 @@ class Http2Session final : public Session {
   int64_t settings_frames_ = 0, overhead_frames_ = 0;  // since the last tick
 };
 
-Http2Session::Http2Session(SessionContext context) : shared_(std::move(context)) {
+Http2Session::Http2Session(net::SessionContext context) : shared_(std::move(context)) {
   create_library_session();
   const nghttp2_settings_entry settings[] = {
       {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
@@ -194,7 +193,8 @@ void Http2Session::start_handlers() {
   shared_.startable.clear();
 }
 
-void Http2Session::send(std::string* output) {
+void Http2Session::send(std::string* output, net::TransferTimeout* timeout) {
+  *timeout = net::TransferTimeout(options().send_timeout_ms, options().min_bytes_per_second);
   if (has_failed_) {
     if (!std::exchange(is_done_, true)) append_failure(output);
     return;
@@ -238,7 +238,7 @@ void Http2Session::stop_now() {
                         nullptr, 0);
 }
 
-Session::State Http2Session::state() const {
+net::Session::State Http2Session::state() const {
   if (is_done_) return State::kDone;
   return streams_.empty() ? State::kIdle : State::kBusy;
 }
@@ -356,7 +356,7 @@ int Http2Session::on_stream_closed(int32_t id, uint32_t) {
 }  // namespace
 }  // namespace h2
 
-std::unique_ptr<Session> make_http2_session(SessionContext context) {
+std::unique_ptr<net::Session> make_http2_session(net::SessionContext context) {
   return std::make_unique<h2::Http2Session>(std::move(context));
 }
 

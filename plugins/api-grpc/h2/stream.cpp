@@ -6,7 +6,6 @@
 #include <kvstore/sdk/text/base64.hpp>
 
 #include "h2/message.hpp"
-#include "rpc/memory_charge.hpp"
 #include "rpc/request_metrics.hpp"
 
 namespace kvstore::grpc::h2 {

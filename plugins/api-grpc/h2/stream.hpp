@@ -13,16 +13,18 @@
 #include "h2/account.hpp"
 #include "h2/headers.hpp"
 #include "net/transfer_timeout.hpp"
-#include "server/session.hpp"
+#include "rpc/router.hpp"
 
 namespace kvstore::grpc::h2 {
 
 // The part of a session that its streams use.
-struct SharedState : SessionContext {
-  explicit SharedState(SessionContext base)
-      : SessionContext(std::move(base)), account(std::make_shared<Account>(context)) {}
+struct SharedState : net::SessionContext {
+  explicit SharedState(net::SessionContext base) : SessionContext(std::move(base)) {}
 
-  const std::shared_ptr<Account> account;
+  Context* const context = static_cast<Context*>(service);
+  Scheduler* const scheduler = context->scheduler(loop_index);
+  const Router* const router = context->router;
+  const std::shared_ptr<Account> account = std::make_shared<Account>(context);
   nghttp2_session* library = nullptr;
   uint64_t now_ns = 0;
   std::vector<int32_t> startable;  // streams that wait for start()

@@ -11,35 +11,6 @@ namespace {
 // even if percent-encoding triples it, because clients compare it with the details.
 constexpr size_t kErrorMessageBytesMax = 680;
 
-struct ErrorKind {
-  kvs_status status;
-  std::string_view code;
-  uint64_t http_status;
-};
-
-// The last row is the default.
-constexpr ErrorKind kErrorKinds[] = {
-    {KVS_E_INVALID, "invalid", 400},
-    {KVS_E_UNAUTHENTICATED, "unauthenticated", 401},
-    {KVS_E_DENIED, "permission_denied", 403},
-    {KVS_E_NOT_FOUND, "not_found", 404},
-    {KVS_E_CONFLICT, "conflict", 409},
-    {KVS_E_COMPACTED, "compacted", 410},
-    {KVS_E_BUSY, "busy", 429},
-    {KVS_E_UNSUPPORTED, "unsupported", 501},
-    {KVS_E_NOT_LEADER, "not_leader", 503},
-    {KVS_E_TIMEOUT, "timeout", 503},
-    {KVS_E_UNREACHABLE, "unreachable", 503},
-    {KVS_E_CANCELLED, "cancelled", 503},
-    {KVS_E_CLOSED, "closed", 503},
-    {KVS_E_INDETERMINATE, "indeterminate", 504},
-    {KVS_E_NO_SPACE, "no_space", 507},
-    {KVS_E_NO_MEMORY, "no_memory", 500},
-    {KVS_E_IO, "io", 500},
-    {KVS_E_CORRUPT, "corrupt", 500},
-    {KVS_E_INTERNAL, "internal", 500},
-};
-
 Code grpc_code_of(const v1::Error& error) {
   switch (error.http_status()) {
     case 400:
@@ -93,35 +64,22 @@ void require(bool condition, const char* message) {
   if (!condition) throw refusal(400, "invalid", message);
 }
 
-v1::Error error_of(const EngineError& error) {
-  const ErrorKind& kind = *std::ranges::find(std::begin(kErrorKinds), std::end(kErrorKinds) - 1,
-                                             error.status, &ErrorKind::status);
-  v1::Error out =
-      refusal(kind.http_status, error.code.empty() ? kind.code : error.code, error.message);
-  if (error.may_have_committed || error.status == KVS_E_INDETERMINATE) {
-    if (out.retryable()) out.set_http_status(504);
-    out.set_retryable(false);
-    out.set_committed("unknown");
-  }
-  out.mutable_header()->set_revision(error.revision);
+v1::Error to_message(const api::ApiError& error) {
+  // Only an HTTP client can choose the leader, so here another node is as good.
+  const int http_status = error.code != "not_leader" ? error.http_status
+                          : error.committed_unknown  ? 504
+                                                     : 503;
+  v1::Error out = refusal(static_cast<uint64_t>(http_status), error.code, error.what());
+  out.set_retryable(error.retryable);
+  if (error.committed_unknown) out.set_committed("unknown");
+  if (error.current_revision) out.set_current_revision(*error.current_revision);
   out.set_compacted_revision(error.compacted_revision);
+  out.mutable_header()->set_revision(error.revision);
+  out.mutable_header()->set_replayed(error.replayed != 0);
+  out.mutable_header()->set_shortened(error.replayed == KVS_REPLAYED_SHORTENED);
   if (!error.leader_name.empty()) out.mutable_leader()->set_node_id(error.leader_name);
   if (!error.leader_api_address.empty())
     out.mutable_leader()->set_api_address(error.leader_api_address);
-  return out;
-}
-
-v1::Error idempotent_error_of(const EngineError& error) {
-  if (error.status == KVS_E_CONFLICT) {
-    return refusal(422, "idempotency_mismatch",
-                   "the request id was already used for a different request: use a new id");
-  }
-  v1::Error out = error_of(error);
-  if (error.status == KVS_E_COMPACTED) {
-    out.set_code("request_too_old");
-  } else if (out.committed() == "unknown") {
-    out.set_retryable(true);
-  }
   return out;
 }
 

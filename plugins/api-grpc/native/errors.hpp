@@ -1,4 +1,4 @@
-// The errors of the native service.  A handler throws v1::Error or EngineError.
+// The errors of the native service.  A handler throws v1::Error, ApiError or EngineError.
 #pragma once
 
 #include <string>
@@ -6,6 +6,7 @@
 
 #include <kvstore.pb.h>
 
+#include "api/error.hpp"
 #include "rpc/status.hpp"
 
 namespace kvstore::grpc::native {
@@ -15,10 +16,7 @@ v1::Error refusal(uint64_t http_status, std::string_view code, std::string messa
 // Throws the error "invalid" unless the condition holds.
 void require(bool condition, const char* message);
 
-v1::Error error_of(const EngineError& error);
-// Like error_of(), for a transaction with a request id.
-v1::Error idempotent_error_of(const EngineError& error);
-
+v1::Error to_message(const api::ApiError& error);
 Status status_of(const v1::Error& error);
 
 }  // namespace kvstore::grpc::native

@@ -57,7 +57,7 @@ kvs_op op_of(const v1::Operation& operation) {
   require(kind == Operation::RANGE ||
               !(operation.count_only() || operation.reverse() || operation.total()),
           "only range takes count_only, reverse and total");
-  require(operation.limit() <= kOperationKeysMax, "limit: must be at most 10000");
+  require(operation.limit() <= api::kChangedKeysMax, "limit: must be at most 10000");
   require(operation.limit() == 0 || !(is_key || operation.count_only()),
           "limit: cannot be combined with key or count_only");
   if (operation.prev()) op.flags |= KVS_OP_PREV;

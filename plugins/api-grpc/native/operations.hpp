@@ -5,9 +5,6 @@
 
 namespace kvstore::grpc::native {
 
-// The engine changes at most this many keys in one transaction.
-inline constexpr uint64_t kOperationKeysMax = 10'000;
-
 // These three throw the error "invalid".
 // Like range_of(), but selects every key only if `all` is set.
 kvs_range explicit_range_of(const v1::Range& range);

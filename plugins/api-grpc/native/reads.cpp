@@ -2,8 +2,6 @@
 #include <algorithm>
 #include <optional>
 
-#include <kvstore/sdk/guard.hpp>
-
 #include "native/service.hpp"
 #include "rpc/subscription.hpp"
 
@@ -45,32 +43,19 @@ class ChunkReader {
   // most `value_bytes_max`.
   ChunkReader(Call& call, const v1::ListRequest& request, uint64_t value_bytes_max)
       : call_(call),
-        engine_(*call.context().engine),
         request_(request),
         value_bytes_max_(value_bytes_max),
-        options_(read_options_of(request.read())),
         range_(range_of(request.range())),
+        read_(call, read_options_of(request.read()),
+              range_.kind == KVS_RANGE_KEY ? ReadCost::kSmall : ReadCost::kScan),
         cursor_(request.cursor()),
         items_left_(request.limit() != 0 ? request.limit() : UINT64_MAX) {}
 
   // Fills an empty chunk.
   Task<> next(v1::Chunk* chunk) {
     chunk_ = chunk;
-    const std::function<void()> step = [this] { fill(); };
-    if (reader_) {
-      try {
-        co_await run_blocking(call_, step);
-        co_return;
-      } catch (const EngineError& error) {
-        if (error.status != KVS_E_CANCELLED) throw;
-      }
-      // The reader has expired.  Continue with a new one at the same revision.
-      reader_.reset();
-      chunk->Clear();
-    }
-    const kvs_call caller = caller_of(call_, request_.header());
-    const ReadCost cost = range_.kind == KVS_RANGE_KEY ? ReadCost::kSmall : ReadCost::kScan;
-    co_await open_reader(call_, caller, options_, &reader_, step, cost);
+    return read_.step(caller_of(call_, request_.header()),
+                      [this](const Reader& reader) { fill(reader); });
   }
 
   // These are valid after next().
@@ -78,54 +63,43 @@ class ChunkReader {
   const std::string& cursor() const { return cursor_; }
 
  private:
-  void fill() {
+  void fill(const Reader& reader) {
     call_.check_active();
-    options_ = read_options(KVS_READ_STALE, reader_->revision());
-    chunk_->mutable_header()->set_revision(options_.revision);
+    chunk_->Clear();  // an expired reader may have filled a part
+    chunk_->mutable_header()->set_revision(reader.revision());
     chunk_bytes_ = 0;
-    offset_ < large_bytes_ ? read_piece() : read_items();
+    offset_ < large_bytes_ ? read_piece(reader) : read_items(reader);
     call_.reserve_memory(chunk_bytes_);
   }
 
-  void read_piece() {
-    const kvs_slice key = sdk::slice(large_key_);
-    kvs_error error = sdk::make_error();
-    check(engine_.value_read(reader_->handle(), &key, offset_, kChunkBytes, sdk::append_to_string,
-                             chunk_->mutable_data(), &error),
-          error);
+  void read_piece(const Reader& reader) {
+    reader.read_value(large_key_, offset_, kChunkBytes, chunk_->mutable_data());
     chunk_bytes_ = chunk_->data().size();
     if (chunk_bytes_ == 0)
       throw EngineError(KVS_E_CORRUPT, "a value is shorter than its recorded size");
     offset_ += chunk_bytes_;
   }
 
-  void read_items() {
-    next_cursor_.clear();
-    kvs_error error = sdk::make_error();
-    const kvs_status status =
-        range_.kind == KVS_RANGE_KEY
-            ? engine_.get(reader_->handle(), &range_.key, on_item, this, &error)
-            : scan(&error);
-    if (status != KVS_E_END && status != KVS_E_NOT_FOUND) check(status, error);
-    cursor_ = range_.kind == KVS_RANGE_KEY ? "" : next_cursor_;
-    items_left_ -= static_cast<uint64_t>(chunk_->items_size());
-  }
-
-  kvs_status scan(kvs_error* error) {
-    std::string start(sdk::view(range_.key)), end(sdk::view(range_.end));
-    if (range_.kind == KVS_RANGE_PREFIX) end = end_of_prefix(start);
-    if (!request_.reverse()) {
-      start = std::max(start, cursor_);
-    } else if (!cursor_.empty() && (end.empty() || cursor_ < end)) {
-      end = cursor_;
+  void read_items(const Reader& reader) {
+    const auto take = [this](const kvs_item& item) { return add(item); };
+    if (range_.kind == KVS_RANGE_KEY) {
+      reader.get(sdk::view(range_.key), take);
+      cursor_.clear();
+      return;
     }
-    kvs_range rest{sdk::slice(start), sdk::slice(end), KVS_RANGE_UNTIL, 0};
-    if (end.empty()) rest.kind = KVS_RANGE_FROM;
+    // A client's cursor may be outside the range.
+    sdk::KeyRange rest = sdk::KeyRange::of(range_);
+    if (!request_.reverse()) {
+      rest.lower = std::max(rest.lower, cursor_);
+    } else if (!cursor_.empty() && (!rest.upper || cursor_ < *rest.upper)) {
+      rest.upper = cursor_;
+    }
     uint32_t flags = 0;
     if (request_.keys_only()) flags |= KVS_OP_KEYS_ONLY;
     if (request_.reverse()) flags |= KVS_OP_REVERSE;
-    return engine_.scan(reader_->handle(), &rest, flags, std::min(items_left_, kPageItemsMax),
-                        kChunkBytes, on_item, this, on_cursor, error);
+    cursor_ =
+        reader.scan(rest.to_abi(), flags, std::min(items_left_, kPageItemsMax), kChunkBytes, take);
+    items_left_ -= static_cast<uint64_t>(chunk_->items_size());
   }
 
   // Returns false if the chunk must end, because the item's value follows.
@@ -138,31 +112,16 @@ class ChunkReader {
     large_key_ = copy->key();
     large_bytes_ = item.value_bytes;
     offset_ = 0;
-    next_cursor_ = request_.reverse() ? large_key_ : large_key_ + '\0';
     return false;
   }
 
-  static kvs_status on_item(void* self, const kvs_item* item) noexcept {
-    try {
-      return static_cast<ChunkReader*>(self)->add(*item) ? KVS_OK : KVS_E_END;
-    } catch (const std::bad_alloc&) {
-      return KVS_E_NO_MEMORY;
-    }
-  }
-  static kvs_status on_cursor(void* self, const kvs_slice* key) noexcept {
-    std::string& cursor = static_cast<ChunkReader*>(self)->next_cursor_;
-    return cursor.empty() ? sdk::append_to_string(&cursor, key) : KVS_OK;
-  }
-
   Call& call_;
-  const kvs_engine& engine_;
   const v1::ListRequest& request_;
   const uint64_t value_bytes_max_;
-  kvs_read_options options_;  // for the next reader
   const kvs_range range_;
-  std::optional<Reader> reader_;
+  api::LongRead read_;
 
-  std::string cursor_, next_cursor_;  // where the next scan resumes, before and after this chunk
+  std::string cursor_;  // where the next scan resumes
   uint64_t items_left_;
   std::string large_key_;  // of the value that is being read
   uint64_t large_bytes_ = 0, offset_ = 0;
@@ -179,7 +138,7 @@ Task<> read_key(Call& call, const v1::GetRequest& request, bool is_streamed, v1:
   ChunkReader reader(call, list, is_streamed ? UINT64_MAX : kGetValueBytesMax);
   co_await reader.next(chunk);
   if (chunk->items().empty()) {
-    v1::Error error = refusal(404, "not_found", "the key does not exist");
+    v1::Error error = to_message(api::key_not_found());
     *error.mutable_header() = chunk->header();
     throw error;
   }
@@ -225,36 +184,18 @@ Task<> handle_export(Call& call, const v1::ListRequest& request, v1::Chunk* chun
   chunk->set_more(!reader.cursor().empty());
 }
 
-// Waits until this node's state satisfies the options, and returns its revision.
-Task<uint64_t> await_state(Call& call, const v1::SaveSnapshotRequest& request) {
+Task<> handle_save_snapshot(Call& call, const v1::SaveSnapshotRequest& request, v1::Chunk* chunk) {
   require(request.read().revision() == 0, "revision: a snapshot always has the latest state");
   const kvs_call caller = caller_of(call, request.header());
   const kvs_read_options options = read_options_of(request.read());
-  std::optional<Reader> reader;
-  uint64_t revision = 0;
-  const std::function<void()> take = [&] { revision = reader->revision(); };
-  co_await open_reader(call, caller, options, &reader, take);
-  co_return revision;
-}
-
-Task<> handle_save_snapshot(Call& call, const v1::SaveSnapshotRequest& request, v1::Chunk* chunk) {
-  const uint64_t revision = co_await await_state(call, request);
-  const kvs_engine& engine = *call.context().engine;
-  const kvs_call caller = caller_of(call, request.header());
-  kvs_blob* blob = nullptr;
-  kvs_error error = sdk::make_error();
-  check(engine.blob_open(engine.ctx, &caller, "snapshot", &blob, &error), error);
-  const std::unique_ptr<kvs_blob, void (*)(kvs_blob*)> owner(blob, engine.blob_close);
-  kvs_status status = KVS_OK;
-  const std::function<void()> read_next = [&] {
-    status =
-        engine.blob_read(blob, kChunkBytes, sdk::append_to_string, chunk->mutable_data(), &error);
-  };
+  const uint64_t revision = co_await api::read_revision(call, caller, options);
+  const sdk::Download file = call.context().engine.snapshot(caller_of(call, request.header()));
+  bool has_more = true;
+  const auto read_next = [&] { has_more = file.read(kChunkBytes, chunk->mutable_data()); };
   while (true) {
     chunk->mutable_header()->set_revision(revision);
     co_await run_blocking(call, read_next);
-    if (status == KVS_E_END) co_return;
-    check(status, error);
+    if (!has_more) co_return;
     co_await send_chunk(call, chunk);
   }
 }

@@ -19,7 +19,7 @@ v1::ResponseHeader* complete_header(const Call& call, Message* response) {
   auto* header = static_cast<v1::ResponseHeader*>(
       response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
   header->set_cluster_id(call.node().cluster_uuid);
-  header->set_node_id(call.context().options.node_name);
+  header->set_node_id(call.context().node_name);
   header->set_term(call.node().term);
   return header;
 }
@@ -66,9 +66,11 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
     co_await method.handler(call, *request, response.get());
   } catch (const v1::Error& error) {
     fail(error);
+  } catch (const api::ApiError& error) {
+    fail(to_message(call.may_have_written() ? error_after_write(error) : error));
   } catch (EngineError& error) {
     add_access_code(call, &error);
-    fail(error_of(error));
+    fail(to_message(api::error_of(error)));
   }
   v1::ResponseHeader* header = complete_header(call, response.get());
   if (header->revision() == 0) header->set_revision(call.node().revision);
@@ -76,7 +78,7 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
     call.send(*response);
   } catch (const Status& status) {
     if (status.code != Code::kUnavailable || !call.may_have_written()) throw;
-    fail(error_of(EngineError(KVS_E_INDETERMINATE, status.message)));
+    fail(to_message(api::error_from_status(KVS_E_INDETERMINATE, status.message)));
   }
 }
 
@@ -88,8 +90,9 @@ void add_method(Router* router, const char* name, Handler handler) {
   auto* factory = google::protobuf::MessageFactory::generated_factory();
   const BoundMethod bound{factory->GetPrototype(method->input_type()),
                           factory->GetPrototype(method->output_type()), std::move(handler)};
-  const Protocol protocol{[](const EngineError& error) { return status_of(error_of(error)); },
-                          refresh_node};
+  const Protocol protocol{
+      [](const EngineError& error) { return status_of(to_message(api::error_of(error))); },
+      refresh_node};
   router->add({"/" + service->full_name() + "/" + name, method->client_streaming(),
                method->server_streaming(), protocol,
                [bound](Call& call) { return serve_method(call, bound); }});

@@ -23,49 +23,31 @@ Status deadline_exceeded() {
 
 }  // namespace
 
-// A coroutine that frees itself.
-struct Call::Detached {
-  struct promise_type {
-    promise_type() = default;
-    Detached get_return_object() { return {}; }
-    std::suspend_never initial_suspend() noexcept { return {}; }
-    std::suspend_never final_suspend() noexcept { return {}; }
-    void return_void() {}
-    void unhandled_exception() { std::terminate(); }
-  };
-};
-
-struct Call::Sleep : std::suspend_always {
-  void await_suspend(std::coroutine_handle<> sleeper) const { call->sleeper_ = sleeper; }
-  Call* call;
-};
-
-Call::Detached Call::run(std::shared_ptr<Call> self, const Method& method) {
-  ++self->scheduler_->calls_;
-  const uint64_t started_ns = self->now_ns();
+Task<> Call::serve() {
+  const Method& method = *method_;
+  const uint64_t started_ns = now_ns();
   Status status;
   try {
-    self->check_running();
-    if (method.protocol.admit != nullptr) co_await method.protocol.admit(*self);
-    if (self->stream().is_costly()) co_await authenticate_client(*self);
-    co_await method.handler(*self);
+    check_running();
+    if (method.protocol.admit != nullptr) co_await method.protocol.admit(*this);
+    if (stream().is_costly()) co_await authenticate_client(*this);
+    co_await method.handler(*this);
   } catch (const Status& error) {
     status = error;
   } catch (EngineError& error) {
-    add_access_code(*self, &error);
+    add_access_code(*this, &error);
     status = method.protocol.translate(error);
   } catch (const std::exception& error) {
     status = Status(Code::kInternal, "internal error in " + method.path + ": " + error.what());
-    self->context().host.log(KVS_LEVEL_ERROR, status.message);
+    context().host.log(KVS_LEVEL_ERROR, status.message);
   }
   // The engine reports a deadline as a timeout, after which clients would retry.
   const bool has_timed_out = status.code == Code::kUnavailable || status.code == Code::kUnknown;
-  if (has_timed_out && self->is_past_deadline()) status = deadline_exceeded();
-  self->context().metrics->count(&method, status.code);
-  self->context().metrics->observe(method, self->now_ns() - started_ns);
-  self->release_memory();
-  --self->scheduler_->calls_;
-  if (!self->is_cancelled_.exchange(true)) self->stream_->finish(status);
+  if (has_timed_out && is_past_deadline()) status = deadline_exceeded();
+  context().metrics->count(&method, status.code);
+  context().metrics->observe(method, now_ns() - started_ns);
+  release_memory();
+  if (!is_cancelled()) stream_->finish(status);
 }
 
 void Call::start(const Method& method) {
@@ -76,25 +58,12 @@ void Call::start(const Method& method) {
   } else if (sdk::after_scheme(text, "session")) {
     text = "invalid";  // the scheme would extend the token; see VERBS.md
   }
-  run(shared_from_this(), method);
-}
-
-void Call::cancel() {
-  if (!is_cancelled_.exchange(true)) wake();
-}
-
-void Call::wake() {
-  if (!is_posted_.exchange(true)) scheduler_->post(shared_from_this());
-}
-
-void Call::on_wake() {
-  is_posted_.store(false);
-  was_woken_ = true;
-  if (sleeper_) std::exchange(sleeper_, nullptr).resume();
+  method_ = &method;
+  api::Call::start();
 }
 
 Stream& Call::stream() const {
-  if (is_cancelled_) throw Status(Code::kCancelled, "context canceled");
+  if (is_cancelled()) throw Status(Code::kCancelled, "context canceled");
   return *stream_;
 }
 
@@ -109,20 +78,13 @@ void Call::check_active() const {
 
 void Call::check_running() const {
   check_active();
-  if (scheduler_->is_stopping_) throw EngineError(KVS_E_CLOSED, "the server is shutting down");
+  if (is_stopping()) throw EngineError(KVS_E_CLOSED, "the server is shutting down");
 }
 
 Task<> Call::wait(uint64_t until_ns) {
   check_running();
-  if (!was_woken_) {
-    until_ns = std::min(until_ns, metadata_.deadline_ns);
-    scheduler_->add_waiter(until_ns, this);
-    const Sleep sleep{{}, this};
-    co_await sleep;
-    scheduler_->waiters_.erase({until_ns, this});
-    check_running();
-  }
-  was_woken_ = false;
+  co_await sleep(std::min(until_ns, metadata_.deadline_ns));
+  check_running();
 }
 
 Task<bool> Call::receive(Message* request) {
@@ -150,7 +112,7 @@ Task<> Call::send_one(const Message& response) {
   }
   std::string encoded;
   const auto encode = [&] {
-    if (!is_cancelled_) encoded = encoder(response);
+    if (!is_cancelled()) encoded = encoder(response);
   };
   co_await run_blocking(*this, encode);
   stream().send_encoded(std::move(encoded));

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <atomic>
-#include <coroutine>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -10,13 +9,16 @@
 
 #include <google/protobuf/message.h>
 
-#include "rpc/scheduler.hpp"
+#include "api/call.hpp"
+#include "rpc/context.hpp"
 #include "rpc/status.hpp"
-#include "rpc/task.hpp"
 
 namespace kvstore::grpc {
 
+using api::Task;
 using google::protobuf::Message;
+
+class Call;
 
 enum class Input : uint8_t { kMessage, kLater, kEnd };
 
@@ -69,36 +71,26 @@ struct Method {
   std::function<Task<>(Call&)> handler;
 };
 
-// Lifecycle: make_shared, start().  The call keeps itself alive until its handler returns.
-//
-// Concurrency: runs on its event loop, except where noted.
-class Call : public std::enable_shared_from_this<Call> {
+// See api::Call.  After cancel(), the call no longer uses its stream.
+class Call : public api::Call {
  public:
   Call(Scheduler* scheduler, Stream* stream, Metadata metadata)
-      : scheduler_(scheduler), stream_(stream), metadata_(std::move(metadata)) {}
-
-  // ---- For transports
+      : api::Call(scheduler), stream_(stream), metadata_(std::move(metadata)) {}
 
   // Runs the handler until it first waits.  `method` must outlive the call.
   void start(const Method& method);
-  // Detaches the stream.  Engine calls in progress still complete.
-  void cancel();
-  // [any-thread] Makes the current or the next wait() return.  Never runs the handler itself.
-  void wake();
 
   // ---- For handlers
 
-  Context& context() const { return *scheduler_->context_; }  // [any-thread]
-  Scheduler& scheduler() const { return *scheduler_; }        // [any-thread]
-  const Metadata& metadata() const { return metadata_; }      // [any-thread]
-  NodeInfo& node() const { return scheduler_->node_; }
-  uint64_t now_ns() const { return scheduler_->loop().now_ns(); }
+  Context& context() const { return static_cast<Context&>(scheduler().context()); }  // [any-thread]
+  const Metadata& metadata() const { return metadata_; }                             // [any-thread]
+  NodeInfo& node() const { return context().nodes[scheduler().loop_index()]; }
 
   // Waits for wake() or until the given time, and may return earlier.  Throws if the call is
   // cancelled, its deadline has passed or the server is stopping.  One wait at a time.
   Task<> wait(uint64_t until_ns = net::kNever);
   // [any-thread] Throws Status if the call is cancelled or its deadline has passed.
-  void check_active() const;
+  void check_active() const override;
 
   // These three do not wait.  They throw Status if the call is cancelled.
   Input try_receive(Message* request) { return stream().receive(request); }
@@ -114,34 +106,21 @@ class Call : public std::enable_shared_from_this<Call> {
   // Sends the only response.  May encode a large one on the work pool.
   Task<> send_one(const Message& response);
 
-  // Returns true if a transaction of this call has completed.
-  bool may_have_written() const { return may_have_written_; }
-  void set_may_have_written() { may_have_written_ = true; }
-
   // [any-thread] Counts memory of a response against max_memory_bytes, until release_memory() or
   // the end of the handler.  Throws EngineError(BUSY) at the limit.
   void reserve_memory(uint64_t bytes);
   void release_memory();
 
  private:
-  friend class Scheduler;
-  struct Detached;
-  struct Sleep;
-  static Detached run(std::shared_ptr<Call> self, const Method& method);
+  Task<> serve() override;
   Stream& stream() const;
   bool is_past_deadline() const;
   void check_running() const;
-  void on_wake();
 
-  Scheduler* const scheduler_;
   Stream* const stream_;  // invalid once cancelled
   Metadata metadata_;     // constant after start()
-  std::atomic<bool> is_cancelled_{false};
-  std::atomic<bool> is_posted_{false};
+  const Method* method_ = nullptr;
   std::atomic<uint64_t> reserved_bytes_{0};
-  bool was_woken_ = false;
-  bool may_have_written_ = false;
-  std::coroutine_handle<> sleeper_;
 };
 
 }  // namespace kvstore::grpc

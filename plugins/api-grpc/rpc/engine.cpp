@@ -2,18 +2,13 @@
 
 #include <algorithm>
 #include <charconv>
-#include <exception>
 #include <optional>
 
 #include <kvstore/sdk/auth_code.hpp>
-#include <kvstore/sdk/guard.hpp>
-#include <kvstore/sdk/text/base64.hpp>
-#include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
 
 #include "net/web_access.hpp"
-#include "rpc/memory_charge.hpp"
 
 namespace kvstore::grpc {
 namespace {
@@ -23,179 +18,6 @@ constexpr uint64_t kCatchUpTimeoutNs = 1'000'000'000;
 constexpr uint64_t kNodeInfoAgeNs = 250'000'000;
 // A scan checks after each step whether its call is still active.
 constexpr uint64_t kScanStepBytes = 1 << 20;
-
-// Awaits a callback on another thread.  Create it in the coroutine, start the operation, and await
-// it.  The order of complete() and co_await does not matter.
-class Completion {
- public:
-  explicit Completion(Call& call) : scheduler_(call.scheduler()) {}
-
-  // [any-thread] Runs `fn` and resumes the coroutine, which may destroy this object.
-  template <typename Fn>
-  void complete(Fn&& fn) noexcept {
-    try {
-      fn();
-    } catch (...) {
-      error_ = std::current_exception();
-    }
-    if (other_side_arrived_.exchange(true)) scheduler_.post(waiter_);
-  }
-
-  // gcc 12 may copy an awaiter, so it only points to the state.
-  struct Awaiter {
-    bool await_ready() const { return false; }
-    bool await_suspend(std::coroutine_handle<> waiter) const {
-      self->waiter_ = waiter;
-      return !self->other_side_arrived_.exchange(true);
-    }
-    void await_resume() const {
-      if (self->error_) std::rethrow_exception(self->error_);
-    }
-    Completion* self;
-  };
-  Awaiter wait() { return {this}; }
-
- private:
-  Scheduler& scheduler_;
-  std::coroutine_handle<> waiter_;
-  std::exception_ptr error_;
-  std::atomic<bool> other_side_arrived_{false};
-};
-
-// The `user` argument of an engine call that takes a kvs_done.
-struct PendingResult : Completion {
-  using Completion::Completion;
-
-  static void done(void* user, const kvs_result* result) noexcept {
-    auto* self = static_cast<PendingResult*>(user);
-    self->complete([&] {
-      if (result->status != KVS_OK) throw EngineError(*result);
-      self->term = result->at.term;
-      self->revision = result->revision;
-      try {
-        if (self->on_result) self->on_result(*result);
-      } catch (EngineError& error) {
-        error.may_have_committed = result->committed != KVS_COMMITTED_NO;
-        throw;
-      }
-    });
-  }
-
-  std::function<void(const kvs_result&)> on_result;
-  uint64_t term = 0, revision = 0;
-};
-
-// Work that lives in the frame of the coroutine that awaits it.
-struct PendingWork : Completion, net::Work {
-  explicit PendingWork(Call& owner) : Completion(owner), call(owner) {}
-  void submit() { call.context().pool->submit({std::shared_ptr<void>(), this}); }
-  void run() noexcept override { complete(fn); }
-
-  Call& call;
-  std::function<void()> fn;
-};
-
-// Passes a confirmed read directly to the work pool, without a turn of the event loop.
-//
-// The engine limits open readers, so a read holds none while it waits for a thread.  The first
-// reader proves that this node's state is recent enough.  A later stale one is at least as recent.
-struct PendingRead : PendingWork {
-  using PendingWork::PendingWork;
-
-  void open(const kvs_call& identity, const kvs_read_options& options) {
-    caller = identity;
-    revision = options.revision;
-    if (kvs_reader* now = request(options, call.scheduler().defer_engine_call())) enqueue(now);
-  }
-  // Returns null if done() will be called.
-  kvs_reader* request(const kvs_read_options& options, uint32_t flags) {
-    const kvs_engine& engine = *call.context().engine;
-    kvs_call flagged = caller;
-    flagged.flags |= flags;
-    kvs_reader* now = nullptr;
-    kvs_error error = sdk::make_error();
-    const kvs_status status =
-        engine.read_open(engine.ctx, &flagged, &options, done, this, &now, &error);
-    if (status != KVS_OK) fail(EngineError(status, error.message));
-    return now;
-  }
-  static void done(void* user, const kvs_result* result, kvs_reader* opened) noexcept {
-    auto* self = static_cast<PendingRead*>(user);
-    if (result->status != KVS_OK) return self->complete([&] { self->fail(EngineError(*result)); });
-    self->enqueue(opened);
-  }
-  void enqueue(kvs_reader* opened) {
-    if (is_reopening) {
-      reader = opened;
-    } else {
-      call.context().engine->read_close(opened);
-    }
-    if (cost == ReadCost::kSmall) return submit();
-    call.context().scans.submit(call.metadata().remote_address, this);
-  }
-  void run() noexcept override {
-    ScanQueue* const scans = cost == ReadCost::kScan ? &call.context().scans : nullptr;
-    kvs_reader* now = reader;
-    std::exception_ptr failure;
-    try {
-      if (!std::exchange(is_reopening, true)) {
-        if (scans != nullptr) call.check_active();
-        now = request(read_options(KVS_READ_STALE, revision), 0);
-      }
-    } catch (...) {
-      failure = std::current_exception();
-    }
-    // With neither, the engine is checking the user again, and done() queues this work once more.
-    if (now != nullptr || failure) {
-      complete([&] {
-        if (failure) std::rethrow_exception(std::exchange(failure, nullptr));
-        reader = now;
-        fn();
-      });
-    }
-    if (scans != nullptr) scans->finish();
-  }
-  [[noreturn]] static void fail(EngineError error) {
-    if (error.status == KVS_E_INVALID) error.code = "future_revision";
-    throw error;
-  }
-
-  ReadCost cost = ReadCost::kSmall;
-  kvs_call caller{};
-  uint64_t revision = 0;
-  bool is_reopening = false;  // the next reader is the second, which `fn` uses
-  kvs_reader* reader = nullptr;
-};
-
-// The context of the sinks for one step of a scan.  The step ends at a large value, because a sink
-// cannot use the reader.
-struct ScanStep {
-  static kvs_status take_item(void* ctx, const kvs_item* item) noexcept {
-    auto* self = static_cast<ScanStep*>(ctx);
-    ++self->items;
-    try {
-      if (!self->wants_values || item->value.len == item->value_bytes) {
-        self->on_item(*item);
-        return KVS_OK;
-      }
-      self->large = *item;
-      self->cursor = sdk::view(item->key);
-    } catch (...) {
-      self->error = std::current_exception();
-    }
-    return KVS_E_END;
-  }
-  static kvs_status take_cursor(void* ctx, const kvs_slice* key) noexcept {
-    return sdk::append_to_string(&static_cast<ScanStep*>(ctx)->cursor, key);
-  }
-
-  const Reader::OnItem& on_item;
-  const bool wants_values;
-  uint64_t items = 0;
-  std::string cursor{};
-  std::optional<kvs_item> large{};  // its key is `cursor`
-  std::exception_ptr error{};
-};
 
 // Returns the XOR of the 64-bit words of a hexadecimal id, which may contain hyphens.
 uint64_t fold_hex_id(const nlohmann::json& id) {
@@ -243,23 +65,6 @@ void raise_revision(std::atomic<uint64_t>* revision, uint64_t to) {
 
 }  // namespace
 
-EngineError::EngineError(const kvs_result& result)
-    : status(result.status),
-      message(sdk::view(result.message)),
-      json(sdk::view(result.json)),
-      may_have_committed(result.committed != KVS_COMMITTED_NO || status == KVS_E_INDETERMINATE),
-      revision(result.revision),
-      compacted_revision(result.compacted_revision),
-      leader_name(sdk::view(result.leader_name)),
-      leader_api_address(sdk::view(result.leader_api_address)) {
-  const auto document = sdk::parse_json<nlohmann::json>(json);
-  if (document.is_object()) code = document.value("code", "");
-}
-
-void check(kvs_status status, const kvs_error& error) {
-  if (status != KVS_OK) throw EngineError(status, error.message);
-}
-
 kvs_call engine_call(Call& call) {
   kvs_call out{};
   out.struct_size = sizeof out;
@@ -272,109 +77,52 @@ kvs_call engine_call(Call& call) {
   return out;
 }
 
-bool has_identity(Call& call) {
-  const kvs_call caller = engine_call(call);
-  return caller.credential.len != 0 || caller.principal.len != 0;
-}
-
 void add_access_code(Call& call, EngineError* error) {
   if (error->status != KVS_E_UNAUTHENTICATED || !error->code.empty()) return;
   error->code = sdk::unauthenticated_code(engine_call(call));
 }
 
-std::string end_of_prefix(std::string_view prefix) {
-  std::string end(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
-  if (!end.empty()) ++end.back();
-  return end;
+Task<> read(Call& call, kvs_read_options options, api::OnReader fn, ReadCost cost) {
+  return api::read(call, engine_call(call), options, std::move(fn), cost);
 }
 
-uint64_t Reader::revision() const {
-  uint64_t revision = 0;
-  kvs_error error = sdk::make_error();
-  check(engine_.read_revision(reader_, &revision, &error), error);
-  return revision;
-}
-
-void Reader::scan(kvs_range range, uint32_t flags, uint64_t limit, const OnItem& on_item) const {
-  const bool is_reverse = (flags & KVS_OP_REVERSE) != 0;
-  std::string cursor, prefix_end;
-  while (true) {
-    ScanStep step{on_item, (flags & KVS_OP_KEYS_ONLY) == 0};
-    kvs_error error = sdk::make_error();
-    const kvs_status status =
-        range.kind == KVS_RANGE_KEY && step.wants_values
-            ? engine_.get(reader_, &range.key, ScanStep::take_item, &step, &error)
-            : engine_.scan(reader_, &range, flags, limit, kScanStepBytes, ScanStep::take_item,
-                           &step, ScanStep::take_cursor, &error);
-    if (step.error) std::rethrow_exception(step.error);
-    if (status != KVS_E_END && status != KVS_E_NOT_FOUND) check(status, error);
-    if (step.large) {
-      MemoryCharge charge(&call_.context());
-      charge.set(step.large->value_bytes);
+void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
+              uint64_t limit, const std::function<void(const kvs_item&)>& on_item) {
+  const bool wants_values = (flags & KVS_OP_KEYS_ONLY) == 0;
+  const bool is_key = range.kind == KVS_RANGE_KEY;
+  uint64_t items = 0;
+  std::optional<kvs_item> large;  // ends a step, because a sink cannot use the reader
+  std::string large_key, cursor;
+  const auto take = [&](const kvs_item& item) {
+    ++items;
+    if (!wants_values || item.value.len == item.value_bytes) return on_item(item), true;
+    large = item;
+    large_key = sdk::view(item.key);
+    return false;
+  };
+  for (sdk::KeyRange rest;; range = rest.to_abi()) {
+    if (is_key && wants_values) {
+      reader.get(sdk::view(range.key), take);
+    } else {
+      cursor = reader.scan(range, flags, limit == 0 ? 0 : limit - items, kScanStepBytes, take);
+    }
+    if (std::optional<kvs_item> item = std::exchange(large, std::nullopt)) {
+      MemoryCharge charge(&call.context());
+      charge.set(item->value_bytes);
       if (charge.is_over_limit()) {
         throw EngineError(KVS_E_BUSY, "not enough memory for the value (max_memory_bytes)");
       }
-      const std::string whole = value(step.cursor);
-      step.large->key = sdk::slice(step.cursor);
-      step.large->value = sdk::slice(whole);
-      on_item(*step.large);
-      if (!is_reverse) step.cursor.push_back('\0');
+      const std::string whole = reader.value(large_key);
+      item->key = sdk::slice(large_key);
+      item->value = sdk::slice(whole);
+      on_item(*item);
     }
-    if (range.kind == KVS_RANGE_KEY || step.cursor.empty()) return;
-    if (limit != 0 && (limit -= step.items) == 0) return;
-    call_.check_active();
-
-    if (range.kind == KVS_RANGE_PREFIX) prefix_end = end_of_prefix(sdk::view(range.key));
-    if (range.kind != KVS_RANGE_UNTIL) range.end = sdk::slice(prefix_end);
-    cursor = std::move(step.cursor);
-    (is_reverse ? range.end : range.key) = sdk::slice(cursor);
-    range.kind = range.end.len != 0 ? KVS_RANGE_UNTIL : KVS_RANGE_FROM;
+    if (is_key || cursor.empty() || (limit != 0 && items == limit)) return;
+    call.check_active();
+    rest = sdk::KeyRange::of(range);
+    rest.reverse = (flags & KVS_OP_REVERSE) != 0;
+    rest.continue_from(cursor);
   }
-}
-
-uint64_t Reader::count(const kvs_range& range) const {
-  uint64_t count = 0;
-  kvs_error error = sdk::make_error();
-  check(engine_.count(reader_, &range, &count, &error), error);
-  return count;
-}
-
-void Reader::check_readable(const kvs_range& range) const {
-  scan(range, KVS_OP_KEYS_ONLY, 1, [](const kvs_item&) {});
-}
-
-std::string Reader::value(std::string_view key) const {
-  std::string value;
-  const kvs_slice name = sdk::slice(key);
-  kvs_error error = sdk::make_error();
-  check(engine_.value_read(reader_, &name, 0, INT64_MAX, sdk::append_to_string, &value, &error),
-        error);
-  return value;
-}
-
-kvs_read_options read_options(uint32_t consistency, uint64_t revision) {
-  return {sizeof(kvs_read_options), consistency, revision, 0, 0};
-}
-
-Task<> read(Call& call, kvs_read_options options, std::function<void(const Reader&)> fn,
-            ReadCost cost) {
-  PendingRead pending(call);
-  pending.cost = cost;
-  pending.fn = [&] { fn(Reader(pending.call, pending.reader)); };
-  pending.open(engine_call(call), options);
-  co_await pending.wait();
-}
-
-Task<> open_reader(Call& call, kvs_call caller, kvs_read_options options,
-                   std::optional<Reader>* reader, const std::function<void()>& fn, ReadCost cost) {
-  PendingRead pending(call);
-  pending.cost = cost;
-  pending.fn = [&] {
-    reader->emplace(pending.call, pending.reader);
-    fn();
-  };
-  pending.open(caller, options);
-  co_await pending.wait();
 }
 
 Task<> catch_up(Call& call) {
@@ -383,11 +131,8 @@ Task<> catch_up(Call& call) {
   if (options.min_revision <= call.context().awaited_revision) co_return;
   kvs_call caller = engine_call(call);
   caller.deadline_ns = call.now_ns() + kCatchUpTimeoutNs;
-  PendingRead pending(call);
-  pending.fn = [&] { const Reader closes(pending.call, pending.reader); };
   try {
-    pending.open(caller, options);
-    co_await pending.wait();
+    co_await api::read_revision(call, caller, options);
   } catch (const EngineError& error) {
     if (error.status != KVS_E_TIMEOUT) co_return;
   }
@@ -396,9 +141,8 @@ Task<> catch_up(Call& call) {
 
 Task<uint64_t> local_revision(Call& call) {
   co_await catch_up(call);
-  uint64_t revision = 0;
-  const auto take = [&](const Reader& reader) { revision = reader.revision(); };
-  co_await read(call, read_options(KVS_READ_STALE), take);
+  const uint64_t revision =
+      co_await api::read_revision(call, engine_call(call), read_options(KVS_READ_STALE));
   co_return revision;
 }
 
@@ -414,16 +158,8 @@ Task<> authenticate_client(Call& call) {
 }
 
 Task<> authorize_watch(Call& call, kvs_range range) {
-  if (!has_identity(call)) co_return;
-  const auto probe = [&](const Reader& reader) { reader.check_readable(range); };
-  try {
-    co_await read(call, read_options(KVS_READ_STALE), probe);
-    co_return;
-  } catch (const EngineError& error) {
-    if (error.status != KVS_E_DENIED) throw;
-  }
-  // This node may not have applied the permission yet.
-  co_await read(call, read_options(KVS_READ_LINEARIZABLE), probe);
+  const kvs_call caller = engine_call(call);
+  if (api::has_identity(caller)) co_await api::authorize_watch(call, caller, range);
 }
 
 Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision) {
@@ -435,98 +171,33 @@ Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision
   co_return std::move(value);
 }
 
-Task<> run_blocking(Call& call, std::function<void()> fn) {
-  PendingWork pending(call);
-  pending.fn = std::move(fn);
-  pending.submit();
-  co_await pending.wait();
+Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, api::OnResult on_result) {
+  uint64_t term = 0;
+  const auto take = [&](const kvs_result& result) {
+    term = result.at.term;
+    note_revision(call, result.revision);
+    if (on_result) on_result(result);
+  };
+  co_await api::transact(call, caller, txn, std::ref(take));
+  call.node().term = std::max(call.node().term, term);
 }
 
-kvs_txn make_txn(std::span<const kvs_compare> compares, std::span<const kvs_op> then_ops,
-                 std::span<const kvs_op> else_ops) {
-  kvs_txn txn{};
-  txn.struct_size = sizeof txn;
-  txn.compares = compares.data();
-  txn.compare_count = static_cast<uint32_t>(compares.size());
-  txn.then_ops = then_ops.data();
-  txn.then_count = static_cast<uint32_t>(then_ops.size());
-  txn.else_ops = else_ops.data();
-  txn.else_count = static_cast<uint32_t>(else_ops.size());
-  return txn;
-}
-
-Task<> transact(Call& call, kvs_call options, const kvs_txn& txn,
-                std::function<void(const kvs_result&)> on_result) {
-  PendingResult pending(call);
-  pending.on_result = std::move(on_result);
-  const kvs_engine& engine = *call.context().engine;
-  options.flags |= call.scheduler().defer_engine_call();
-  kvs_error error = sdk::make_error();
-  check(engine.txn(engine.ctx, &options, &txn, PendingResult::done, &pending, &error), error);
-  co_await pending.wait();
-  call.set_may_have_written();
-  call.node().term = std::max(call.node().term, pending.term);
-  raise_revision(&call.context().written_revision, pending.revision);
-}
-
-Task<> check_writable(Call& call, kvs_call caller, std::string_view key, bool reads) {
-  if (!has_identity(call)) co_return;  // the first part is refused
-  nlohmann::json request;
-  request["key_base64"] = sdk::base64_encode(key);
-  request["access"].push_back("write");
-  if (reads) request["access"].push_back("read");
-  try {
-    co_await control(call, caller, "auth.check", request);
-  } catch (const EngineError& error) {
-    // The write itself reports any other problem.
-    if (error.status == KVS_E_DENIED || error.status == KVS_E_UNAUTHENTICATED) throw;
-  }
-}
-
-Task<Upload> upload(Call& call, std::string_view key, std::string_view value, bool reads) {
-  const kvs_engine& engine = *call.context().engine;
-  const kvs_call caller = engine_call(call);
-  co_await check_writable(call, caller, key, reads);
-  kvs_upload* opened = nullptr;
-  kvs_error error = sdk::make_error();
-  check(engine.upload_open(engine.ctx, &caller, value.size(), &opened, &error), error);
-  Upload result(opened, engine.upload_close);
-  for (size_t at = 0; at < value.size(); at += kInlineValueBytesMax) {
-    co_await upload_part(call, opened, value.substr(at, kInlineValueBytesMax));
-  }
-  co_return std::move(result);
-}
-
-Task<> upload_part(Call& call, kvs_upload* target, std::string_view part) {
-  const kvs_slice chunk = sdk::slice(part);
-  PendingResult pending(call);
-  kvs_error error = sdk::make_error();
-  check(call.context().engine->upload_write(target, &chunk, PendingResult::done, &pending, &error),
-        error);
-  co_await pending.wait();
+void note_revision(const Call& call, uint64_t revision) {
+  raise_revision(&call.context().written_revision, revision);
 }
 
 Task<> collect_metrics(Call& call, std::string* text) {
-  return run_blocking(call, [&engine = *call.context().engine, caller = engine_call(call), text] {
-    kvs_error error = sdk::make_error();
-    check(engine.metrics(engine.ctx, &caller, sdk::append_to_string, text, &error), error);
+  return run_blocking(call, [engine = call.context().engine, caller = engine_call(call), text] {
+    *text = engine.metrics(&caller);
   });
 }
 
 Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const char* verb,
                              const nlohmann::json& request) {
-  const std::string text = request.dump();
-  const kvs_slice document = sdk::slice(text);
+  const std::string document = request.dump();
   std::string response;
-  PendingResult pending(call);
-  pending.on_result = [&](const kvs_result& result) { response = sdk::view(result.json); };
-  const kvs_engine& engine = *call.context().engine;
-  if (options) options->flags |= call.scheduler().defer_engine_call();
-  const kvs_call* caller = options ? &*options : nullptr;
-  kvs_error error = sdk::make_error();
-  check(engine.control(engine.ctx, caller, verb, &document, PendingResult::done, &pending, &error),
-        error);
-  co_await pending.wait();
+  const auto take = [&](const kvs_result& result) { response = sdk::view(result.json); };
+  co_await api::control(call, options, verb, document, take);
   co_return nlohmann::json::parse(response);
 }
 

@@ -6,8 +6,6 @@
 
 #include <kvstore/sdk/guard.hpp>
 
-#include "rpc/memory_charge.hpp"
-
 namespace kvstore::grpc {
 namespace {
 
@@ -65,6 +63,10 @@ Task<bool> load_item_value(Call& call, SharedItem* item, uint64_t revision) {
 }  // namespace
 
 struct SubscriptionSet::Entry {
+  explicit Entry(SubscriptionSet* set)
+      : watch(set->call_.context().engine,
+              std::bind_front(&SubscriptionSet::on_events, set, this)) {}
+
   // Returns the revision up to which the handler has everything.
   uint64_t delivered() const { return buffer.empty() ? received : buffer.front().revision - 1; }
 
@@ -83,11 +85,9 @@ struct SubscriptionSet::Entry {
     return in_whole_revisions != 0 ? in_whole_revisions : count;
   }
 
-  SubscriptionSet* set = nullptr;
   int64_t id = 0;
   std::string key, end;
   uint32_t range_kind = 0, flags = 0;
-  kvs_watch* watch = nullptr;
   size_t partial_count = 0;  // changes of an unfinished revision that the handler has
 
   // Guarded by the set's mutex while `watch` is open.
@@ -98,9 +98,11 @@ struct SubscriptionSet::Entry {
   bool has_progress = false;
   kvs_status status = KVS_OK;  // BUSY: reopen it when the buffer is empty
   uint64_t compacted_revision = 0;
+
+  sdk::Watch watch;
 };
 
-SubscriptionSet::SubscriptionSet(Call& call) : call_(call), engine_(*call.context().engine) {}
+SubscriptionSet::SubscriptionSet(Call& call) : call_(call) {}
 
 SubscriptionSet::~SubscriptionSet() {
   while (!entries_.empty()) close(entries_.begin()->first);
@@ -108,9 +110,8 @@ SubscriptionSet::~SubscriptionSet() {
 
 void SubscriptionSet::open(int64_t id, const kvs_range& range, uint64_t from_revision,
                            uint32_t flags) {
-  auto owned = std::make_unique<Entry>();
+  auto owned = std::make_unique<Entry>(this);
   Entry* const entry = owned.get();
-  entry->set = this;
   entry->id = id;
   entry->key = sdk::view(range.key);
   entry->end = sdk::view(range.end);
@@ -127,21 +128,14 @@ void SubscriptionSet::open(int64_t id, const kvs_range& range, uint64_t from_rev
 }
 
 void SubscriptionSet::connect(Entry* entry, uint64_t from_revision) {
-  kvs_watch_options options{};
-  options.struct_size = sizeof options;
-  options.flags = (entry->flags & ~kWithoutLargeValues) | KVS_WATCH_REPORT_COMPACTED;
-  options.range = {sdk::slice(entry->key), sdk::slice(entry->end), entry->range_kind, 0};
-  options.from_revision = from_revision;
-  options.credit = kSubscriptionCredit;
-  const kvs_call caller = engine_call(call_);
-  kvs_error error = sdk::make_error();
-  check(engine_.watch_open(engine_.ctx, &caller, &options, on_events, entry, &entry->watch, &error),
-        error);
+  const kvs_range range{sdk::slice(entry->key), sdk::slice(entry->end), entry->range_kind, 0};
+  const uint32_t flags = (entry->flags & ~kWithoutLargeValues) | KVS_WATCH_REPORT_COMPACTED;
+  entry->watch.open(engine_call(call_), range, from_revision, flags, kSubscriptionCredit);
 }
 
 // The watch has missed changes, so the engine will soon deliver them or report a compaction.
 void SubscriptionSet::reconnect(Entry* entry) {
-  engine_.watch_close(std::exchange(entry->watch, nullptr));
+  entry->watch.close();
   entry->status = KVS_OK;
   entry->used_credit = 0;
   entry->repeated_count = entry->partial_count;
@@ -152,7 +146,7 @@ void SubscriptionSet::close(int64_t id) {
   const auto removed = entries_.extract(id);
   if (removed.empty()) return;
   Entry* const entry = removed.mapped().get();
-  if (entry->watch != nullptr) engine_.watch_close(entry->watch);
+  entry->watch.close();
   before_barrier_.erase(id);
   withheld_.erase(id);
   std::lock_guard lock(mutex_);
@@ -162,30 +156,28 @@ void SubscriptionSet::close(int64_t id) {
 }
 
 void SubscriptionSet::request_progress(int64_t id) {
-  engine_.watch_progress(entries_.at(id)->watch);
+  entries_.at(id)->watch.request_progress();
 }
 
 // ---- The buffer
 
-void SubscriptionSet::on_events(void* user, kvs_status status, const kvs_event* events,
-                                uint32_t count, uint64_t revision) noexcept {
-  auto* entry = static_cast<Entry*>(user);
-  SubscriptionSet& set = *entry->set;
+void SubscriptionSet::on_events(Entry* entry, kvs_status status, std::span<const kvs_event> events,
+                                uint64_t revision) {
   {
-    std::lock_guard lock(set.mutex_);
+    std::lock_guard lock(mutex_);
     if (entry->status != KVS_OK) return;
     entry->status = status;
     if (status == KVS_E_COMPACTED) {
       entry->compacted_revision = revision;
-    } else if (count == 0) {
+    } else if (events.empty()) {
       entry->received = std::max(entry->received, revision);
       entry->has_progress = status == KVS_OK;
     } else {
-      set.store(entry, {events, count}, revision);
+      store(entry, events, revision);
     }
-    if (!set.ready_.insert(entry->id).second) return;
+    if (!ready_.insert(entry->id).second) return;
   }
-  set.call_.wake();
+  call_.wake();
 }
 
 // Leaves half of the plugin's memory to calls that would fail without it.
@@ -303,7 +295,7 @@ std::optional<ChangeBatch> SubscriptionSet::serve(Entry* entry) {
   } else if (entry->used_credit >= kReturnedCreditMin) {
     const uint32_t credit = std::exchange(entry->used_credit, 0);
     lock.unlock();
-    engine_.watch_credit(entry->watch, credit);
+    entry->watch.add_credit(credit);
   }
   if (batch.changes.empty() && !has_progress) return std::nullopt;
   return batch;
@@ -348,7 +340,7 @@ void SubscriptionSet::check_barrier(Entry* entry) {
   if (delivered >= barrier_) {
     before_barrier_.erase(entry->id);
   } else {
-    engine_.watch_progress(entry->watch);
+    entry->watch.request_progress();
   }
 }
 

@@ -66,8 +66,8 @@ class SubscriptionSet {
   struct Entry;
   static constexpr uint64_t kNoBarrier = UINT64_MAX;
 
-  static void on_events(void* user, kvs_status status, const kvs_event* events, uint32_t count,
-                        uint64_t revision) noexcept;
+  void on_events(Entry* entry, kvs_status status, std::span<const kvs_event> events,
+                 uint64_t revision);
   void connect(Entry* entry, uint64_t from_revision);
   void reconnect(Entry* entry);
   Entry* next_ready();
@@ -82,7 +82,6 @@ class SubscriptionSet {
   void rewind(Entry* entry, uint64_t revision);
 
   Call& call_;
-  const kvs_engine& engine_;
   std::map<int64_t, std::unique_ptr<Entry>> entries_;
   int64_t last_served_ = INT64_MAX;
   int64_t polled_id_ = 0;

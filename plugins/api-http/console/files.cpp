@@ -8,9 +8,9 @@
 
 #include <Poco/DeflatingStream.h>
 
+#include "api/request_digest.hpp"
 #include "api_error.hpp"
 #include "console/embedded.hpp"
-#include "text/request_digest.hpp"
 
 namespace kvstore::http {
 namespace {
@@ -29,7 +29,7 @@ std::string_view media_type_of(std::string_view name) {
 }
 
 ConsoleFile describe_file(std::string_view name, std::string bytes) {
-  std::string tag = '"' + std::to_string(DigestBuilder().add(bytes).sum().low) + '"';
+  std::string tag = '"' + std::to_string(api::DigestBuilder().add(bytes).sum().low) + '"';
   return {media_type_of(name), std::move(tag), std::move(bytes), ""};
 }
 

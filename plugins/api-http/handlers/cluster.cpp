@@ -2,14 +2,8 @@
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
-#include <nlohmann/json.hpp>
-
-#include "context.hpp"
-#include "handlers/json_body.hpp"
-#include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
-#include "text/json_text.hpp"
-#include "text/percent.hpp"
+#include "handlers/verb_call.hpp"
 
 namespace kvstore::http {
 namespace {
@@ -37,64 +31,47 @@ bool optional_boolean(const json& document, const char* name) {
   return field->get<bool>();
 }
 
-void pass_through(Context& context, const kvs_call& call, const ExchangePtr& exchange,
-                  const char* verb, const json& document) {
-  context.engine->control(
-      exchange, call, verb, document.dump(),
-      [exchange](const kvs_result& result) { exchange->respond(document_response(result)); });
-}
-
-void handle_status(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"health"});
-  json command = json::object();
-  if (params.boolean("health", false)) command["health"] = true;
-  pass_through(context, make_call(context, request, params), exchange, "cluster.status", command);
+Task<> handle_status(Context& context, const Request& request, Exchange& exchange) {
+  VerbCall verb(context, request, exchange, {"health"});
+  if (verb.params.boolean("health", false)) verb.set("health", true);
+  return verb.run("cluster.status");
 }
 
 // Returns 200 if the node has the requested role, or 202 if the change is still in progress.
-int admission_status(const kvs_result& result, bool learner) {
-  const json document = sdk::parse_json<json>(sdk::view(result.json));
+int admission_status(std::string_view result, bool learner) {
+  const json document = sdk::parse_json<json>(result);
   if (!document.is_object()) return 200;
   const std::string state = document.value("state", "");
   return state == (learner ? "learner" : "voter") ? 200 : 202;
 }
 
-void handle_add(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {});
+Task<> handle_add(Context& context, const Request& request, Exchange& exchange) {
+  VerbCall verb(context, request, exchange);
   const json document = parse_document(request, {"node_id", "address", "learner"});
   const bool learner = optional_boolean(document, "learner");
-  const uint64_t wait_ms = params.duration_ms("timeout").value_or(kDefaultAdmissionMs);
-  const json command = {{"node_id", required_string(document, "node_id")},
-                        {"address", required_string(document, "address")},
-                        {"learner", learner},
-                        {"timeout_ms", wait_ms}};
-  kvs_call call = make_call(context, request, params, wait_ms);
+  const uint64_t wait_ms = verb.params.duration_ms("timeout").value_or(kDefaultAdmissionMs);
+  verb.set("node_id", required_string(document, "node_id")).set("learner", learner);
+  verb.set("address", required_string(document, "address")).set("timeout_ms", wait_ms);
+  kvs_call call = make_call(context, request, verb.params, wait_ms);
   call.deadline_ns += kDeadlineSlackNs;
-  context.engine->control(exchange, call, "cluster.add", command.dump(),
-                          [exchange, learner](const kvs_result& result) {
-                            Response response = document_response(result);
-                            response.status = admission_status(result, learner);
-                            exchange->respond(std::move(response));
-                          });
+  return verb.run(call, "cluster.add", [learner](Response* response) {
+    response->status = admission_status(response->body, learner);
+  });
 }
 
-void handle_remove(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"force"});
-  std::string name;
-  if (!percent_decode(request.tail, &name)) {
-    throw bad_request("the node name in the path has a malformed % escape");
-  }
+Task<> handle_remove(Context& context, const Request& request, Exchange& exchange) {
+  VerbCall verb(context, request, exchange, {"force"});
+  const std::string name = decode_path(request.tail, "the node name");
   if (name.empty()) throw bad_request("the node name in the path is empty");
   if (!sdk::is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
-  const json command = {{"node_id", name}, {"force", params.boolean("force", false)}};
-  pass_through(context, make_call(context, request, params), exchange, "cluster.remove", command);
+  verb.set("force", verb.params.boolean("force", false));
+  return verb.set("node_id", name).run("cluster.remove");
 }
 
-void handle_transfer(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {});
-  const json document = parse_document(request, {"node_id"});
-  const json command = {{"node_id", required_string(document, "node_id")}};
-  pass_through(context, make_call(context, request, params), exchange, "cluster.transfer", command);
+Task<> handle_transfer(Context& context, const Request& request, Exchange& exchange) {
+  VerbCall verb(context, request, exchange);
+  verb.set("node_id", required_string(parse_document(request, {"node_id"}), "node_id"));
+  return verb.run("cluster.transfer");
 }
 
 }  // namespace
@@ -102,18 +79,12 @@ void handle_transfer(Context& context, const Request& request, const ExchangePtr
 void add_cluster_routes(Router* router) {
   router->add({Method::kGet, "/api/v1/cluster/status", RouteClass::kWaiting, "cluster_status",
                handle_status});
-  Route add{Method::kPost, "/api/v1/cluster/nodes", RouteClass::kWaiting, "cluster_add",
-            handle_add};
-  add.body_bytes_max = kDocumentBytesMax;
-  add.check_head = check_is_json;
-  router->add(add);
+  router->add(with_json_body(
+      {Method::kPost, "/api/v1/cluster/nodes", RouteClass::kWaiting, "cluster_add", handle_add}));
   router->add({Method::kDelete, "/api/v1/cluster/nodes/*", RouteClass::kWaiting, "cluster_remove",
                handle_remove});
-  Route transfer{Method::kPost, "/api/v1/cluster/leader", RouteClass::kWaiting, "cluster_transfer",
-                 handle_transfer};
-  transfer.body_bytes_max = kDocumentBytesMax;
-  transfer.check_head = check_is_json;
-  router->add(transfer);
+  router->add(with_json_body({Method::kPost, "/api/v1/cluster/leader", RouteClass::kWaiting,
+                              "cluster_transfer", handle_transfer}));
 }
 
 }  // namespace kvstore::http

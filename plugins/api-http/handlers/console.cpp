@@ -47,36 +47,34 @@ Response file_response(const ConsoleFile& file, std::string_view cached_tags, bo
   return response;
 }
 
-void handle_console_file(Context& context, const Request& request, const ExchangePtr& exchange) {
-  exchange->post([&context, exchange,
-                  name = std::string(request.tail.empty() ? "index.html" : request.tail),
-                  cached_tags = std::string(request.header("If-None-Match")),
-                  may_compress = accepts_gzip(request.header("Accept-Encoding"))] {
-    guarded(context.host(), *exchange, [&] {
-      const std::string& directory = context.config.ui_dir;
-      const ConsoleFilePtr file =
-          directory.empty() ? find_embedded_file(name) : read_console_file(directory, name);
-      if (file == nullptr) {
-        throw ApiError(404, "not_found", "the console has no file " + to_utf8(name.substr(0, 200)));
-      }
-      exchange->respond(file_response(*file, cached_tags, may_compress));
-    });
-  });
+Task<> handle_console_file(Context& context, const Request& request, Exchange& exchange) {
+  const std::string name(request.tail.empty() ? "index.html" : request.tail);
+  const std::string& directory = context.config.ui_dir;
+  ConsoleFilePtr file;
+  const auto find = [&] {
+    file = directory.empty() ? find_embedded_file(name) : read_console_file(directory, name);
+  };
+  co_await run_blocking(exchange, find);
+  if (file == nullptr) {
+    throw ApiError(404, "not_found", "the console has no file " + to_utf8(name.substr(0, 200)));
+  }
+  exchange.respond(file_response(*file, request.header("If-None-Match"),
+                                 accepts_gzip(request.header("Accept-Encoding"))));
 }
 
 // The location is relative, so that it keeps the path prefix of a proxy.
-void handle_console_redirect(Context&, const Request&, const ExchangePtr& exchange) {
+Task<> handle_console_redirect(Context&, const Request&, Exchange& exchange) {
   Response response;
   response.status = 302;
   response.content_type = "text/plain";
   response.set_header("Location", "ui/");
-  exchange->respond(std::move(response));
+  co_return exchange.respond(std::move(response));
 }
 
 // Only browsers are redirected. A program with a wrong URL needs an error.
-void handle_root(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_root(Context& context, const Request& request, Exchange& exchange) {
   if (!request.accepts("text/html")) throw ApiError(404, "unknown_route", "no route matches /");
-  handle_console_redirect(context, request, exchange);
+  return handle_console_redirect(context, request, exchange);
 }
 
 }  // namespace

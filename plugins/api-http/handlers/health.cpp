@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include <kvstore/sdk/membership.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
 #include <nlohmann/json.hpp>
@@ -12,7 +11,6 @@
 #include "context.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
-#include "handlers/stream_call.hpp"
 #include "text/json_text.hpp"
 #include "text/percent.hpp"
 
@@ -35,11 +33,8 @@ class SyncSlot {
     throw error_from_status(KVS_E_BUSY,
                             "too many health requests are waiting for this node to catch up");
   }
-  SyncSlot(SyncSlot&& other) noexcept : waiters_(std::exchange(other.waiters_, nullptr)) {}
-  SyncSlot& operator=(SyncSlot&&) = delete;
-  ~SyncSlot() {
-    if (waiters_ != nullptr) waiters_->fetch_sub(1);
-  }
+  SyncSlot(const SyncSlot&) = delete;
+  ~SyncSlot() { waiters_->fetch_sub(1); }
 
  private:
   std::atomic<uint32_t>* waiters_;
@@ -122,60 +117,46 @@ Response health_response(const HealthPlan& plan, ordered_json document, bool nod
   return response;
 }
 
-void respond_health(const ExchangePtr& exchange, const HealthPlan& plan, const kvs_result& result) {
-  if (result.status != KVS_OK && result.json.len == 0) throw error_from_result(result);
-  ordered_json document = sdk::parse_json<ordered_json>(sdk::view(result.json));
+Task<> serve(Context& context, const Request& request, Exchange& exchange, Params params,
+             HealthPlan plan) {
+  if (const std::string* names = params.text("exclude")) plan.excluded = split_names(*names);
+  const bool syncs = params.boolean("sync", false);
+  kvs_call call = make_call(context, request, params, syncs ? kSyncMs : 0);
+  if (syncs) {
+    // A linearizable read opens only after the node has applied everything that was committed
+    // before the request.
+    const SyncSlot slot(&context.sync_waiters);
+    co_await api::read_revision(exchange, call, sdk::read_options(KVS_READ_LINEARIZABLE));
+    call.deadline_ns = 0;
+  }
+  EngineError report(KVS_OK, "");  // an unhealthy node fails, but has a document too
+  const auto take = [&](const kvs_result& result) { report = EngineError(result); };
+  try {
+    co_await control(exchange, call, "health", "{}", take);
+  } catch (const EngineError& error) {
+    if (error.json.empty()) throw;
+    report = error;
+  }
+  ordered_json document = sdk::parse_json<ordered_json>(report.json);
   if (!document.is_object())
     throw error_from_status(KVS_E_INTERNAL, "the health document is malformed");
-  Response response = health_response(plan, std::move(document), result.status == KVS_OK);
-  response.revision = result.revision;
-  response.term = result.at.term;
-  exchange->respond(std::move(response));
+  Response response = health_response(plan, std::move(document), report.status == KVS_OK);
+  response.revision = report.revision;
+  response.term = report.term;
+  exchange.respond(std::move(response));
 }
 
-void query_health(Context& context, const ExchangePtr& exchange, const kvs_call& call,
-                  HealthPlan plan) {
-  context.engine->control_any(exchange, call, "health", "{}",
-                              [exchange, plan = std::move(plan)](const kvs_result& result) {
-                                respond_health(exchange, plan, result);
-                              });
-}
-
-// Waits for this node to catch up. A linearizable read opens only after the node has applied
-// everything that was committed before the request.
-void sync_first(Context& context, const Request& request, const Params& params,
-                const ExchangePtr& exchange, HealthPlan plan) {
-  kvs_read_options options{};
-  options.struct_size = sizeof options;
-  const kvs_call call = make_call(context, request, params, kSyncMs);
-  context.engine->read_open(exchange, call, options,
-                            [&context, exchange, plan = std::move(plan), caller = StreamCall(call),
-                             slot = SyncSlot(&context.sync_waiters)](Reader) mutable {
-                              query_health(context, exchange, caller.make(0), std::move(plan));
-                            });
-}
-
-void serve(Context& context, const Request& request, const ExchangePtr& exchange,
-           const Params& params, HealthPlan plan) {
-  if (const std::string* names = params.text("exclude")) plan.excluded = split_names(*names);
-  if (params.boolean("sync", false)) {
-    sync_first(context, request, params, exchange, std::move(plan));
-  } else {
-    query_health(context, exchange, make_call(context, request, params), std::move(plan));
-  }
-}
-
-void handle_health(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_health(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"exclude", "sync"});
-  serve(context, request, exchange, params, {});
+  return serve(context, request, exchange, params, {});
 }
 
 // Like /health, but reports passing checks only with ?verbose.
-void handle_ready(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_ready(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"verbose", "exclude", "sync"});
   HealthPlan plan;
   plan.every_check = params.boolean("verbose", false);
-  serve(context, request, exchange, params, std::move(plan));
+  return serve(context, request, exchange, params, std::move(plan));
 }
 
 std::string check_name(const Request& request) {
@@ -186,39 +167,39 @@ std::string check_name(const Request& request) {
   return name;
 }
 
-void handle_ready_check(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_ready_check(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"sync"});
   HealthPlan plan;
   plan.only = check_name(request);
-  serve(context, request, exchange, params, std::move(plan));
+  return serve(context, request, exchange, params, std::move(plan));
 }
 
 // Liveness does not depend on other nodes, so "process" is the only check with a path.
-void respond_live(const ExchangePtr& exchange, bool verbose) {
+Response live_response(bool verbose) {
   Response response;
   response.body = verbose ? "{\"status\":\"ok\",\"checks\":{\"process\":{\"ok\":true,"
                             "\"message\":\"responding\"}}}\n"
                           : "{\"status\":\"ok\"}\n";
-  exchange->respond(std::move(response));
+  return response;
 }
 
-void handle_live(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_live(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"verbose"});
   const bool verbose = params.boolean("verbose", false);
-  if (!sdk::is_removed(context.engine->table())) return respond_live(exchange, verbose);
+  if (!context.engine.is_removed()) co_return exchange.respond(live_response(verbose));
   ordered_json document{{"status", "unavailable"}};
   document["checks"]["membership"] = {{"ok", false}, {"message", "removed from the cluster"}};
-  exchange->respond(health_response({}, std::move(document), /*node_serves=*/false));
+  exchange.respond(health_response({}, std::move(document), /*node_serves=*/false));
 }
 
-void handle_live_check(Context&, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_live_check(Context&, const Request& request, Exchange& exchange) {
   const Params params(request.query, {});
   const std::string name = check_name(request);
   if (name != "process") {
     throw ApiError(404, "unknown_check",
                    "unknown check \"" + to_utf8(name) + "\"; available checks: process");
   }
-  respond_live(exchange, true);
+  co_return exchange.respond(live_response(true));
 }
 
 }  // namespace

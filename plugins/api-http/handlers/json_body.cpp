@@ -50,10 +50,14 @@ uint64_t lease_field(const json& field, const std::string& name) {
   throw bad_request(name + ": must be an integer in 1.." + std::to_string(kLeaseIdMax));
 }
 
-void check_is_json(const Context&, const Request& request) {
-  if (request.is_json()) return;
-  throw ApiError(415, "unsupported_media_type",
-                 "the body must be JSON: send the header field Content-Type: application/json");
+Route with_json_body(Route route, uint64_t body_bytes_max) {
+  route.body_bytes_max = body_bytes_max;
+  route.check_head = [](const Context&, const Request& request) {
+    if (request.is_json()) return;
+    throw ApiError(415, "unsupported_media_type",
+                   "the body must be JSON: send the header field Content-Type: application/json");
+  };
+  return route;
 }
 
 }  // namespace kvstore::http

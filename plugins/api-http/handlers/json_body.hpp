@@ -9,10 +9,9 @@
 #include <nlohmann/json.hpp>
 
 #include "context.hpp"
+#include "router.hpp"
 
 namespace kvstore::http {
-
-inline constexpr uint64_t kDocumentBytesMax = 64 << 10;
 
 // Parses the body as a JSON object that has only `known` fields. Throws ApiError.
 nlohmann::json parse_document(const Request& request,
@@ -24,8 +23,8 @@ uint64_t duration_field_ms(const nlohmann::json& field, const std::string& name)
 // Parses a lease id in the range 1..2^63-1. Throws ApiError naming the field.
 uint64_t lease_field(const nlohmann::json& field, const std::string& name);
 
-// A Route::check_head that throws ApiError(415) unless Content-Type is JSON. A cross-origin page
-// can send a body without a content type, but cannot send this type without a preflight.
-void check_is_json(const Context& context, const Request& request);
+// Returns the route with a body, which must have the Content-Type of JSON. A cross-origin page can
+// send a body without a content type, but cannot send this type without a preflight.
+Route with_json_body(Route route, uint64_t body_bytes_max = 64 << 10);
 
 }  // namespace kvstore::http

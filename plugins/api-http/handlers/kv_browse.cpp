@@ -17,8 +17,6 @@ constexpr uint64_t kExaminedKeysMax = 100'000;
 constexpr uint64_t kExaminedBytesMax = 64 << 20;
 // Number of keys examined between deadline checks.
 constexpr uint64_t kExamineStep = 1000;
-// The engine stores values up to this size with their keys.
-constexpr uint64_t kInlineValueBytesMax = 1 << 20;
 
 // Unlike std::string_view::find, memmem takes linear time for every input.
 size_t find_bytes(std::string_view text, std::string_view part) {
@@ -28,7 +26,7 @@ size_t find_bytes(std::string_view text, std::string_view part) {
   return static_cast<size_t>(static_cast<const char*>(found) - text.data());
 }
 
-// Builds one page. Runs on the exchange's thread.
+// Builds one page. May block on the disk.
 class BrowsePage {
  public:
   BrowsePage(ListPlan plan, const Reader& reader) : plan_(std::move(plan)), reader_(reader) {}
@@ -40,7 +38,7 @@ class BrowsePage {
     while (more && !full_) {
       if (examined_keys_ == 0) {
         check_deadline(context, deadline_ns);
-      } else if (context.host().now_ns() > deadline_ns) {
+      } else if (context.host.now_ns() > deadline_ns) {
         break;
       }
       more = step();
@@ -72,7 +70,7 @@ class BrowsePage {
   // Returns false if the scan must stop: the page is full, or step() has work to do.
   bool take(const kvs_item& item) {
     const std::string_view key = sdk::view(item.key);
-    const bool reads_value = plan_.in_values || item.value_bytes <= kInlineValueBytesMax;
+    const bool reads_value = plan_.in_values || item.value_bytes <= sdk::kInlineValueBytesMax;
     const uint64_t read_bytes = key.size() + (reads_value ? item.value_bytes : 0);
     const uint64_t item_bytes = key.size() + (plan_.keys_only ? 0 : item.value.len);
     full_ =

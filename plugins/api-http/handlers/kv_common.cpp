@@ -8,11 +8,13 @@
 
 namespace kvstore::http {
 
+std::string decode_path(std::string_view part, const char* subject) {
+  if (std::string bytes; percent_decode(part, &bytes)) return bytes;
+  throw bad_request(std::string(subject) + " in the path has a malformed % escape");
+}
+
 std::string key_of(const Context& context, const Request& request) {
-  std::string key;
-  if (!percent_decode(request.tail, &key)) {
-    throw bad_request("the key in the path has a malformed % escape");
-  }
+  std::string key = decode_path(request.tail, "the key");
   if (key.empty()) throw bad_request("the key in the path is empty");
   if (key.size() > context.config.max_key_bytes) {
     throw ApiError(400, "key_too_large",
@@ -31,13 +33,6 @@ std::string request_id_of(const Request& request) {
                       " characters of visible ASCII, or a string in double quotes");
   }
   return std::move(*key);
-}
-
-kvs_range one_key(std::string_view key) {
-  kvs_range range{};
-  range.key = sdk::slice(key);
-  range.kind = KVS_RANGE_KEY;
-  return range;
 }
 
 void append_versions(const kvs_item& item, std::string* out) {
@@ -79,24 +74,7 @@ void append_item_members(const kvs_item& item, bool with_value, std::string* out
 void describe(const kvs_result& result, Response* response) {
   response->revision = result.revision;
   response->term = result.at.term;
-  if (result.replayed != 0) response->headers.append(replayed_header(result));
-}
-
-std::string replayed_header(const kvs_result& result) {
-  return replayed_header(result.replayed == KVS_REPLAYED_SHORTENED);
-}
-
-std::string replayed_header(bool shortened) {
-  // The second header distinguishes data that was too large to store from data that did not exist.
-  return shortened ? "Idempotency-Replayed: true\r\nIdempotency-Shortened: true\r\n"
-                   : "Idempotency-Replayed: true\r\n";
-}
-
-Response document_response(const kvs_result& result) {
-  Response response;
-  describe(result, &response);
-  response.body.assign(sdk::view(result.json)).push_back('\n');
-  return response;
+  response->headers.append(replayed_header(result.replayed));
 }
 
 }  // namespace kvstore::http

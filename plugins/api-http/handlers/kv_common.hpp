@@ -8,15 +8,17 @@
 
 namespace kvstore::http {
 
+using sdk::Reader;
+
+// Decodes a part of the path. Throws ApiError(400) about `subject`, such as "the key".
+std::string decode_path(std::string_view part, const char* subject);
+
 // Returns the key in the path. Throws ApiError(400) if it is empty, malformed or too long.
 std::string key_of(const Context& context, const Request& request);
 
 // Returns the Idempotency-Key, or an empty string if there is none. When used as
 // kvs_call::request_id, the string must stay valid until the call returns. Throws ApiError(400).
 std::string request_id_of(const Request& request);
-
-// Returns a range that contains only `key`. Borrows `key`.
-kvs_range one_key(std::string_view key);
 
 // True when the value is not in the item and must be read with value_read().
 inline bool is_value_external(const kvs_item& item) {
@@ -38,11 +40,5 @@ inline constexpr uint64_t kLeaseIdMax = (uint64_t{1} << 63) - 1;
 
 // Sets the revision and term of `response`. Adds Idempotency-Replayed if the result is a replay.
 void describe(const kvs_result& result, Response* response);
-// These return only the replay headers, for example for an error response.
-std::string replayed_header(const kvs_result& result);
-std::string replayed_header(bool shortened);
-
-// Returns a response whose body is the JSON result of a control verb.
-Response document_response(const kvs_result& result);
 
 }  // namespace kvstore::http

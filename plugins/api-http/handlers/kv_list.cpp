@@ -135,38 +135,37 @@ Response count_response(const Context& context, ListPlan plan, const Reader& rea
   return response;
 }
 
-void handle_kv_list(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query,
                       {"prefix", "start", "end", "limit", "cursor", "keys_only", "count_only",
                        "reverse", "separator", "contains", "in", KVS_HTTP_READ_PARAMS});
   const bool lines = request.accepts(kLines);
   const bool count_only = params.boolean("count_only", false);
   kvs_call call = make_call(context, request, params);
-  const uint64_t now_ns = context.host().now_ns();
+  const uint64_t now_ns = context.host.now_ns();
   const uint64_t deadline_ns = call.deadline_ns != 0 ? call.deadline_ns : now_ns + kDefaultScanNs;
   if (count_only) call.deadline_ns = deadline_ns;
-  context.engine->read_open(
-      exchange, call, parse_read_options(params),
-      [&context, exchange, plan = parse_plan(context, params, lines), lines, count_only,
-       deadline_ns, search_ns = deadline_ns - now_ns,
-       stream = StreamCall(call)](Reader reader) mutable {
-        if (lines && !count_only) {
-          exchange->respond(stream_response(context, std::move(stream), std::move(plan),
-                                            std::move(reader), search_ns));
-          return;
-        }
-        Response response = count_only ? count_response(context, plan, reader, deadline_ns, lines)
-                                       : page_response(context, plan, reader, deadline_ns);
-        response.revision = reader.revision();
-        response.term = reader.term();
-        exchange->respond(std::move(response));
-      });
+  ListPlan plan = parse_plan(context, params, lines);
+  const kvs_read_options options = parse_read_options(params);
+  if (lines && !count_only) {
+    co_await stream_list(exchange, call, options, &plan, deadline_ns - now_ns);
+    co_return;
+  }
+  Response response;
+  const auto list = [&](const Reader& reader) {
+    response = count_only ? count_response(context, std::move(plan), reader, deadline_ns, lines)
+                          : page_response(context, std::move(plan), reader, deadline_ns);
+    response.revision = reader.revision();
+    response.term = reader.term();
+  };
+  co_await api::read(exchange, call, options, std::ref(list));
+  exchange.respond(std::move(response));
 }
 
 }  // namespace
 
 void check_deadline(const Context& context, uint64_t deadline_ns) {
-  if (context.host().now_ns() <= deadline_ns) return;
+  if (context.host.now_ns() <= deadline_ns) return;
   throw error_from_status(KVS_E_TIMEOUT, "the scan took longer than the request's timeout");
 }
 

@@ -3,8 +3,7 @@
 
 #include <string>
 
-#include "context.hpp"
-#include "handlers/stream_call.hpp"
+#include "handlers/kv_common.hpp"
 #include "text/key_range.hpp"
 
 namespace kvstore::http {
@@ -47,8 +46,8 @@ Response browse_response(const Context& context, ListPlan plan, const Reader& re
 // The last line is {"end":true,"revision","count","more","cursor"?} or {"error":{...}}. A stream
 // with neither was truncated. If the engine expires the reader because the client is slow, the
 // stream continues with a new reader at the same revision.
-Response stream_response(Context& context, StreamCall call, ListPlan plan, Reader reader,
-                         uint64_t search_ns);
+Task<> stream_list(Exchange& exchange, kvs_call call, kvs_read_options options, ListPlan* plan,
+                   uint64_t search_ns);
 
 // Appends the last line. `cursor` is the position to resume from, or empty if no items remain.
 void append_end_line(uint64_t revision, uint64_t count, const std::string& cursor,

@@ -18,24 +18,6 @@ constexpr uint64_t kValuePieceBytes = (1 << 20) - 1;
 
 constexpr std::string_view kOctets = "application/octet-stream";
 
-class ValueSource final : public BodySource {
- public:
-  ValueSource(Reader reader, ValuePieces pieces, std::string tail)
-      : reader_(std::move(reader)), pieces_(std::move(pieces)), tail_(std::move(tail)) {}
-
-  kvs_status next(std::string* out) override {
-    pieces_.next(reader_, out);
-    if (!pieces_.at_end()) return KVS_OK;
-    out->append(tail_);
-    return KVS_E_END;
-  }
-
- private:
-  const Reader reader_;
-  ValuePieces pieces_;
-  const std::string tail_;
-};
-
 struct GetPlan {
   std::string key;
   bool raw = false;
@@ -84,35 +66,7 @@ Response item_response(const GetPlan& plan, const kvs_item& item, std::string* t
   return response;
 }
 
-void respond_get(const ExchangePtr& exchange, const GetPlan& plan, Reader reader) {
-  Response response;
-  std::string tail;
-  bool external = false;
-  uint64_t value_bytes = 0;
-  const bool found = reader.get(plan.key, [&](const kvs_item& item) {
-    response = item_response(plan, item, &tail);
-    response.set_header("ETag", etag_of(item.mod_revision));
-    external = is_value_external(item) && response.status == 200;
-    value_bytes = item.value_bytes;
-  });
-  if (!found) {
-    ApiError error(404, "not_found", "the key does not exist");
-    response = error_response(error);
-  }
-  response.revision = reader.revision();
-  response.term = reader.term();
-  if (external) {
-    ValuePieces pieces(plan.key, value_bytes, !plan.raw);
-    response.source_bytes = pieces.total_bytes() + tail.size();
-    response.source =
-        std::make_unique<ValueSource>(std::move(reader), std::move(pieces), std::move(tail));
-  } else {
-    response.body.append(tail);
-  }
-  exchange->respond(std::move(response));
-}
-
-void handle_kv_get(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"raw", KVS_HTTP_READ_PARAMS});
   GetPlan plan;
   plan.key = key_of(context, request);
@@ -120,17 +74,38 @@ void handle_kv_get(Context& context, const Request& request, const ExchangePtr& 
   plan.if_match = tags_of(request, "If-Match");
   plan.if_none_match = tags_of(request, "If-None-Match");
   const kvs_read_options options = parse_read_options(params);
-  context.engine->read_open(exchange, make_call(context, request, params), options,
-                            [exchange, plan = std::move(plan)](Reader reader) {
-                              respond_get(exchange, plan, std::move(reader));
-                            });
+  Response response;
+  std::string tail;
+  std::optional<ValuePieces> pieces;  // of a value that is not in its item
+  Reader kept;
+  const auto get = [&](Reader& reader) {
+    const bool found = reader.get(plan.key, [&](const kvs_item& item) {
+      response = item_response(plan, item, &tail);
+      response.set_header("ETag", etag_of(item.mod_revision));
+      if (is_value_external(item) && response.status == 200)
+        pieces.emplace(plan.key, item.value_bytes, !plan.raw);
+    });
+    if (!found) response = error_response(api::key_not_found());
+    response.revision = reader.revision();
+    response.term = reader.term();
+    if (pieces) kept = std::move(reader);
+  };
+  co_await api::read(exchange, make_call(context, request, params), options, std::ref(get));
+  if (!pieces) {
+    response.body.append(tail);
+    co_return exchange.respond(std::move(response));
+  }
+  response.more_bytes = pieces->total_bytes() + tail.size();
+  if (!exchange.begin_response(std::move(response))) co_return;
+  const auto next = [&](std::string* out) { pieces->next(kept, out); };
+  while (!pieces->at_end()) co_await exchange.write_from(next);
+  exchange.write(tail);
 }
 
 }  // namespace
 
 kvs_read_options parse_read_options(const Params& params) {
-  kvs_read_options options{};
-  options.struct_size = sizeof options;
+  kvs_read_options options = sdk::read_options(KVS_READ_LINEARIZABLE);
   if (const std::string* consistency = params.text("consistency")) {
     if (*consistency == "lease") {
       options.consistency = KVS_READ_LEASE;
@@ -173,7 +148,7 @@ uint64_t ValuePieces::total_bytes() const {
 void ValuePieces::next(const Reader& reader, std::string* out) {
   const uint64_t bytes = std::min(kValuePieceBytes, value_bytes_ - offset_);
   piece_.clear();
-  reader.value_read(key_, offset_, bytes, &piece_);
+  reader.read_value(key_, offset_, bytes, &piece_);
   if (piece_.size() != bytes) {
     throw error_from_status(KVS_E_CORRUPT, "a stored value is shorter than its recorded size");
   }

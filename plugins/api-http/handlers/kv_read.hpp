@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "context.hpp"
+#include "handlers/kv_common.hpp"
 
 namespace kvstore::http {
 

@@ -15,43 +15,33 @@ constexpr uint64_t kStreamBytes = 768 << 10;
 // Timeout for opening a replacement reader.
 constexpr uint64_t kReopenNs = 5'000'000'000;
 
-class LineSource final : public BodySource {
+// Produces the lines. A call that has thrown can be repeated with another reader.
+class LineSource {
  public:
-  LineSource(Context& context, StreamCall call, ListPlan plan, Reader reader, uint64_t search_ns)
-      : context_(context),
-        call_(std::move(call)),
-        plan_(std::move(plan)),
-        reader_(std::move(reader)),
-        revision_(reader_.revision()),
-        search_ns_(search_ns),
-        left_(plan_.limit) {}
+  LineSource(const sdk::Host& host, ListPlan* plan, uint64_t search_ns)
+      : host_(host), plan_(*plan), search_ns_(search_ns), left_(plan_.limit) {}
 
-  kvs_status next(std::string* out) override {
-    if (value_) return next_of_value(out);
-    try {
-      if (!ended_) search(out);
-    } catch (const ApiError& e) {
-      // The status may already have been sent, so report the error after the last complete line.
-      out->append(error_response(e).body);
-      return KVS_E_END;
-    }
-    if (!ended_ || value_) return KVS_OK;
-    append_end_line(revision_, count_, more_ ? encode_cursor(plan_.range, last_key_) : "", out);
-    return KVS_E_END;
+  bool is_done() const { return ended_ && !value_; }
+  bool is_within_line() const { return value_.has_value(); }
+
+  void next(const Reader& reader, std::string* out) {
+    if (value_) return next_of_value(reader, out);
+    // The scan skips other versions and deleted keys, so finding the next item can take a long
+    // time.
+    const uint64_t until_ns = host_.now_ns() + search_ns_;
+    do {
+      next_items(reader, out);
+    } while (!ended_ && out->empty() && host_.now_ns() <= until_ns);
+    if (ended_ || !out->empty()) return;
+    throw EngineError(KVS_E_TIMEOUT, "the next item was not found within the timeout");
+  }
+
+  void append_end(uint64_t revision, std::string* out) const {
+    append_end_line(revision, count_, more_ ? encode_cursor(plan_.range, last_key_) : "", out);
   }
 
  private:
-  // The scan skips other versions and deleted keys, so finding the next item can take a long time.
-  void search(std::string* out) {
-    const uint64_t until_ns = context_.host().now_ns() + search_ns_;
-    do {
-      read_or_reopen([&] { next_items(out); });
-    } while (!ended_ && out->empty() && context_.host().now_ns() <= until_ns);
-    if (ended_ || !out->empty()) return;
-    throw error_from_status(KVS_E_TIMEOUT, "the next item was not found within the timeout");
-  }
-
-  void next_items(std::string* out) {
+  void next_items(const Reader& reader, std::string* out) {
     const uint64_t items = left_ == 0 ? kStreamItems : std::min(kStreamItems, left_);
     uint64_t delivered = 0;
     const auto take = [&](const kvs_item& item) {
@@ -64,9 +54,10 @@ class LineSource final : public BodySource {
       if (left_ != 0) left_ -= delivered;
     };
     try {
-      more_ = reader_.scan(&plan_.rest, plan_.keys_only, items, kStreamBytes, take);
+      more_ = reader.scan(&plan_.rest, plan_.keys_only, items, kStreamBytes, take);
     } catch (...) {
       account();  // the delivered items are already in `out`
+      if (delivered != 0) plan_.rest.continue_after(last_key_);
       throw;
     }
     account();
@@ -90,41 +81,15 @@ class LineSource final : public BodySource {
     return false;
   }
 
-  kvs_status next_of_value(std::string* out) {
-    read_or_reopen([&] { value_->next(reader_, out); });
-    if (!value_->at_end()) return KVS_OK;
+  void next_of_value(const Reader& reader, std::string* out) {
+    value_->next(reader, out);
+    if (!value_->at_end()) return;
     out->append(tail_);
     value_.reset();
-    return KVS_OK;
   }
 
-  // If the engine has expired the reader, retries once. A new reader lasts for at least one read.
-  template <typename Fn>
-  void read_or_reopen(Fn read) {
-    try {
-      read();
-    } catch (const ApiError& e) {
-      if (e.code != status_name(KVS_E_CANCELLED)) throw;
-      reopen();
-      read();
-    }
-  }
-
-  void reopen() {
-    const kvs_call call = call_.make(context_.host().now_ns() + kReopenNs);
-    kvs_read_options options{};
-    options.struct_size = sizeof options;
-    options.consistency = KVS_READ_STALE;  // this node has already applied the revision
-    options.revision = revision_;
-    reader_ = Reader();
-    reader_ = context_.engine->read_open_and_wait(call, options);
-  }
-
-  Context& context_;
-  const StreamCall call_;
-  ListPlan plan_;
-  Reader reader_;
-  const uint64_t revision_;
+  const sdk::Host host_;
+  ListPlan& plan_;
   const uint64_t search_ns_;
   uint64_t left_;  // items left until the limit; 0: no limit
   uint64_t count_ = 0;
@@ -151,17 +116,38 @@ void append_end_line(uint64_t revision, uint64_t count, const std::string& curso
   out->append("}\n");
 }
 
-Response stream_response(Context& context, StreamCall call, ListPlan plan, Reader reader,
-                         uint64_t search_ns) {
-  // Check this before the status is sent.
-  if (!call.is_anonymous()) reader.check_readable(plan.rest.to_abi());
+Task<> stream_list(Exchange& exchange, kvs_call call, kvs_read_options options, ListPlan* plan,
+                   uint64_t search_ns) {
+  api::LongRead read(exchange, options);
   Response response;
   response.content_type = kLines;
-  response.revision = reader.revision();
-  response.term = reader.term();
-  response.source = std::make_unique<LineSource>(context, std::move(call), std::move(plan),
-                                                 std::move(reader), search_ns);
-  return response;
+  response.more_bytes.reset();
+  const auto begin = [&](const Reader& reader) {
+    // Check this before the status is sent.
+    if (api::has_identity(call)) reader.check_readable(plan->rest.to_abi());
+    response.revision = reader.revision();
+    response.term = reader.term();
+  };
+  co_await read.step(call, begin);
+  const uint64_t revision = response.revision;
+  if (!exchange.begin_response(std::move(response))) co_return;
+
+  LineSource lines(exchange.scheduler().context().host, plan, search_ns);
+  while (!lines.is_done()) {
+    co_await exchange.writable();
+    std::string out;
+    const auto next = [&](const Reader& reader) { lines.next(reader, &out); };
+    call.deadline_ns = exchange.now_ns() + kReopenNs;
+    try {
+      co_await read.step(call, next);
+    } catch (const EngineError& error) {
+      if (lines.is_within_line()) throw;
+      // The status may already have been sent, so report the error after the last complete line.
+      co_return exchange.write(out + error_response(api::error_of(error)).body);
+    }
+    if (lines.is_done()) lines.append_end(revision, &out);
+    exchange.write(out);
+  }
 }
 
 }  // namespace kvstore::http

@@ -1,5 +1,5 @@
-#include "handlers/kv_write.hpp"
-
+// PUT and DELETE as transactions: the conditional headers become compares.
+#include "api/writes.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
 #include "text/etag.hpp"
@@ -11,6 +11,10 @@ namespace {
 
 // Bodies up to this size are held and proposed in one piece; longer ones are uploaded in parts.
 constexpr uint64_t kInlineBodyBytesMax = 1 << 20;
+// A JSON body may have this many bytes for each byte of the value (base64, written as \u0041), and
+// this many others.  Otherwise whitespace could continue without end.
+constexpr uint64_t kJsonBytesPerByteMax = 8;
+constexpr uint64_t kJsonOtherBytesMax = 4 << 20;
 
 EntityTags entity_tags(const char* name, std::string_view value) {
   const auto tags = parse_entity_tags(value);
@@ -24,22 +28,6 @@ EntityTags entity_tags(const char* name, std::string_view value) {
 const kvs_item* item_at(const kvs_result& result, uint32_t index) {
   if (index >= result.op_count || result.ops[index].item_count == 0) return nullptr;
   return &result.ops[index].items[0];
-}
-
-// Builds the response for a failed condition from the key that the else branch read.
-Response precondition_failed(const kvs_result& result) {
-  const kvs_item* item = item_at(result, 0);
-  ApiError error(412, "precondition_failed",
-                 item == nullptr
-                     ? "the key does not exist"
-                     : "the key is at mod_revision " + std::to_string(item->mod_revision));
-  error.revision = result.revision;
-  error.term = result.at.term;
-  if (item != nullptr) {
-    error.headers.append("ETag: ").append(etag_of(item->mod_revision)).append("\r\n");
-  }
-  if (result.replayed != 0) error.headers.append(replayed_header(result));
-  return error_response(error);
 }
 
 void append_previous(const kvs_result& result, bool wanted, std::string* out) {
@@ -60,18 +48,47 @@ void check_put_head(const Context& context, const Request& request) {
   if (*request.content_length > body_limit) throw too_large("the value", limit, "max_value_bytes");
 }
 
-void check_value(const Context& context, std::string_view value) {
-  const uint64_t limit = context.config.max_value_bytes;
-  if (value.size() > limit) throw too_large("the value", limit, "max_value_bytes");
-}
-
-void check_body_key(const PutBodyParser& parser, const std::string& key) {
-  if (parser.has_key() && parser.key() != key) {
-    throw bad_request("key: differs from the key in the path");
+// Extracts the value from the pieces of a body, and checks its size.
+class ValueDecoder {
+ public:
+  ValueDecoder(const Config& config, const Request& request, std::string_view key)
+      : limit_(config.max_value_bytes), key_(key) {
+    if (request.is_json()) parser_.emplace(config.max_key_bytes);
   }
-}
 
-void parse_lifetime(const Params& params, WritePlan* plan) {
+  bool is_json() const { return parser_.has_value(); }
+
+  // The result is valid until the next call.
+  std::string_view decode(std::string_view piece, bool is_last) {
+    body_bytes_ += piece.size();
+    if (parser_) {
+      decoded_.clear();
+      if (!parser_->feed(piece, &decoded_) || (is_last && !parser_->finish()))
+        throw bad_request(parser_->error());
+      if (is_last && parser_->has_key() && parser_->key() != key_) {
+        throw bad_request("key: differs from the key in the path");
+      }
+      piece = decoded_;
+    }
+    value_bytes_ += piece.size();
+    if (value_bytes_ > limit_) throw too_large("the value", limit_, "max_value_bytes");
+    if (body_bytes_ > value_bytes_ * kJsonBytesPerByteMax + kJsonOtherBytesMax) {
+      throw ApiError(
+          413, "too_large",
+          "the body has more than " + std::to_string(kJsonOtherBytesMax) + " bytes of whitespace");
+    }
+    return piece;
+  }
+
+ private:
+  const uint64_t limit_;
+  const std::string_view key_;
+  std::optional<PutBodyParser> parser_;  // absent: the body is the value
+  std::string decoded_;
+  uint64_t body_bytes_ = 0, value_bytes_ = 0;
+};
+
+void parse_lifetime(const Params& params, kvs_op* put) {
   const auto ttl_ms = params.duration_ms("ttl", kTtlMaxMs);
   const auto lease = params.unsigned_integer("lease");
   if (ttl_ms && lease) throw bad_request("specify either \"ttl\" or \"lease\", not both");
@@ -79,113 +96,32 @@ void parse_lifetime(const Params& params, WritePlan* plan) {
   if (lease && (*lease == 0 || *lease > kLeaseIdMax)) {
     throw bad_request("parameter \"lease\" must be in 1.." + std::to_string(kLeaseIdMax));
   }
-  plan->ttl_ms = ttl_ms.value_or(0);
-  plan->lease = lease.value_or(0);
+  put->ttl_ms = ttl_ms.value_or(0);
+  put->lease = lease.value_or(0);
 }
 
-void handle_put(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"prev", "ttl", "lease"});
-  WritePlan plan = WritePlan::parse(context, request, params);
-  parse_lifetime(params, &plan);
-  kvs_call call = make_call(context, request, params);
-  call.request_id = sdk::slice(plan.request_id);
-  if (!request.body_complete) {
-    start_upload(context, request, exchange, std::move(plan), call);
-    return;
-  }
-  if (!request.is_json()) {
-    check_value(context, request.body);
-    submit_put(context, exchange, call, plan, request.body, nullptr, 0);
-    return;
-  }
-  PutBodyParser parser(context.config.max_key_bytes);
-  std::string value;
-  if (!parser.feed(request.body, &value) || !parser.finish()) throw bad_request(parser.error());
-  check_body_key(parser, plan.key);
-  check_value(context, value);
-  submit_put(context, exchange, call, plan, value, nullptr, 0);
-}
-
-void handle_delete(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {"prev"});
-  const WritePlan plan = WritePlan::parse(context, request, params);
-  kvs_call call = make_call(context, request, params);
-  call.request_id = sdk::slice(plan.request_id);
-  kvs_op op{};
-  op.kind = KVS_OP_DELETE;
-  op.flags = plan.want_previous ? uint32_t{KVS_OP_PREV} : 0u;
-  const WriteTxn txn(plan, op, false);
-  context.engine->txn(
-      exchange, call, txn.get(),
-      [exchange, key = plan.key, previous = plan.want_previous](const kvs_result& result) {
-        exchange->respond(delete_response(result, key, previous));
-      });
-}
-
-}  // namespace
-
-std::vector<Condition> parse_conditions(const Request& request) {
-  std::vector<Condition> conditions;
+// Borrows `key`. Throws ApiError(400) for headers that cannot be expressed as conditions.
+api::KeyTxn parse_write(uint32_t kind, std::string_view key, const Request& request,
+                        const Params& params) {
+  api::KeyTxn txn(sdk::key_op(kind, key), /*reads_back=*/kind == KVS_OP_PUT);
   if (const auto value = request.headers->find("If-Match")) {
     const EntityTags tags = entity_tags("If-Match", *value);
     if (tags.weak) throw bad_request("If-Match: a weak entity tag never matches");
     if (tags.revisions.size() > 1) throw not_supported_yet("If-Match with several entity tags");
-    if (tags.any) {
-      conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
-    } else {
-      // Also require that the key exists. Otherwise the tag "0" would match a missing key.
-      conditions.push_back({KVS_CMP_VERSION, KVS_CMP_GT, 0});
-      conditions.push_back({KVS_CMP_MOD_REVISION, KVS_CMP_EQ, tags.revisions[0]});
-    }
+    tags.any ? txn.require_present() : txn.require_revision(tags.revisions[0]);
   }
   if (const auto value = request.headers->find("If-None-Match")) {
     const EntityTags tags = entity_tags("If-None-Match", *value);
-    if (tags.any) conditions.push_back({KVS_CMP_VERSION, KVS_CMP_EQ, 0});
-    for (const uint64_t revision : tags.revisions) {
-      conditions.push_back({KVS_CMP_MOD_REVISION, KVS_CMP_NE, revision});
-    }
+    if (tags.any) txn.require_absent();
+    for (const uint64_t revision : tags.revisions)
+      txn.require(KVS_CMP_MOD_REVISION, KVS_CMP_NE, revision);
   }
-  return conditions;
-}
-
-WritePlan WritePlan::parse(const Context& context, const Request& request, const Params& params) {
-  WritePlan plan;
-  plan.request_id = request_id_of(request);
-  plan.key = key_of(context, request);
-  plan.conditions = parse_conditions(request);
-  plan.want_previous = params.boolean("prev", false);
-  return plan;
-}
-
-WriteTxn::WriteTxn(const WritePlan& plan, kvs_op op, bool read_back) {
-  kvs_op lookup{};
-  lookup.kind = KVS_OP_GET;
-  lookup.flags = KVS_OP_KEYS_ONLY;
-  lookup.range = one_key(plan.key);
-  op.range = lookup.range;
-  then_[0] = op;
-  then_[1] = lookup;
-  else_[0] = lookup;
-  compares_.reserve(plan.conditions.size());
-  for (const Condition& condition : plan.conditions) {
-    kvs_compare compare{};
-    compare.target = condition.target;
-    compare.op = condition.op;
-    compare.range = lookup.range;
-    compare.number = condition.number;
-    compares_.push_back(compare);
-  }
-  txn_.struct_size = sizeof txn_;
-  txn_.compares = compares_.data();
-  txn_.compare_count = static_cast<uint32_t>(compares_.size());
-  txn_.then_ops = then_;
-  txn_.then_count = read_back ? 2 : 1;
-  txn_.else_ops = else_;
-  txn_.else_count = compares_.empty() ? 0 : 1;
+  if (params.boolean("prev", false)) txn.op().flags = KVS_OP_PREV;
+  return txn;
 }
 
 Response put_response(const kvs_result& result, std::string_view key, bool want_previous) {
-  if (result.succeeded == 0) return precondition_failed(result);
+  if (result.succeeded == 0) return error_response(api::failed_condition(result));
   const kvs_item* item = item_at(result, 1);
   if (item == nullptr) {
     throw error_from_status(KVS_E_INTERNAL, "the key was not found after a successful put");
@@ -206,7 +142,7 @@ Response put_response(const kvs_result& result, std::string_view key, bool want_
 }
 
 Response delete_response(const kvs_result& result, std::string_view key, bool want_previous) {
-  if (result.succeeded == 0) return precondition_failed(result);
+  if (result.succeeded == 0) return error_response(api::failed_condition(result));
   Response response;
   describe(result, &response);
   std::string& out = response.body;
@@ -220,6 +156,58 @@ Response delete_response(const kvs_result& result, std::string_view key, bool wa
   out.append("}\n");
   return response;
 }
+
+Task<> handle_put(Context& context, const Request& request, Exchange& exchange) {
+  const Params params(request.query, {"prev", "ttl", "lease"});
+  const std::string request_id = request_id_of(request), key = key_of(context, request);
+  api::KeyTxn put = parse_write(KVS_OP_PUT, key, request, params);
+  parse_lifetime(params, &put.op());
+  kvs_call call = make_call(context, request, params);
+  call.request_id = sdk::slice(request_id);
+
+  ValueDecoder decoder(context.config, request, key);
+  api::ValueWriter value(exchange, call, key, put.reads(),
+                         decoder.is_json() ? 0 : request.content_length.value_or(0));
+  std::string_view bytes;
+  const auto decode = [&] { bytes = decoder.decode(request.body, request.body_complete); };
+  while (true) {
+    if (decoder.is_json()) {
+      co_await exchange.parse(std::ref(decode));
+    } else {
+      decode();
+    }
+    co_await value.append(bytes, request.body_complete);
+    if (request.body_complete) break;
+    co_await exchange.read_more();
+  }
+  exchange.check_active();
+  value.attach(&put.op());
+
+  Response response;
+  const auto take = [&](const kvs_result& result) {
+    response = put_response(result, key, put.op().flags != 0);
+  };
+  const kvs_txn txn = put.get();
+  co_await transact(exchange, call, txn, std::ref(take));
+  exchange.respond(std::move(response));
+}
+
+Task<> handle_delete(Context& context, const Request& request, Exchange& exchange) {
+  const Params params(request.query, {"prev"});
+  const std::string request_id = request_id_of(request), key = key_of(context, request);
+  api::KeyTxn erase = parse_write(KVS_OP_DELETE, key, request, params);
+  kvs_call call = make_call(context, request, params);
+  call.request_id = sdk::slice(request_id);
+  Response response;
+  const auto take = [&](const kvs_result& result) {
+    response = delete_response(result, key, erase.op().flags != 0);
+  };
+  const kvs_txn txn = erase.get();
+  co_await transact(exchange, call, txn, std::ref(take));
+  exchange.respond(std::move(response));
+}
+
+}  // namespace
 
 void add_kv_write_routes(Router* router) {
   Route put{Method::kPut, "/api/v1/kv/*", RouteClass::kData, "kv_put", handle_put};

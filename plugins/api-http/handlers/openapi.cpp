@@ -54,11 +54,11 @@ std::string build() {
   return document.dump() + "\n";
 }
 
-void handle_openapi(Context&, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_openapi(Context&, const Request& request, Exchange& exchange) {
   const Params params(request.query, {});
   Response response;
   response.body = openapi_document();
-  exchange->respond(std::move(response));
+  co_return exchange.respond(std::move(response));
 }
 
 }  // namespace

@@ -7,7 +7,7 @@
 #include "handlers/kv_common.hpp"
 #include "handlers/kv_read.hpp"
 #include "handlers/routes.hpp"
-#include "handlers/stream_call.hpp"
+#include "handlers/verb_call.hpp"
 
 namespace kvstore::http {
 namespace {
@@ -44,64 +44,31 @@ void check_certificate(const sdk::Host& host, uint64_t generation) {
     throw invalid_ticket("the node has loaded new certificates since it issued the ticket");
 }
 
-class SnapshotSource final : public BodySource {
- public:
-  SnapshotSource(const sdk::Host& host, Snapshot snapshot, std::string first, uint64_t generation)
-      : host_(host),
-        snapshot_(std::move(snapshot)),
-        first_(std::move(first)),
-        tls_generation_(generation) {}
-
-  // A failure closes the connection, and leaves the file without its end marker.
-  kvs_status next(std::string* out) override {
-    if (!first_.empty()) {
-      out->swap(first_);
-      return KVS_OK;
-    }
-    try {
-      check_certificate(host_, tls_generation_);
-      return snapshot_.read(kSnapshotPieceBytes, out) ? KVS_OK : KVS_E_END;
-    } catch (const ApiError& e) {
-      host_.log(KVS_LEVEL_WARN, std::string("snapshot download failed: ").append(e.what()));
-      return KVS_E_CANCELLED;
-    }
-  }
-
- private:
-  const sdk::Host& host_;
-  Snapshot snapshot_;
-  std::string first_;
-  const uint64_t tls_generation_;
-};
-
 // The verb only checks and audits the caller. The ticket never reaches the engine or its logs.
-void handle_ticket(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_ticket(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {});
   const kvs_call call = make_call(context, request, params);
   Tickets::Holder holder{std::string(request.principal), std::string(sdk::view(call.credential))};
-  if (!holder.principal.empty()) holder.tls_generation = tls_generation(context.host());
-  context.engine->control(
-      exchange, call, "auth.ticket", "{}", [&context, exchange, holder](const kvs_result&) {
-        const std::string ticket =
-            context.tickets.issue(holder, context.host().now_ns() / kNsPerMs);
-        Response response;
-        response.body =
-            "{\"ticket\":\"" + ticket + "\",\"ttl_ms\":" + std::to_string(Tickets::kTtlMs) + "}\n";
-        response.set_header("Cache-Control", "no-store");
-        exchange->respond(std::move(response));
-      });
+  if (!holder.principal.empty()) holder.tls_generation = tls_generation(context.host);
+  co_await control(exchange, call, "auth.ticket", "{}", nullptr);
+  const std::string ticket = context.tickets.issue(holder, context.host.now_ns() / kNsPerMs);
+  Response response;
+  response.body =
+      "{\"ticket\":\"" + ticket + "\",\"ttl_ms\":" + std::to_string(Tickets::kTtlMs) + "}\n";
+  response.set_header("Cache-Control", "no-store");
+  exchange.respond(std::move(response));
 }
 
 Tickets::Holder redeem_ticket(Context& context, const std::string& ticket) {
-  auto holder = context.tickets.redeem(ticket, context.host().now_ns() / kNsPerMs);
+  auto holder = context.tickets.redeem(ticket, context.host.now_ns() / kNsPerMs);
   if (!holder) throw invalid_ticket("the ticket is used, expired or from another node");
-  check_certificate(context.host(), holder->tls_generation);
+  check_certificate(context.host, holder->tls_generation);
   return std::move(*holder);
 }
 
 // The reader's revision includes every write acknowledged before the request. The snapshot is taken
 // at that revision or a later one.
-void handle_download(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_download(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"consistency", "max_staleness", "min_revision", "ticket"});
   const kvs_read_options options = parse_read_options(params);
   kvs_call call = make_call(context, request, params);
@@ -111,34 +78,41 @@ void handle_download(Context& context, const Request& request, const ExchangePtr
     call.principal = sdk::slice(holder.principal);
     call.credential = sdk::slice(holder.credential);
   }
-  context.engine->read_open(
-      exchange, call, options,
-      [&context, exchange, deadline_ns = call.deadline_ns, generation = holder.tls_generation,
-       stream = StreamCall(call)](Reader reader) {
-        Snapshot snapshot = context.engine->snapshot_open(stream.make(deadline_ns));
-        Response response;
-        response.content_type = "application/octet-stream";
-        response.revision = reader.revision();
-        response.term = reader.term();
-        reader = Reader();
-        // Read the first piece now, while a failure can still be reported with its own HTTP status.
-        std::string first;
-        snapshot.read(kSnapshotPieceBytes, &first);
-        response.set_header(
-            "Content-Disposition",
-            "attachment; filename=\"kvstore-" + std::to_string(response.revision) + ".snapshot\"");
-        response.set_header("Cache-Control", "no-store");
-        response.source = std::make_unique<SnapshotSource>(context.host(), std::move(snapshot),
-                                                           std::move(first), generation);
-        exchange->respond(std::move(response));
-      });
+  Response response;
+  std::optional<sdk::Download> file;
+  bool has_more = true;
+  const auto open = [&](Reader& reader) {
+    file = context.engine.snapshot(call);
+    response.revision = reader.revision();
+    response.term = reader.term();
+    reader = {};
+    // Read the first piece now, while a failure can still be reported with its own HTTP status.
+    has_more = file->read(kSnapshotPieceBytes, &response.body);
+  };
+  co_await api::read(exchange, call, options, open);
+  response.content_type = "application/octet-stream";
+  response.more_bytes.reset();
+  response.set_header("Content-Disposition", "attachment; filename=\"kvstore-" +
+                                                 std::to_string(response.revision) + ".snapshot\"");
+  response.set_header("Cache-Control", "no-store");
+  if (!exchange.begin_response(std::move(response))) co_return;
+  exchange.write({});
+  // A failure closes the connection, and leaves the file without its end marker.
+  const auto read_piece = [&](std::string* out) {
+    try {
+      check_certificate(context.host, holder.tls_generation);
+      has_more = file->read(kSnapshotPieceBytes, out);
+    } catch (const std::exception& e) {
+      context.host.log(KVS_LEVEL_WARN, std::string("snapshot download failed: ").append(e.what()));
+      throw;
+    }
+  };
+  while (has_more) co_await exchange.write_from(read_piece);
 }
 
-void handle_take(Context& context, const Request& request, const ExchangePtr& exchange) {
-  const Params params(request.query, {});
-  context.engine->control(
-      exchange, make_call(context, request, params, kDefaultSyncMs), "admin.snapshot", "{}",
-      [exchange](const kvs_result& result) { exchange->respond(document_response(result)); });
+Task<> handle_take(Context& context, const Request& request, Exchange& exchange) {
+  const VerbCall verb(context, request, exchange);
+  return verb.run(make_call(context, request, verb.params, kDefaultSyncMs), "admin.snapshot");
 }
 
 }  // namespace

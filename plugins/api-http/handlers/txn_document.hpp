@@ -7,14 +7,15 @@
 #include <string_view>
 #include <vector>
 
-#include <kvstore/abi/api.h>
+#include <kvstore/sdk/requests.hpp>
 
+#include "api/batch_plan.hpp"
 #include "options.hpp"
 
 namespace kvstore::http {
 
 // Maximum size of a value in a transaction or batch. Larger values require PUT.
-inline constexpr uint64_t kInlineValueBytesMax = 1 << 20;
+using sdk::kInlineValueBytesMax;
 
 // The keys to which an operation or a compare applies.
 struct RangeSpec {
@@ -77,7 +78,17 @@ struct BatchOp {
   std::optional<uint64_t> if_mod_revision;
   bool if_absent = false;
   bool is_conditional() const { return if_absent || if_mod_revision.has_value(); }
+  api::BatchOp to_abi() const { return {op.to_abi(), if_mod_revision, if_absent}; }
 };
+
+// The result borrows the strings of `specs`.
+template <typename Spec>
+auto to_abi(const std::vector<Spec>& specs) {
+  std::vector<decltype(specs[0].to_abi())> out;
+  out.reserve(specs.size());
+  for (const Spec& spec : specs) out.push_back(spec.to_abi());
+  return out;
+}
 
 // Both throw ApiError(400) with a message that starts with the path of the invalid field, such as
 // "then[3].value". They throw ApiError(413) for a value larger than kInlineValueBytesMax.

@@ -111,11 +111,4 @@ void append_op_result(const OpSpec& op, const kvs_result& whole, size_t index, V
   }
 }
 
-void check_op_count(const kvs_result& result, size_t count) {
-  if (result.op_count == count) return;
-  throw error_from_status(KVS_E_INTERNAL, "the transaction has " + std::to_string(result.op_count) +
-                                              " results for " + std::to_string(count) +
-                                              " operations");
-}
-
 }  // namespace kvstore::http

@@ -30,7 +30,4 @@ void append_op_result(const OpSpec& op, const kvs_result& result, size_t index, 
 void append_item_field(const char* field, const kvs_item& item, bool with_value,
                        ValueBudget* budget, std::string* out);
 
-// Throws ApiError(500) unless the engine returned one result for each operation.
-void check_op_count(const kvs_result& result, size_t count);
-
 }  // namespace kvstore::http

@@ -1,7 +1,6 @@
 // GET /api/v1/watch: delivers changes as Server-Sent Events, as NDJSON or by long polling.
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
-#include "handlers/stream_call.hpp"
 #include "handlers/watch_stream.hpp"
 #include "text/key_range.hpp"
 #include "text/scalar.hpp"
@@ -21,7 +20,7 @@ struct Target {
   KeyRange range;
   bool single = false;
 
-  kvs_range to_abi() const { return single ? one_key(key) : range.to_abi(); }
+  kvs_range to_abi() const { return single ? sdk::one_key(key) : range.to_abi(); }
 };
 
 Target parse_target(const Context& context, const Params& params) {
@@ -102,69 +101,47 @@ WatchPlan parse_plan(const Context& context, const Request& request, const Param
 
 Response stream_response(WatchFormat format) {
   Response response;
-  response.deferred = format == WatchFormat::kDocument;
   if (format == WatchFormat::kLines) response.content_type = kLines;
   if (format == WatchFormat::kEvents) response.content_type = kEventStream;
-  if (!response.deferred) response.set_header("Cache-Control", "no-store");
+  if (format != WatchFormat::kDocument) response.set_header("Cache-Control", "no-store");
   return response;
 }
 
-// Starts one watch. Runs on the exchange's thread once a reader is open.
-//
-// The engine may report a missing permission only after the response has begun. A scan finds it
-// earlier, so that the response can have the status 403.
-struct WatchStart {
-  Context& context;
-  ExchangePtr exchange;
-  StreamCall caller;
-  uint64_t deadline_ns;
-  Target target;
-  WatchPlan plan;
-  bool head_only;
-  // A watch is served from this node's state, so it starts at the local revision.
-  uint32_t consistency = KVS_READ_STALE;
-
-  void open_reader() const {
-    kvs_read_options options{};
-    options.struct_size = sizeof options;
-    options.consistency = consistency;
-    context.engine->read_open(exchange, caller.make(deadline_ns), options, *this);
+// Sends what the watch delivers until it ends.
+Task<> follow(Exchange& exchange, WatchStream* stream, bool is_long_poll) {
+  while (true) {
+    co_await exchange.writable();
+    StreamPiece piece = stream->take(exchange.now_ns());
+    if (piece.response) co_return exchange.respond(std::move(*piece.response));
+    if (!is_long_poll) exchange.write(piece.text);
+    if (piece.end) co_return;
+    if (!piece.text.empty()) continue;
+    if (exchange.is_stopping()) throw EngineError(KVS_E_CLOSED, "the server is shutting down");
+    co_await exchange.sleep(piece.due_ns);
   }
+}
 
-  void operator()(Reader reader) {
-    try {
-      if (!caller.is_anonymous()) reader.check_readable(target.to_abi());
-    } catch (const ApiError& error) {
-      if (error.http_status != 403 || consistency != KVS_READ_STALE) throw;
-      // This node may not have applied the permission yet.
-      consistency = KVS_READ_LINEARIZABLE;
-      return open_reader();
-    }
-    const uint64_t revision = reader.revision();
-    reader = Reader();
-    Response response = stream_response(plan.format);
-    response.revision = revision;
-    if (!head_only) {
-      if (plan.from_revision == 0) plan.from_revision = revision + 1;
-      plan.range = target.to_abi();
-      response.stream = WatchStream::open(context.engine, caller.make(0), plan);
-    }
-    exchange->respond(std::move(response));
-  }
-};
-
-void handle_watch(Context& context, const Request& request, const ExchangePtr& exchange) {
+Task<> handle_watch(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"key", "prefix", "start", "end", "from_revision", "prev",
                                       "origin", "progress", "heartbeat", "wait"});
-  const kvs_call call = make_call(context, request, params);
-  const WatchStart start{context,
-                         exchange,
-                         StreamCall(call),
-                         call.deadline_ns,
-                         parse_target(context, params),
-                         parse_plan(context, request, params),
-                         request.method == Method::kHead};
-  start.open_reader();
+  kvs_call call = make_call(context, request, params);
+  const Target target = parse_target(context, params);
+  WatchPlan plan = parse_plan(context, request, params);
+  plan.range = target.to_abi();
+  // A watch is served from this node's state, so it starts at the local revision.
+  plan.local_revision = co_await authorize_watch(exchange, call, plan.range);
+  Response response = stream_response(plan.format);
+  response.revision = plan.local_revision;
+  if (request.method == Method::kHead) co_return exchange.respond(std::move(response));
+  if (plan.from_revision == 0) plan.from_revision = plan.local_revision + 1;
+  call.deadline_ns = 0;
+  WatchStream stream(&exchange, call, plan);
+  exchange.begin_watch();
+  const bool is_long_poll = plan.format == WatchFormat::kDocument;
+  response.more_bytes.reset();
+  response.close = true;
+  if (!is_long_poll) exchange.begin_response(std::move(response));
+  co_await follow(exchange, &stream, is_long_poll);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "handlers/watch_stream.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "text/json_text.hpp"
@@ -29,65 +30,46 @@ ApiError end_error(kvs_status status, uint64_t revision) {
 
 }  // namespace
 
-WatchStream::WatchStream(std::shared_ptr<Engine> engine, const WatchPlan& plan)
-    : engine_(std::move(engine)),
+WatchStream::WatchStream(api::Call* reader, const kvs_call& call, const WatchPlan& plan)
+    : reader_(reader),
       format_(plan.format),
       with_progress_(plan.with_progress),
       heartbeat_ns_(plan.heartbeat_ms * kNsPerMs),
       wait_ns_(plan.wait_ms * kNsPerMs),
-      revision_(plan.from_revision - 1) {}
-
-std::unique_ptr<WatchStream> WatchStream::open(std::shared_ptr<Engine> engine, const kvs_call& call,
-                                               const WatchPlan& plan) {
-  std::unique_ptr<WatchStream> stream(new WatchStream(std::move(engine), plan));
-  kvs_watch_options options{};
-  options.struct_size = sizeof options;
-  options.flags = KVS_WATCH_PROGRESS | (plan.with_prev ? uint32_t{KVS_WATCH_PREV} : 0u);
-  if (plan.with_origin) options.flags |= KVS_WATCH_ORIGIN;
-  options.range = plan.range;
-  options.from_revision = plan.from_revision;
-  options.credit = 1;
-  kvs_error err = sdk::make_error();
-  const kvs_engine* table = stream->engine_->table();
-  const kvs_status status = table->watch_open(table->ctx, &call, &options, &on_batch, stream.get(),
-                                              &stream->handle_, &err);
-  if (status != KVS_OK) {
-    stream->handle_ = nullptr;
-    throw error_from_status(status, err.message);
-  }
-  return stream;
+      local_revision_(plan.local_revision),
+      future_revision_(std::max(plan.from_revision - 1, local_revision_)),
+      revision_(plan.from_revision - 1),
+      watch_(reader->scheduler().context().engine, std::bind_front(&WatchStream::on_batch, this)) {
+  uint32_t flags = KVS_WATCH_PROGRESS | (plan.with_prev ? uint32_t{KVS_WATCH_PREV} : 0u);
+  if (plan.with_origin) flags |= KVS_WATCH_ORIGIN;
+  watch_.open(call, plan.range, plan.from_revision, flags, /*credit=*/1);
 }
 
-WatchStream::~WatchStream() {
-  if (handle_ != nullptr && !engine_->is_shut_down()) engine_->table()->watch_close(handle_);
-}
-
-void WatchStream::on_batch(void* user, kvs_status status, const kvs_event* e, uint32_t n,
-                           uint64_t revision) noexcept {
-  auto* self = static_cast<WatchStream*>(user);
-  std::lock_guard lock(self->mutex_);
+void WatchStream::on_batch(kvs_status status, std::span<const kvs_event> events,
+                           uint64_t revision) {
+  std::lock_guard lock(mutex_);
   try {
-    if (self->ended_) return;
+    if (ended_) return;
     if (status != KVS_OK) {
-      self->end(status, revision);
-    } else if (self->format_ == WatchFormat::kDocument) {
-      self->add_to_document(e, n, revision);
+      end(status, revision);
+    } else if (format_ == WatchFormat::kDocument) {
+      add_to_document(events, revision);
     } else {
-      self->add(e, n, revision);
+      add(events, revision);
     }
     // Progress without events is reported with the next heartbeat.
-    if (self->wake_ && (n != 0 || status != KVS_OK)) self->wake_();
+    if (!events.empty() || status != KVS_OK) reader_->wake();
   } catch (...) {
     // Out of memory. text_ may be truncated, so discard it.
-    self->text_.clear();
-    self->ended_ = true;
+    text_.clear();
+    ended_ = true;
   }
 }
 
-void WatchStream::add(const kvs_event* e, uint32_t n, uint64_t revision) {
-  for (uint32_t i = 0; i < n; ++i) append_change(format_, e[i], &text_);
+void WatchStream::add(std::span<const kvs_event> events, uint64_t revision) {
+  for (const kvs_event& event : events) append_change(format_, event, &text_);
   revision_ = revision;
-  if (n == 0) return;
+  if (events.empty()) return;
   credit_owed_ = true;
   allow_next();
 }
@@ -95,22 +77,22 @@ void WatchStream::add(const kvs_event* e, uint32_t n, uint64_t revision) {
 void WatchStream::allow_next() {
   if (!credit_owed_ || text_.size() + in_flight_bytes_ >= kBufferMax) return;
   credit_owed_ = false;
-  engine_->table()->watch_credit(handle_, 1);
+  watch_.add_credit(1);
 }
 
 // A long poll returns one batch, plus the remainder of that batch's last revision.
-void WatchStream::add_to_document(const kvs_event* e, uint32_t n, uint64_t revision) {
+void WatchStream::add_to_document(std::span<const kvs_event> events, uint64_t revision) {
   if (complete_) return;
-  for (uint32_t i = 0; i < n; ++i) {
+  for (const kvs_event& event : events) {
     if (!text_.empty()) text_.push_back(',');
-    append_change(format_, e[i], &text_);
-    if ((e[i].flags & KVS_EVENT_MORE) == 0) whole_bytes_ = text_.size();
+    append_change(format_, event, &text_);
+    if ((event.flags & KVS_EVENT_MORE) == 0) whole_bytes_ = text_.size();
   }
   revision_ = revision;
-  if (n == 0) return;
+  if (events.empty()) return;
   const bool whole = whole_bytes_ == text_.size();
   complete_ = whole || text_.size() > kDocumentMax;
-  if (!complete_) return engine_->table()->watch_credit(handle_, 1);
+  if (!complete_) return watch_.add_credit(1);
   if (!whole && whole_bytes_ == 0) {
     error_ = ApiError(413, "too_large",
                       "the changes of revision " + std::to_string(revision + 1) +
@@ -132,11 +114,6 @@ void WatchStream::end(kvs_status status, uint64_t revision) {
   }
   // After a compaction the client cannot resume. It must read the current state first.
   append_watch_end(format_, error, status == KVS_E_COMPACTED ? 0 : revision + 1, &text_);
-}
-
-void WatchStream::start(std::function<void()> wake) {
-  std::lock_guard lock(mutex_);
-  wake_ = std::move(wake);
 }
 
 StreamPiece WatchStream::take(uint64_t now_ns) {
@@ -179,7 +156,8 @@ StreamPiece WatchStream::take_document(uint64_t now_ns) {
 
 Response WatchStream::document() const {
   Response response;
-  response.revision = revision_;
+  // Clients trust the header, so it must not repeat a start that they have put in the future.
+  response.revision = revision_ == future_revision_ ? local_revision_ : revision_;
   response.body.reserve(text_.size() + 64);
   response.body.append("{\"events\":[").append(text_).append("],\"revision\":");
   append_number(revision_, &response.body);

@@ -8,9 +8,10 @@
 
 namespace kvstore::http {
 
-StatsSampler::StatsSampler(const Engine& engine)
+StatsSampler::StatsSampler(sdk::Engine engine, sdk::Host host)
     : engine_(engine),
-      history_(Scrape(engine.own_metrics()), now_ms()),
+      host_(host),
+      history_(Scrape(engine.metrics(nullptr)), now_ms()),
       thread_([this] { run(); }) {
   ::pthread_setname_np(thread_.native_handle(), "http-stats");
 }
@@ -25,7 +26,7 @@ StatsSampler::~StatsSampler() {
 }
 
 uint64_t StatsSampler::now_ms() const {
-  return engine_.host().now_ns() / kNsPerMs;
+  return host_.now_ns() / kNsPerMs;
 }
 
 void StatsSampler::run() {
@@ -33,7 +34,7 @@ void StatsSampler::run() {
   while (!stop_requested_.wait_for(lock, std::chrono::milliseconds(history_.wait_ms(now_ms())),
                                    [this] { return stopping_; })) {
     try {
-      history_.add(Scrape(engine_.own_metrics()), now_ms());
+      history_.add(Scrape(engine_.metrics(nullptr)), now_ms());
     } catch (const std::exception&) {
       // The host is out of memory. This step has no sample.
     }

@@ -7,17 +7,18 @@
 #include <string>
 #include <thread>
 
-#include "engine.hpp"
+#include <kvstore/sdk/engine.hpp>
+#include <kvstore/sdk/host.hpp>
+
 #include "stats/history.hpp"
 
 namespace kvstore::http {
 
-// Lifecycle: the constructor starts the thread, and the destructor joins it. Destroy the sampler
-// before Engine::shut().
+// Lifecycle: the constructor starts the thread, and the destructor joins it.
 // Concurrency: [any-thread].
 class StatsSampler {
  public:
-  explicit StatsSampler(const Engine& engine);
+  StatsSampler(sdk::Engine engine, sdk::Host host);
   ~StatsSampler();
 
   // See StatsHistory::document(). It takes milliseconds, so do not call it on an event loop.
@@ -27,7 +28,8 @@ class StatsSampler {
   uint64_t now_ms() const;
   void run();
 
-  const Engine& engine_;
+  const sdk::Engine engine_;
+  const sdk::Host host_;
   mutable std::mutex mutex_;  // guards history_ and stopping_
   std::condition_variable stop_requested_;
   StatsHistory history_;

@@ -1,6 +1,5 @@
 #include "text/key_range.hpp"
 
-#include <kvstore/sdk/slice.hpp>
 #include <kvstore/sdk/text/base64.hpp>
 
 namespace kvstore::http {
@@ -32,55 +31,6 @@ std::string cursor_head(const KeyRange& range) {
 }
 
 }  // namespace
-
-KeyRange KeyRange::of_prefix(std::string_view prefix) {
-  KeyRange range;
-  range.lower = prefix;
-  std::string upper(prefix);
-  while (!upper.empty() && upper.back() == '\xff') upper.pop_back();
-  if (!upper.empty()) {
-    upper.back() = static_cast<char>(upper.back() + 1);
-    range.upper = std::move(upper);
-  }
-  return range;
-}
-
-void KeyRange::continue_after(std::string_view last) {
-  if (reverse) {
-    upper = last;
-  } else {
-    lower = last;
-    lower.push_back('\0');
-  }
-}
-
-bool KeyRange::continue_after_prefix(std::string_view prefix) {
-  const KeyRange skipped = of_prefix(prefix);
-  if (!reverse && !skipped.upper) return false;
-  continue_from(reverse ? skipped.lower : *skipped.upper);
-  return !upper || lower < *upper;
-}
-
-void KeyRange::continue_from(std::string_view cursor) {
-  if (reverse) {
-    upper = cursor;
-  } else {
-    lower = cursor;
-  }
-}
-
-kvs_range KeyRange::to_abi() const {
-  kvs_range range{};
-  range.key = sdk::slice(lower);
-  range.kind = KVS_RANGE_FROM;
-  if (upper) {
-    range.end = sdk::slice(*upper);
-    range.kind = KVS_RANGE_UNTIL;
-  } else if (lower.empty()) {
-    range.kind = KVS_RANGE_ALL;
-  }
-  return range;
-}
 
 std::string encode_cursor(const KeyRange& range, std::string_view last_key) {
   return sdk::base64url_encode(cursor_head(range).append(last_key));

@@ -233,6 +233,7 @@ TEST_CASE("the table has every code of the source, and no other") {
   for (const auto& [code, row] : table) documented.insert(code);
   Codes used = codes_of_source("plugins/api-http");
   used.merge(codes_of_source("plugins/net"));
+  used.merge(codes_of_source("plugins/api"));
   CHECK(used.size() >= 30);
   used.merge(codes_of_verbs());
   used.erase("txn_too_large");  // reported as "invalid"

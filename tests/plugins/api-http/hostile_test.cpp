@@ -207,6 +207,16 @@ TEST_CASE("a server full of idle clients closes the longest idle one for a new o
   for (auto& client : more) CHECK(client->request("GET", "/livez").status == 200);
 }
 
+TEST_CASE("a client with half a header that is closed for a new one is not told of a shutdown") {
+  ApiFixture f(R"({"max_connections": 8, "event_loops": 1})");
+  Clients slow = connect(f, 8, "GET /livez HTTP/1.1\r\n");
+  CHECK(f.fetch("GET", "/livez").status == 200);
+  for (auto& client : slow) {
+    client->shut_sending();
+    CHECK(client->receive_rest().empty());
+  }
+}
+
 TEST_CASE("a client whose request has come is served, not closed for a new one") {
   ApiFixture f(R"({"max_connections": 16})");
   for (int round = 0; round < 8; ++round) {

@@ -297,6 +297,24 @@ TEST_CASE("a long poll answers once, and its connection continues") {
   CHECK(client.request("GET", "/livez").status == 200);
 }
 
+TEST_CASE("a long poll from a future revision does not report it as the current one") {
+  ApiFixture api;
+  const Answer answer = api.fetch("GET", "/api/v1/watch?wait=1ms&from_revision=1000000");
+  CHECK(nlohmann::json::parse(answer.body)["revision"] == 999999);
+  CHECK(answer.header("x-kvstore-revision") != "999999");
+  CHECK(api.fetch("GET", "/livez").header("x-kvstore-revision") != "999999");
+}
+
+TEST_CASE("a long poll ends when its client leaves, also behind unread requests") {
+  ApiFixture api;
+  HttpClient client(api.port);
+  client.send(request_text("GET", "/api/v1/watch?wait=10m", {}, {}) +
+              request_text("PUT", "/api/v1/kv/k?raw", std::string(40'000, 'v'), {}));
+  api.eventually([&] { return api.engine.watches.open() == 1; });
+  client.close();
+  api.eventually([&] { return api.engine.watches.open() == 0; });
+}
+
 TEST_CASE("a long poll whose revision is too large says so") {
   ApiFixture api;
   HttpClient client(api.port);

@@ -36,13 +36,6 @@ TEST_CASE("a closed queue rejects pushes and can still be drained") {
   CHECK(out.empty());
 }
 
-TEST_CASE("drain_for times out on an empty, open queue") {
-  BoundedQueue<int> queue(10, 100);
-  std::vector<int> out{5};
-  CHECK(queue.drain_for(&out, std::chrono::milliseconds(1)));
-  CHECK(out.empty());
-}
-
 TEST_CASE("four producers, one consumer: everything arrives, each producer's items in order") {
   constexpr int kEach = 20'000;
   BoundedQueue<std::pair<int, int>> queue(1000, SIZE_MAX);

@@ -3,7 +3,7 @@ find_package(Poco REQUIRED COMPONENTS Foundation Net)
 kvs_test(http_test LABEL unit
   SOURCES base64_test.cpp text_test.cpp put_body_test.cpp key_range_test.cpp error_test.cpp
     openapi_test.cpp params_test.cpp router_test.cpp
-    call_exchange_test.cpp concurrency_limit_test.cpp txn_document_test.cpp batch_plan_test.cpp
+    concurrency_limit_test.cpp txn_document_test.cpp batch_plan_test.cpp
     flat_lists_test.cpp stats_test.cpp tickets_test.cpp
   LINK api_http)
 

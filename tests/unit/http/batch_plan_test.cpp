@@ -1,12 +1,14 @@
 // Goal: a batch uses few transactions, and the order of its operations on one key is kept.
 // Method: small batches and the waves that they become; random batches against the rules.
-#include "handlers/batch_plan.hpp"
+#include "api/batch_plan.hpp"
 
 #include <map>
 #include <random>
 #include <set>
 
 #include <doctest/doctest.h>
+
+#include "handlers/txn_document.hpp"
 
 namespace kvstore::http::batch_plan_test {
 namespace {
@@ -28,7 +30,14 @@ BatchOp get(const std::string& key) {
   return op_of("get", key);
 }
 
+using api::BatchBounds;
+using api::BatchUnit;
+using api::BatchWave;
 using Units = std::vector<BatchUnit>;
+
+std::vector<BatchWave> plan_batch(const std::vector<BatchOp>& ops, const BatchBounds& bounds) {
+  return api::plan_batch(to_abi(ops), bounds);
+}
 
 }  // namespace
 
@@ -65,6 +74,13 @@ TEST_CASE("a transaction is full by operations or by bytes") {
   CHECK(
       plan_batch({put("a", 50), put("b", 60), put("c", 1), put("d", 1000), put("e", 1)}, bounds)[0]
           .writes == Units{{0}, {1, 2}, {3}, {4}});
+}
+
+TEST_CASE("separate transactions: even a get has its own, and they start in order") {
+  const auto waves = plan_batch({put("a"), get("a"), put("b"), get("c")}, {.is_separate = true});
+  REQUIRE(waves.size() == 2);
+  CHECK(waves[0].writes == Units{{0}});
+  CHECK(waves[1].writes == Units{{1}, {2}, {3}});
 }
 
 TEST_CASE("operations on one key come one after the other, a read in the wave of its write") {

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "api_error.hpp"
-#include "exchange.hpp"
+#include "message.hpp"
 
 namespace kvstore::http::error_test {
 using nlohmann::json;
@@ -36,7 +36,7 @@ TEST_CASE("a message of any bytes gives valid JSON") {
   result.status = KVS_E_CONFLICT;
   const std::string code = "{\"code\":\"x\\u0000\xff\"}";
   result.json = sdk::slice(code);
-  CHECK(body_of(error_from_result(result))["error"]["code"] == "conflict");
+  CHECK(body_of(api::error_of(EngineError(result)))["error"]["code"] == "conflict");
 }
 
 TEST_CASE("an empty message is the status' name") {
@@ -63,11 +63,11 @@ TEST_CASE("not committed and unknown differ in status and in what a client may d
        {KVS_E_BUSY, KVS_E_TIMEOUT, KVS_E_UNREACHABLE, KVS_E_CANCELLED, KVS_E_CLOSED}) {
     kvs_result result{};
     result.status = status;
-    ApiError error = error_from_result(result);
+    ApiError error = api::error_of(EngineError(result));
     CHECK(error.retryable);
     CHECK(error.retry_after_s == 1);
     result.committed = KVS_COMMITTED_UNKNOWN;
-    error = error_from_result(result);
+    error = api::error_of(EngineError(result));
     CHECK(error.http_status == 504);
     CHECK(!error.retryable);
     CHECK(error.retry_after_s == 0);

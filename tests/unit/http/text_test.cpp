@@ -9,11 +9,11 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "api/request_digest.hpp"
 #include "text/etag.hpp"
 #include "text/idempotency_key.hpp"
 #include "text/json_text.hpp"
 #include "text/percent.hpp"
-#include "text/request_digest.hpp"
 #include "text/scalar.hpp"
 
 namespace kvstore::http::text_test {
@@ -145,24 +145,25 @@ TEST_CASE("idempotency keys, in quotes and without") {
 }
 
 TEST_CASE("digests distinguish requests, and chunk ids distinguish positions") {
-  const RequestDigest one = DigestBuilder().add("a").add("bc").add(1).sum();
-  CHECK(one == DigestBuilder().add("a").add("bc").add(1).sum());
-  for (const RequestDigest& other :
-       {DigestBuilder().add("ab").add("c").add(1).sum(), DigestBuilder().add("a").add("bc").sum(),
-        DigestBuilder().add("a").add("bc").add(2).sum(),
-        DigestBuilder().add("bc").add("a").add(1).sum(), DigestBuilder().sum()}) {
+  const api::RequestDigest one = api::DigestBuilder().add("a").add("bc").add(1).sum();
+  CHECK(one == api::DigestBuilder().add("a").add("bc").add(1).sum());
+  for (const api::RequestDigest& other :
+       {api::DigestBuilder().add("ab").add("c").add(1).sum(),
+        api::DigestBuilder().add("a").add("bc").sum(),
+        api::DigestBuilder().add("a").add("bc").add(2).sum(),
+        api::DigestBuilder().add("bc").add("a").add(1).sum(), api::DigestBuilder().sum()}) {
     CHECK_FALSE(other == one);
   }
-  const RequestDigest two = DigestBuilder().add("x").sum();
+  const api::RequestDigest two = api::DigestBuilder().add("x").sum();
   std::set<std::string> ids;
   size_t count = 0;
   for (const char* key : {"k", "kk", "k1"}) {
-    for (const RequestDigest& digest : {one, two}) {
+    for (const api::RequestDigest& digest : {one, two}) {
       for (const char kind : {'u', 'd'}) {
         for (const uint64_t number : {0, 1, 11}) {
           for (const uint64_t part : {0, 1, 11}) {
-            const std::string id = piece_id(key, digest, kind, number, part);
-            CHECK(id == piece_id(key, digest, kind, number, part));
+            const std::string id = api::piece_id(key, digest, kind, number, part);
+            CHECK(id == api::piece_id(key, digest, kind, number, part));
             CHECK(!parse_idempotency_key(id));
             ids.insert(id);
             ++count;
@@ -172,9 +173,9 @@ TEST_CASE("digests distinguish requests, and chunk ids distinguish positions") {
     }
   }
   CHECK(ids.size() == count);
-  CHECK(piece_id(std::string(128, 'k'), one, 'u', UINT64_MAX, UINT64_MAX).size() <= 64);
+  CHECK(api::piece_id(std::string(128, 'k'), one, 'u', UINT64_MAX, UINT64_MAX).size() <= 64);
   // Digests must be the same in every version.
-  const RequestDigest fixed = DigestBuilder().add("a").add(7).sum();
+  const api::RequestDigest fixed = api::DigestBuilder().add("a").add(7).sum();
   CHECK(fixed.low == 0x1388c69e4d7eafba);
   CHECK(fixed.high == 0x8ddc422d2e4d0196);
 }

@@ -5,9 +5,10 @@
 #include <algorithm>
 
 #include <doctest/doctest.h>
-#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "net/event_loop.hpp"
 
 namespace kvstore::net::buffered_socket_test {
 TEST_CASE("sent data is released even if some data is always unsent") {
@@ -30,7 +31,7 @@ TEST_CASE("sent data is released even if some data is always unsent") {
       if (static_cast<uint8_t>(received[i]) != expected++) FAIL("byte ", total + i);
     }
     total += n;
-    socket.take_events(EPOLLOUT);
+    socket.take_events(kWritable);
   }
   CHECK(largest < 4 * kAhead);
   socket.close();

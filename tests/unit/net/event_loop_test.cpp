@@ -9,7 +9,6 @@
 #include <kvstore/sdk/guard.hpp>
 
 #include <doctest/doctest.h>
-#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -42,6 +41,7 @@ class Probe final : public Channel {
   using Channel::leave;
   using Channel::loop;
   using Channel::set_due;
+  using Channel::wait_for;
 
   Socket socket;
   bool stays = false;
@@ -83,16 +83,16 @@ TEST_CASE("bytes flow both ways, and a peer's close is reported") {
   Pair pair;
   Counter ended;
   EventLoop loop(host(), "test");
-  std::make_shared<Probe>(&loop, pair.fds[0], [&](Probe& probe, uint32_t) {
+  loop.add(std::make_shared<Probe>(&loop, pair.fds[0], [&](Probe& probe, uint32_t) {
     size_t got = 0, sent = 0;
     Socket::Io io = Socket::Io::kOk;
     while ((io = probe.socket.receive(probe.loop().scratch(), &got)) == Socket::Io::kOk) {
       CHECK(probe.socket.send({probe.loop().scratch().data(), got}, &sent) == Socket::Io::kOk);
     }
-    if (io != Socket::Io::kEnd) return;
+    if (io != Socket::Io::kEnd) return probe.wait_for(kReadable);
     probe.leave();
     ended.add();
-  })->wake();
+  }));
   loop.start();
   for (int i = 0; i < 100; ++i) {
     char echo[8] = {};
@@ -114,7 +114,7 @@ TEST_CASE("no wake is lost while the loop falls asleep") {
     const uint64_t now = asked.load();
     answered.add(now - std::exchange(seen, now));
   });
-  probe->wake();
+  loop.add(probe);
   loop.start();
   for (uint64_t i = 1; i <= 20'000; ++i) {
     asked.store(i);
@@ -131,7 +131,7 @@ TEST_CASE("a due time moves, earlier and later") {
   uint64_t began_ns = 0;
   std::atomic<uint64_t> took_ns{0};
   EventLoop loop(host(), "test");
-  std::make_shared<Probe>(&loop, pair.fds[0], [&](Probe& probe, uint32_t events) {
+  loop.add(std::make_shared<Probe>(&loop, pair.fds[0], [&](Probe& probe, uint32_t events) {
     const uint64_t now_ns = probe.loop().now_ns();
     if (turns++ == 0) {
       began_ns = now_ns;
@@ -142,7 +142,7 @@ TEST_CASE("a due time moves, earlier and later") {
       took_ns.store(now_ns - began_ns);
       fired.add();
     }
-  })->wake();
+  }));
   loop.start();
   REQUIRE(fired.reaches(1));
   CHECK(took_ns.load() >= 50'000'000);
@@ -157,8 +157,8 @@ TEST_CASE("a loop waits for its channels until the timeout, then aborts them") {
   };
   const auto polite = make(leaves.fds[0]), stubborn = make(stays.fds[0]);
   stubborn->stays = true;
-  polite->wake();
-  stubborn->wake();
+  loop.add(polite);
+  loop.add(stubborn);
   loop.start();
   loop.begin_stop(std::chrono::milliseconds(20));
   loop.join();
@@ -181,7 +181,7 @@ TEST_CASE("a listener accepts, and says why it cannot listen") {
         [] {});
   };
   const auto listener = listen(0);
-  listener->wake();
+  loop.add(listener);
   loop.start();
   const Poco::Net::SocketAddress address(listener->bound_address());
   for (int i = 0; i < 100; ++i) {

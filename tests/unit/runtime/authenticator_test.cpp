@@ -61,8 +61,10 @@ struct Users {
   uint32_t flags = KVS_CALL_SECURE;
   std::string principal, address = "10.0.0.1:1";
   int hashes = 0;
-  Authenticator authenticator{
-      {[this] { return now_ms; }, [this] { return now_ms; }, [] { return "cluster"; }, 1'600}, 1};
+  PasswordAttempts attempts;
+  Authenticator authenticator{{[this] { return now_ms; }, [this] { return now_ms; },
+                               [] { return "cluster"; }, 1'600, &attempts},
+                              1};
 };
 
 PasswordAttempt guess(int number, std::string user = "alice", const std::string& network = "net") {

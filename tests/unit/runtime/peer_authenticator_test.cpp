@@ -1,6 +1,6 @@
 // Goal: a peer is accepted only under the name in its certificate and under its own id.
 // Method: passes handshakes with each kind of principal, and reads the counters from a fake host.
-#include "runtime/peer_authenticator.hpp"
+#include "runtime/peers/peer_authenticator.hpp"
 
 #include <cstddef>
 

@@ -1,6 +1,6 @@
 // Goal: the current members have peer metrics, however often members are replaced.
 // Method: a fake host records the values of each series.
-#include "runtime/peer_metrics.hpp"
+#include "runtime/peers/peer_metrics.hpp"
 
 #include <cmath>
 

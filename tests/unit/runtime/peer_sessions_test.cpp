@@ -1,6 +1,6 @@
 // Goal: a late event of an ended session or of a forgotten peer changes nothing.
 // Method: sessions in and out of order.
-#include "runtime/peer_sessions.hpp"
+#include "runtime/peers/peer_sessions.hpp"
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Goal: a node that replays many checkpoints still hashes the newest one.
 // Method: adds views while the hasher's thread is blocked in the report of the first.
-#include "runtime/state_hasher.hpp"
+#include "runtime/replica/state_hasher.hpp"
 
 #include <semaphore>
 

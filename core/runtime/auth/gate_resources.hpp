@@ -1,0 +1,38 @@
+// What all gates of a process share, so that a client gains nothing by asking several.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+#include "node/ports.hpp"
+#include "runtime/auth/login_thread.hpp"
+#include "runtime/auth/password_attempts.hpp"
+#include "runtime/auth/shared_budget.hpp"
+
+namespace kvstore::node::runtime {
+
+// Stop `login` before the gates.  [any-thread]
+struct GateResources {
+  // Limits on waiting requests.  They apply separately to requests without a usable credential,
+  // with an unverified password, and with any other credential.  A request takes one unit, and one
+  // more for each kUnitBytes that it holds.
+  static constexpr uint64_t kUnitsMax = 4'096;
+  static constexpr uint64_t kSourceUnitsMax = 512;  // per user, or per network without one
+  static constexpr uint64_t kUnitBytes = 64 << 10;
+  static constexpr uint64_t kBlockedThreadsMax = 8;  // in Gate::await()
+  static constexpr uint64_t kSourceBlockedThreadsMax = 4;
+
+  using Budgets = std::array<SharedBudget, 3>;
+  static Budgets budgets(uint64_t all, uint64_t source) {
+    return {{{all, source}, {all, source}, {all, source}}};
+  }
+
+  explicit GateResources(Clock* clock) : login([clock] { return clock->now_ms(); }) {}
+
+  Budgets waiting = budgets(kUnitsMax, kSourceUnitsMax);
+  Budgets blocked = budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax);
+  PasswordAttempts attempts;
+  LoginThread login;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,424 @@
+#include "runtime/data_dir/restore_file.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <list>
+#include <sstream>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "kv/auth/records.hpp"
+#include "kv/records/system_records.hpp"
+#include "migration/format1.hpp"
+#include "runtime/auth/tokens.hpp"
+#include "runtime/data_dir/durable_file.hpp"
+#include "runtime/data_dir/restore_pairs.hpp"
+#include "runtime/replica/state_migration.hpp"
+#include "seal/sealed_file.hpp"
+#include "wire/replay_file.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr size_t kPieceBytes = 256 << 10;
+constexpr const char* kVotersName = "restore.voters";
+constexpr std::chrono::seconds kReplayReportInterval{2};
+constexpr const char* kRestoreAgain = "empty the data directory and run the restore command again";
+
+// Adds the file name and the remedy to an error.
+Status with_path(const std::string& path, const Status& why) {
+  if (why.code() != Code::kCorrupt && why.code() != Code::kUnsupported) return why;
+  // Not kCorrupt, because this node's own data is intact.
+  return invalid(fmt::format("{} cannot be restored: {}; {}", path, why.message(), kRestoreAgain));
+}
+
+// Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
+Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::FileReader::Sink sink,
+                      FunctionRef<bool()> is_done) {
+  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (file.fd < 0) return io_error("cannot read", path);
+  seal::FileReader decrypter(key, "encryption.restore_key");
+  bool is_sinks_error = false;
+  const auto feed = [&](Bytes plaintext) {
+    Status fed = sink(plaintext);
+    is_sinks_error = !fed.ok();
+    return fed;
+  };
+  std::string piece(kPieceBytes, '\0');
+  while (!is_done()) {
+    const ssize_t n = ::read(file.fd, piece.data(), piece.size());
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return io_error("cannot read", path);
+    const Bytes got = Bytes(piece).substr(0, static_cast<size_t>(n));
+    const Status taken = n == 0 ? decrypter.finish(feed) : decrypter.feed(got, feed);
+    if (taken.code() == Code::kInvalid && !is_sinks_error) {
+      return invalid(path + ": " + taken.message());
+    }
+    if (!taken.ok() || n == 0) return with_path(path, taken);
+  }
+  return Status();
+}
+
+// Feeds the whole file to the reader, or only the header if `whole` is false.
+Status read_file(const RestoreFile& file, bool whole, wire::SnapshotFileReader* reader) {
+  const auto has_enough = [&] { return !whole && reader->header() != nullptr; };
+  const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
+  const Status read = read_plaintext(file.path, file.key, feed, has_enough);
+  return read.ok() && !has_enough() ? with_path(file.path, reader->finish()) : read;
+}
+
+// Returns the names of all files of a restore.
+Result<std::vector<std::string>> restore_file_names(const std::string& data_dir) {
+  std::vector<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(data_dir, error), end; !error && it != end;
+       it.increment(error)) {
+    std::string name = it->path().filename().string();
+    if (wire::is_restore_file(name) || name == kVotersName) names.push_back(std::move(name));
+  }
+  if (error) return Status(Code::kIo, fmt::format("cannot read {}: {}", data_dir, error.message()));
+  return names;
+}
+
+bool is_present(const std::string& data_dir, const char* name) {
+  return ::access((data_dir + "/" + name).c_str(), F_OK) == 0 || errno != ENOENT;
+}
+
+// Handles a directory without a snapshot file. Other files are left from step 0 or step 6.
+Status check_leftovers(const std::string& data_dir, bool first_start) {
+  const Result<std::vector<std::string>> names = restore_file_names(data_dir);
+  if (!names || names->empty()) return names.status();
+  if (!first_start) return remove_restore_file(data_dir);
+  return invalid(
+      fmt::format("{}/{} is left from a restore command that did not finish: run the "
+                  "command again, or empty the directory",
+                  data_dir, names->front()));
+}
+
+// Sets the revision and the changes that restore.json names for this file.
+Status read_plan(const std::string& data_dir, RestoreFile* file) {
+  const std::string path = data_dir + "/" + wire::kRestorePlanName;
+  const uint64_t saved = file->header.revision;
+  file->revision = saved + wire::kRevisionGap;
+  const bool has_changes = is_present(data_dir, wire::kRestoreChangesName);
+  if (!has_changes && !is_present(data_dir, wire::kRestorePlanName)) return Status();
+  std::ifstream in(path);
+  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  if (plan.contains("format") && plan["format"].is_number_unsigned() &&
+      plan["format"] > wire::kRestorePlanFormat)
+    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanFormat);
+  bool valid = plan.is_object() && plan.contains("changes") == has_changes;
+  const auto number = [&](const char* name) -> uint64_t {
+    const nlohmann::json::json_pointer pointer(name);
+    valid = valid && plan.contains(pointer) && plan[pointer].is_number_unsigned();
+    return valid ? plan[pointer].get<uint64_t>() : 0;
+  };
+  const uint64_t fingerprint = number("/file");
+  file->revision = number("/revision");
+  file->drops_users = valid && plan.contains("drop_users");
+  if (has_changes) {
+    file->changes = {data_dir + "/" + wire::kRestoreChangesName,
+                     static_cast<uint32_t>(number("/changes/checksum")), number("/changes/last")};
+  }
+  if (valid && fingerprint == file->fingerprint && file->revision >= saved &&
+      file->revision <= std::max(saved, kv::kBumpRevisionMax))
+    return Status();
+  return invalid(fmt::format("{} does not belong to {}: {}", path, file->path, kRestoreAgain));
+}
+
+Status read_voters(const std::string& data_dir, RestoreFile* file) {
+  const std::string path = data_dir + "/" + kVotersName;
+  std::stringstream text;
+  text << std::ifstream(path, std::ios::binary).rdbuf();
+  Result<raft::Configuration> voters = raft::Configuration::decode(text.str());
+  if (!voters) return with_path(path, voters.status());
+  file->voters = std::move(*voters);
+  return Status();
+}
+
+Result<kv::AppliedMark> applied_mark(plugin::StateStore* state) {
+  Result<std::unique_ptr<kv::View>> view = state->open_view();
+  if (!view) return view.status();
+  return (*view)->applied();
+}
+
+// Replays the changes, raises the revision and syncs the state.
+Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
+  using Clock = std::chrono::steady_clock;
+  const RestoreFile::Changes& changes = *file.changes;
+  Result<kv::Replayer> replayer = kv::Replayer::open(state);
+  if (!replayer) return with_path(file.path, replayer.status());
+  wire::ReplayFileReader reader(&*replayer);
+  Clock::time_point next_report;
+  const auto feed = [&](Bytes plaintext) {
+    if (Clock::now() >= next_report) {
+      next_report = Clock::now() + kReplayReportInterval;
+      KVS_LOG(kInfo, "restore", "replaying changes: at revision {} of {}", replayer->revision(),
+              changes.last_revision);
+    }
+    return reader.feed(plaintext);
+  };
+  if (Status s = read_plaintext(changes.path, file.key, feed, [] { return false; }); !s.ok())
+    return s;
+  const Status finished = reader.checksum() == changes.checksum ? replayer->finish(file.revision)
+                                                                : corrupt("wrong checksum");
+  return finished.ok() ? state->sync().status() : with_path(changes.path, finished);
+}
+
+// Returns the machine record with its revision raised, as BumpRevision would do.
+Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
+  Result<kv::MachineRecord> machine = kv::decode_machine(encoded);
+  if (!machine) return machine.status();
+  if (revision > machine->revision) {
+    machine->revision = revision;
+    machine->compact(revision, /*watchable=*/false);
+  }
+  return kv::encode_machine(*machine);
+}
+
+// Writes the pairs to the plugin. Draws a new session secret. Raises the revision, unless changes
+// must be replayed first.
+Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
+                   std::span<const wire::SnapshotPair> pairs) {
+  const uint64_t revision = file.changes ? file.header.revision : file.revision;
+  std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
+  std::erase_if(changed, [&](const wire::SnapshotPair& pair) {
+    return file.drops_users && pair.table == kv::kTableSystem &&
+           pair.key.starts_with(kv::auth::kPrefix);
+  });
+  std::list<std::string> values;
+  for (wire::SnapshotPair& pair : changed) {
+    const bool is_machine = pair.key == kv::kMachineKey;
+    if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
+      continue;
+    if (is_machine && migration::is_format1_machine(pair.value)) continue;  // after its conversion
+    const Result<std::string> value =
+        is_machine
+            ? bump_machine(pair.value, revision)
+            : kv::auth::with_session_secret(pair.value, secure_random(kv::auth::kSecretBytes));
+    if (!value) return value.status();
+    pair.value = values.emplace_back(*value);
+  }
+  return put_pairs(restore, changed);
+}
+
+Result<wire::SnapshotFileHeader> read_restore_header(const ServerOptions& options) {
+  RestoreFile file;
+  file.path = options.data_dir + "/" + wire::kRestoreFileName;
+  file.key = options.master_keys.restore_key;
+  wire::SnapshotFileReader reader;
+  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
+  return *reader.header();
+}
+
+bool is_first_member(const ServerOptions& options) {
+  return options.node.initial_members.front().name == options.name;
+}
+
+// Returns the moment that this node announces.  The first member announces none if the operator
+// restored it by hand or chose the moment, because they may want an old one.
+Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
+  if (!is_present(options.data_dir, wire::kRestorePlanName)) return wire::BackupMoment();
+  const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
+  std::ifstream in(path);
+  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  if (!plan.is_object()) return invalid(fmt::format("{} cannot be read: {}", path, kRestoreAgain));
+  if (is_first_member(options) && (!plan.contains("if_new") || plan.contains("chosen")))
+    return wire::BackupMoment();
+  const auto number = [&](const char* name) -> uint64_t {
+    const nlohmann::json::json_pointer pointer(name);
+    return plan.contains(pointer) && plan[pointer].is_number_unsigned()
+               ? plan[pointer].get<uint64_t>()
+               : 0;
+  };
+  // The plans of earlier releases have no moment.
+  const uint64_t revision = std::max(number("/moment/revision"), number("/changes/last"));
+  if (revision != 0) return wire::BackupMoment{revision, number("/moment/time_ms")};
+  const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
+  if (header) return wire::BackupMoment{header->revision, header->created_ms};
+  KVS_LOG(kWarn, "restore", "this node's backup cannot be compared with those of the others: {}",
+          header.status().message());
+  return wire::BackupMoment();
+}
+
+Status holds_data(const std::string& what) {
+  return {Code::kInvalid,
+          fmt::format("the {} already contains data that is not from an earlier attempt to restore "
+                      "this file: restore into an empty data directory",
+                      what)};
+}
+
+}  // namespace
+
+bool awaits_restore_voters(const std::string& data_dir) {
+  return is_present(data_dir, wire::kRestoreFileName) && !is_present(data_dir, kVotersName);
+}
+
+Status save_restore_voters(const std::string& data_dir, const raft::Configuration& voters) {
+  return write_durable_file(data_dir, kVotersName, voters.encode());
+}
+
+Status defer_restore(ServerOptions* options) {
+  options->node.restore_cluster = [options](const raft::Configuration& voters) {
+    Status saved = save_restore_voters(options->data_dir, voters);
+    if (saved.ok()) options->on_restart_needed();
+    return saved;
+  };
+  const Result<wire::BackupMoment> moment = read_moment(*options);
+  if (!moment) return moment.status();
+  options->node.backup = *moment;
+  // The other members need a key only if they turn out to have the newest backup.
+  return is_first_member(*options) ? read_restore_header(*options).status() : Status();
+}
+
+Status check_may_join(const ServerOptions& options, const wire::ClusterId& cluster) {
+  std::ifstream in(options.data_dir + "/" + wire::kRestorePlanName);
+  if (nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false).contains("if_new"))
+    return Status();
+  if (!is_first_member(options)) {
+    const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
+    if (!header || header->cluster != cluster) return Status();
+  }
+  return invalid(
+      fmt::format("the backup in {0} was not restored, because other nodes still run cluster {1}: "
+                  "to restore it, stop them and empty their data directories; to join them "
+                  "instead, empty {0}",
+                  options.data_dir, cluster_id_text(cluster)));
+}
+
+Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
+                                                     const IdentityFile* known, bool bootstrap,
+                                                     seal::KeyPtr key) {
+  if (!is_present(data_dir, wire::kRestoreFileName)) {
+    if (Status s = check_leftovers(data_dir, known == nullptr); !s.ok()) return s;
+    return std::optional<RestoreFile>();
+  }
+  RestoreFile found;
+  found.key = std::move(key);
+  found.path = data_dir + "/" + wire::kRestoreFileName;
+  const bool has_voters = known != nullptr && is_present(data_dir, kVotersName);
+  const bool creates = has_voters ? !known->restored_file : known == nullptr && bootstrap;
+  wire::SnapshotFileReader reader;
+  const Status read = read_file(found, /*whole=*/creates, &reader);
+  if (!creates && known != nullptr) {
+    const bool used = read.ok() && known->restored_file == reader.fingerprint();
+    if (!used) {
+      return Status(Code::kInvalid,
+                    fmt::format("{} is waiting to be restored, but {} already belongs to a "
+                                "cluster: remove the file, or restore into an empty data directory",
+                                found.path, data_dir));
+    }
+    if (Status s = remove_restore_file(data_dir); !s.ok()) return s;
+    return std::optional<RestoreFile>();
+  }
+  if (!creates) {
+    return Status(Code::kInvalid,
+                  fmt::format("{} is waiting to be restored: start with --bootstrap or "
+                              "--initial-members to create a new cluster from it, or empty the "
+                              "directory",
+                              found.path));
+  }
+  if (!read.ok()) return read;
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
+  found.header = *reader.header();
+  found.fingerprint = reader.fingerprint();
+  if (Status s = read_plan(data_dir, &found); !s.ok()) return s;
+  if (Status s = has_voters ? read_voters(data_dir, &found) : Status(); !s.ok()) return s;
+  return std::optional<RestoreFile>(std::move(found));
+}
+
+Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
+                        plugin::StateStore* state) {
+  const raft::LogId last = file.header.last;
+  const auto is_foreign = [&](uint64_t term, uint64_t index) {
+    const bool is_reached = file.changes ? index >= last.index.value : index == last.index.value;
+    return index != 0 && !(term == last.term.value && is_reached);
+  };
+  const Result<kv::AppliedMark> mark = applied_mark(state);
+  if (!mark) return mark.status();
+  if (is_foreign(mark->term, mark->index)) return holds_data("state");
+  Result<kvs_log_state> found = log.state();
+  if (!found) return found.status();
+  const bool empty = found->last.index == found->base.index;
+  if (!empty || is_foreign(found->base.term, found->base.index)) return holds_data("log");
+  return Status();
+}
+
+Status restore_state(const RestoreFile& file, plugin::StateStore* state,
+                     const raft::Configuration& configuration) {
+  Result<plugin::Restore> restore = state->restore();
+  if (!restore) return restore.status();
+  bool has_machine = false;
+  wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
+    has_machine = has_machine || std::ranges::any_of(pairs, [](const wire::SnapshotPair& pair) {
+                    return pair.table == kv::kTableSystem && pair.key == kv::kMachineKey;
+                  });
+    return put_renewed(&*restore, file, pairs);
+  });
+  if (Status s = read_file(file, /*whole=*/true, &reader); !s.ok()) return s;
+  if (reader.fingerprint() != file.fingerprint) {
+    return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
+  }
+  if (!has_machine && file.header.revision == 0) {  // a store that was never written
+    const std::string machine = kv::encode_machine({});
+    const wire::SnapshotPair pair{kv::kTableSystem, kv::kMachineKey, machine};
+    if (Status s = put_renewed(&*restore, file, {&pair, 1}); !s.ok()) return s;
+  }
+  const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
+  if (Status s = restore->commit({at.term, at.index, configuration.encode()}); !s.ok()) return s;
+  const Status migrated = migrate_state(
+      state, [&](plugin::Restore* to, auto pairs) { return put_renewed(to, file, pairs); });
+  if (!migrated.ok()) return with_path(file.path, migrated);
+  KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} keys={}", file.path,
+          at.index, file.header.revision, reader.keys());
+  return file.changes ? replay_changes(file, state) : Status();
+}
+
+Status restore_log(plugin::StateStore* state, plugin::LogStore* log) {
+  const Result<kv::AppliedMark> mark = applied_mark(state);
+  if (!mark) return mark.status();
+  const kvs_log_id base{mark->term, mark->index};
+  if (Status s = log->reset(base); !s.ok()) return s;
+  const kvs_hard_state hard{base.term, 0, base.index};
+  return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, hard, 0, {});
+}
+
+Status restore_cluster(const std::string& data_dir, const RestoreFile& file, const MemberInfo& self,
+                       IdentityFile* identity, plugin::LogStore* log, plugin::StateStore* state) {
+  if (Status s = check_restorable(file, *log, state); !s.ok()) return s;
+  const raft::Configuration voters = file.voters.value_or(Membership::bootstrap(self));
+  if (Status s = restore_state(file, state, voters); !s.ok()) return s;
+  if (Status s = restore_log(state, log); !s.ok()) return s;
+  identity->cluster = make_cluster_id();
+  identity->restored_file = file.fingerprint;
+  if (Status s = write_identity(data_dir, *identity); !s.ok()) return s;
+  KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}: revision={} raised to {}",
+          cluster_id_text(identity->cluster), cluster_id_text(file.header.cluster),
+          file.changes ? file.changes->last_revision : file.header.revision, file.revision);
+  return remove_restore_file(data_dir);
+}
+
+Status remove_restore_file(const std::string& data_dir) {
+  if (Status s = remove_durable_file(data_dir, wire::kRestoreFileName); !s.ok()) return s;
+  const Result<std::vector<std::string>> names = restore_file_names(data_dir);
+  if (!names) return names.status();
+  for (const std::string& name : *names) {
+    if (Status s = remove_durable_file(data_dir, name); !s.ok()) return s;
+  }
+  return Status();
+}
+
+void discard_restore_file(const std::string& data_dir) {
+  const Status removed = remove_restore_file(data_dir);
+  KVS_LOG(kWarn, "restore", "the backup in {} is not used, because this node joined a cluster: {}",
+          data_dir, removed.ok() ? "removed it" : removed.message());
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,29 @@
+// Checks that a data directory fits the node that is starting. Each error names the remedy.
+#pragma once
+
+#include <string>
+
+#include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
+#include "runtime/data_dir/identity_file.hpp"
+#include "runtime/server.hpp"
+
+namespace kvstore::node::runtime {
+
+// Adds the role and the id of a plugin to its error.
+Status with_role(const char* role, const PluginUse& plugin, const Status& status);
+
+// INCOMPATIBLE if other storage plugins wrote the directory.
+Status check_engines(const ServerOptions& options, const IdentityFile& known);
+
+// INCOMPATIBLE if the directory's cluster has a higher feature level than this version supports.
+Status check_feature_level(const ServerOptions& options, const IdentityFile& known);
+
+// Returns the error for stores without node.json.
+Status lacks_identity(const std::string& data_dir);
+
+// For a directory without node.json. INVALID if a store contains data.
+Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,
+                            plugin::StateStore* state_store);
+
+}  // namespace kvstore::node::runtime

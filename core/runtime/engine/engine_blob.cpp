@@ -1,0 +1,182 @@
+// Snapshot downloads: kvs_engine.blob_*.
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "kv/read/reader.hpp"
+#include "node/outgoing_snapshot.hpp"
+#include "plugin/slice.hpp"
+#include "plugin/status.hpp"
+#include "runtime/engine/engine.hpp"
+#include "runtime/engine/engine_convert.hpp"
+
+// Streams a view as a snapshot file. The first read opens the view on the caller's thread, because
+// opening may block on the disk. The view includes everything applied before blob_open().
+struct kvs_blob {
+  kvstore::node::runtime::Engine* engine = nullptr;
+  std::optional<kvstore::node::runtime::CallCopy> pending;  // the first read waits for its verdict
+  kvstore::node::runtime::Verdict verdict;
+  kvstore::node::runtime::AuditRecord audit;  // finished before the first byte is delivered
+  bool has_slot = false;                      // it counts against snapshot.downloads_max
+  kvstore::sdk::FairShare::Claim claim;
+  std::unique_ptr<kvstore::kv::View> view;
+  std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
+  std::string piece;                                    // the part of the file being delivered
+  size_t delivered = 0;                                 // offset in `piece`
+  uint64_t used_ms = 0;                                 // when it was last opened or read
+  kvstore::Status ended;                                // if not OK, every later read returns it
+};
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr Access kSnapshotAccess{
+    .need = kv::auth::Need::kBackup, .action = "snapshot", .local_state = true};
+
+// Takes a slot for a download that the gate allows.
+Status admit_blob(kvs_blob* b, Verdict verdict) {
+  if (Status s = audit_verdict(b->audit, verdict); !s.ok()) return s;
+  b->verdict = std::move(verdict);
+  b->has_slot = b->engine->blobs().try_acquire(0, b->verdict.limited_user, &b->claim);
+  if (b->has_slot) return Status();
+  return {Code::kBusy, "too many snapshots are being downloaded (snapshot.downloads_max)"};
+}
+
+// Ends the download and releases its view.
+void end(kvs_blob* b, Status why) {
+  b->ended = std::move(why);
+  b->frames.reset();
+  b->view.reset();
+  std::string().swap(b->piece);
+  b->delivered = 0;
+}
+
+// The holder of the session secret could log in to the running cluster as any user.
+Status omit_session_secret(kv::View* view, wire::SnapshotFrames* frames) {
+  Result<std::string> value = std::string();
+  const Status found = view->get(kv::kTableSystem, kv::auth::kSettingsKey, [&](Bytes stored) {
+    value = kv::auth::with_session_secret(stored, "");
+  });
+  if (!found.ok()) return found.code() == Code::kNotFound ? Status() : found;
+  if (value) frames->replace_record(kv::auth::kSettingsKey, *value);
+  return value.status();
+}
+
+Status begin(kvs_blob* b) {
+  Gate& gate = b->engine->gate();
+  if (const std::optional<CallCopy> call = std::exchange(b->pending, std::nullopt)) {
+    if (Status s = admit_blob(b, gate.await(call->get(), kSnapshotAccess)); !s.ok()) return s;
+  }
+  const Engine::Parts& parts = b->engine->parts();
+  const std::shared_ptr<const NodeView> node = b->engine->view();
+  if (!node) return {Code::kUnreachable, "this node has not started yet"};
+  Result<std::unique_ptr<kv::View>> view = parts.state->open_view();
+  if (!view) return view.status();
+  Result<kv::AppliedMark> mark = (*view)->applied();
+  if (!mark) return mark.status();
+  Result<kv::Revisions> revisions = kv::read_revisions(**view);
+  if (!revisions) return revisions.status();
+  if (Status s = gate.recheck(view->get(), revisions->current, &b->verdict, kSnapshotAccess);
+      !s.ok())
+    return s;
+  Result<wire::SnapshotFileHeader> header =
+      file_header(*mark, *revisions, node->identity, parts.clock->wall_ms());
+  if (!header) return header.status();
+  b->piece = wire::encode_snapshot_file_header(*header);
+  b->audit.finish(revisions->current);
+  b->view = std::move(*view);
+  b->frames.emplace(b->view.get(), wire::snapshot_file_chain(b->piece));
+  return omit_session_secret(b->view.get(), &*b->frames);
+}
+
+// Whether the blob may still be read.
+Status check(const kvs_blob& b, uint64_t now_ms) {
+  if (!b.ended.ok()) return b.ended;
+  if (b.engine->blobs_stopped()) return {Code::kCancelled, "the node is shutting down"};
+  const uint64_t idle_ms = now_ms - b.used_ms;
+  if (b.engine->disk_low() && idle_ms > b.engine->limits().blob_idle_ms_on_low_disk) {
+    return {Code::kCancelled,
+            "the download is too slow while the disk is nearly full (limits.disk_reserve_bytes)"};
+  }
+  if (idle_ms > b.engine->limits().blob_idle_ms_max) {
+    return {Code::kCancelled, "the download was idle for too long (snapshot.download_idle_ms)"};
+  }
+  return Status();
+}
+
+// Encodes approximately `bytes` more of the file. Returns END after the last byte.
+Status fill(kvs_blob* b, uint64_t bytes) {
+  b->piece.clear();
+  b->delivered = 0;
+  const Status allowed =
+      b->view ? b->engine->gate().recheck(&b->verdict, kSnapshotAccess) : begin(b);
+  if (!allowed.ok()) return allowed;
+  while (b->piece.size() < bytes) {
+    Result<bool> more = b->frames->next(&b->piece);
+    if (!more) return more.status();
+    if (!*more) break;
+  }
+  return b->piece.empty() ? Status(Code::kEnd, "the snapshot is complete") : Status();
+}
+
+}  // namespace
+
+kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, kvs_blob** out,
+                            kvs_error* err) noexcept {
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Engine& engine = frontend->engine();
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
+  if (Bytes(what) != "snapshot") {
+    return plugin::fill_error(
+        err, Status(Code::kUnsupported, "unknown download: only 'snapshot' is supported"));
+  }
+  if (engine.blobs_stopped()) {
+    return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
+  }
+  auto blob = std::make_unique<kvs_blob>();
+  blob->engine = &engine;
+  blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
+  blob->used_ms = engine.parts().clock->now_ms();
+  Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);
+  if (verdict.pending) {
+    blob->pending.emplace(*c);
+  } else {
+    engine.gate().count(verdict);
+    if (Status s = admit_blob(blob.get(), std::move(verdict)); !s.ok())
+      return plugin::fill_error(err, blob->audit.conclude(s));
+  }
+  *out = blob.release();
+  return KVS_OK;
+}
+
+kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink, void* sctx,
+                            kvs_error* err) noexcept {
+  if (bytes_max == 0) {
+    return plugin::fill_error(err, Status(Code::kInvalid, "bytes_max must be greater than 0"));
+  }
+  Clock& clock = *b->engine->parts().clock;
+  Status status = check(*b, clock.now_ms());
+  if (status.ok() && b->delivered == b->piece.size()) {
+    status = fill(b, std::min<uint64_t>(bytes_max, wire::kSnapshotChunkBytes));
+  }
+  if (!status.ok()) {
+    if (is_fatal_state_error(status.code()) && b->ended.ok()) b->engine->parts().fatal(status);
+    end(b, status);
+    return plugin::fill_error(err, b->audit.conclude(status));
+  }
+  const Bytes next = Bytes(b->piece).substr(b->delivered, bytes_max);
+  const kvs_slice slice = plugin::to_slice(next);
+  const kvs_status sink_status = sink(sctx, &slice);
+  if (sink_status == KVS_OK) b->delivered += next.size();
+  b->used_ms = clock.now_ms();
+  return sink_status;
+}
+
+void engine_blob_close(kvs_blob* b) noexcept {
+  end(b, Status(Code::kClosed, "closed"));
+  if (b->has_slot) b->engine->blobs().release(0);
+  delete b;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,380 @@
+#include <chrono>
+#include <mutex>
+#include <optional>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "kv/range.hpp"
+#include "kv/read/reader.hpp"
+#include "plugin/slice.hpp"
+#include "plugin/status.hpp"
+#include "runtime/engine/engine.hpp"
+#include "runtime/engine/engine_convert.hpp"
+#include "runtime/replica/key_counts.hpp"
+
+// A read that the applied state may serve. The view is opened on first use, on the reader's thread,
+// so that the raft and apply threads never wait for the store. A view opened later is newer, so the
+// read is still linearizable.
+struct kvs_reader {
+  kvstore::node::runtime::Engine* engine = nullptr;
+  uint64_t wanted = 0;  // the requested revision; 0: the newest
+  kvstore::node::runtime::Verdict verdict;
+  kvstore::node::runtime::AuditRecord audit;  // finished when it is full or the reader is closed
+  // Lines of refusals can be cut or suppressed, so the keys that were read must not share them.
+  std::optional<kvstore::node::runtime::AuditRecord> refusals;
+  kvstore::sdk::FairShare::Claim claim;
+
+  std::mutex mutex;  // held while using the view; another thread may release an idle view
+  std::unique_ptr<kvstore::kv::View> view;
+  std::list<kvs_reader*>::iterator holder;  // valid while there is a view
+  uint64_t at = 0;                          // the revision argument for kv's read functions
+  uint64_t revision = 0;                    // the revision being read
+  uint64_t view_revision = 0;               // the newest revision in the view
+  uint64_t end_ms = 0;                      // when the reader expires; 0: not used yet
+};
+
+namespace kvstore::node::runtime {
+
+constexpr std::chrono::milliseconds kViewRetryInterval{1};
+
+bool release_oldest_view(Engine::ViewHolders* holders) {
+  {
+    std::unique_ptr<kv::View> view;
+    std::lock_guard lock(holders->mutex);
+    if (holders->readers.empty()) return false;
+    for (auto it = holders->readers.begin(); it != holders->readers.end(); ++it) {
+      std::unique_lock unused((*it)->mutex, std::try_to_lock);
+      if (!unused) continue;
+      view = std::move((*it)->view);
+      holders->readers.erase(it);
+      return true;
+    }
+  }
+  // All views are in use, but each use is short.
+  holders->contended = true;
+  std::this_thread::sleep_for(kViewRetryInterval);
+  return true;
+}
+
+void release_idle_views(Engine::ViewHolders* holders) {
+  std::vector<std::unique_ptr<kv::View>> views;  // closed without the lock
+  std::lock_guard lock(holders->mutex);
+  std::erase_if(holders->readers, [&views](kvs_reader* reader) {
+    std::unique_lock unused(reader->mutex, std::try_to_lock);
+    if (unused) views.push_back(std::move(reader->view));
+    return unused.owns_lock();
+  });
+}
+
+namespace {
+
+void close_view(kvs_reader* r) {
+  Engine::ViewHolders& holders = r->engine->view_holders();
+  std::unique_ptr<kv::View> view;
+  std::lock_guard lock(holders.mutex);
+  if (!r->view) return;
+  holders.readers.erase(r->holder);
+  view = std::move(r->view);
+}
+
+// Requires the reader's mutex.
+Status open_view(kvs_reader* r) {
+  const uint64_t now_ms = r->engine->parts().clock->now_ms();
+  const bool is_first = r->end_ms == 0;
+  if (!is_first && now_ms >= r->end_ms) {
+    close_view(r);
+    return {Code::kCancelled, "the read took too long (limits.reader_age_ms_max)"};
+  }
+  if (r->view) return Status();
+  Result<std::unique_ptr<kv::View>> view = r->engine->parts().state->open_view();
+  if (!view) return view.status();
+  Result<kv::Revisions> revisions = kv::read_revisions(**view);
+  if (!revisions) return revisions.status();
+  // Revision 0 is the empty state, which cannot be requested from the history.
+  if (!is_first && r->revision == 0 && revisions->current != 0) {
+    return {Code::kBusy, "the state changed before the read could resume"};
+  }
+  Result<uint64_t> at = kv::resolve_revision(*revisions, is_first ? r->wanted : r->revision);
+  if (!at) return at.status();
+  if (is_first) {
+    r->revision = r->wanted != 0 ? r->wanted : revisions->current;
+    r->end_ms = now_ms + r->engine->limits().reader_age_ms_max;
+  }
+  r->at = *at;
+  r->view_revision = revisions->current;
+  Engine::ViewHolders& holders = r->engine->view_holders();
+  std::lock_guard lock(holders.mutex);
+  r->view = std::move(*view);
+  r->holder = holders.readers.insert(holders.readers.end(), r);
+  return Status();
+}
+
+const AuditRecord& audit_for(kvs_reader* r, const Status& status) {
+  if (status.code() != Code::kDenied && status.code() != Code::kUnauthenticated) return r->audit;
+  if (!r->refusals) r->refusals = r->audit.fork();
+  return *r->refusals;
+}
+
+void finish_audit(const kvs_reader* r, const AuditRecord& audit) {
+  audit.would_refuse(r->verdict.would_refuse);
+  audit.finish(r->revision);
+}
+
+// Opens the view, and checks the access against rules that are at least as new.
+Status begin_read(kvs_reader* r, const Access& access) {
+  if (r->audit.is_full()) finish_audit(r, std::exchange(r->audit, r->audit.fork()));
+  Status status = open_view(r);
+  if (status.ok())
+    status = r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
+  const AuditRecord& audit = audit_for(r, status);
+  if (access.key != nullptr) audit.add_key(*access.key);
+  if (access.range != nullptr) audit.add(*access.range);
+  return status;
+}
+
+// A key that is too long to exist must not reach the state plugin.
+Status begin_key_read(kvs_reader* r, Bytes key) {
+  Status status = begin_read(r, {.key = &key});
+  return status.ok() && key.size() > kv::kKeyBytesMax ? Status(Code::kNotFound) : status;
+}
+
+// Reports a failed read. An unreadable or damaged state stops the node, because the next read might
+// silently return wrong data.
+kvs_status fail_read(kvs_reader* r, const Status& status, kvs_error* err) {
+  if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
+  return plugin::fill_error(err, audit_for(r, status).note(status));
+}
+
+Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
+  std::lock_guard lock(r->mutex);
+  if (Status s = begin_read(r, {.range = &range}); !s.ok()) return s;
+  return r->engine->parts().key_counts->count(*r->view, r->at, r->revision, range);
+}
+
+// Keeps the status of a C sink that is called from a callback that can only return a bool.
+struct SinkState {
+  kvs_status status = KVS_OK;
+};
+
+// Checks that the applied state has this revision. It may still be compacted before the read; the
+// reader detects that when it opens its view.
+Status check_revision(const Engine& engine, uint64_t wanted) {
+  const kv::StateMachine& machine = *engine.parts().machine;
+  return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
+}
+
+// Returns null if too many readers are open.
+kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
+                        const AuditRecord& audit) {
+  Budget::Claim claim;
+  if (!engine->readers().try_acquire(0, verdict.limited_user, &claim)) return nullptr;
+  auto* reader = new kvs_reader;
+  reader->claim = std::move(claim);
+  reader->audit = audit;
+  reader->verdict = verdict;
+  reader->engine = engine;
+  reader->wanted = wanted;
+  return reader;
+}
+
+void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
+                   Verdict* verdict, const AuditRecord& audit, kvs_read_done done, void* user) {
+  Engine& engine = frontend->engine();
+  // The node may have applied newer rules while the read was waiting.
+  if (outcome.code == Code::kOk) verdict->status = engine.gate().recheck(verdict, {});
+  if (!verdict->status.ok()) {
+    const RefusalResult refusal(*verdict);
+    audit.finish(*refusal.get());
+    return done(user, refusal.get(), nullptr);
+  }
+  std::shared_ptr<const NodeView> view = engine.view();
+  Code code = outcome.code;
+  std::string message = outcome.message;
+  kvs_reader* reader = nullptr;
+  if (code == Code::kOk) {
+    Status readable = check_revision(engine, wanted);
+    code = readable.code();
+    message = readable.message();
+  }
+  if (code == Code::kOk) reader = make_reader(&engine, wanted, *verdict, audit);
+  if (code == Code::kOk && reader == nullptr) {
+    code = Code::kBusy;
+    message = "too many reads are open";
+  }
+  kvs_result r = make_result(code, message, outcome.at, view.get(), frontend->name());
+  r.revision = engine.parts().machine->revision();
+  r.json = plugin::to_slice(reason_json(outcome.reason));
+  if (code == Code::kCompacted) {
+    r.compacted_revision = engine.parts().machine->compacted_revision();
+  }
+  if (reader == nullptr) audit.finish(r);
+  done(user, &r, reader);
+}
+
+struct ReadRequest {
+  Engine::Frontend* frontend;
+  AuditRecord audit;
+  kvs_read_options options;
+  uint64_t deadline_ms;
+  uint32_t flags;
+  kvs_read_done done;
+  void* user;
+  kvs_reader** now;  // invalid once the request is deferred
+  Budget::Claim claim = {};
+
+  Access access() const { return {.local_state = options.consistency == KVS_READ_STALE}; }
+  uint64_t bytes() const { return 0; }
+
+  Status start(const Verdict& verdict) {
+    Engine& engine = frontend->engine();
+    if (!verdict.deferred && engine.can_read_locally(options)) {
+      if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
+      *now = make_reader(&engine, options.revision, verdict, audit);
+      return *now != nullptr ? Status() : Status(Code::kBusy, "too many reads are open");
+    }
+    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
+      return {Code::kBusy, "too many reads are waiting"};
+    auto read = std::make_unique<Read>();
+    read->consistency = static_cast<Consistency>(options.consistency);
+    read->max_staleness_ms = options.max_staleness_ms;
+    read->min_revision = options.min_revision;
+    read->limited_user = verdict.limited_user;
+    read->deadline_ms = deadline_ms;
+    read->may_forward = (flags & KVS_CALL_NO_FORWARD) == 0;
+    read->done = Completion<ReadOutcome>([r = *this, v = verdict](ReadOutcome&& outcome) mutable {
+      Engine& e = r.frontend->engine();
+      e.reads().release(0);
+      if (outcome.code == Code::kOk && !r.access().local_state) e.gate().caught_up();
+      complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.done, r.user);
+    });
+    engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));
+    return Status();
+  }
+
+  void fail(const Verdict& verdict) const { done(user, RefusalResult(verdict).get(), nullptr); }
+};
+
+}  // namespace
+
+kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_options* options,
+                            kvs_read_done done, void* user, kvs_reader** now,
+                            kvs_error* err) noexcept {
+  auto* frontend = static_cast<Engine::Frontend*>(ctx);
+  Gate& gate = frontend->engine().gate();
+  *now = nullptr;
+  const Result<kvs_call> c = call_from_abi(call);
+  if (!c) return plugin::fill_error(err, c.status());
+  const Result<kvs_read_options> o = struct_from_abi(options, "kvs_read_options");
+  if (!o) return plugin::fill_error(err, o.status());
+  if (o->consistency > KVS_READ_STALE) {
+    return plugin::fill_error(
+        err, Status(Code::kUnsupported,
+                    fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
+  }
+  ReadRequest request{frontend, frontend->audit(*c, AuditAction::kRead),
+                      *o,       gate.deadline_ms(*c),
+                      c->flags, done,
+                      user,     now};
+  return plugin::fill_error(err, gate.admit(*c, std::move(request)));
+}
+
+kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  if (r->end_ms == 0) {
+    if (Status s = open_view(r); !s.ok()) return fail_read(r, s, err);
+  }
+  *revision = r->revision;
+  return KVS_OK;
+}
+
+kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
+                      kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  Status status = begin_key_read(r, plugin::to_bytes(*key));
+  SinkState state;
+  if (status.ok()) {
+    status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
+      kvs_item out = item_to_abi(item);
+      state.status = sink(sctx, &out);
+      return state.status == KVS_OK;
+    });
+  }
+  if (!status.ok()) return fail_read(r, status, err);
+  return state.status;
+}
+
+kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
+                       uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
+                       kvs_error* err) noexcept {
+  constexpr uint32_t kKnown = KVS_OP_KEYS_ONLY | KVS_OP_REVERSE;
+  if ((flags & ~kKnown) != 0) return plugin::fill_error(err, unknown_flags("scan", flags, kKnown));
+  Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
+  if (!bounds) return plugin::fill_error(err, bounds.status());
+  std::lock_guard lock(r->mutex);
+  if (Status s = begin_read(r, {.range = &*bounds}); !s.ok()) return fail_read(r, s, err);
+  SinkState state;
+  Result<kv::ScanResult> result = kv::scan_items(*r->view, r->at, *bounds, flags, limit, bytes_max,
+                                                 [&](const kv::ItemView& item) {
+                                                   kvs_item out = item_to_abi(item);
+                                                   state.status = sink(sctx, &out);
+                                                   return state.status == KVS_OK;
+                                                 });
+  if (!result) return fail_read(r, result.status(), err);
+  if (state.status != KVS_OK) return state.status;
+  if (result->more && cursor != nullptr) {
+    kvs_slice next = plugin::to_slice(result->cursor);
+    return cursor(sctx, &next);
+  }
+  return KVS_OK;
+}
+
+kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
+                        kvs_error* err) noexcept {
+  Result<kv::Range> rest = range_from_abi(*range, r->engine->limits());
+  if (!rest) return plugin::fill_error(err, rest.status());
+  uint64_t count = 0;
+  while (true) {
+    Result<kv::ScanResult> page = count_page(r, *rest);
+    if (!page) return fail_read(r, page.status(), err);
+    count += page->count;
+    if (!page->more) break;
+    rest->end = kv::KeyInterval(*rest).upper;
+    rest->kind = rest->end.empty() ? kv::Range::Kind::kFrom : kv::Range::Kind::kUntil;
+    rest->key = std::move(page->cursor);
+    // Stay idle long enough for a waiting thread to take the view.
+    if (r->engine->view_holders().contended.exchange(false))
+      std::this_thread::sleep_for(2 * kViewRetryInterval);
+  }
+  *out = count;
+  return KVS_OK;
+}
+
+kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
+                             kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
+  std::lock_guard lock(r->mutex);
+  Status status = begin_key_read(r, plugin::to_bytes(*key));
+  SinkState state;
+  if (status.ok()) {
+    status =
+        kv::read_value(*r->view, r->at, plugin::to_bytes(*key), offset, bytes, [&](Bytes piece) {
+          if (state.status != KVS_OK) return;
+          kvs_slice out = plugin::to_slice(piece);
+          state.status = sink(sctx, &out);
+        });
+  }
+  if (!status.ok()) return fail_read(r, status, err);
+  return state.status;
+}
+
+void engine_read_close(kvs_reader* r) noexcept {
+  close_view(r);
+  finish_audit(r, r->audit);
+  if (r->refusals) r->refusals->finish(r->revision);
+  r->engine->readers().release(0);
+  delete r;
+}
+
+}  // namespace kvstore::node::runtime

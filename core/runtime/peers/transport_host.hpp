@@ -1,0 +1,77 @@
+// Connects the transport plugin to the Node: sends messages, validates handshakes, forwards events.
+#pragma once
+
+#include <functional>
+#include <mutex>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "node/identity.hpp"
+#include "node/ports.hpp"
+#include "plugin/transport.hpp"
+#include "runtime/peers/peer_authenticator.hpp"
+#include "runtime/peers/peer_metrics.hpp"
+#include "runtime/peers/peer_sessions.hpp"
+#include "runtime/replica/raft_thread.hpp"
+
+namespace kvstore::node::runtime {
+
+// Concurrency: TransportPort on the raft thread; events on the plugin's threads; the rest on any.
+class TransportHost : public TransportPort, public plugin::TransportEvents {
+ public:
+  using StreamFn =
+      std::function<Result<std::unique_ptr<plugin::RxStream>>(const kvs_stream_info& info)>;
+
+  // `policy` determines which non-members may connect.
+  TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy,
+                PeerAuthenticator authenticator)
+      : authenticator_(authenticator),
+        raft_thread_(raft_thread),
+        metrics_(metrics),
+        policy_(std::move(policy)) {}
+
+  void set_policy(const MembershipPolicy& policy);
+  // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
+  void set_identity(const Identity& identity, const Membership& membership);
+  // Delivers events to `node` on the raft thread, and incoming snapshots to `on_stream`. This
+  // includes events queued since the node was constructed, because its constructor already dials.
+  // Call before the raft thread starts.
+  void open_for_peers(Node* node, StreamFn on_stream);
+  // Rejects every handshake. Call before the transport starts.
+  void isolate() { isolated_ = true; }
+  void attach(plugin::Transport* transport) { transport_ = transport; }
+
+  // ---- TransportPort
+  Status send(raft::NodeId to, Lane lane, std::vector<wire::EncodedMessage> messages) override;
+  Status set_peer(raft::NodeId id, const std::string& address) override;
+  void remove_peer(raft::NodeId id) override;
+
+  // ---- TransportEvents
+  void on_messages(std::span<plugin::RxMessage> messages) override;
+  void on_peer(const kvs_peer_event& event) override;
+  Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override;
+  Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override;
+
+ private:
+  Status check_duplicate_node(const wire::Handshake& remote) const;
+  static Status check_admitted_name(const Membership& membership, raft::NodeId dialed,
+                                    const wire::Handshake& remote);
+  void post_to_node(std::function<void(Node&)> event);
+
+  const PeerAuthenticator authenticator_;
+  RaftThread* raft_thread_;
+  PeerMetrics* metrics_;
+  plugin::Transport* transport_ = nullptr;
+  bool isolated_ = false;
+
+  mutable std::mutex mutex_;
+  MembershipPolicy policy_;
+  Identity identity_;
+  Membership membership_;
+  Node* node_ = nullptr;
+  StreamFn on_stream_;
+  PeerSessions sessions_;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,218 @@
+#include "runtime/replica/apply_thread.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+#include <variant>
+
+#include "base/log.hpp"
+#include "kv/commands/command_codec.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+// Limits for one state write, so that a long backlog does not delay completions.
+constexpr size_t kGroupEntriesMax = 1024;
+constexpr size_t kGroupBytesMax = 4 << 20;
+
+size_t bytes_of(const ApplyBatch& batch) {
+  size_t bytes = 0;
+  for (const raft::Entry& e : batch.entries) bytes += e.data.size();
+  return bytes;
+}
+
+kv::LogEntry to_kv(const raft::Entry& e) {
+  static_assert(int(raft::EntryKind::kNoop) == int(kv::LogEntry::Kind::kNoop) &&
+                int(raft::EntryKind::kCommand) == int(kv::LogEntry::Kind::kCommand) &&
+                int(raft::EntryKind::kConfiguration) == int(kv::LogEntry::Kind::kConfiguration));
+  return {e.id.term.value, e.id.index.value, static_cast<kv::LogEntry::Kind>(e.kind),
+          e.data.view()};
+}
+
+// Returns the revision of a compaction that a client requested, or 0 for any other entry.
+uint64_t requested_compaction(const kv::LogEntry& e) {
+  return e.kind == kv::LogEntry::Kind::kCommand ? kv::watchable_compaction(e.data) : 0;
+}
+
+void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result) {
+  ProposalOutcome outcome;
+  outcome.code = result.code;
+  outcome.message = result.message;
+  outcome.committed = result.code == Code::kOk ? Committed::kYes : Committed::kNo;
+  outcome.at = id;
+  outcome.result = std::move(result);
+  proposal->finish(std::move(outcome));
+}
+
+void abandon(ApplyBatch* batch) {
+  for (auto& [offset, proposal] : batch->proposals)
+    proposal->fail_unknown("the node stopped; the write may still take effect");
+}
+
+}  // namespace
+
+void ApplyThread::start() {
+  worker_.start("kvs-apply", [this](std::vector<Task>* tasks) { run(tasks); });
+  syncer_.start("kvs-sync", [this](std::vector<Sync>*) {
+    Result<kvs_log_id> durable = store_->sync();
+    if (!durable) {
+      callbacks_.fatal(durable.status());
+      return;
+    }
+    callbacks_.synced({{durable->term}, {durable->index}});
+  });
+}
+
+void ApplyThread::stop() {
+  worker_.stop();
+  syncer_.stop();
+}
+
+void ApplyThread::apply(ApplyBatch batch) {
+  worker_.push(std::move(batch));
+}
+void ApplyThread::sync() {
+  syncer_.push(Sync{});
+}
+
+template <typename T, typename Function>
+void ApplyThread::post_read(Function read, std::function<void(Result<T>)> done) {
+  worker_.push(StateRead([this, read = std::move(read), done = std::move(done)] {
+    Result<std::unique_ptr<kv::View>> view = store_->open_view();
+    Result<T> result = view ? read(**view) : Result<T>(view.status());
+    const Status status = result.status();
+    done(std::move(result));
+    return is_fatal_state_error(status.code()) ? status : Status();
+  }));
+}
+
+void ApplyThread::read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
+                                  std::function<void(Result<kv::LeaseKeys>)> done) {
+  post_read([=](kv::View& view) { return kv::read_lease_keys(view, lease, after, limit); },
+            std::move(done));
+}
+void ApplyThread::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
+  post_read(&kv::read_namespaces, std::move(done));
+}
+void ApplyThread::install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
+                          std::function<void(const AppliedReport&)> done) {
+  worker_.push(Install{std::move(restore), std::move(meta), std::move(done)});
+}
+
+void ApplyThread::run(std::vector<Task>* tasks) {
+  std::vector<ApplyBatch*> group;
+  size_t group_entries = 0;
+  size_t group_bytes = 0;
+  Status status;
+  auto flush = [&] {
+    if (!status.ok() || failed_) {
+      for (ApplyBatch* batch : group) abandon(batch);
+    } else if (!group.empty()) {
+      status = apply_group(group);
+    }
+    group.clear();
+    group_entries = group_bytes = 0;
+  };
+  for (Task& task : *tasks) {
+    if (auto* batch = std::get_if<ApplyBatch>(&task)) {
+      group.push_back(batch);
+      group_entries += batch->entries.size();
+      group_bytes += bytes_of(*batch);
+      if (group_entries >= kGroupEntriesMax || group_bytes >= kGroupBytesMax) flush();
+      continue;
+    }
+    flush();
+    if (!status.ok() || failed_) continue;
+    auto* install = std::get_if<Install>(&task);
+    status = install != nullptr ? run_install(install) : std::get<StateRead>(task)();
+  }
+  flush();
+  if (!status.ok() && !failed_) {
+    failed_ = true;
+    callbacks_.fatal(status);
+  }
+}
+
+Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
+  entries_.clear();
+  for (const ApplyBatch* batch : group) {
+    for (const raft::Entry& e : batch->entries) entries_.push_back(to_kv(e));
+  }
+  if (Status s = apply_entries(); !s.ok()) {
+    for (ApplyBatch* batch : group) abandon(batch);
+    return s;
+  }
+  KVS_ASSERT(results_.size() == entries_.size());
+  // Report before completing, so that a client that learns of a write can also read it.
+  callbacks_.applied(report());
+  callbacks_.advanced(machine_->revision());
+  size_t start = 0;
+  for (ApplyBatch* batch : group) {
+    for (auto& [offset, proposal] : batch->proposals) {
+      complete(proposal.get(), batch->entries[offset].id, std::move(results_[start + offset]));
+    }
+    start += batch->entries.size();
+  }
+  return Status();
+}
+
+// A client may compact the newest changes, so let the watches read them first.
+Status ApplyThread::apply_entries() {
+  results_.clear();
+  auto start = entries_.begin();
+  for (auto entry = start; entry != entries_.end(); ++entry) {
+    const uint64_t revision = requested_compaction(*entry);
+    if (revision == 0) continue;
+    if (Status s = apply_part({start, entry}); !s.ok()) return s;
+    start = entry;
+    if (revision <= machine_->compacted_revision() || revision > machine_->revision()) continue;
+    callbacks_.advanced(machine_->revision());
+    callbacks_.compacting(revision);
+  }
+  return apply_part({start, entries_.end()});
+}
+
+// Applies the entries in one state write, except that it splits at each checkpoint to open a view.
+Status ApplyThread::apply_part(std::span<const kv::LogEntry> entries) {
+  std::span<const kv::LogEntry> rest = entries;
+  while (!rest.empty()) {
+    auto checkpoint = std::find_if(rest.begin(), rest.end(), [](const kv::LogEntry& e) {
+      return e.kind == kv::LogEntry::Kind::kCommand && kv::is_checkpoint(e.data);
+    });
+    const bool found = checkpoint != rest.end();
+    const auto count = static_cast<size_t>(checkpoint - rest.begin()) + (found ? 1 : 0);
+    if (Status s = machine_->apply(rest.first(count), &part_results_); !s.ok()) return s;
+    std::move(part_results_.begin(), part_results_.end(), std::back_inserter(results_));
+    rest = rest.subspan(count);
+    if (!found) continue;
+    Result<std::unique_ptr<kv::View>> view = store_->open_view();
+    if (view) {
+      callbacks_.checkpoint(std::move(*view));
+    } else if (is_fatal_state_error(view.status().code())) {
+      return view.status();
+    } else {
+      KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", view.status().to_string());
+    }
+  }
+  return Status();
+}
+
+Status ApplyThread::run_install(Install* install) {
+  const raft::SnapshotMeta& meta = install->meta;
+  const kv::AppliedMark mark{meta.last.term.value, meta.last.index.value,
+                             meta.configuration.encode()};
+  machine_->begin_replace();
+  if (Status s = install->restore->commit(mark); !s.ok()) return s;
+  if (Status s = machine_->reload(); !s.ok()) return s;
+  install->done(report());
+  callbacks_.advanced(machine_->revision());
+  return Status();
+}
+
+AppliedReport ApplyThread::report() {
+  AppliedReport r = AppliedReport::of(machine_);
+  r.bytes = store_->take_written_bytes();
+  return r;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,111 @@
+#include "runtime/replica/recovery.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "base/log.hpp"
+#include "plugin/slice.hpp"
+#include "runtime/replica/log_thread.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr uint64_t kReadBytes = 8 << 20;
+
+// The log can lack the last applied entry if a power failure cut off its tail, or if a snapshot
+// install was interrupted. Everything in the state is committed, so the log may start there.
+Status reset_to_applied(plugin::LogStore* log, kvs_log_state* state, raft::LogId applied) {
+  KVS_LOG(kWarn, "recovery",
+          "the log ends at index={} before the state at index={}: resetting the log to the state",
+          state->last.index, applied.index.value);
+  kvs_log_id base{applied.term.value, applied.index.value};
+  if (Status s = log->reset(base); !s.ok()) return s;
+  state->base = state->last = base;
+  if (state->hard.term >= applied.term.value) return Status();
+  state->hard = {applied.term.value, 0, applied.index.value};
+  return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, state->hard, 0, {});
+}
+
+Result<bool> holds(const plugin::LogStore& log, const kvs_log_state& state, raft::LogId id) {
+  if (id.index == raft::Index{0} && state.base.index == 0) return true;
+  if (id.index.value < state.base.index || id.index.value > state.last.index) return false;
+  Result<uint64_t> term = log.term(id.index.value);
+  if (!term) return term.status();  // a read error must not look like a short log
+  return *term == id.term.value;
+}
+
+Status read_log(const plugin::LogStore& log, const kvs_log_state& state, raft::RaftLog* out) {
+  for (uint64_t next = state.base.index + 1; next <= state.last.index;) {
+    Status s = log.read(next, UINT64_MAX, kReadBytes, [&](const kvs_entry& e) {
+      Result<raft::Entry> entry = entry_from_abi(e);
+      if (!entry) return entry.status();
+      if (entry->id.index.value != next) {
+        return Status(Code::kCorrupt, fmt::format("found log entry {} where {} was expected",
+                                                  entry->id.index.value, next));
+      }
+      if (entry->id.term < out->last().term) {
+        return Status(Code::kCorrupt,
+                      fmt::format("log entry {} has term {}, but the previous entry has term {}",
+                                  next, entry->id.term.value, out->last().term.value));
+      }
+      out->restore(*entry);
+      ++next;
+      return Status();
+    });
+    if (!s.ok()) return s;
+  }
+  return Status();
+}
+
+}  // namespace
+
+Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
+                               uint64_t cache_bytes) {
+  Result<kvs_log_state> found = log->state();
+  if (!found) return found.status();
+  kvs_log_state log_state = *found;
+  Result<std::unique_ptr<kv::View>> view = state->open_view();
+  if (!view) return view.status();
+  Result<kv::AppliedMark> mark = (*view)->applied();
+  if (!mark) return mark.status();
+
+  raft::Restored out;
+  out.applied = {{mark->term}, {mark->index}};
+  if (!mark->meta.empty()) {
+    Result<raft::Configuration> configuration = raft::Configuration::decode(mark->meta);
+    if (!configuration) return configuration.status();
+    out.configuration = std::move(*configuration);
+  }
+  if (mark->index < log_state.base.index) {
+    return Status(
+        Code::kCorrupt,
+        fmt::format("the state ends at index {} but the log begins after {}: the state lost data; "
+                    "remove this node, empty its data directory and add it again",
+                    mark->index, log_state.base.index));
+  }
+  // A node learns a term before it applies anything, and the log keeps the term across resets.
+  if (mark->index > 0 && log_state.hard.term == 0) {
+    return Status(
+        Code::kCorrupt,
+        fmt::format(
+            "the log is empty but the state is at index {}: the log was lost, and with it "
+            "this node's votes; remove this node, empty its data directory and add it again",
+            mark->index));
+  }
+  Result<bool> fits = holds(*log, log_state, out.applied);
+  if (!fits) return fits.status();
+  if (!*fits) {
+    // The state must be durable before the log drops the entries behind it.
+    if (Status s = state->sync().status(); !s.ok()) return s;
+    if (Status s = reset_to_applied(log, &log_state, out.applied); !s.ok()) return s;
+  }
+  out.hard_state = {{log_state.hard.term}, {log_state.hard.voted_for}, {log_state.hard.commit}};
+  // The commit hint can be ahead of an unsynced log. Raft recovers the rest.
+  out.hard_state.commit = std::min(out.hard_state.commit, raft::Index{log_state.last.index});
+  out.log = raft::RaftLog({{log_state.base.term}, {log_state.base.index}}, cache_bytes);
+  if (Status s = read_log(*log, log_state, &out.log); !s.ok()) return s;
+  return out;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,264 @@
+#include "runtime/replica/replica.hpp"
+
+#include "base/log.hpp"
+#include "runtime/clock.hpp"
+#include "runtime/data_dir/damage_mark.hpp"
+#include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/data_dir/startup_checks.hpp"
+#include "runtime/node_info.hpp"
+#include "runtime/replica/recovery.hpp"
+#include "runtime/replica/state_migration.hpp"
+
+namespace kvstore::node::runtime {
+
+Replica::Replica(Process process)
+    : process_(std::move(process)), options_(*process_.options), raft_thread_(options_.tick_ms) {}
+
+// ---- Starting
+
+Status Replica::claim(bool is_fresh, bool restores) {
+  Result<std::vector<raft::Holding>> holdings = read_holdings(options_.data_dir);
+  if (!holdings) return holdings.status();
+  holdings_ = std::move(*holdings);
+  return stores_.claim(options_, is_fresh, restores);
+}
+
+Status Replica::open(const KeyringFile& keys) {
+  return stores_.open(options_, keys, &log_store_, &state_store_);
+}
+
+Status Replica::check_is_new() {
+  return check_stores_are_new(options_.data_dir, log_store_, &state_store_);
+}
+
+Status Replica::restore(const RestoreFile& from, const MemberInfo& self, IdentityFile* file) {
+  // The new cluster will rise to the highest level, and the restored values should benefit.
+  if (!options_.node.hold_feature_level)
+    stores_.upgrade_state(options_.node.feature_level_max, &state_store_);
+  return restore_cluster(options_.data_dir, from, self, file, &log_store_, &state_store_);
+}
+
+Status Replica::start(const Identity& identity, bool is_removed, bool salvages) {
+  Start start;
+  start.options = options_.node;
+  start.options.node_info_json = node_info_json(options_);
+  start.options.raft.id = identity.id;
+  if (start.options.raft.seed == 1) start.options.raft.seed = make_node_id().value;
+  start.identity = identity;
+  start.new_cluster = make_cluster_id();
+  if (Status s = recover_node(&start, salvages); !s.ok()) return s;
+  build_workers(identity.id);
+  start.applied = AppliedReport::of(machine_.get());
+  const Ports ports{
+      process_.clock,   &raft_thread_, log_thread_.get(), apply_thread_.get(), process_.peers,
+      snapshots_.get(), this};
+  node_ = std::make_unique<Node>(std::move(start), ports);
+  if (is_removed) node_->on_removed();
+  metrics_ = std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics);
+  if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
+  start_threads();
+  return Status();
+}
+
+Status Replica::recover_node(Start* start, bool salvages) {
+  if (Status s = migrate_stores(&log_store_, &state_store_); !s.ok()) return s;
+  // Open the state machine first. It rejects data from a newer version before recover() can change
+  // the log.
+  Result<std::unique_ptr<kv::StateMachine>> opened =
+      kv::StateMachine::open(&state_store_, options_.node.feature_level_max);
+  if (!opened) return opened.status();
+  machine_ = std::move(*opened);
+  machine_->observe_keys(&key_counts_);
+  stores_.upgrade_state(machine_->feature_level(), &state_store_);
+  Result<raft::Restored> restored =
+      recover(&log_store_, &state_store_, options_.node.raft.entry_cache_bytes);
+  if (!restored) return restored.status();
+  if (Status s = raft::check_restored(start->options.raft, *restored); !s.ok()) return s;
+  // A write is acknowledged before the followers learn that it is committed, so the end of the log
+  // may hold acknowledged writes. The outcome of any other entry there is unknown to its client.
+  if (salvages) {
+    if (Status s = mark_salvaged(options_.data_dir); !s.ok()) return s;
+    const raft::LogId last = restored->log.last();
+    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: this node can never rejoin",
+            last.term.value, last.index.value);
+    restored->hard_state.commit = last.index;
+  }
+  known_commit_ = restored->hard_state.commit;
+  start->restored = std::move(*restored);
+  start->restored.holdings = std::move(holdings_);
+  return Status();
+}
+
+// Creates the parts that do the node's I/O. start_threads() starts them.
+void Replica::build_workers(raft::NodeId self) {
+  const FatalFn& fatal = process_.fatal;
+  kv::WatchLimits watch_limits;
+  watch_limits.lag_bytes_max = options_.limits.watch_lag_bytes_max;
+  watches_ = std::make_unique<WatchService>(&state_store_, machine_.get(),
+                                            options_.limits.watches_max, watch_limits, fatal);
+  engine_ = std::make_unique<Engine>(
+      Engine::Parts{&raft_thread_, &state_store_, machine_.get(), &key_counts_, watches_.get(),
+                    process_.clock, process_.budgets, process_.gate_resources,
+                    options_.metrics_text, fatal, options_.audit},
+      options_);
+  log_thread_ = std::make_unique<LogThread>(
+      &log_store_, LogThread::Callbacks{[this](uint64_t sequence) {
+                                          raft_thread_.dispatch(
+                                              [this, sequence] { node_->on_persisted(sequence); });
+                                        },
+                                        [this](raft::EntriesLoaded loaded) {
+                                          post([loaded = std::move(loaded)](Node& node) mutable {
+                                            node.on_loaded(std::move(loaded));
+                                          });
+                                        },
+                                        fatal});
+  apply_thread_ = std::make_unique<ApplyThread>(
+      &state_store_, machine_.get(),
+      ApplyThread::Callbacks{
+          [this](const AppliedReport& r) {
+            stores_.upgrade_state(machine_->feature_level(), &state_store_);
+            raft_thread_.dispatch([this, r] { node_->on_applied(r); });
+          },
+          [this](uint64_t revision) { watches_->advanced(revision); },
+          [this](uint64_t revision) { watches_->await_live_scan(revision); },
+          [this](raft::LogId durable) {
+            post([durable](Node& node) { node.on_state_synced(durable); });
+          },
+          [this](std::unique_ptr<kv::View> view) { hasher_.add(std::move(view)); }, fatal});
+  SnapshotStreams::Parts parts;
+  parts.raft_thread = &raft_thread_;
+  parts.transport = process_.transport;
+  parts.state = &state_store_;
+  parts.apply = apply_thread_.get();
+  parts.log = log_thread_.get();
+  parts.self = self;
+  parts.chunk_timeout_ms = options_.snapshot_chunk_timeout_ms;
+  parts.finish_timeout_ms = options_.snapshot_finish_timeout_ms;
+  parts.cluster = [this] {
+    auto view = engine_->view();
+    return view ? view->cluster : wire::ClusterId{};
+  };
+  parts.on_feature_level = [this](uint32_t level) { stores_.upgrade_state(level, &state_store_); };
+  parts.fatal = fatal;
+  snapshots_ = std::make_unique<SnapshotStreams>(std::move(parts));
+}
+
+void Replica::start_threads() {
+  log_thread_->start();
+  holdings_writer_.start("holdings", [this](std::vector<std::vector<raft::Holding>>* waiting) {
+    const Status written = write_holdings(options_.data_dir, waiting->back());
+    if (written.code() == Code::kIo) return on_fatal(written);  // the disk can no longer be trusted
+    if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
+  });
+  watches_->start();
+  hasher_.start(
+      [this](const kv::StateHash& hash) { post([hash](Node& node) { node.on_state_hash(hash); }); },
+      process_.fatal);
+  node_->share_sessions(engine_->gate().sessions());
+  apply_thread_->start();
+  snapshots_->start(node_.get());
+  process_.peers->open_for_peers(
+      node_.get(), [this](const kvs_stream_info& info) { return snapshots_->accept(info); });
+  raft_thread_.start(node_.get(), [this] {
+    metrics_->update(*node_, *engine_, process_.clock->now_ms());
+    engine_->after_round(*node_);
+  });
+  is_running_ = true;
+}
+
+// ---- Running
+
+void Replica::post(std::function<void(Node&)> fn) {
+  raft_thread_.post([this, fn = std::move(fn)] { fn(*node_); });
+}
+
+void Replica::publish(const NodeView& view) {
+  engine_->publish(std::make_shared<const NodeView>(view));
+}
+
+uint64_t Replica::disk_bytes_needed() const {
+  return log_store_.disk_bytes_needed() + state_store_.disk_bytes_needed();
+}
+
+void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
+  engine_->set_disk_low(is_low);
+  if (is_low) release_idle_views(&engine_->view_holders());
+  post([this, use, needed_bytes](Node& node) {
+    metrics_->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
+    node.on_disk_space(use.free_bytes, needed_bytes);
+    node.on_state_bytes(use.used_bytes[1]);
+  });
+}
+
+void Replica::cancel_streams() {
+  engine_->stop_blobs();
+  watches_->cancel_all();
+}
+
+void Replica::fail(const Status& why) {
+  post([why](Node& node) { node.fail(why); });
+  if (engine_) engine_->stop_blobs();
+}
+
+// ---- Stopping
+
+void Replica::drain() {
+  if (!is_running_) return;
+  auto may_stop = std::make_shared<std::atomic<bool>>(false);
+  post(&Node::begin_shutdown);
+  wait_until(options_.drain_ms, [&] {
+    post([may_stop](const Node& node) { *may_stop = node.may_stop(); });
+    return may_stop->load();
+  });
+  fail(Status(Code::kClosed, "the node is shutting down"));
+  *process_.stop_step = "the cancellation of watches";
+  cancel_streams();
+}
+
+void Replica::stop_serving() {
+  *process_.stop_step = "the plugin statistics";
+  log_statistics("log", log_store_);
+  log_statistics("state", state_store_);
+  *process_.stop_step = "the access checks";
+  if (engine_) engine_->gate().stop();
+  *process_.stop_step = "the watches";
+  if (watches_) watches_->stop();
+  if (snapshots_) snapshots_->begin_stop();
+}
+
+void Replica::stop_threads() {
+  std::atomic<const char*>& step = *process_.stop_step;
+  step = "the snapshot streams";
+  if (snapshots_) snapshots_->stop();
+  step = "the raft thread";
+  raft_thread_.stop();
+  step = "the apply thread";
+  if (apply_thread_) apply_thread_->stop();
+  step = "the state hasher";
+  hasher_.stop();
+  step = "the writer of acknowledged.json";
+  holdings_writer_.stop();
+  step = "the log thread";
+  if (log_thread_) log_thread_->stop();
+  is_running_ = false;
+  step = "the cancellation of remaining requests";
+  node_.reset();  // fails requests left by a stuck thread, so the front ends must still exist
+}
+
+void Replica::release() {
+  snapshots_.reset();
+  apply_thread_.reset();
+  log_thread_.reset();
+  engine_.reset();
+  watches_.reset();
+  machine_.reset();
+}
+
+void Replica::close() {
+  *process_.stop_step = "the closing of the state store";
+  state_store_.close();
+  *process_.stop_step = "the closing of the log store";
+  log_store_.close();
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,72 @@
+// Snapshot transfer between nodes. Outgoing snapshots are streamed from a view. Incoming snapshots
+// are written to a restore and handed to the Node.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+
+#include "node/node.hpp"
+#include "node/ports.hpp"
+#include "plugin/transport.hpp"
+#include "runtime/fatal.hpp"
+#include "runtime/replica/apply_thread.hpp"
+#include "runtime/replica/log_thread.hpp"
+#include "runtime/replica/raft_thread.hpp"
+#include "runtime/worker.hpp"
+
+namespace kvstore::node::runtime {
+
+// One outgoing and one incoming stream at a time.
+class SnapshotStreams : public SnapshotPort {
+ public:
+  struct Parts {
+    RaftThread* raft_thread = nullptr;
+    plugin::Transport* transport = nullptr;
+    plugin::StateStore* state = nullptr;
+    ApplyThread* apply = nullptr;
+    LogThread* log = nullptr;
+    std::function<wire::ClusterId()> cluster;
+    // Gets the feature level of an incoming snapshot, or 0, before it is staged.
+    std::function<void(uint32_t)> on_feature_level;
+    FatalFn fatal;  // called if the local state cannot be read
+    raft::NodeId self;
+    uint32_t chunk_timeout_ms = 30'000;
+    uint32_t finish_timeout_ms = 120'000;  // time for the receiver to install
+  };
+
+  explicit SnapshotStreams(Parts parts) : parts_(std::move(parts)) {}
+  ~SnapshotStreams() override { stop(); }
+
+  void start(Node* node);
+  // Streams in both directions end at their next chunk, or when the transport stops.  [any-thread]
+  void begin_stop() { stopping_ = true; }
+  // Joins the sender thread. Stop the transport first: that unblocks a send to an unresponsive
+  // peer.
+  void stop();
+
+  // [raft-thread]
+  void send(raft::NodeId peer, raft::Term term) override;
+  void install(std::unique_ptr<StagedSnapshot> staged, const raft::SnapshotMeta& meta) override;
+
+  // [plugin-threads] Accepts or rejects an incoming stream.
+  Result<std::unique_ptr<plugin::RxStream>> accept(const kvs_stream_info& info);
+
+ private:
+  struct Outgoing {
+    raft::NodeId peer;
+    raft::Term term;
+  };
+  class Incoming;
+  Status handle_read_error(const Status& why);
+  Status stream_to(const Outgoing& task, raft::LogId* last);
+
+  Parts parts_;
+  Node* node_ = nullptr;
+  Worker<Outgoing> sender_;
+  std::atomic<bool> stopping_{false};
+  // Shared with the restore, which may outlive this object while it waits to be installed.
+  std::shared_ptr<std::atomic<bool>> receiving_ = std::make_shared<std::atomic<bool>>(false);
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,83 @@
+#include "runtime/replica/store_opener.hpp"
+
+#include <type_traits>
+#include <utility>
+
+#include "base/log.hpp"
+#include "plugin/state_features.hpp"
+#include "runtime/auth/auth_startup.hpp"
+#include "runtime/data_dir/damage_mark.hpp"
+#include "runtime/data_dir/startup_checks.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+template <typename Table>
+Status claim_store(const std::string& path, const PluginUse& use, bool may_create,
+                   StorageDirectory* dir) {
+  const char* interface_id = std::is_same_v<Table, kvs_log_api> ? KVS_LOG_ID : KVS_STATE_ID;
+  const auto* table = static_cast<const Table*>(use.table);
+  StorageOwner owner{use.id, interface_id, table->format};
+  if constexpr (std::is_same_v<Table, kvs_state_api>)
+    owner.next_format = plugin::next_format(table);
+  Result<StorageDirectory> claimed = StorageDirectory::claim(path, std::move(owner), may_create);
+  if (claimed) *dir = std::move(*claimed);
+  return claimed.status();
+}
+
+template <typename Table, typename Store>
+Status open_store(const ServerOptions& options, const PluginUse& use, const KeyringFile& keys,
+                  StorageDirectory* dir, Store* store) {
+  Result<Store> opened = Store::open(static_cast<const Table*>(use.table), use.host,
+                                     {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
+                                     {options.checked, use.id});
+  if (!opened) return opened.status();
+  *store = std::move(*opened);
+  return dir->finish_open();
+}
+
+Status store_failed(const ServerOptions& options, const char* role, const PluginUse& plugin,
+                    const Status& status) {
+  Status error = with_role(role, plugin, status);
+  // Only a directory without node.json may have no store yet.
+  if (status.code() != Code::kNotFound) return error;
+  return {status.code(), error.message() + ": it was lost, and an old copy cannot replace it; " +
+                             rebuild_advice(options.data_dir)};
+}
+
+}  // namespace
+
+Status StoreOpener::claim(const ServerOptions& options, bool is_fresh, bool restores) {
+  const std::string& dir = options.data_dir;
+  Status s = claim_store<kvs_log_api>(dir + "/log", options.log, is_fresh, &log_dir_);
+  if (!s.ok()) return store_failed(options, "log", options.log, s);
+  s = claim_store<kvs_state_api>(dir + "/state", options.state, is_fresh, &state_dir_);
+  if (!s.ok()) return store_failed(options, "state", options.state, s);
+  if (!is_fresh || restores) return Status();
+  // The mark tells the stores of an interrupted first start from those that lost their node.json.
+  if (is_marked_catching_up(dir)) return Status();
+  return log_dir_.is_new() && state_dir_.is_new() ? mark_catching_up(dir) : lacks_identity(dir);
+}
+
+Status StoreOpener::open(const ServerOptions& options, const KeyringFile& keys,
+                         plugin::LogStore* log, plugin::StateStore* state) {
+  Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir_, log);
+  if (!s.ok()) return store_failed(options, "log", options.log, s);
+  s = open_store<kvs_state_api>(options, options.state, keys, &state_dir_, state);
+  if (!s.ok()) return store_failed(options, "state", options.state, s);
+  if (state_dir_.has_next_format()) state->upgrade();
+  return Status();
+}
+
+void StoreOpener::upgrade_state(uint32_t feature_level, plugin::StateStore* state) {
+  if (feature_level < kv::kFeatureLevelMax) return;
+  std::call_once(upgraded_, [&] {
+    if (state_dir_.has_next_format()) return;
+    const Status marked = state_dir_.allow_next_format();
+    if (marked.ok()) return state->upgrade();
+    KVS_LOG(kWarn, "server", "the state keeps its older format until the next start: {}",
+            marked.message());
+  });
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,34 @@
+// Opens the log and the state of a data directory in two steps, so that the formats of both are
+// checked before an engine changes a file.
+#pragma once
+
+#include <mutex>
+
+#include "base/status.hpp"
+#include "plugin/log_store.hpp"
+#include "plugin/state_store.hpp"
+#include "runtime/data_dir/keyring_file.hpp"
+#include "runtime/data_dir/storage_directory.hpp"
+#include "runtime/server.hpp"
+
+namespace kvstore::node::runtime {
+
+// Lifecycle: claim(), then open(). Close the stores before destroying this object, which holds the
+// locks of their directories.
+class StoreOpener {
+ public:
+  // Changes no existing file. `is_fresh`: there is no node.json, so the stores may be created.
+  // `restores`: a snapshot file waits, and an interrupted restore may have created them.
+  Status claim(const ServerOptions& options, bool is_fresh, bool restores);
+  Status open(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log,
+              plugin::StateStore* state);
+  // Lets the state use its plugin's next format, if no earlier release supports a cluster of this
+  // feature level.  A failure is only logged, because the older format works too.  [any-thread]
+  void upgrade_state(uint32_t feature_level, plugin::StateStore* state);
+
+ private:
+  StorageDirectory log_dir_, state_dir_;
+  std::once_flag upgraded_;
+};
+
+}  // namespace kvstore::node::runtime

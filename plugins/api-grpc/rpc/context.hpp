@@ -1,0 +1,64 @@
+// The state that the calls of one started plugin share.
+#pragma once
+
+#include <atomic>
+#include <coroutine>
+#include <cstdint>
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "api/context.hpp"
+#include "net/memory_charge.hpp"
+#include "options.hpp"
+#include "rpc/change.hpp"
+#include "rpc/count_cache.hpp"
+
+namespace kvstore::grpc {
+
+using api::Scheduler;
+using net::MemoryCharge;
+
+class RequestMetrics;
+class Router;
+
+// A recent view of this node; see refresh_node().
+struct NodeInfo {
+  uint64_t cluster_id = 0;  // from the UUID and the group; 0: the node has no cluster yet
+  uint64_t member_id = 0;
+  std::string cluster_uuid;
+  uint64_t term = 0;
+  uint64_t revision = 0;
+  bool has_leader = false;
+  uint64_t refreshed_ns = 0;
+  bool is_refreshing = false;
+  std::vector<std::coroutine_handle<>> waiters;  // for the refresh in progress
+};
+
+// [any-thread]
+class Context : public api::Context {
+ public:
+  // Keeps all but the first argument.
+  Context(const api::Setup& setup, const Options& own_options, const Router* methods,
+          RequestMetrics* request_metrics)
+      : api::Context(setup, own_options, "grpc", "Open connections."),
+        options(own_options),
+        router(methods),
+        metrics(request_metrics) {}
+
+  void add_loop(net::EventLoop* loop) override {
+    api::Context::add_loop(loop);
+    nodes.emplace_back();
+  }
+
+  const Options& options;
+  const Router* const router;
+  RequestMetrics* const metrics;
+  CountCache counts;
+  RecentChanges changes;
+  std::deque<NodeInfo> nodes;  // each belongs to one event loop
+  // The newest revision that a transaction has returned, and that catch_up() has waited for.
+  std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
+};
+
+}  // namespace kvstore::grpc

@@ -1,0 +1,11 @@
+find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
+
+# Linked into api-http and api-grpc.
+add_library(kvstore_api STATIC batch.cpp batch_plan.cpp call.cpp context.cpp engine.cpp error.cpp
+  idempotent_request.cpp request_digest.cpp scheduler.cpp writes.cpp)
+target_link_libraries(kvstore_api PUBLIC kvstore_net)
+set_target_properties(kvstore_api PROPERTIES
+  CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+target_compile_options(kvstore_api PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)
+kvs_warnings(kvstore_api)
+kvs_precompile(kvstore_api json)

@@ -1,0 +1,44 @@
+#include "api/call.hpp"
+
+#include <utility>
+
+namespace kvstore::api {
+
+struct Call::Sleep : std::suspend_always {
+  void await_suspend(std::coroutine_handle<> sleeper) const { call->sleeper_ = sleeper; }
+  Call* call;
+};
+
+Call::Detached Call::run(std::shared_ptr<Call> self) {
+  Scheduler& scheduler = *self->scheduler_;
+  ++scheduler.calls_;
+  co_await self->serve();
+  self->is_cancelled_ = true;  // so that cancel() need not wake it
+  if (--scheduler.calls_ == 0 && scheduler.is_stopping_) scheduler.wake();
+}
+
+void Call::cancel() {
+  if (!is_cancelled_.exchange(true)) wake();
+}
+
+void Call::wake() {
+  if (!is_posted_.exchange(true)) scheduler_->post(shared_from_this());
+}
+
+void Call::on_wake() {
+  is_posted_.store(false);
+  was_woken_ = true;
+  if (sleeper_) std::exchange(sleeper_, nullptr).resume();
+}
+
+Task<> Call::sleep(uint64_t until_ns) {
+  if (!was_woken_) {
+    scheduler_->add_waiter(until_ns, this);
+    const Sleep suspension{{}, this};
+    co_await suspension;
+    scheduler_->waiters_.erase({until_ns, this});
+  }
+  was_woken_ = false;
+}
+
+}  // namespace kvstore::api

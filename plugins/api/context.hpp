@@ -1,0 +1,47 @@
+// The state that the calls of one started plugin share.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <kvstore/sdk/engine.hpp>
+
+#include "api/scan_queue.hpp"
+#include "api/scheduler.hpp"
+#include "net/service.hpp"
+
+namespace kvstore::api {
+
+// What the host tells a plugin when it opens it, except for the plugin's own options.
+struct Setup {
+  sdk::Host host;
+  sdk::Engine engine;
+  std::string name;  // of this instance in `apis`
+  std::string node_name;
+  sdk::HostPort address;
+};
+
+// A plugin derives from it, and adds its protocols.  Destroy it after the server.  [any-thread]
+class Context : public net::Service {
+ public:
+  // `protocol`, such as "http", names the metrics and the threads.  Borrows `options`.
+  Context(const Setup& setup, const net::ServerOptions& options, const std::string& protocol,
+          const char* connections_help, size_t threads_max = net::WorkPool::kThreadsMax);
+
+  void add_loop(net::EventLoop* loop) override;
+  Scheduler* scheduler(size_t loop_index) const { return schedulers_[loop_index].get(); }
+
+  const sdk::Engine engine;
+  const std::string name, node_name;      // as in Setup
+  std::atomic<size_t> queued_readers{0};  // open, and waiting for a thread
+  const size_t queued_readers_max;        // further reads hold none while they are queued
+  ScanQueue scans{&pool};
+  net::WorkPool pool;  // last, so that its threads end first
+
+ private:
+  std::vector<std::shared_ptr<Scheduler>> schedulers_;
+};
+
+}  // namespace kvstore::api

@@ -1,0 +1,45 @@
+#include "net/server.hpp"
+
+#include <chrono>
+#include <utility>
+
+namespace kvstore::net {
+
+Server::Server(Service* service, const std::string& name, const sdk::HostPort& address,
+               const ServerTls* tls)
+    : tls_(tls), clients_(&service->connections) {
+  while (loops_.size() < loop_count(service->limits.event_loops)) {
+    loops_.push_back(std::make_unique<ServerLoop>(service, &clients_, name, loops_.size()));
+  }
+  listener_ = std::make_shared<Listener>(
+      &loops_[0]->loop, service->host, address.host, address.port,
+      std::bind_front(&Server::accept, this),
+      // When descriptors run out, close an idle connection to admit a new one.
+      [this] { Connection::evict_idle(loops_[0].get()); });
+  loops_[0]->loop.add(listener_);
+}
+
+Server::~Server() {
+  // How long clients may take to read their last responses.
+  constexpr std::chrono::milliseconds kGracePeriod{1000};
+  for (const auto& owner : loops_) owner->loop.begin_stop(kGracePeriod);
+  for (const auto& owner : loops_) owner->loop.join();
+}
+
+void Server::start() {
+  for (const auto& owner : loops_) {
+    owner->loop.start([service = owner->service] { service->after_turn(); });
+  }
+}
+
+void Server::accept(Socket socket, const Poco::Net::SocketAddress& client) {
+  socket
+      .enable_keepalive();  // an idle watch may have no other way to detect that its client is gone
+  socket.offer_tls(tls_);
+  ServerLoop* const owner = loops_[next_loop_++ % loops_.size()].get();
+  owner->loop.post([owner, client, accepted = std::make_shared<Socket>(std::move(socket))] {
+    owner->loop.add(std::make_shared<Connection>(owner, std::move(*accepted), client));
+  });
+}
+
+}  // namespace kvstore::net
