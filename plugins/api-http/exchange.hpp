@@ -19,7 +19,7 @@ class Service;
 // The decision about a request whose header has arrived.
 struct Admission {
   const Route* route = nullptr;  // NULL: unknown path or method
-  uint64_t client = 0;           // whose share the permits use; 0: nobody's
+  uint64_t client = 0;           // the share that the permits count against; 0: none
   Permit permit, body;
   std::optional<Response> response;  // if set, send it instead of calling the handler
   std::string fields;                // headers for any response, each "Name: value\r\n"

@@ -14,7 +14,7 @@
 
 namespace kvstore::api {
 
-// What the host tells a plugin when it opens it, except for the plugin's own options.
+// The arguments of the plugin's open(), except for its own options.
 struct Setup {
   sdk::Host host;
   sdk::Engine engine;

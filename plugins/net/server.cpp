@@ -33,8 +33,8 @@ void Server::start() {
 }
 
 void Server::accept(Socket socket, const Poco::Net::SocketAddress& client) {
-  socket
-      .enable_keepalive();  // an idle watch may have no other way to detect that its client is gone
+  // An idle watch may have no other way to detect that its client is gone.
+  socket.enable_keepalive();
   socket.offer_tls(tls_);
   ServerLoop* const owner = loops_[next_loop_++ % loops_.size()].get();
   owner->loop.post([owner, client, accepted = std::make_shared<Socket>(std::move(socket))] {

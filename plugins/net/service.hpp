@@ -1,4 +1,4 @@
-// What a server needs from its plugin.
+// The interface between a server and its plugin.
 #pragma once
 
 #include <atomic>

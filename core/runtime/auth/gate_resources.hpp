@@ -1,4 +1,4 @@
-// What all gates of a process share, so that a client gains nothing by asking several.
+// Resources shared by all gates of a process, so that using several gains a client nothing.
 #pragma once
 
 #include <array>

@@ -28,7 +28,7 @@ namespace kvstore::node::runtime {
 
 class Replica final : private ObserverPort {
  public:
-  // What the replica uses of its process. All of it outlives the replica.
+  // The services of the process. They outlive the replica.
   struct Process {
     const ServerOptions* options;
     Clock* clock;
