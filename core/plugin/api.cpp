@@ -9,6 +9,17 @@
 
 namespace kvstore::plugin {
 
+struct Api::Handle {
+  void stop() {
+    if (std::exchange(started, false)) stop_latency.measure(table->stop, api);
+  }
+
+  const kvs_api_api* table;
+  kvs_api* api;
+  CallLatency start_latency, stop_latency, bound_address_latency;
+  bool started = false;
+};
+
 Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiOptions& options,
                       const kvs_engine* engine, const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr && engine != nullptr);
@@ -28,50 +39,37 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
     return open_instance(&table, host, raw, instance.checked, contract, &api, error.raw());
   });
   if (status != KVS_OK) return error.status(status, "api.open");
-  return Api(table, api, calls);
-}
-
-Api::Api(Api&& other) noexcept
-    : table_(other.table_),
-      api_(std::exchange(other.api_, nullptr)),
-      latencies_(std::move(other.latencies_)),
-      started_(std::exchange(other.started_, false)) {}
-
-Api& Api::operator=(Api&& other) noexcept {
-  if (this != &other) {
-    close();
-    table_ = other.table_;
-    api_ = std::exchange(other.api_, nullptr);
-    latencies_ = std::move(other.latencies_);
-    started_ = std::exchange(other.started_, false);
-  }
-  return *this;
+  Api opened;
+  opened.handle_.reset(
+      new Handle{table, api, {calls, "start"}, {calls, "stop"}, {calls, "bound_address"}});
+  return opened;
 }
 
 Status Api::start() {
-  KVS_ASSERT(is_open() && !started_);
+  KVS_ASSERT(is_open() && !handle_->started);
   CallError error;
-  kvs_status status = latencies_->start.measure(table_->start, api_, error.raw());
-  started_ = status == KVS_OK;
+  kvs_status status =
+      handle_->start_latency.measure(handle_->table->start, handle_->api, error.raw());
+  handle_->started = status == KVS_OK;
   return error.status(status, "api.start");
 }
 
 void Api::stop() {
   KVS_ASSERT(is_open());
-  if (std::exchange(started_, false)) latencies_->stop.measure(table_->stop, api_);
+  handle_->stop();
 }
 
-void Api::close() {
-  if (api_ == nullptr) return;
-  stop();
-  table_->close(std::exchange(api_, nullptr));
+void Api::Close::operator()(Handle* handle) const {
+  handle->stop();
+  handle->table->close(handle->api);
+  delete handle;
 }
 
 Result<std::string> Api::bound_address() const {
   KVS_ASSERT(is_open());
   std::string address;
-  kvs_status status =
-      latencies_->bound_address.measure(table_->bound_address, api_, append_sink, &address);
+  kvs_status status = handle_->bound_address_latency.measure(handle_->table->bound_address,
+                                                             handle_->api, append_sink, &address);
   if (status != KVS_OK) return CallError().status(status, "api.bound_address");
   return address;
 }

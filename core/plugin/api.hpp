@@ -30,32 +30,20 @@ class Api {
   // `engine` must stay valid until stop() returns.
   static Result<Api> open(const kvs_api_api* table, const kvs_host* host, const ApiOptions& options,
                           const kvs_engine* engine, const InstanceOptions& instance);
-  Api() = default;
-  Api(Api&& other) noexcept;
-  Api& operator=(Api&& other) noexcept;
-  ~Api() { close(); }
 
-  bool is_open() const { return api_ != nullptr; }
+  bool is_open() const { return handle_ != nullptr; }
   Status start();
   void stop();
-  void close();
+  void close() { handle_.reset(); }
   // Returns the actual address after start(). Useful if the configured port was 0.
   Result<std::string> bound_address() const;
 
  private:
-  struct Latencies {
-    CallLatency start, stop, bound_address;
+  struct Handle;
+  struct Close {
+    void operator()(Handle* handle) const;
   };
-
-  Api(const kvs_api_api* table, kvs_api* api, const PluginCalls& calls)
-      : table_(table),
-        api_(api),
-        latencies_(new Latencies{{calls, "start"}, {calls, "stop"}, {calls, "bound_address"}}) {}
-
-  const kvs_api_api* table_ = nullptr;
-  kvs_api* api_ = nullptr;
-  std::unique_ptr<const Latencies> latencies_;
-  bool started_ = false;
+  std::unique_ptr<Handle, Close> handle_;
 };
 
 }  // namespace kvstore::plugin

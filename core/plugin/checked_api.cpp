@@ -9,22 +9,6 @@ namespace kvstore::plugin {
 namespace checked_api {
 namespace {
 
-// Handles are opaque to the host, so the proxy substitutes its own object.
-CheckedApi* self(kvs_api* a) {
-  KVS_ASSERT(a != nullptr);
-  return reinterpret_cast<CheckedApi*>(a);
-}
-
-kvs_status start(kvs_api* handle, kvs_error* err) noexcept {
-  CheckedApi& api = *self(handle);
-  KVS_ASSERT(!api.running);
-  api.running = true;
-  kvs_status status = api.table->start(api.inner, err);
-  status = api.contract.check_status("start", status, err);
-  if (status != KVS_OK) api.running = false;
-  return status;
-}
-
 // Checks that stop() released everything.
 void check_stopped(const CheckedApi& api) {
   // The host drains the engine first, so every completion has run.
@@ -40,29 +24,13 @@ void check_stopped(const CheckedApi& api) {
   }
 }
 
-void stop(kvs_api* handle) noexcept {
-  CheckedApi& api = *self(handle);
-  KVS_ASSERT(api.running);
-  api.table->stop(api.inner);
-  api.running = false;
-  check_stopped(api);
-}
-
-void close(kvs_api* handle) noexcept {
-  std::unique_ptr<CheckedApi> api(self(handle));
-  KVS_ASSERT(!api->running);
-  api->table->close(api->inner);
-}
-
-kvs_status bound_address(kvs_api* handle, kvs_slice_sink sink, void* ctx) noexcept {
-  CheckedApi& api = *self(handle);
-  KVS_ASSERT(sink != nullptr);
-  return api.contract.check_status("bound_address", api.table->bound_address(api.inner, sink, ctx),
-                                   nullptr);
-}
-
-constexpr kvs_api_api kApiTable = {sizeof(kvs_api_api), 0, /*open=*/nullptr, start, stop, close,
-                                   bound_address};
+constexpr kvs_api_api kApiTable = {sizeof(kvs_api_api),
+                                   0,
+                                   /*open=*/nullptr,
+                                   CheckedApi::start,
+                                   CheckedApi::stop<check_stopped>,
+                                   CheckedApi::close,
+                                   CheckedApi::bound_address};
 
 }  // namespace
 }  // namespace checked_api
@@ -77,10 +45,7 @@ kvs_status open_checked(const kvs_api_api** table, const kvs_host* host,
   kvs_api_options proxied = options;
   api->engine = make_engine(api.get());
   proxied.engine = &api->engine;
-  kvs_status status = (*table)->open(host, &proxied, &api->inner, err);
-  status = contract.check_status("open", status, err);
-  status = contract.check_handle("open", status, api->inner, err);
-  if (status != KVS_OK) return status;
+  if (kvs_status status = api->open(host, proxied, err); status != KVS_OK) return status;
   *table = &kApiTable;
   *out = reinterpret_cast<kvs_api*>(api.release());
   return KVS_OK;

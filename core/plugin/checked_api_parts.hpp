@@ -9,7 +9,7 @@
 
 #include <kvstore/abi/api.h>
 
-#include "plugin/contract.hpp"
+#include "plugin/checked_instance.hpp"
 
 namespace kvstore::plugin::checked_api {
 
@@ -75,16 +75,12 @@ struct Blob {
   Exclusive user;
 };
 
-struct CheckedApi {
-  CheckedApi(const kvs_api_api* t, const Contract& c) : table(t), contract(c) {}
+struct CheckedApi : CheckedInstance<CheckedApi, kvs_api_api, kvs_api> {
+  using CheckedInstance::CheckedInstance;
 
-  const kvs_api_api* const table;
-  kvs_api* inner = nullptr;
-  const Contract contract;
   const kvs_engine* host_engine = nullptr;
-  kvs_engine engine{};               // the proxy's table, given to the plugin
-  std::atomic<bool> running{false};  // between start() and the return of stop()
-  std::atomic<int> pending{0};       // completions that the plugin waits for
+  kvs_engine engine{};          // the proxy's table, given to the plugin
+  std::atomic<int> pending{0};  // completions that the plugin waits for
   HandleRegistry<Reader> readers;
   HandleRegistry<Upload> uploads;
   HandleRegistry<Watch> watches;

@@ -4,6 +4,7 @@
 #include <mutex>
 #include <string>
 
+#include "plugin/checked_instance.hpp"
 #include "plugin/open.hpp"
 
 namespace kvstore::plugin {
@@ -21,12 +22,9 @@ struct Mirror {
   bool known = true;  // false after an environment error: the tail is then undefined until reopen
 };
 
-struct CheckedLog {
-  CheckedLog(const kvs_log_api* t, const Contract& c) : table(t), contract(c) {}
+struct CheckedLog : CheckedInstance<CheckedLog, kvs_log_api, kvs_log> {
+  using CheckedInstance::CheckedInstance;
 
-  const kvs_log_api* const table;
-  kvs_log* inner = nullptr;
-  const Contract contract;
   std::mutex mutex;  // guards mirror; a leaf lock, never held across a plugin call
   Mirror mirror;
 
@@ -35,11 +33,6 @@ struct CheckedLog {
     return mirror;
   }
 };
-
-CheckedLog* self(kvs_log* log) {
-  KVS_ASSERT(log != nullptr);
-  return reinterpret_cast<CheckedLog*>(log);
-}
 
 bool same(const kvs_log_id& a, const kvs_log_id& b) {
   return a.term == b.term && a.index == b.index;
@@ -109,7 +102,7 @@ void assert_valid_write(const Mirror& now, const kvs_log_write& w) {
 }
 
 kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   WriterCall call(log, "write");
   KVS_ASSERT(w != nullptr);
   assert_valid_write(log.expected(), *w);
@@ -134,7 +127,7 @@ kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexce
 }
 
 kvs_status compact(kvs_log* handle, const kvs_log_id* upto, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   WriterCall call(log, "compact");
   KVS_ASSERT(upto != nullptr);
   const Mirror now = log.expected();
@@ -146,7 +139,7 @@ kvs_status compact(kvs_log* handle, const kvs_log_id* upto, kvs_error* err) noex
 }
 
 kvs_status reset(kvs_log* handle, const kvs_log_id* base, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   WriterCall call(log, "reset");
   KVS_ASSERT(base != nullptr);
   kvs_status status = log.table->reset(log.inner, base, err);
@@ -161,7 +154,7 @@ bool no_write_since(CheckedLog& log, const Mirror& before) {
 }
 
 kvs_status state(kvs_log* handle, kvs_log_state* out, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   KVS_ASSERT(out != nullptr && out->struct_size == sizeof *out);
   const Mirror before = log.expected();
   kvs_status status = log.table->state(log.inner, out, err);
@@ -247,7 +240,7 @@ std::string read_violation(const ReadCheck& check, kvs_status status, const Mirr
 
 kvs_status read(kvs_log* handle, uint64_t first, uint64_t max_count, uint64_t max_bytes,
                 kvs_entry_sink sink, void* ctx, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   KVS_ASSERT(sink != nullptr && max_count > 0);
   const Mirror before = log.expected();
   ReadCheck check{sink, ctx, first, max_count, max_bytes, 0, 0, 0, KVS_OK, ""};
@@ -272,7 +265,7 @@ std::string term_violation(const Mirror& exact, uint64_t index, kvs_status statu
 }
 
 kvs_status term(kvs_log* handle, uint64_t index, uint64_t* out, kvs_error* err) noexcept {
-  CheckedLog& log = *self(handle);
+  CheckedLog& log = CheckedLog::of(handle);
   KVS_ASSERT(out != nullptr);
   const Mirror before = log.expected();
   kvs_status status = log.table->term(log.inner, index, out, err);
@@ -282,32 +275,22 @@ kvs_status term(kvs_log* handle, uint64_t index, uint64_t* out, kvs_error* err) 
   return violation.empty() ? status : log.contract.plugin_bug(err, "term", violation);
 }
 
-kvs_status stats(kvs_log* handle, kvs_slice_sink sink, void* ctx) noexcept {
-  CheckedLog& log = *self(handle);
-  KVS_ASSERT(sink != nullptr);
-  return log.contract.check_status("stats", log.table->stats(log.inner, sink, ctx), nullptr);
-}
-
 // ---- instance
 
-void close(kvs_log* handle) noexcept {
-  std::unique_ptr<CheckedLog> log(self(handle));
-  log->table->close(log->inner);
-}
-
-const void* get_extension(kvs_log* handle, const char* id) noexcept {
-  CheckedLog& log = *self(handle);
-  KVS_ASSERT(id != nullptr);
-  return log.table->get_extension(log.inner, id);
-}
-
-constexpr kvs_log_api kLogTable = {
-    sizeof(kvs_log_api), {},
-    /*open=*/nullptr,    close, get_extension, write, compact, reset, state, read, term, stats};
+constexpr kvs_log_api kLogTable = {sizeof(kvs_log_api),
+                                   {},
+                                   /*open=*/nullptr,
+                                   CheckedLog::close,
+                                   CheckedLog::get_extension,
+                                   write,
+                                   compact,
+                                   reset,
+                                   state,
+                                   read,
+                                   term,
+                                   CheckedLog::stats};
 
 kvs_status check_opened(CheckedLog& log, kvs_error* err) {
-  if (log.inner == nullptr)
-    return log.contract.plugin_bug(err, "open", "succeeded without a handle");
   kvs_log_state found{};
   found.struct_size = sizeof found;
   kvs_status status = log.table->state(log.inner, &found, err);
@@ -332,8 +315,7 @@ kvs_status open_checked(const kvs_log_api** table, const kvs_host* host,
                         kvs_error* err) {
   using namespace checked_log;
   auto log = std::make_unique<CheckedLog>(*table, contract);
-  kvs_status status = (*table)->open(host, &options, &log->inner, err);
-  status = contract.check_status("open", status, err);
+  kvs_status status = log->open(host, options, err);
   if (status == KVS_OK) status = check_opened(*log, err);
   if (status != KVS_OK) return status;
   *table = &kLogTable;

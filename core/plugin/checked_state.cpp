@@ -207,15 +207,8 @@ void restore_abort(kvs_restore* handle) noexcept {
 // ---- instance
 
 void close(kvs_state* handle) noexcept {
-  std::unique_ptr<CheckedState> state(self(handle));
-  KVS_ASSERT(!state->syncer.busy());
-  state->table->close(state->inner);
-}
-
-const void* get_extension(kvs_state* handle, const char* id) noexcept {
-  CheckedState& state = *self(handle);
-  KVS_ASSERT(id != nullptr);
-  return state.table->get_extension(state.inner, id);
+  KVS_ASSERT(!self(handle)->syncer.busy());
+  CheckedState::close(handle);
 }
 
 kvs_status stats(kvs_state* handle, kvs_slice_sink sink, void* ctx) noexcept {
@@ -232,7 +225,7 @@ constexpr kvs_state_api make_table(bool with_heads) {
   kvs_state_api t{};
   t.struct_size = sizeof t;
   t.close = close;
-  t.get_extension = get_extension;
+  t.get_extension = CheckedState::get_extension;
   t.write = write;
   t.sync = sync;
   t.get_many = get_keys<&kvs_state_api::get_many, check_found>;
@@ -260,9 +253,6 @@ constexpr kvs_state_api kStateTable = make_table(false), kStateTableWithHeads = 
 
 // Reads the recovered mark, from which every later check starts.
 kvs_status check_opened(CheckedState& state, kvs_error* err) {
-  if (state.inner == nullptr) {
-    return state.contract.plugin_bug(err, "open", "succeeded without a handle");
-  }
   kvs_view* view = nullptr;
   kvs_status status = state.table->view_open(state.inner, &view, err);
   if (status == KVS_OK) {
@@ -282,8 +272,7 @@ kvs_status open_checked(const kvs_state_api** table, const kvs_host* host,
                         kvs_state** out, kvs_error* err) {
   using namespace checked_state;
   auto state = std::make_unique<CheckedState>(*table, contract);
-  kvs_status status = (*table)->open(host, &options, &state->inner, err);
-  status = contract.check_status("open", status, err);
+  kvs_status status = state->open(host, options, err);
   if (status == KVS_OK) status = check_opened(*state, err);
   if (status != KVS_OK) return status;
   *table = has_heads(*table) ? &kStateTableWithHeads : &kStateTable;

@@ -8,7 +8,7 @@
 
 #include <kvstore/abi/state.h>
 
-#include "plugin/contract.hpp"
+#include "plugin/checked_instance.hpp"
 
 namespace kvstore::plugin::checked_state {
 
@@ -27,12 +27,9 @@ inline bool valid_head(const kvs_head& head) {
   return valid_slice(&head.bytes) && head.bytes.len <= head.value_bytes;
 }
 
-struct CheckedState {
-  CheckedState(const kvs_state_api* t, const Contract& c) : table(t), contract(c) {}
+struct CheckedState : CheckedInstance<CheckedState, kvs_state_api, kvs_state> {
+  using CheckedInstance::CheckedInstance;
 
-  const kvs_state_api* const table;
-  kvs_state* inner = nullptr;
-  const Contract contract;
   Exclusive syncer;
   std::mutex mutex;      // guards the fields below; a leaf lock, never held across a plugin call
   kvs_log_id applied{};  // the mark of the newest write that returned OK
@@ -76,8 +73,7 @@ struct CheckedRestore {
 
 // Handles are opaque to the host, so the proxy substitutes its own objects.
 inline CheckedState* self(kvs_state* s) {
-  KVS_ASSERT(s != nullptr);
-  return reinterpret_cast<CheckedState*>(s);
+  return &CheckedState::of(s);
 }
 inline CheckedView* self(kvs_view* v) {
   KVS_ASSERT(v != nullptr);

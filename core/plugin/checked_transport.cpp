@@ -18,26 +18,12 @@ struct CheckedTxStream {
 };
 
 // Handles are opaque to the host, so the proxy substitutes its own objects.
-CheckedTransport* self(kvs_transport* t) {
-  KVS_ASSERT(t != nullptr);
-  return reinterpret_cast<CheckedTransport*>(t);
-}
 CheckedTxStream* self(kvs_tx_stream* st) {
   KVS_ASSERT(st != nullptr);
   return reinterpret_cast<CheckedTxStream*>(st);
 }
 
 // ---- instance
-
-kvs_status start(kvs_transport* handle, kvs_error* err) noexcept {
-  CheckedTransport& t = *self(handle);
-  KVS_ASSERT(!t.running);
-  t.running = true;
-  kvs_status status = t.table->start(t.inner, err);
-  status = t.contract.check_status("start", status, err);
-  if (status != KVS_OK) t.running = false;
-  return status;
-}
 
 // Checks that stop() released everything.
 void check_stopped(CheckedTransport& t) {
@@ -51,56 +37,23 @@ void check_stopped(CheckedTransport& t) {
   }
 }
 
-void stop(kvs_transport* handle) noexcept {
-  CheckedTransport& t = *self(handle);
-  KVS_ASSERT(t.running);
-  t.table->stop(t.inner);
-  t.running = false;
-  check_stopped(t);
-}
-
-void close(kvs_transport* handle) noexcept {
-  std::unique_ptr<CheckedTransport> t(self(handle));
-  KVS_ASSERT(!t->running);
-  t->table->close(t->inner);
-}
-
-const void* get_extension(kvs_transport* handle, const char* id) noexcept {
-  CheckedTransport& t = *self(handle);
-  KVS_ASSERT(id != nullptr);
-  return t.table->get_extension(t.inner, id);
-}
-
 kvs_status set_handshake(kvs_transport* handle, const kvs_slice* handshake) noexcept {
-  CheckedTransport& t = *self(handle);
+  CheckedTransport& t = CheckedTransport::of(handle);
   KVS_ASSERT(valid_slice(handshake) && handshake->len <= kHandshakeBytesMax);
   return t.contract.check_status("set_handshake", t.table->set_handshake(t.inner, handshake),
                                  nullptr);
 }
 
-kvs_status bound_address(kvs_transport* handle, kvs_slice_sink sink, void* ctx) noexcept {
-  CheckedTransport& t = *self(handle);
-  KVS_ASSERT(sink != nullptr);
-  return t.contract.check_status("bound_address", t.table->bound_address(t.inner, sink, ctx),
-                                 nullptr);
-}
-
-kvs_status stats(kvs_transport* handle, kvs_slice_sink sink, void* ctx) noexcept {
-  CheckedTransport& t = *self(handle);
-  KVS_ASSERT(sink != nullptr);
-  return t.contract.check_status("stats", t.table->stats(t.inner, sink, ctx), nullptr);
-}
-
 // ---- peers and messages
 
 kvs_status peer_set(kvs_transport* handle, const kvs_peer* p, kvs_error* err) noexcept {
-  CheckedTransport& t = *self(handle);
+  CheckedTransport& t = CheckedTransport::of(handle);
   KVS_ASSERT(p != nullptr && p->struct_size >= sizeof *p && p->id != 0 && valid_slice(&p->address));
   return t.contract.check_status("peer_set", t.table->peer_set(t.inner, p, err), err);
 }
 
 kvs_status peer_remove(kvs_transport* handle, kvs_node_id id, kvs_error* err) noexcept {
-  CheckedTransport& t = *self(handle);
+  CheckedTransport& t = CheckedTransport::of(handle);
   KVS_ASSERT(id != 0);
   return t.contract.check_status("peer_remove", t.table->peer_remove(t.inner, id, err), err);
 }
@@ -125,7 +78,7 @@ std::string send_violation(kvs_status status, uint32_t n, uint32_t accepted) {
 
 kvs_status send(kvs_transport* handle, kvs_node_id to, uint32_t lane, const kvs_tx_message* m,
                 uint32_t n, uint32_t* accepted, kvs_error* err) noexcept {
-  CheckedTransport& t = *self(handle);
+  CheckedTransport& t = CheckedTransport::of(handle);
   KVS_ASSERT(to != 0 && lane < KVS_LANE_COUNT && n > 0 && m != nullptr && accepted != nullptr);
   std::vector<kvs_tx_message> messages(m, m + n);
   for (kvs_tx_message& one : messages) {
@@ -152,7 +105,7 @@ kvs_status send(kvs_transport* handle, kvs_node_id to, uint32_t lane, const kvs_
 kvs_status stream_open(kvs_transport* handle, kvs_node_id to, const kvs_slice* header,
                        uint64_t total_bytes, uint32_t timeout_ms, kvs_tx_stream** out,
                        kvs_error* err) noexcept {
-  CheckedTransport& t = *self(handle);
+  CheckedTransport& t = CheckedTransport::of(handle);
   KVS_ASSERT(to != 0 && valid_slice(header) && header->len <= kHandshakeBytesMax && out != nullptr);
   auto stream = std::make_unique<CheckedTxStream>();
   stream->transport = &t;
@@ -193,13 +146,13 @@ void stream_abort(kvs_tx_stream* handle) noexcept {
 constexpr kvs_transport_api make_table() {
   kvs_transport_api t{};
   t.struct_size = sizeof t;
-  t.start = start;
-  t.stop = stop;
-  t.close = close;
-  t.get_extension = get_extension;
+  t.start = CheckedTransport::start;
+  t.stop = CheckedTransport::stop<check_stopped>;
+  t.close = CheckedTransport::close;
+  t.get_extension = CheckedTransport::get_extension;
   t.set_handshake = set_handshake;
-  t.bound_address = bound_address;
-  t.stats = stats;
+  t.bound_address = CheckedTransport::bound_address;
+  t.stats = CheckedTransport::stats;
   t.peer_set = peer_set;
   t.peer_remove = peer_remove;
   t.send = send;
@@ -226,10 +179,7 @@ kvs_status open_checked(const kvs_transport_api** table, const kvs_host* host,
   kvs_transport_options proxied = options;
   t->events = make_events(t.get());
   proxied.events = &t->events;
-  kvs_status status = (*table)->open(host, &proxied, &t->inner, err);
-  status = contract.check_status("open", status, err);
-  status = contract.check_handle("open", status, t->inner, err);
-  if (status != KVS_OK) return status;
+  if (kvs_status status = t->open(host, proxied, err); status != KVS_OK) return status;
   *table = &kTransportTable;
   *out = reinterpret_cast<kvs_transport*>(t.release());
   return KVS_OK;

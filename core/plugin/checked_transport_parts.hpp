@@ -10,7 +10,7 @@
 
 #include <kvstore/abi/transport.h>
 
-#include "plugin/contract.hpp"
+#include "plugin/checked_instance.hpp"
 
 namespace kvstore::plugin::checked_transport {
 
@@ -70,18 +70,13 @@ class Tickets {
   std::unordered_map<void*, std::shared_ptr<RxTicket>> streams_;
 };
 
-struct CheckedTransport {
-  CheckedTransport(const kvs_transport_api* t, const Contract& c)
-      : table(t), contract(c), tickets(this) {}
+struct CheckedTransport : CheckedInstance<CheckedTransport, kvs_transport_api, kvs_transport> {
+  using CheckedInstance::CheckedInstance;
 
-  const kvs_transport_api* const table;
-  kvs_transport* inner = nullptr;
-  const Contract contract;
   const kvs_transport_events* host_events = nullptr;
-  kvs_transport_events events{};  // the proxy's table, given to the plugin
+  kvs_transport_events events{};  // the proxy's table, given to the plugin; legal while running
   uint64_t message_bytes_max = 0;
-  std::atomic<bool> running{false};  // events are legal
-  Tickets tickets;
+  Tickets tickets{this};
   std::mutex mutex;                          // guards sessions
   std::map<kvs_node_id, uint64_t> sessions;  // the newest session of each peer
 };

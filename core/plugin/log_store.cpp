@@ -53,28 +53,14 @@ Result<LogStore> LogStore::open(const kvs_log_api* table, const kvs_host* host,
   });
   if (status != KVS_OK) return error.status(status, "log.open");
   LogStore store;
-  store.handle_ = std::move(handle);
+  store.handle_.reset(handle.release());
   return store;
 }
 
-LogStore::LogStore() = default;
-LogStore::LogStore(LogStore&& other) noexcept = default;
-LogStore& LogStore::operator=(LogStore&& other) noexcept {
-  if (this != &other) {
-    close();
-    handle_ = std::move(other.handle_);
-  }
-  return *this;
-}
-LogStore::~LogStore() {
-  close();
-}
-
-void LogStore::close() {
-  if (handle_ == nullptr) return;
-  KVS_ASSERT(!handle_->writer.busy());
-  handle_->table->close(handle_->log);
-  handle_.reset();
+void LogStore::Close::operator()(Handle* handle) const {
+  KVS_ASSERT(!handle->writer.busy());
+  handle->table->close(handle->log);
+  delete handle;
 }
 
 Status LogStore::write(uint32_t flags, const kvs_hard_state& hard, uint64_t truncate_from,

@@ -30,13 +30,9 @@ class LogStore {
  public:
   static Result<LogStore> open(const kvs_log_api* table, const kvs_host* host,
                                const StorageOptions& options, const InstanceOptions& instance);
-  LogStore();
-  LogStore(LogStore&& other) noexcept;
-  LogStore& operator=(LogStore&& other) noexcept;
-  ~LogStore();
 
   bool is_open() const { return handle_ != nullptr; }
-  void close();
+  void close() { handle_.reset(); }
 
   // One ordered, prefix-atomic step: hard state, then truncation, then entries.  `flags` is a set
   // of KVS_LOG_SYNC, KVS_LOG_SET_HARD_STATE (else `hard` is ignored) and KVS_LOG_TRUNCATE (else
@@ -63,7 +59,10 @@ class LogStore {
 
  private:
   struct Handle;
-  std::unique_ptr<Handle> handle_;
+  struct Close {
+    void operator()(Handle* handle) const;
+  };
+  std::unique_ptr<Handle, Close> handle_;
 };
 
 }  // namespace kvstore::plugin

@@ -103,7 +103,7 @@ struct Prefetch {
   size_t pairs_max;
   uint64_t bytes_max;
 };
-constexpr Prefetch kScanPrefetch{128, 128, 256 << 10};
+constexpr Prefetch kScanPrefetch{128, 128, 64 << 10};
 constexpr Prefetch kCursorPrefetch{2, 64, 64 << 10};  // a caller that seeks often needs few pairs
 
 class StateView final : public kv::View {
@@ -133,8 +133,8 @@ class StateView final : public kv::View {
 
 class StateCursor final : public kv::Cursor {
  public:
-  StateCursor(StateView* view, kvs_iter* iter, const Prefetch& prefetch)
-      : view_(view), state_(view->state_), iter_(iter), prefetch_(prefetch) {
+  StateCursor(StateView* view, kvs_iter* iter, const Prefetch& prefetch, uint64_t expected = 0)
+      : view_(view), state_(view->state_), iter_(iter), prefetch_(prefetch), expected_(expected) {
     ++view_->cursors_;
   }
   StateCursor(const StateCursor&) = delete;
@@ -145,15 +145,17 @@ class StateCursor final : public kv::Cursor {
 
   Result<bool> next() override {
     if (++position_ < count_) return true;
+    const uint64_t wanted = expected_ == 0 ? batch_pairs_ : std::min(expected_, batch_pairs_);
     uint32_t count = 0;
     CallError error;
     kvs_status status = state_->iter_next_latency.measure(
-        state_->table->iter_next, iter_, pairs_.data(), static_cast<uint32_t>(batch_pairs_),
+        state_->table->iter_next, iter_, pairs_.data(), static_cast<uint32_t>(wanted),
         prefetch_.bytes_max, &count, error.raw());
     if (status == KVS_E_END) return false;
     if (status != KVS_OK) return error.status(status, "state.iter_next");
     position_ = 0;
     count_ = count;
+    expected_ -= std::min<uint64_t>(expected_, count);
     batch_pairs_ = std::min(batch_pairs_ * 2, prefetch_.pairs_max);
     return count_ != 0;
   }
@@ -176,6 +178,7 @@ class StateCursor final : public kv::Cursor {
   StateHandle* const state_;
   kvs_iter* const iter_;
   const Prefetch prefetch_;
+  uint64_t expected_;  // the rest of ScanOptions::expected_pairs
   size_t batch_pairs_ = prefetch_.pairs_min;
   std::array<kvs_pair, kScanPrefetch.pairs_max> pairs_;  // the first count_ are valid
   size_t count_ = 0;
@@ -204,7 +207,7 @@ Status StateView::get(uint32_t table, Bytes key, const kv::GetSink& sink) {
 Status StateView::scan(const kv::ScanOptions& options, const kv::ScanSink& sink) {
   Result<kvs_iter*> iter = open_iterator(options);
   if (!iter) return iter.status();
-  StateCursor pairs(this, *iter, kScanPrefetch);
+  StateCursor pairs(this, *iter, kScanPrefetch, options.expected_pairs);
   for (;;) {
     Result<bool> more = pairs.next();
     if (!more) return more.status();
@@ -259,29 +262,18 @@ Result<kvs_iter*> StateView::open_iterator(const kv::ScanOptions& options) {
 
 // ---- Restore
 
-Restore::Restore(StateHandle* state, kvs_restore* restore) : state_(state), restore_(restore) {
+Restore::Restore(StateHandle* state, kvs_restore* restore)
+    : state_(state), restore_(restore, {state}) {
   ++state_->children;
-}
-
-Restore::Restore(Restore&& other) noexcept
-    : state_(other.state_), restore_(std::exchange(other.restore_, nullptr)) {}
-
-Restore& Restore::operator=(Restore&& other) noexcept {
-  if (this != &other) {
-    abort();
-    state_ = other.state_;
-    restore_ = std::exchange(other.restore_, nullptr);
-  }
-  return *this;
 }
 
 Status Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
   KVS_ASSERT(restore_ != nullptr);
   CallError error;
-  return error.status(
-      state_->restore_put_latency.measure(state_->table->restore_put, restore_, table, pairs.data(),
-                                          static_cast<uint32_t>(pairs.size()), error.raw()),
-      "state.restore_put");
+  return error.status(state_->restore_put_latency.measure(
+                          state_->table->restore_put, restore_.get(), table, pairs.data(),
+                          static_cast<uint32_t>(pairs.size()), error.raw()),
+                      "state.restore_put");
 }
 
 Status Restore::commit(const kv::AppliedMark& mark) {
@@ -290,31 +282,17 @@ Status Restore::commit(const kv::AppliedMark& mark) {
   kvs_applied applied = raw_applied(mark);
   CallError error;
   kvs_status status = state_->restore_commit_latency.measure(
-      state_->table->restore_commit, std::exchange(restore_, nullptr), &applied, error.raw());
+      state_->table->restore_commit, restore_.release(), &applied, error.raw());
   --state_->children;
   return error.status(status, "state.restore_commit");
 }
 
-void Restore::abort() {
-  if (restore_ == nullptr) return;
-  state_->table->restore_abort(std::exchange(restore_, nullptr));
-  --state_->children;
+void Restore::Abort::operator()(kvs_restore* restore) const {
+  state->table->restore_abort(restore);
+  --state->children;
 }
 
 // ---- StateStore
-
-StateStore::StateStore() = default;
-StateStore::StateStore(StateStore&& other) noexcept = default;
-StateStore& StateStore::operator=(StateStore&& other) noexcept {
-  if (this != &other) {
-    close();
-    handle_ = std::move(other.handle_);
-  }
-  return *this;
-}
-StateStore::~StateStore() {
-  close();
-}
 
 Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* host,
                                     const StorageOptions& options,
@@ -328,15 +306,14 @@ Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* 
   });
   if (status != KVS_OK) return error.status(status, "state.open");
   StateStore store;
-  store.handle_ = std::move(handle);
+  store.handle_.reset(handle.release());
   return store;
 }
 
-void StateStore::close() {
-  if (handle_ == nullptr) return;
-  KVS_ASSERT(handle_->children == 0 && !handle_->writer.busy());
-  handle_->table->close(handle_->state);
-  handle_.reset();
+void StateStore::Close::operator()(StateHandle* handle) const {
+  KVS_ASSERT(handle->children == 0 && !handle->writer.busy());
+  handle->table->close(handle->state);
+  delete handle;
 }
 
 Status StateStore::get_many(uint32_t table, std::span<const Bytes> keys,

@@ -21,23 +21,23 @@ struct StateHandle;  // an open state and its count of open child handles
 // An incoming snapshot, invisible until commit(). The destructor aborts it.
 class Restore {
  public:
-  Restore(Restore&& other) noexcept;
-  Restore& operator=(Restore&& other) noexcept;
-  ~Restore() { abort(); }
-
   // Call on the stream's thread. The pairs are borrowed.
   Status put(uint32_t table, std::span<const kvs_pair> pairs);
   // [apply-thread] Atomically and durably replaces all tables and the applied mark. Ends the
   // restore, even on failure.
   Status commit(const kv::AppliedMark& mark);
   // Idempotent; nothing happens after commit().
-  void abort();
+  void abort() { restore_.reset(); }
 
  private:
   friend class StateStore;
+  struct Abort {
+    void operator()(kvs_restore* restore) const;
+    StateHandle* state;
+  };
   Restore(StateHandle* state, kvs_restore* restore);
   StateHandle* state_;
-  kvs_restore* restore_;
+  std::unique_ptr<kvs_restore, Abort> restore_;
 };
 
 // Owns one open state of a plugin.
@@ -55,13 +55,9 @@ class StateStore final : public kv::Store {
  public:
   static Result<StateStore> open(const kvs_state_api* table, const kvs_host* host,
                                  const StorageOptions& options, const InstanceOptions& instance);
-  StateStore();
-  StateStore(StateStore&& other) noexcept;
-  StateStore& operator=(StateStore&& other) noexcept;
-  ~StateStore() override;
 
   bool is_open() const { return handle_ != nullptr; }
-  void close();
+  void close() { handle_.reset(); }
 
   Status get_many(uint32_t table, std::span<const Bytes> keys,
                   const kv::GetManySink& sink) override;
@@ -91,7 +87,10 @@ class StateStore final : public kv::Store {
   uint64_t disk_bytes_needed() const;
 
  private:
-  std::unique_ptr<StateHandle> handle_;
+  struct Close {
+    void operator()(StateHandle* handle) const;
+  };
+  std::unique_ptr<StateHandle, Close> handle_;
 };
 
 }  // namespace kvstore::plugin

@@ -15,6 +15,10 @@ struct TransportHandle {
   TransportHandle(const kvs_transport_api* t, const kvs_host* host, const std::string& plugin)
       : table(t), contract(host, plugin, "transport"), calls(host, plugin, "transport") {}
 
+  void stop() {
+    if (std::exchange(started, false)) stop_latency.measure(table->stop, transport);
+  }
+
   const kvs_transport_api* table;
   kvs_transport* transport = nullptr;
   const Contract contract;
@@ -116,60 +120,35 @@ void release_tx(void* owner) noexcept {
 // ---- TxStream
 
 TxStream::TxStream(TransportHandle* transport, kvs_tx_stream* stream)
-    : transport_(transport), stream_(stream) {
+    : transport_(transport), stream_(stream, {transport}) {
   ++transport_->streams;
-}
-
-TxStream::TxStream(TxStream&& other) noexcept
-    : transport_(other.transport_), stream_(std::exchange(other.stream_, nullptr)) {}
-
-TxStream& TxStream::operator=(TxStream&& other) noexcept {
-  if (this != &other) {
-    abort();
-    transport_ = other.transport_;
-    stream_ = std::exchange(other.stream_, nullptr);
-  }
-  return *this;
 }
 
 Status TxStream::write(Bytes chunk, uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
   kvs_slice raw = to_slice(chunk);
   CallError error;
-  return error.status(transport_->stream_write_latency.measure(
-                          transport_->table->stream_write, stream_, &raw, timeout_ms, error.raw()),
-                      "transport.stream_write");
+  return error.status(
+      transport_->stream_write_latency.measure(transport_->table->stream_write, stream_.get(), &raw,
+                                               timeout_ms, error.raw()),
+      "transport.stream_write");
 }
 
 Status TxStream::finish(uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
   CallError error;
   kvs_status status = transport_->stream_finish_latency.measure(
-      transport_->table->stream_finish, std::exchange(stream_, nullptr), timeout_ms, error.raw());
+      transport_->table->stream_finish, stream_.release(), timeout_ms, error.raw());
   --transport_->streams;
   return error.status(status, "transport.stream_finish");
 }
 
-void TxStream::abort() {
-  if (stream_ == nullptr) return;
-  transport_->table->stream_abort(std::exchange(stream_, nullptr));
-  --transport_->streams;
+void TxStream::Abort::operator()(kvs_tx_stream* stream) const {
+  transport->table->stream_abort(stream);
+  --transport->streams;
 }
 
 // ---- Transport
-
-Transport::Transport() = default;
-Transport::Transport(Transport&& other) noexcept = default;
-Transport& Transport::operator=(Transport&& other) noexcept {
-  if (this != &other) {
-    close();
-    handle_ = std::move(other.handle_);
-  }
-  return *this;
-}
-Transport::~Transport() {
-  close();
-}
 
 Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host* host,
                                   const TransportOptions& options, TransportEvents* events,
@@ -195,7 +174,7 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
   });
   if (status != KVS_OK) return error.status(status, "transport.open");
   Transport transport;
-  transport.handle_ = std::move(handle);
+  transport.handle_.reset(handle.release());
   return transport;
 }
 
@@ -210,16 +189,19 @@ Status Transport::start() {
 
 void Transport::stop() {
   KVS_ASSERT(is_open());
-  if (std::exchange(handle_->started, false))
-    handle_->stop_latency.measure(handle_->table->stop, handle_->transport);
+  handle_->stop();
 }
 
 void Transport::close() {
-  if (handle_ == nullptr) return;
-  stop();
-  KVS_ASSERT(handle_->streams == 0);
-  handle_->table->close(handle_->transport);
+  if (is_open()) stop();  // callbacks may use this object until then
   handle_.reset();
+}
+
+void Transport::Close::operator()(TransportHandle* handle) const {
+  handle->stop();
+  KVS_ASSERT(handle->streams == 0);
+  handle->table->close(handle->transport);
+  delete handle;
 }
 
 Status Transport::set_handshake(Bytes handshake) {

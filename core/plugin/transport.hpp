@@ -70,22 +70,22 @@ struct TransportHandle;
 // transport is closed.
 class TxStream {
  public:
-  TxStream(TxStream&& other) noexcept;
-  TxStream& operator=(TxStream&& other) noexcept;
-  ~TxStream() { abort(); }
-
   // Blocks up to `timeout_ms` while the receiver is slow.
   Status write(Bytes chunk, uint32_t timeout_ms);
   // Returns OK only if the other host accepted the whole stream. Ends the stream, even on failure.
   Status finish(uint32_t timeout_ms);
   // Idempotent; nothing happens after finish().
-  void abort();
+  void abort() { stream_.reset(); }
 
  private:
   friend class Transport;
+  struct Abort {
+    void operator()(kvs_tx_stream* stream) const;
+    TransportHandle* transport;
+  };
   TxStream(TransportHandle* transport, kvs_tx_stream* stream);
   TransportHandle* transport_;
-  kvs_tx_stream* stream_;
+  std::unique_ptr<kvs_tx_stream, Abort> stream_;
 };
 
 // Owns one transport instance of a plugin.
@@ -100,10 +100,6 @@ class Transport {
   static Result<Transport> open(const kvs_transport_api* table, const kvs_host* host,
                                 const TransportOptions& options, TransportEvents* events,
                                 const InstanceOptions& instance);
-  Transport();
-  Transport(Transport&& other) noexcept;
-  Transport& operator=(Transport&& other) noexcept;
-  ~Transport();
 
   bool is_open() const { return handle_ != nullptr; }
   Status start();
@@ -133,7 +129,10 @@ class Transport {
                                uint32_t timeout_ms);
 
  private:
-  std::unique_ptr<TransportHandle> handle_;
+  struct Close {
+    void operator()(TransportHandle* handle) const;
+  };
+  std::unique_ptr<TransportHandle, Close> handle_;
 };
 
 }  // namespace kvstore::plugin

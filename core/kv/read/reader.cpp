@@ -66,16 +66,6 @@ class Page {
   std::string last_key_;
 };
 
-Result<ScanResult> scan_past(View& view, uint64_t at, const KeyInterval& interval, uint32_t flags,
-                             uint64_t limit, uint64_t bytes_max, const ItemSink& sink) {
-  const bool reverse = (flags & kOpReverse) != 0;
-  Page page(flags, limit, bytes_max, sink);
-  Status s = walk_versions(view, interval, at, reverse, (flags & kOpKeysOnly) != 0,
-                           [&page](const WalkedKey& walked) { return page.take(walked); });
-  if (!s.ok()) return s;
-  return std::move(page.result());
-}
-
 // Delivers bytes [offset, end) of a value that is stored in parts.
 Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t end,
                   const GetSink& sink) {
@@ -183,8 +173,9 @@ Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& inter
     return take(walked.key, walked.version != nullptr, walked.read_bytes);
   };
   const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, true};
+  const uint32_t flags = kOpKeysOnly | (reverse ? kOpReverse : 0);
   Status s = at == 0 ? view.scan(options, take_newest)
-                     : walk_versions(view, interval, at, reverse, true, take_past);
+                     : walk_versions(view, interval, at, flags, 0, take_past);
   if (!s.ok()) return s;
   return result;
 }
@@ -196,11 +187,12 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
   if (interval.empty()) return ScanResult();
   if ((flags & kOpCountOnly) != 0)
     return count_items(view, at, interval, (flags & kOpReverse) != 0, [](Bytes) {});
-  if (at != 0) return scan_past(view, at, interval, flags, limit, bytes_max, sink);
   Page page(flags, limit, bytes_max, sink);
-  const Status s =
-      scan_records(view, interval, (flags & kOpReverse) != 0, (flags & kOpKeysOnly) != 0,
-                   [&page](Bytes key, const Record& record) { return page.take(key, record); });
+  const auto take_newest = [&page](Bytes key, const Record& now) { return page.take(key, now); };
+  const auto take_past = [&page](const WalkedKey& walked) { return page.take(walked); };
+  const uint64_t expected = limit == 0 ? 0 : limit + 1;  // the last becomes the cursor
+  const Status s = at == 0 ? scan_records(view, interval, flags, expected, take_newest)
+                           : walk_versions(view, interval, at, flags, expected, take_past);
   if (!s.ok()) return s;
   return std::move(page.result());
 }

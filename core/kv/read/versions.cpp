@@ -146,7 +146,7 @@ Status VersionFinder::follow(Bytes key, ChangePosition from, uint64_t at, Visit 
   }
 }
 
-Status scan_records(View& view, const KeyInterval& interval, bool reverse, bool keys_only,
+Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uint64_t expected,
                     FunctionRef<bool(Bytes key, const Record&)> visit) {
   Status record_status;
   const auto take = [&](Bytes key, Bytes value) {
@@ -161,14 +161,16 @@ Status scan_records(View& view, const KeyInterval& interval, bool reverse, bool 
     if (!read.ok()) record_status = read;
     return wanted;
   };
-  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false};
+  const bool reverse = (flags & kOpReverse) != 0, keys_only = (flags & kOpKeysOnly) != 0;
+  const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false, expected};
   const Status scanned = keys_only ? view.scan_heads(options, take_head) : view.scan(options, take);
   return scanned.ok() ? record_status : scanned;
 }
 
-Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
-                     bool keys_only, FunctionRef<bool(const WalkedKey&)> visit) {
+Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint32_t flags,
+                     uint64_t expected, FunctionRef<bool(const WalkedKey&)> visit) {
   if (interval.empty()) return Status();
+  const bool reverse = (flags & kOpReverse) != 0;
   DeletedKeys deleted;
   if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
   VersionFinder versions(&view);
@@ -206,7 +208,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool 
     if (wanted && record_status.ok()) record_status = take(key, &newest);
     return wanted && record_status.ok();
   };
-  const Status scanned = scan_records(view, interval, reverse, keys_only, take_existing);
+  const Status scanned = scan_records(view, interval, flags, expected, take_existing);
   if (!scanned.ok()) return scanned;
   while (wanted && record_status.ok() && !deleted.at_end())
     record_status = take(deleted.key(), nullptr);

@@ -47,9 +47,10 @@ class VersionFinder {
   uint64_t read_bytes_ = 0;
 };
 
-// Visits the newest version of each key in the interval.  With `keys_only`, their values may be
-// empty.  The visitor returns false to stop.
-Status scan_records(View& view, const KeyInterval& interval, bool reverse, bool keys_only,
+// Visits the newest version of each key in the interval.  `flags`: kOpReverse, and kOpKeysOnly,
+// with which values may be empty.  The visitor returns false to stop, probably at the `expected`th
+// key.
+Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uint64_t expected,
                     FunctionRef<bool(Bytes key, const Record&)> visit);
 
 // A key visited by walk_versions().
@@ -60,8 +61,8 @@ struct WalkedKey {
 };
 
 // Visits every existing or deleted key in the interval with its version at `at`, in key order or
-// reversed.  Uses bounded memory.  `keys_only` and the visitor are as for scan_records().
-Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, bool reverse,
-                     bool keys_only, FunctionRef<bool(const WalkedKey&)> visit);
+// reversed.  Uses bounded memory.  The other arguments are as for scan_records().
+Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint32_t flags,
+                     uint64_t expected, FunctionRef<bool(const WalkedKey&)> visit);
 
 }  // namespace kvstore::kv

@@ -52,6 +52,36 @@ void fill(Machine& m) {
 
 }  // namespace
 
+TEST_CASE("a page with a limit tells the store how many pairs it needs") {
+  struct Spy final : View {
+    Result<AppliedMark> applied() override { return inner->applied(); }
+    Status get(uint32_t table, Bytes key, const GetSink& sink) override {
+      return inner->get(table, key, sink);
+    }
+    Status scan(const ScanOptions& options, const ScanSink& sink) override {
+      expected = options.expected_pairs;
+      return inner->scan(options, [&](Bytes key, Bytes value) { return ++read, sink(key, value); });
+    }
+    Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {
+      return inner->cursor(options);
+    }
+    std::unique_ptr<View> inner;
+    uint64_t expected = 0, read = 0;
+  };
+  Machine m;
+  fill(m);
+  m.apply({put("e", "5")});
+  for (const uint64_t at : {0u, 1u}) {
+    Spy view;
+    view.inner = m.store.open_view().value();
+    const auto take = [](const ItemView&) { return true; };
+    CHECK(scan_items(view, at, {Range::Kind::kAll, "", ""}, 0, 2, 1 << 20, take).value().count ==
+          2);
+    CHECK(view.read == 3);
+    CHECK(view.expected == view.read);
+  }
+}
+
 TEST_CASE("the view's revision is read from it") {
   Machine m;
   auto empty = m.store.open_view();

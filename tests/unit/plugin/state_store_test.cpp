@@ -70,6 +70,19 @@ std::string walk(kv::Cursor& cursor) {
 
 }  // namespace
 
+TEST_CASE_FIXTURE(Fixture, "a scan reads only the pairs that it expects, and more on demand") {
+  StateStore store = open().value();
+  fill(store);
+  std::vector<size_t> batches;
+  state.on_next = [&](std::vector<kvs_pair>* pairs) { batches.push_back(pairs->size()); };
+  std::string keys;
+  const auto take = [&](Bytes key, Bytes) { return keys.append(key) != "abc"; };
+  CHECK(
+      store.open_view().value()->scan({.lower = "", .upper = "", .expected_pairs = 1}, take).ok());
+  CHECK(keys == "abc");
+  CHECK(batches == std::vector<size_t>{1, 2});
+}
+
 TEST_CASE_FIXTURE(Fixture, "state calls pass through, with and without the proxy") {
   for (bool checked : {false, true}) {
     CAPTURE(checked);
