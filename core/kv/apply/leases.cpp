@@ -6,6 +6,7 @@
 
 #include "kv/commands/validate.hpp"
 #include "kv/range.hpp"
+#include "kv/records/system_records.hpp"
 
 namespace kvstore::kv {
 namespace {
@@ -43,22 +44,15 @@ Status Leases::load(View& view) {
   leases_.clear();
   counts_.clear();
   roll_back();
-  ScanOptions options;
-  options.table = kTableSystem;
-  options.lower = kLeasePrefix;
-  options.upper = sdk::end_of_prefix(kLeasePrefix);
-  Status record_status;
-  Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
-    auto id = parse_lease_key(key);
-    auto record = decode_lease(value);
-    if (!id) record_status = id.status();
-    if (!record) record_status = record.status();
-    if (record_status.ok()) insert(*id, *record);
-    return record_status.ok();
+  const Status scanned = scan_system(view, kLeasePrefix, [this](Bytes key, Bytes value) {
+    const auto id = parse_lease_key(key);
+    const auto record = decode_lease(value);
+    if (id && record) insert(*id, *record);
+    return record ? id.status() : record.status();
   });
   changes_ = {true, {}};
   for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
-  return scanned.ok() ? record_status : scanned;
+  return scanned;
 }
 
 const LeaseRecord* Leases::find(uint64_t id) const {

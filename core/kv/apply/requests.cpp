@@ -115,18 +115,11 @@ Status Requests::load(View& view) {
   by_age_.clear();
   by_count_.clear();
   numbers_.clear();
-  ScanOptions options;
-  options.table = kTableSystem;
-  options.lower = kRequestPrefix;
-  options.upper = sdk::end_of_prefix(kRequestPrefix);
-  Status record_status;
-  const Status scanned = view.scan(options, [&](Bytes key, Bytes stored) {
+  return scan_system(view, kRequestPrefix, [this](Bytes key, Bytes stored) {
     const auto number = parse_request_key(key);
     const auto record = decode_request(stored);
-    record_status = !number ? number.status() : !record ? record.status() : add(*number, *record);
-    return record_status.ok();
+    return !number ? number.status() : !record ? record.status() : add(*number, *record);
   });
-  return scanned.ok() ? record_status : scanned;
 }
 
 Status Requests::load_dropped(View& view) {
@@ -137,16 +130,13 @@ Status Requests::load_dropped(View& view) {
   if (!revision) return revision.status();
   dropped_revision_ = *revision;
   user_dropped_.clear();
-  const ScanOptions users{kTableSystem, std::string(kUserDroppedPrefix),
-                          sdk::end_of_prefix(kUserDroppedPrefix)};
-  const Status scanned = view.scan(users, [&](Bytes key, Bytes bytes) {
+  return scan_system(view, kUserDroppedPrefix, [&](Bytes key, Bytes bytes) {
     key.remove_prefix(kUserDroppedPrefix.size());
     revision = decode_dropped_requests(bytes);
     if (key.size() != sizeof(uint64_t)) revision = corrupt("dropped requests key: wrong size");
     if (revision) user_dropped_[read_be64(key.data())] = *revision;
-    return revision.ok();
+    return revision.status();
   });
-  return scanned.ok() ? revision.status() : scanned;
 }
 
 Status Requests::add(uint64_t number, const RequestRecord& record) {

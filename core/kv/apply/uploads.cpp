@@ -37,20 +37,12 @@ Status check_part(const UploadPart& part, const UploadRecord& upload) {
 
 Status Uploads::load(View& view) {
   open_.clear();
-  ScanOptions options;
-  options.table = kTableSystem;
-  options.lower = kUploadPrefix;
-  options.upper = sdk::end_of_prefix(kUploadPrefix);
-  Status record_status;
-  Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
-    auto id = parse_upload_key(key);
-    auto record = decode_upload(value);
-    if (!id) record_status = id.status();
-    if (!record) record_status = record.status();
-    if (record_status.ok()) open_[*id] = *record;
-    return record_status.ok();
+  return scan_system(view, kUploadPrefix, [this](Bytes key, Bytes value) {
+    const auto id = parse_upload_key(key);
+    const auto record = decode_upload(value);
+    if (id && record) open_[*id] = *record;
+    return record ? id.status() : record.status();
   });
-  return scanned.ok() ? record_status : scanned;
 }
 
 const UploadRecord* Uploads::find(uint64_t id) const {

@@ -4,6 +4,7 @@
 
 #include "base/codec.hpp"
 #include "kv/range.hpp"
+#include "kv/records/system_records.hpp"
 
 namespace kvstore::kv {
 namespace {
@@ -28,19 +29,15 @@ std::string encode_namespace(const Namespace& record) {
 
 Result<std::vector<Namespace>> read_namespaces(View& view) {
   std::vector<Namespace> all;
-  bool is_valid = true;
-  const ScanOptions options{kTableSystem, namespace_key(""), sdk::end_of_prefix(kNamespacePrefix)};
-  const Status scanned = view.scan(options, [&](Bytes key, Bytes value) {
+  const Status scanned = scan_system(view, kNamespacePrefix, [&](Bytes key, Bytes value) {
     const Bytes prefix = key.substr(kNamespacePrefix.size());
     Decoder d(value);
-    is_valid = d.u8() == kNamespaceFormat && validate_namespace_prefix(prefix).ok() &&
-               (all.empty() || !prefix.starts_with(all.back().prefix));
+    const bool is_valid = d.u8() == kNamespaceFormat && validate_namespace_prefix(prefix).ok() &&
+                          (all.empty() || !prefix.starts_with(all.back().prefix));
     all.push_back({std::string(prefix), d.varint(), d.varint(), d.varint(), d.varint()});
-    is_valid = is_valid && d.done();
-    return is_valid;
+    return is_valid && d.done() ? Status() : corrupt("the record of a namespace is damaged");
   });
   if (!scanned.ok()) return scanned;
-  if (!is_valid) return corrupt("the record of a namespace is damaged");
   return all;
 }
 

@@ -2,6 +2,8 @@
 
 #include <limits>
 
+#include <kvstore/sdk/text/prefix.hpp>
+
 #include "base/codec.hpp"
 #include "kv/records/record.hpp"
 
@@ -23,6 +25,13 @@ Status older_version() {
 }
 
 }  // namespace
+
+Status scan_system(View& view, Bytes prefix, FunctionRef<Status(Bytes key, Bytes value)> visit) {
+  Status visited;
+  const Status scanned = view.scan({kTableSystem, std::string(prefix), sdk::end_of_prefix(prefix)},
+                                   [&](Bytes k, Bytes v) { return (visited = visit(k, v)).ok(); });
+  return scanned.ok() ? visited : scanned;
+}
 
 std::string upload_key(uint64_t upload_id) {
   std::string key(kUploadPrefix);

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <string>
 
+#include "base/function_ref.hpp"
+#include "kv/store.hpp"
 #include "kv/types.hpp"
 
 namespace kvstore::kv {
@@ -53,6 +55,9 @@ inline constexpr Bytes kUserDroppedPrefix = "requests/";
 
 // Key "feature": the feature level of the cluster.  Data without it has the lowest one.
 inline constexpr Bytes kFeatureKey = "feature";
+
+// Visits the records of table 1 whose keys begin with `prefix`, until the first error.
+Status scan_system(View& view, Bytes prefix, FunctionRef<Status(Bytes key, Bytes value)> visit);
 
 std::string upload_key(uint64_t upload_id);
 // CORRUPT if `key` is not a valid upload key.
