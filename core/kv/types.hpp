@@ -169,16 +169,21 @@ struct Op {
 
 // The properties of a kind of operation.  CONTRIBUTING.md explains how to add one.
 struct OpTraits {
+  const char* name;  // in the audit log
+  bool writes = false;
   uint32_t flags = 0;                 // the flags that it accepts
   bool stores_value = false;          // takes one key, a value and a lease or TTL; needs disk space
   uint32_t level = kFeatureLevelMin;  // the feature level that introduced it
 };
 // In the order of Op::Kind.
 inline constexpr OpTraits kOpTraits[] = {
-    {.flags = kOpPrev | kOpKeysOnly | kOpKeepValue | kOpKeepLease, .stores_value = true},  // kPut
-    {.flags = kOpPrev | kOpKeysOnly},                               // kDelete
-    {.flags = kOpKeysOnly | kOpCountOnly | kOpReverse | kOpTotal},  // kGet
-    {.level = kEtcdLevel},                                          // kTxn
+    {.name = "put",
+     .writes = true,
+     .flags = kOpPrev | kOpKeysOnly | kOpKeepValue | kOpKeepLease,
+     .stores_value = true},
+    {.name = "delete", .writes = true, .flags = kOpPrev | kOpKeysOnly},
+    {.name = "get", .flags = kOpKeysOnly | kOpCountOnly | kOpReverse | kOpTotal},
+    {.name = "txn", .level = kEtcdLevel},
 };
 inline constexpr uint8_t kOpKindMax = std::size(kOpTraits);
 

@@ -54,7 +54,7 @@ bool is_lookup_after_put(const kv::Op& previous, const kv::Op& op) {
 
 bool changed_keys(const kvs_result& result) {
   return std::any_of(result.ops, result.ops + result.op_count, [](const kvs_op_result& op) {
-    return (op.kind == KVS_OP_PUT || op.kind == KVS_OP_DELETE) && op.count != 0;
+    return op.count != 0 && kv::traits_of(static_cast<kv::Op::Kind>(op.kind)).writes;
   });
 }
 
@@ -111,10 +111,9 @@ struct AuditRecord::State {
       const bool in_else = is_else.value_or(ops == &txn.else_ops);
       for (const kv::Op& op : *ops) {
         for (const kv::Txn& nested : op.nested) add_ops(nested, writes, in_else);
-        if (op.kind == kv::Op::Kind::kTxn || (op.kind == kv::Op::Kind::kGet) == writes) continue;
+        if (op.kind == kv::Op::Kind::kTxn || kv::traits_of(op.kind).writes != writes) continue;
         if (&op != ops->data() && is_lookup_after_put(*(&op - 1), op)) continue;
-        const char* name = !writes ? "get" : op.kind == kv::Op::Kind::kPut ? "put" : "delete";
-        add_op(name, op.range, op.lease, in_else);
+        add_op(kv::traits_of(op.kind).name, op.range, op.lease, in_else);
       }
     }
     if (writes) return;

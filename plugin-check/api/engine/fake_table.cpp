@@ -83,9 +83,7 @@ DataCall describe(const kvs_call& call) {
 
 DataCall describe(const kvs_call& call, const kv::Txn& txn) {
   DataCall out = describe(call);
-  kv::for_each_op(txn, [&](const kv::Op& op) {
-    out.writes |= op.kind == kv::Op::Kind::kPut || op.kind == kv::Op::Kind::kDelete;
-  });
+  kv::for_each_op(txn, [&](const kv::Op& op) { out.writes |= kv::traits_of(op.kind).writes; });
   return out;
 }
 
