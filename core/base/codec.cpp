@@ -24,7 +24,10 @@ void Encoder::varint(uint64_t v) {
 }
 
 void Encoder::bytes(Bytes b) {
+  constexpr size_t kSpareBytes = 512;
   varint(b.size());
+  // Otherwise the next field would move a large value once more.
+  if (b.size() > 2 * kSpareBytes) out_->reserve(out_->size() + b.size() + kSpareBytes);
   raw(b);
 }
 

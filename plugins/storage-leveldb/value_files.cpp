@@ -59,6 +59,7 @@ ValueFile::ValueFile(std::string path, const std::atomic<bool>* waits)
       fd_(sdk::open_when_space(path_, O_RDWR | O_CREAT | O_TRUNC, 0644, waits)),
       is_new_(true) {
   if (fd_.get() < 0) throw sdk::system_error("create", path_, errno);
+  ::fcntl(fd_.get(), F_SETFL, O_NOATIME);  // speeds up reads; only the owner may set it
 }
 
 ValueFile::ValueFile(std::string path, const std::atomic<bool>* waits, uint64_t synced_bytes)
@@ -76,6 +77,7 @@ ValueFile::ValueFile(std::string path, const std::atomic<bool>* waits, uint64_t 
     throw damaged(path_ + " has " + std::to_string(status.st_size) + " bytes instead of " +
                   std::to_string(synced_bytes));
   }
+  ::fcntl(fd_.get(), F_SETFL, O_NOATIME);
 }
 
 void ValueFile::append(std::vector<iovec>* parts) {
