@@ -71,10 +71,10 @@ void check_emulated_version(const std::string& text) {
 }  // namespace
 
 Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
-  net::OptionReader given(config_json, kOptionsSchema);
+  sdk::Options given(config_json, kOptionsSchema);
   Options options;
-  given.read(&options);
-  options.emulated_version = given.string("emulated_version", given.default_of("emulated_version"));
+  net::read_server_options(&given, &options);
+  options.emulated_version = given.text("emulated_version");
   check_emulated_version(options.emulated_version);
   options.progress_notify_ms = given.number("progress_notify_ms");
   options.max_request_bytes = given.number("max_request_bytes");

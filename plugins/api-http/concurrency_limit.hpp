@@ -7,7 +7,7 @@
 
 #include <kvstore/sdk/fair_share.hpp>
 
-#include "net/load.hpp"
+#include "net/metrics.hpp"
 
 namespace kvstore::http {
 

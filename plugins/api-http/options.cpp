@@ -81,9 +81,9 @@ const char kConfigSchema[] = R"json({
 })json";
 
 Config parse_config(const kvs_slice& config_json, const kvs_limits& limits) {
-  net::OptionReader options(config_json, kConfigSchema);
+  sdk::Options options(config_json, kConfigSchema);
   Config c{};
-  options.read(&c);
+  net::read_server_options(&options, &c);
   c.threads = options.number("threads", net::WorkPool::kThreadsMax);
   // The former options limited only the requests that had to wait, so they must not lower the
   // total.

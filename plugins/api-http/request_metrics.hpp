@@ -2,15 +2,13 @@
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <cstdint>
 #include <map>
 #include <mutex>
 #include <string>
 #include <string_view>
 
-#include <kvstore/sdk/host.hpp>
-
+#include "net/metrics.hpp"
 #include "router.hpp"
 
 namespace kvstore::http {
@@ -24,8 +22,7 @@ inline constexpr std::string_view kBackgroundRoute = "background";
 //   byte of the response
 // - kvstore_http_errors_total{api,error="not_leader"}
 //
-// The series for a status or an error code is created on first use. Does nothing if the host has no
-// metrics extension. [any-thread]
+// The series for a status or an error code is created on first use. [any-thread]
 class RequestMetrics {
  public:
   RequestMetrics(const sdk::Host& host, const Router& router, std::string_view instance_name);
@@ -37,23 +34,20 @@ class RequestMetrics {
 
  private:
   static constexpr int kStatusMin = 200, kStatusMax = 599;
-  struct Series {
+  struct RouteSeries {
     std::string labels;
-    std::array<std::atomic<uint64_t>, kStatusMax - kStatusMin + 1> requests{};  // 0: no series yet
+    std::array<net::Series, kStatusMax - kStatusMin + 1> requests{};
     uint64_t seconds = 0;
   };
-  std::string route_labels(std::string_view name) const;
   void add_route(const Route* route, std::string_view name);
-  void count_error(const std::string& code);
-  uint64_t requests_of(Series& series, int http_status);
+  void count_response(RouteSeries* series, int http_status, const std::string& error_code);
 
-  const kvs_metrics* metrics_;
-  std::map<std::string_view, Series> by_name_;
-  std::map<const Route*, Series*> by_route_;
-  Series background_;
-  std::string instance_;                    // escaped for use in a label
-  std::map<std::string, uint64_t> errors_;  // by code
-  std::mutex mutex_;                        // guards errors_ and the creation of series
+  const net::Family requests_, seconds_, errors_;
+  std::map<std::string_view, RouteSeries> by_name_;
+  std::map<const Route*, RouteSeries*> by_route_;
+  RouteSeries background_{"," + sdk::metric_label("route", kBackgroundRoute)};
+  std::mutex mutex_;  // guards by_error_
+  std::map<std::string, net::Series> by_error_;
 };
 
 }  // namespace kvstore::http

@@ -12,7 +12,7 @@
 
 #include "concurrency_limit.hpp"
 #include "context.hpp"
-#include "net/load.hpp"
+#include "net/metrics.hpp"
 #include "net/server_tls.hpp"
 #include "request_metrics.hpp"
 #include "router.hpp"

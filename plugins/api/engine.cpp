@@ -22,20 +22,18 @@ class Completion {
     }
     if (other_side_arrived_.exchange(true)) call.scheduler().post(waiter_);
   }
-  // Returns a callback for sdk::Engine that completes with `on_result`, which it borrows.
-  auto on_done(const OnResult& on_result) {
-    return [this, &on_result](const kvs_result& result) {
-      complete([&] {
-        if (result.committed != KVS_COMMITTED_NO) call.set_may_have_written();
-        if (result.status != KVS_OK) throw EngineError(result);
-        try {
-          if (on_result) on_result(result);
-        } catch (EngineError& error) {
-          error.may_have_committed = result.committed != KVS_COMMITTED_NO;
-          throw;
-        }
-      });
-    };
+  // [any-thread] Completes with `on_result`, or with the result's error.
+  void complete_with(const kvs_result& result, const OnResult& on_result) noexcept {
+    complete([&] {
+      if (result.committed != KVS_COMMITTED_NO) call.set_may_have_written();
+      if (result.status != KVS_OK) throw EngineError(result);
+      try {
+        if (on_result) on_result(result);
+      } catch (EngineError& error) {
+        error.may_have_committed = result.committed != KVS_COMMITTED_NO;
+        throw;
+      }
+    });
   }
 
   // gcc 12 may copy an awaiter, so it only points to the state.
@@ -216,8 +214,12 @@ Task<> LongRead::step(kvs_call caller, OnReader fn) {
 Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, OnResult on_result) {
   Completion pending(call);
   caller.flags |= call.scheduler().defer_engine_call();
+  const auto on_done = [&pending, &on_result](const kvs_result& result) {
+    if (result.status == KVS_OK) pending.context.note_transaction(result);
+    pending.complete_with(result, on_result);
+  };
   try {
-    pending.context.engine.txn(caller, txn, pending.on_done(on_result));
+    pending.context.engine.txn(caller, txn, on_done);
     co_await pending.wait();
   } catch (EngineError& error) {
     error.has_request_id = caller.request_id.len != 0;
@@ -229,8 +231,8 @@ Task<> control(Call& call, std::optional<kvs_call> caller, const char* verb, std
                OnResult on_result) {
   Completion pending(call);
   if (caller) caller->flags |= call.scheduler().defer_engine_call();
-  pending.context.engine.control(caller ? &*caller : nullptr, verb, json,
-                                 pending.on_done(on_result));
+  const auto on_done = [&](const kvs_result& result) { pending.complete_with(result, on_result); };
+  pending.context.engine.control(caller ? &*caller : nullptr, verb, json, on_done);
   co_await pending.wait();
 }
 

@@ -16,9 +16,9 @@ const char kConfigSchema[] = R"json({
 })json";
 
 Options parse_options(const kvs_slice& config_json) {
-  sdk::Options in(config_json);
+  sdk::Options in(config_json, kConfigSchema);
   Options out{};
-  out.segment_bytes = in.unsigned_integer("segment_bytes", 64u << 20, 64u << 10, 1u << 30);
+  out.segment_bytes = in.number("segment_bytes");
   in.reject_unknown();
   return out;
 }

@@ -6,7 +6,7 @@
 #include <mutex>
 #include <string>
 
-#include "net/load.hpp"
+#include "net/metrics.hpp"
 
 namespace kvstore::net {
 

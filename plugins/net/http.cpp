@@ -3,23 +3,9 @@
 namespace kvstore::net {
 
 std::string_view method_name(Method method) {
-  switch (method) {
-    case Method::kGet:
-      return "GET";
-    case Method::kHead:
-      return "HEAD";
-    case Method::kPut:
-      return "PUT";
-    case Method::kPost:
-      return "POST";
-    case Method::kDelete:
-      return "DELETE";
-    case Method::kOptions:
-      return "OPTIONS";
-    case Method::kOther:
-      break;
-  }
-  return "OTHER";
+  constexpr std::string_view kNames[] = {"GET",    "HEAD",    "PUT",  "POST",
+                                         "DELETE", "OPTIONS", "OTHER"};
+  return kNames[static_cast<size_t>(method)];
 }
 
 std::string_view trim(std::string_view text) {

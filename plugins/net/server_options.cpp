@@ -28,26 +28,20 @@ void check_host(const std::string& host) {
 
 }  // namespace
 
-uint64_t OptionReader::number(const char* key, uint64_t fallback) {
-  const nlohmann::json& rules = schema_.at(key);
-  return unsigned_integer(key, rules.value("default", fallback), rules.at("minimum"),
-                          rules.at("maximum"));
-}
-
-void OptionReader::read(ServerOptions* out) {
-  out->event_loops = number("event_loops");
-  out->work_threads = number("work_threads");
-  out->max_connections = number("max_connections");
-  out->max_connections_per_address = number("max_connections_per_address");
-  out->max_header_bytes = number("max_header_bytes");
-  out->header_timeout_ms = number("header_timeout_ms");
-  out->body_timeout_ms = number("body_timeout_ms");
-  out->send_timeout_ms = number("send_timeout_ms");
-  out->min_bytes_per_second = number("min_bytes_per_second");
-  out->keep_alive_timeout_ms = number("keep_alive_timeout_ms");
-  out->allowed_origins = strings("allowed_origins");
+void read_server_options(sdk::Options* options, ServerOptions* out) {
+  out->event_loops = options->number("event_loops");
+  out->work_threads = options->number("work_threads");
+  out->max_connections = options->number("max_connections");
+  out->max_connections_per_address = options->number("max_connections_per_address");
+  out->max_header_bytes = options->number("max_header_bytes");
+  out->header_timeout_ms = options->number("header_timeout_ms");
+  out->body_timeout_ms = options->number("body_timeout_ms");
+  out->send_timeout_ms = options->number("send_timeout_ms");
+  out->min_bytes_per_second = options->number("min_bytes_per_second");
+  out->keep_alive_timeout_ms = options->number("keep_alive_timeout_ms");
+  out->allowed_origins = options->strings("allowed_origins");
   for (const std::string& origin : out->allowed_origins) check_origin(origin);
-  out->allowed_hosts = strings("allowed_hosts");
+  out->allowed_hosts = options->strings("allowed_hosts");
   for (const std::string& host : out->allowed_hosts) check_host(host);
 }
 

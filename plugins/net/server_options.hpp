@@ -30,20 +30,8 @@ struct ServerOptions {
   std::vector<std::string> allowed_hosts;
 };
 
-// Reads options with the defaults and ranges of their JSON Schema. Throws like sdk::Options.
-class OptionReader : public sdk::Options {
- public:
-  OptionReader(const kvs_slice& config_json, const char* schema)
-      : Options(config_json), schema_(nlohmann::json::parse(schema).at("properties")) {}
-
-  const nlohmann::json& default_of(const char* key) const { return schema_.at(key).at("default"); }
-  // `fallback` applies if the schema has no default.
-  uint64_t number(const char* key, uint64_t fallback = 0);
-  void read(ServerOptions* out);
-
- private:
-  const nlohmann::json schema_;
-};
+// Reads the options above. `options` must have a schema.
+void read_server_options(sdk::Options* options, ServerOptions* out);
 
 // Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
 sdk::HostPort parse_listen_address(const std::string& text);

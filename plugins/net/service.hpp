@@ -9,7 +9,7 @@
 
 #include <kvstore/sdk/host.hpp>
 
-#include "net/load.hpp"
+#include "net/metrics.hpp"
 #include "net/server_options.hpp"
 #include "net/session.hpp"
 #include "net/web_access.hpp"
@@ -25,7 +25,7 @@ class Service {
       : host(service_host),
         limits(server_options),
         web_access(limits.allowed_origins, limits.allowed_hosts, is_loopback(address)),
-        connections(gauge) {}
+        connections(std::move(gauge)) {}
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
   virtual ~Service() = default;

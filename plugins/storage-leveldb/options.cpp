@@ -43,20 +43,15 @@ const char kConfigSchema[] = R"json({
 })json";
 
 Options parse_options(const kvs_slice& config_json, Role role) {
-  constexpr uint64_t kKiB = 1024;
-  constexpr uint64_t kMiB = 1024 * kKiB;
-  constexpr uint64_t kGiB = 1024 * kMiB;
-  const bool state = role == Role::kState;
-  sdk::Options in(config_json);
+  sdk::Options in(config_json, kConfigSchema, role == Role::kState ? "state" : "log");
   Options out{};
-  out.write_buffer_bytes = in.unsigned_integer("write_buffer_bytes", 32 * kMiB, 64 * kKiB, kGiB);
-  out.block_cache_bytes =
-      in.unsigned_integer("block_cache_bytes", (state ? 64 : 8) * kMiB, 64 * kKiB, 64 * kGiB);
-  out.max_file_bytes = in.unsigned_integer("max_file_bytes", 2 * kMiB, kMiB, kGiB);
-  out.block_bytes = in.unsigned_integer("block_bytes", 4 * kKiB, kKiB, kMiB);
-  out.open_files_max = in.unsigned_integer("open_files_max", 1000, 32, 50000);
-  out.bloom_bits = in.unsigned_integer("bloom_bits", state ? 10 : 0, 0, 32);
-  const std::string compression = in.string("compression", state ? "snappy" : "none");
+  out.write_buffer_bytes = in.number("write_buffer_bytes");
+  out.block_cache_bytes = in.number("block_cache_bytes");
+  out.max_file_bytes = in.number("max_file_bytes");
+  out.block_bytes = in.number("block_bytes");
+  out.open_files_max = in.number("open_files_max");
+  out.bloom_bits = in.number("bloom_bits");
+  const std::string compression = in.text("compression");
   in.reject_unknown();
   if (compression != "none" && compression != "snappy") {
     throw sdk::Error(KVS_E_INVALID, "/compression: must be none or snappy, got " + compression);

@@ -42,21 +42,15 @@ const char kConfigSchema[] = R"json({
 })json";
 
 Options parse_options(const kvs_slice& config_json, Role role) {
-  constexpr uint64_t kKiB = 1024;
-  constexpr uint64_t kMiB = 1024 * kKiB;
-  constexpr uint64_t kGiB = 1024 * kMiB;
-  const bool state = role == Role::kState;
-  sdk::Options in(config_json);
+  sdk::Options in(config_json, kConfigSchema, role == Role::kState ? "state" : "log");
   Options out{};
-  out.cache_bytes =
-      in.unsigned_integer("cache_bytes", (state ? 64 : 8) * kMiB, 256 * kKiB, 64 * kGiB);
-  out.reader_cache_bytes = in.unsigned_integer("reader_cache_bytes", 2 * kMiB, 64 * kKiB, kGiB);
-  out.readers_idle = in.unsigned_integer("readers_idle", 8, 1, 1024);
-  out.readers_max = in.unsigned_integer("readers_max", 64, 1, 1024);
+  out.cache_bytes = in.number("cache_bytes");
+  out.reader_cache_bytes = in.number("reader_cache_bytes");
+  out.readers_idle = in.number("readers_idle");
+  out.readers_max = in.number("readers_max");
   out.page_bytes = in.unsigned_integer("page_bytes", 4096, 4096, 32768);
-  out.wal_checkpoint_bytes =
-      in.unsigned_integer("wal_checkpoint_bytes", (state ? 16 : 4) * kMiB, 64 * kKiB, kGiB);
-  out.wal_bytes_max = in.unsigned_integer("wal_bytes_max", 128 * kMiB, kMiB, 16 * kGiB);
+  out.wal_checkpoint_bytes = in.number("wal_checkpoint_bytes");
+  out.wal_bytes_max = in.number("wal_bytes_max");
   in.reject_unknown();
   if ((out.page_bytes & (out.page_bytes - 1)) != 0) {
     throw sdk::Error(KVS_E_INVALID, "/page_bytes: must be 4096, 8192, 16384 or 32768");

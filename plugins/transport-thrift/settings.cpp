@@ -8,11 +8,6 @@ namespace kvstore::transport_thrift {
 
 namespace {
 constexpr uint32_t kFrameOverhead = 256;
-
-uint32_t read_u32(sdk::Options& options, const char* key, uint32_t fallback, uint32_t min,
-                  uint32_t max) {
-  return static_cast<uint32_t>(options.unsigned_integer(key, fallback, min, max));
-}
 }  // namespace
 
 const char kConfigSchema[] = R"({
@@ -53,22 +48,21 @@ Settings Settings::read(const kvs_transport_options& options) {
                                         std::to_string(kMessageBytesLimit) + ", got " +
                                         std::to_string(s.message_bytes_max));
   }
-  sdk::Options o(options.config_json);
-  s.batch_bytes_max = read_u32(o, "batch_bytes_max", s.batch_bytes_max, 4096, kBatchBytesLimit);
-  s.connect_timeout_ms = read_u32(o, "connect_timeout_ms", s.connect_timeout_ms, 10, 60'000);
-  s.handshake_timeout_ms = read_u32(o, "handshake_timeout_ms", s.handshake_timeout_ms, 10, 60'000);
+  sdk::Options o(options.config_json, kConfigSchema);
+  const auto read = [&o](const char* key) { return static_cast<uint32_t>(o.number(key)); };
+  s.batch_bytes_max = read("batch_bytes_max");
+  s.connect_timeout_ms = read("connect_timeout_ms");
+  s.handshake_timeout_ms = read("handshake_timeout_ms");
   // The former name wins, because --print-config adds the default of the current one.
-  s.handshake_timeout_ms = read_u32(o, "hello_timeout_ms", s.handshake_timeout_ms, 10, 60'000);
-  s.dead_peer_timeout_ms =
-      read_u32(o, "dead_peer_timeout_ms", s.dead_peer_timeout_ms, 1000, 600'000);
-  s.backoff_min_ms = read_u32(o, "backoff_min_ms", s.backoff_min_ms, 1, 60'000);
-  s.backoff_max_ms = read_u32(o, "backoff_max_ms", s.backoff_max_ms, 1, 60'000);
-  s.stream_idle_timeout_ms =
-      read_u32(o, "stream_idle_timeout_ms", s.stream_idle_timeout_ms, 100, 3'600'000);
-  s.incoming_connections_max =
-      read_u32(o, "incoming_connections_max", s.incoming_connections_max, 4, 4096);
-  s.incoming_streams_max = read_u32(o, "incoming_streams_max", s.incoming_streams_max, 1, 64);
-  s.peers_max = read_u32(o, "peers_max", s.peers_max, 1, 256);
+  s.handshake_timeout_ms =
+      static_cast<uint32_t>(o.number("hello_timeout_ms", s.handshake_timeout_ms));
+  s.dead_peer_timeout_ms = read("dead_peer_timeout_ms");
+  s.backoff_min_ms = read("backoff_min_ms");
+  s.backoff_max_ms = read("backoff_max_ms");
+  s.stream_idle_timeout_ms = read("stream_idle_timeout_ms");
+  s.incoming_connections_max = read("incoming_connections_max");
+  s.incoming_streams_max = read("incoming_streams_max");
+  s.peers_max = read("peers_max");
   o.reject_unknown();
   if (s.backoff_min_ms > s.backoff_max_ms) {
     throw sdk::Error(KVS_E_INVALID, "/backoff_min_ms: must not exceed backoff_max_ms");

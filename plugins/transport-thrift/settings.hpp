@@ -23,18 +23,18 @@ struct Settings {
   uint64_t lane_queue_bytes_max = 0;
   uint64_t message_bytes_max = 0;
 
-  uint32_t batch_bytes_max = 1 << 20;
-  uint32_t connect_timeout_ms = 1000;
-  uint32_t handshake_timeout_ms = 2000;
-  uint32_t dead_peer_timeout_ms = 5000;
-  uint32_t backoff_min_ms = 50;
-  uint32_t backoff_max_ms = 1000;
-  uint32_t stream_idle_timeout_ms = 60'000;
-  // A cluster has at most 64 members, and each peer opens three connections. Dead connections may
+  uint32_t batch_bytes_max = 0;
+  uint32_t connect_timeout_ms = 0;
+  uint32_t handshake_timeout_ms = 0;
+  uint32_t dead_peer_timeout_ms = 0;
+  uint32_t backoff_min_ms = 0;
+  uint32_t backoff_max_ms = 0;
+  uint32_t stream_idle_timeout_ms = 0;
+  // The default allows for 64 members with three connections each, and for dead connections that
   // briefly coexist with their replacements.
-  uint32_t incoming_connections_max = 512;
-  uint32_t incoming_streams_max = 4;
-  uint32_t peers_max = 128;  // members, plus recently replaced ones
+  uint32_t incoming_connections_max = 0;
+  uint32_t incoming_streams_max = 0;
+  uint32_t peers_max = 0;  // members, plus recently replaced ones
 
   // Throws sdk::Error(KVS_E_INVALID) naming the option.
   static Settings read(const kvs_transport_options& options);

@@ -87,6 +87,17 @@ def test_keys():
         equal(joined(store.Export()), [(b"j", b""), (keys[-1], b""), (b"l", b"")])
 
 
+def test_writes_report_a_new_term_at_once():
+    with Cluster(3) as cluster:
+        store = cluster[0].stub(SERVICE)
+        for write in (lambda: store.DeleteRange(range={"prefix": b"k"}),
+                      lambda: store.Batch(operations=[put(b"k")])):
+            target = cluster.followers()[0]
+            term = store.Put(key=b"k").header.term
+            store.TransferLeader(node_id=target.name)
+            assert write().header.term > term
+
+
 def test_errors():
     with single_store() as store:
         revision = [store.Put(key=b"k") for _ in range(3)][-1].header.revision

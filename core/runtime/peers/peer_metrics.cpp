@@ -1,20 +1,10 @@
 #include "runtime/peers/peer_metrics.hpp"
 
+#include <kvstore/sdk/text/metric_label.hpp>
+
 #include <fmt/format.h>
 
 namespace kvstore::node::runtime {
-namespace {
-
-std::string escape_label(const std::string& value) {
-  std::string text;
-  for (const char c : value) {
-    if (c == '"' || c == '\\' || c == '\n') text.push_back('\\');
-    text.push_back(c == '\n' ? 'n' : c);
-  }
-  return text;
-}
-
-}  // namespace
 
 PeerMetrics::Series::Series(const kvs_metrics* metrics, raft::NodeId peer,
                             const std::string& node_name) {
@@ -45,7 +35,7 @@ PeerMetrics::Series::Series(const kvs_metrics* metrics, raft::NodeId peer,
              "Leader: 1 if the peer is responding and has not lost acknowledged entries.", labels);
   info = Metric(metrics, KVS_METRIC_GAUGE, "kvstore_peer_info",
                 "Maps a peer id to its node_id; always 1.",
-                fmt::format(R"({},node_id="{}")", labels, escape_label(node_name)));
+                labels + "," + sdk::metric_label("node_id", node_name));
   // The series are hidden if the peer was a member before: a removal can be rolled back.
   for (const Metric& metric : all()) metric.set(0);
   info.set(1);

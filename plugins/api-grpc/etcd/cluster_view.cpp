@@ -50,7 +50,7 @@ Task<ClusterView> view_cluster_as(Call& call, std::optional<kvs_call> caller) {
   ClusterView view = to_cluster_view(status, call.context().name);
   // Clients compare the header with the rest of the response.
   call.node().member_id = view.self;
-  call.node().term = std::max(call.node().term, view.term);
+  raise_to(&call.context().term, view.term);
   co_return std::move(view);
 }
 

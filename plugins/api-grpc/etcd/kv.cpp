@@ -78,10 +78,9 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
   api::RangeDelete steps(to_op(request));
   for (bool has_more = true; has_more;) {
     ReturnedItems items(call);
-    uint64_t revision = 0, term = 0;
+    uint64_t revision = 0;
     const auto take = [&](const kvs_result& result) {
-      term = result.at.term;
-      note_revision(call, revision = result.revision);
+      revision = result.revision;
       response->set_deleted(response->deleted() + static_cast<int64_t>(result.ops->count));
       for (const kvs_item& item : std::span(result.ops->items, result.ops->item_count)) {
         items.copy(item, response->add_prev_kvs());
@@ -93,7 +92,6 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
       error.may_have_committed |= response->deleted() != 0;
       throw;
     }
-    call.node().term = std::max(call.node().term, term);
     co_await items.complete(revision - 1);
     set_header(call, revision, response->mutable_header());
   }

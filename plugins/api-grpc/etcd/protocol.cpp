@@ -88,7 +88,7 @@ void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header)
   header->set_cluster_id(call.node().cluster_id);
   header->set_member_id(call.node().member_id);
   header->set_revision(static_cast<int64_t>(std::max<uint64_t>(revision, 1)));
-  header->set_raft_term(call.node().term);
+  header->set_raft_term(call.context().term);
 }
 
 Task<> set_header_after_write(Call& call, pb::ResponseHeader* header) {

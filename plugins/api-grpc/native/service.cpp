@@ -20,7 +20,7 @@ v1::ResponseHeader* complete_header(const Call& call, Message* response) {
       response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
   header->set_cluster_id(call.node().cluster_uuid);
   header->set_node_id(call.context().node_name);
-  header->set_term(call.node().term);
+  header->set_term(call.context().term);
   return header;
 }
 

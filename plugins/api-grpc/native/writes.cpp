@@ -137,7 +137,6 @@ Task<> handle_delete_range(Call& call, const v1::DeleteRangeRequest& request,
   op.range = explicit_range_of(request.range());
   op.limit = request.limit() != 0 ? request.limit() : api::kChangedKeysMax;
   const auto take = [&](const kvs_result& result) {
-    note_revision(call, result.revision);
     describe(result, response->mutable_header());
     response->set_deleted(result.ops[0].count);
   };
@@ -200,7 +199,6 @@ class BatchResults final : public api::BatchOutcomes {
   }
 
   void on_result(size_t index, const kvs_result& result, size_t position) override {
-    note_revision(call_, result.revision);
     if (!ops_[index].writes() && result.ops[position].count == 0)
       return on_error(index, api::key_not_found());
     copy_result(ops_[index].op, result, position, results_[index]);

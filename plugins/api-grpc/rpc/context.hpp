@@ -27,13 +27,17 @@ struct NodeInfo {
   uint64_t cluster_id = 0;  // from the UUID and the group; 0: the node has no cluster yet
   uint64_t member_id = 0;
   std::string cluster_uuid;
-  uint64_t term = 0;
   uint64_t revision = 0;
   bool has_leader = false;
   uint64_t refreshed_ns = 0;
   bool is_refreshing = false;
   std::vector<std::coroutine_handle<>> waiters;  // for the refresh in progress
 };
+
+inline void raise_to(std::atomic<uint64_t>* number, uint64_t to) {
+  uint64_t known = *number;
+  while (known < to && !number->compare_exchange_weak(known, to)) continue;
+}
 
 // [any-thread]
 class Context : public api::Context {
@@ -50,6 +54,10 @@ class Context : public api::Context {
     api::Context::add_loop(loop);
     nodes.emplace_back();
   }
+  void note_transaction(const kvs_result& result) noexcept override {
+    raise_to(&written_revision, result.revision);
+    raise_to(&term, result.at.term);
+  }
 
   const Options& options;
   const Router* const router;
@@ -59,6 +67,7 @@ class Context : public api::Context {
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
   // The newest revision that a transaction has returned, and that catch_up() has waited for.
   std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
+  std::atomic<uint64_t> term{0};  // the newest that any result has shown
 };
 
 }  // namespace kvstore::grpc

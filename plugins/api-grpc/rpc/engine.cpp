@@ -58,11 +58,6 @@ class NodeRefresh {
   Call& call_;
 };
 
-void raise_revision(std::atomic<uint64_t>* revision, uint64_t to) {
-  uint64_t known = *revision;
-  while (known < to && !revision->compare_exchange_weak(known, to)) continue;
-}
-
 }  // namespace
 
 kvs_call engine_call(Call& call) {
@@ -136,7 +131,7 @@ Task<> catch_up(Call& call) {
   } catch (const EngineError& error) {
     if (error.status != KVS_E_TIMEOUT) co_return;
   }
-  raise_revision(&call.context().awaited_revision, options.min_revision);
+  raise_to(&call.context().awaited_revision, options.min_revision);
 }
 
 Task<uint64_t> local_revision(Call& call) {
@@ -169,21 +164,6 @@ Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision
   const auto take = [&](const Reader& reader) { value = reader.value(key); };
   co_await read(call, options, take);
   co_return std::move(value);
-}
-
-Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, api::OnResult on_result) {
-  uint64_t term = 0;
-  const auto take = [&](const kvs_result& result) {
-    term = result.at.term;
-    note_revision(call, result.revision);
-    if (on_result) on_result(result);
-  };
-  co_await api::transact(call, caller, txn, std::ref(take));
-  call.node().term = std::max(call.node().term, term);
-}
-
-void note_revision(const Call& call, uint64_t revision) {
-  raise_revision(&call.context().written_revision, revision);
 }
 
 Task<> collect_metrics(Call& call, std::string* text) {
@@ -221,7 +201,7 @@ Task<> refresh_node(Call& call) {
     nlohmann::json status = co_await control(call, kOwnCall, "cluster.status", request);
     node.cluster_id = cluster_id_of(status);
     node.member_id = fold_hex_id(status["node"].value("admission_id", status["node"]["id"]));
-    node.term = std::max(node.term, status["term"].get<uint64_t>());
+    raise_to(&call.context().term, status["term"].get<uint64_t>());
     node.cluster_uuid = status["cluster_id"].get<std::string>();
     node.revision = status["revision"].get<uint64_t>();
     node.has_leader = !status["leader"].is_null();

@@ -45,11 +45,6 @@ Task<> authorize_watch(Call& call, kvs_range range);
 // Returns the large value that `key` had at `revision`, after waiting until this node has it.
 Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision);
 
-// Like api::transact(), and tells catch_up() the revision.
-Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, api::OnResult on_result);
-// [any-thread] Does the latter for a result that transact() has not seen.
-void note_revision(const Call& call, uint64_t revision);
-
 // Returns the node's metrics.
 Task<> collect_metrics(Call& call, std::string* text);
 

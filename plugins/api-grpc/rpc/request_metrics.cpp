@@ -1,18 +1,16 @@
 #include "rpc/request_metrics.hpp"
 
-#include "net/load.hpp"
-
 namespace kvstore::grpc {
 
 RequestMetrics::RequestMetrics(const sdk::Host& host, const Router& router,
                                std::string_view instance_name)
-    : metrics_(host.metrics()) {
-  if (metrics_ == nullptr) return;
-  const std::string prefix = "api=\"" + net::label_value(instance_name) + "\",method=\"";
-  series_[nullptr].labels = prefix + "none\"";
-  for (const auto& [path, method] : router.methods()) {
-    series_[&method].labels = prefix + path.substr(1) + "\"";
-  }
+    : requests_(host, instance_name, KVS_METRIC_COUNTER, "kvstore_grpc_requests_total",
+                "Completed gRPC calls."),
+      seconds_(host, instance_name, KVS_METRIC_HISTOGRAM, "kvstore_grpc_request_seconds",
+               "Time from receiving a request to queuing its response.") {
+  series_[nullptr].labels = R"(,method="none")";
+  for (const auto& [path, method] : router.methods())
+    series_[&method].labels = "," + sdk::metric_label("method", path.substr(1));
 }
 
 void RequestMetrics::count(const Method* method, Code code) {
@@ -35,30 +33,17 @@ void RequestMetrics::count(const Method* method, Code code) {
                                                       "UNAUTHENTICATED"};
   const auto found = series_.find(method);
   if (found == series_.end()) return;
-  Series& series = found->second;
-  const auto index = static_cast<size_t>(code);
-  uint64_t handle = series.requests[index];
-  if (handle == 0) {  // threads that race here get the same handle
-    const std::string labels = series.labels + ",code=\"" + kLabels[index] + "\"";
-    metrics_->series(metrics_->ctx, KVS_METRIC_COUNTER, "kvstore_grpc_requests_total",
-                     "Completed gRPC calls.", labels.c_str(), &handle);
-    series.requests[index] = handle;
-  }
-  metrics_->add(metrics_->ctx, handle, 1);
+  MethodSeries& series = found->second;
+  const auto i = static_cast<size_t>(code);
+  const auto labels = [&] { return series.labels + "," + sdk::metric_label("code", kLabels[i]); };
+  requests_.add(requests_.find(&series.requests[i], labels), 1);
 }
 
 void RequestMetrics::observe(const Method& method, uint64_t elapsed_ns) {
   const auto found = series_.find(&method);
   if (found == series_.end() || method.streams_requests || method.streams_responses) return;
-  Series& series = found->second;
-  uint64_t handle = series.seconds;
-  if (handle == 0) {
-    metrics_->series(metrics_->ctx, KVS_METRIC_HISTOGRAM, "kvstore_grpc_request_seconds",
-                     "Time from receiving a request to queuing its response.",
-                     series.labels.c_str(), &handle);
-    series.seconds = handle;
-  }
-  metrics_->observe(metrics_->ctx, handle, static_cast<double>(elapsed_ns) * 1e-9);
+  MethodSeries& series = found->second;
+  seconds_.observe_ns(seconds_.find(&series.seconds, [&] { return series.labels; }), elapsed_ns);
 }
 
 }  // namespace kvstore::grpc

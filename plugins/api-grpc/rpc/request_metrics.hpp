@@ -2,17 +2,17 @@
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 
+#include "net/metrics.hpp"
 #include "rpc/router.hpp"
 
 namespace kvstore::grpc {
 
-// A series is created on first use.  Does nothing if the host has no metrics.  [any-thread]
+// A series is created on first use.  [any-thread]
 class RequestMetrics {
  public:
   RequestMetrics(const sdk::Host& host, const Router& router, std::string_view instance_name);
@@ -24,14 +24,14 @@ class RequestMetrics {
 
  private:
   static constexpr size_t kCodeCount = static_cast<size_t>(Code::kUnauthenticated) + 1;
-  struct Series {
+  struct MethodSeries {
     std::string labels;
-    std::array<std::atomic<uint64_t>, kCodeCount> requests{};  // handles; 0: not created yet
-    std::atomic<uint64_t> seconds{0};
+    std::array<net::Series, kCodeCount> requests{};
+    net::Series seconds{0};
   };
 
-  const kvs_metrics* const metrics_;
-  std::unordered_map<const Method*, Series> series_;  // only the constructor adds entries
+  const net::Family requests_, seconds_;
+  std::unordered_map<const Method*, MethodSeries> series_;  // only the constructor adds entries
 };
 
 }  // namespace kvstore::grpc

@@ -299,10 +299,11 @@ TEST_CASE("a long poll answers once, and its connection continues") {
 
 TEST_CASE("a long poll from a future revision does not report it as the current one") {
   ApiFixture api;
+  REQUIRE(api.fetch("PUT", "/api/v1/kv/k", "v").status == 200);
   const Answer answer = api.fetch("GET", "/api/v1/watch?wait=1ms&from_revision=1000000");
   CHECK(nlohmann::json::parse(answer.body)["revision"] == 999999);
-  CHECK(answer.header("x-kvstore-revision") != "999999");
-  CHECK(api.fetch("GET", "/livez").header("x-kvstore-revision") != "999999");
+  CHECK(answer.header("x-kvstore-revision") == "2");
+  CHECK(api.fetch("GET", "/livez").header("x-kvstore-revision") == "2");
 }
 
 TEST_CASE("a long poll ends when its client leaves, also behind unread requests") {

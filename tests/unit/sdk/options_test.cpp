@@ -25,6 +25,22 @@ TEST_CASE("options that are not an object are refused") {
   }
 }
 
+TEST_CASE("a schema supplies the defaults of a role, and the ranges") {
+  const char* schema = R"({"properties": {
+    "size": {"minimum": 1, "maximum": 9, "x-defaults": {"log": 2, "state": 3}},
+    "limit": {"minimum": 1, "maximum": 9},
+    "mode": {"default": "fast"}}})";
+  CHECK(Options(slice("{}"), schema, "log").number("size") == 2);
+  Options defaults(slice(""), schema, "state");
+  CHECK(defaults.number("size", 7) == 3);
+  CHECK(defaults.number("limit", 7) == 7);
+  CHECK(defaults.text("mode") == "fast");
+  Options given(slice(R"({"size": 9, "limit": 10, "mode": "safe"})"), schema, "log");
+  CHECK(given.number("size") == 9);
+  CHECK(given.text("mode") == "safe");
+  CHECK_THROWS_WITH(given.number("limit"), "/limit: must be 1..9, got 10");
+}
+
 TEST_CASE("a long refusal is cut at a character boundary") {
   const std::string start(237, 'x');  // after the slash, the next character needs bytes 238 and 239
   CHECK(refusal("{\"" + start + "\u00e9\u00e9\": 1}") == "/" + start);

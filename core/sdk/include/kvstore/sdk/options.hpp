@@ -20,11 +20,26 @@ namespace kvstore::sdk {
 class Options {
  public:
   explicit Options(const kvs_slice& config_json) {
-    std::string_view text = view(config_json);
-    if (text.empty()) return;
-    json_ = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
+    if (config_json.len == 0) return;
+    json_ = nlohmann::json::parse(view(config_json), nullptr, /*allow_exceptions=*/false);
     if (!json_.is_object()) throw Error(KVS_E_INVALID, "/: the options are not a JSON object");
   }
+  // With the manifest's config_schema, for number() and text().  `role` selects from "x-defaults".
+  Options(const kvs_slice& config_json, const char* schema, const char* role = "")
+      : Options(config_json) {
+    schema_ = nlohmann::json::parse(schema).at("properties");
+    for (nlohmann::json& rules : schema_) {
+      if (rules.contains("x-defaults")) rules["default"] = rules["x-defaults"].at(role);
+    }
+  }
+
+  // These use the schema's default and range.  `fallback` applies if it has no default.
+  uint64_t number(const char* key, uint64_t fallback = 0) {
+    const nlohmann::json& rules = schema_.at(key);
+    return unsigned_integer(key, rules.value("default", fallback), rules.at("minimum"),
+                            rules.at("maximum"));
+  }
+  std::string text(const char* key) { return string(key, schema_.at(key).at("default")); }
 
   uint64_t unsigned_integer(const char* key, uint64_t fallback, uint64_t min, uint64_t max) {
     const nlohmann::json* v = find(key);
@@ -81,7 +96,7 @@ class Options {
     return Error(KVS_E_INVALID, "/" + key + ": " + what);
   }
 
-  nlohmann::json json_ = nlohmann::json::object();
+  nlohmann::json json_ = nlohmann::json::object(), schema_;
   std::set<std::string> known_;
 };
 
