@@ -70,6 +70,15 @@ def test_open():
         equal(status_of(http.client.HTTPConnection("127.0.0.1", ports["--http-port"])), 200)
 
 
+def test_a_restart_keeps_the_engines():
+    ports = choose_ports()
+    with tempfile.TemporaryDirectory() as name:
+        for flags in ["--storage", "mixed"], []:
+            with run_cluster(Path(name), ports, *flags):
+                identity = Path(name) / "my cluster/node2/node.json"
+                assert "storage-sqlite" in identity.read_text()
+
+
 def test_secure():
     ports = choose_ports()
     address = ("127.0.0.1", ports["--http-port"])
