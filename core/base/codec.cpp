@@ -27,7 +27,8 @@ void Encoder::bytes(Bytes b) {
   constexpr size_t kSpareBytes = 512;
   varint(b.size());
   // Otherwise the next field would move a large value once more.
-  if (b.size() > 2 * kSpareBytes) out_->reserve(out_->size() + b.size() + kSpareBytes);
+  const bool fits = b.size() <= out_->capacity() - out_->size();
+  if (!fits && b.size() > 2 * kSpareBytes) out_->reserve(out_->size() + b.size() + kSpareBytes);
   raw(b);
 }
 

@@ -19,6 +19,18 @@ TEST_CASE("crc32c agrees with RFC 3720, B.4") {
   CHECK(crc32c(crc32c(0, "1234"), "56789") == crc32c(0, "123456789"));
 }
 
+TEST_CASE("a large value is written once, and into the caller's buffer if it fits") {
+  const std::string value(100'000, 'v');
+  for (const size_t reserved : {size_t{0}, value.size() + 64}) {
+    std::string out;
+    out.reserve(reserved);
+    Encoder e(&out);
+    e.bytes(value);
+    e.u64(1);
+    CHECK(out.capacity() < value.size() + 1024);
+  }
+}
+
 TEST_CASE("numbers and bytes survive a round trip") {
   std::string out;
   Encoder e(&out);
