@@ -36,8 +36,7 @@ struct ScanOptions {
   std::string upper;  // exclusive; empty: unbounded
   bool reverse = false;
   bool keys_only = false;
-  uint64_t expected_pairs =
-      0;  // scan() reads no further ahead, unless its sink goes on; 0: unknown
+  uint64_t expected_pairs = 0;  // a hint that limits the read-ahead of scan(); 0: unknown
 };
 // Return false to stop.  The arguments are valid only during the call.
 using ScanSink = std::function<bool(Bytes key, Bytes value)>;

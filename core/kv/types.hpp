@@ -169,8 +169,8 @@ struct Op {
 
 // The properties of a kind of operation.  CONTRIBUTING.md explains how to add one.
 struct OpTraits {
-  const char* name;  // in the audit log
-  bool writes = false;
+  const char* name;                   // in the audit log
+  bool writes = false;                // may change keys
   uint32_t flags = 0;                 // the flags that it accepts
   bool stores_value = false;          // takes one key, a value and a lease or TTL; needs disk space
   uint32_t level = kFeatureLevelMin;  // the feature level that introduced it

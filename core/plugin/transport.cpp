@@ -193,7 +193,7 @@ void Transport::stop() {
 }
 
 void Transport::close() {
-  if (is_open()) stop();  // callbacks may use this object until then
+  if (is_open()) stop();  // callbacks need handle_, which reset() clears first
   handle_.reset();
 }
 

@@ -31,7 +31,7 @@ class Context : public net::Service {
           const char* connections_help, size_t threads_max = net::WorkPool::kThreadsMax);
 
   void add_loop(net::EventLoop* loop) override;
-  // Called for each transaction that the engine has executed, before its call resumes.
+  // [any-thread] Called for each transaction with the status KVS_OK, before its call resumes.
   virtual void note_transaction(const kvs_result&) noexcept {}
   Scheduler* scheduler(size_t loop_index) const { return schedulers_[loop_index].get(); }
 

@@ -25,7 +25,7 @@ class Family {
         help_(help),
         api_(sdk::metric_label("api", instance_name)) {}
 
-  // Returns the handle of a new or existing series. Each of `more_labels` follows a comma.
+  // Returns the handle of a series. `more_labels` begins with a comma, or is empty.
   uint64_t create(const std::string& more_labels) const {
     uint64_t handle = 0;
     if (table_ == nullptr) return handle;

@@ -30,7 +30,7 @@ struct ServerOptions {
   std::vector<std::string> allowed_hosts;
 };
 
-// Reads the options above. `options` must have a schema.
+// Reads all but max_memory_bytes. `options` must have a schema.
 void read_server_options(sdk::Options* options, ServerOptions* out);
 
 // Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).

@@ -11,7 +11,7 @@ namespace kvstore::transport_thrift {
 
 inline constexpr uint32_t kHandshakeBytesMax = 4096;
 inline constexpr uint32_t kStreamHeaderBytesMax = 4096;
-inline constexpr uint32_t kBatchBytesLimit = 4 << 20;     // largest batch_bytes_max on any node
+inline constexpr uint32_t kBatchBytesLimit = 4 << 20;     // the schema's maximum of batch_bytes_max
 inline constexpr uint64_t kMessageBytesLimit = 1u << 30;  // largest message_bytes_max of the host
 inline constexpr uint32_t kChunkBytesMin =
     (1 << 20) + (64 << 10);  // a chunk of this size is always accepted

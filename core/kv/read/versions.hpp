@@ -47,9 +47,8 @@ class VersionFinder {
   uint64_t read_bytes_ = 0;
 };
 
-// Visits the newest version of each key in the interval.  `flags`: kOpReverse, and kOpKeysOnly,
-// with which values may be empty.  The visitor returns false to stop, probably at the `expected`th
-// key.
+// Visits the newest version of each key in the interval, until the visitor returns false.  `flags`:
+// kOpReverse, and kOpKeysOnly to allow empty values.  `expected`: see ScanOptions::expected_pairs.
 Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uint64_t expected,
                     FunctionRef<bool(Bytes key, const Record&)> visit);
 

@@ -67,7 +67,7 @@ class Context : public api::Context {
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
   // The newest revision that a transaction has returned, and that catch_up() has waited for.
   std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
-  std::atomic<uint64_t> term{0};  // the newest that any result has shown
+  std::atomic<uint64_t> term{0};  // the newest that a transaction or a status has shown
 };
 
 }  // namespace kvstore::grpc

@@ -33,7 +33,8 @@ class Options {
     }
   }
 
-  // These use the schema's default and range.  `fallback` applies if it has no default.
+  // The schema must have the number's range and the text's default.
+  // `fallback` applies to a number without a default.
   uint64_t number(const char* key, uint64_t fallback = 0) {
     const nlohmann::json& rules = schema_.at(key);
     return unsigned_integer(key, rules.value("default", fallback), rules.at("minimum"),
