@@ -76,7 +76,7 @@ struct Blob {
 };
 
 struct CheckedApi : CheckedInstance<CheckedApi, kvs_api_api, kvs_api> {
-  using CheckedInstance::CheckedInstance;
+  CheckedApi(const kvs_api_api* t, const Contract& c) : CheckedInstance(t, c) {}
 
   const kvs_engine* host_engine = nullptr;
   kvs_engine engine{};          // the proxy's table, given to the plugin

@@ -11,8 +11,6 @@ namespace kvstore::plugin {
 // The base of `Proxy`. Its static functions are entries for the proxy's table.
 template <typename Proxy, typename Table, typename Handle>
 struct CheckedInstance {
-  CheckedInstance(const Table* t, const Contract& c) : table(t), contract(c) {}
-
   // Handles are opaque to the host, so the proxy substitutes its own object.
   static Proxy& of(Handle* handle) {
     KVS_ASSERT(handle != nullptr);
@@ -65,6 +63,9 @@ struct CheckedInstance {
   std::atomic<bool> running{false};  // between start() and the return of stop()
 
  private:
+  friend Proxy;
+  CheckedInstance(const Table* t, const Contract& c) : table(t), contract(c) {}
+
   kvs_status describe(const char* call, auto function, kvs_slice_sink sink, void* ctx) const {
     KVS_ASSERT(sink != nullptr);
     return contract.check_status(call, (table->*function)(inner, sink, ctx), nullptr);

@@ -23,7 +23,7 @@ struct Mirror {
 };
 
 struct CheckedLog : CheckedInstance<CheckedLog, kvs_log_api, kvs_log> {
-  using CheckedInstance::CheckedInstance;
+  CheckedLog(const kvs_log_api* t, const Contract& c) : CheckedInstance(t, c) {}
 
   std::mutex mutex;  // guards mirror; a leaf lock, never held across a plugin call
   Mirror mirror;

@@ -28,7 +28,7 @@ inline bool valid_head(const kvs_head& head) {
 }
 
 struct CheckedState : CheckedInstance<CheckedState, kvs_state_api, kvs_state> {
-  using CheckedInstance::CheckedInstance;
+  CheckedState(const kvs_state_api* t, const Contract& c) : CheckedInstance(t, c) {}
 
   Exclusive syncer;
   std::mutex mutex;      // guards the fields below; a leaf lock, never held across a plugin call

@@ -71,7 +71,7 @@ class Tickets {
 };
 
 struct CheckedTransport : CheckedInstance<CheckedTransport, kvs_transport_api, kvs_transport> {
-  using CheckedInstance::CheckedInstance;
+  CheckedTransport(const kvs_transport_api* t, const Contract& c) : CheckedInstance(t, c) {}
 
   const kvs_transport_events* host_events = nullptr;
   kvs_transport_events events{};  // the proxy's table, given to the plugin; legal while running
