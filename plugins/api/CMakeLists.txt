@@ -9,3 +9,7 @@ set_target_properties(kvstore_api PROPERTIES
 target_compile_options(kvstore_api PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)
 kvs_warnings(kvstore_api)
 kvs_precompile(kvstore_api json)
+# clang 14 cannot compile a coroutine with this check of UBSan.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
+  target_compile_options(kvstore_api PUBLIC -fno-sanitize=function)
+endif()

@@ -56,7 +56,7 @@ struct MemoryData {
                     op.value.empty() ? pairs.end() : pairs.lower_bound(op.value));
         break;
       case kv::WriteOp::Kind::kAppendStored:
-        KVS_ASSERT(!"kAppendStored must follow a put");
+        KVS_ASSERT(false && "kAppendStored must follow a put");
     }
   }
 
