@@ -53,7 +53,7 @@ class MergingIterator {
   // Both are valid until the iterator moves.
   std::string_view key() const { return key_of(layer_); }
   std::string_view value() const;
-  // Throws if a read has failed.  The pairs since the last call must not be used then.
+  // Throws if a failed read has ended the iteration.
   void check_status() const { check(stored_->status()); }
 
  private:

@@ -55,8 +55,7 @@ void Log::recover_tail() {
   last_ = base_.id;
   auto it = db_->iterate(nullptr);
   it->SeekToLast();
-  check(it->status());
-  if (!it->Valid()) throw corrupt_log("the database is empty");
+  if (!has_pair(*it)) throw corrupt_log("the database is empty");
   auto position = parse_entry_key(to_view(it->key()));
   if (!position.has_value() || position->epoch < base_.epoch) return;
   if (position->epoch > base_.epoch) throw corrupt_log("an entry belongs to a later epoch");
@@ -68,8 +67,7 @@ void Log::recover_tail() {
   last_ = entry.id;
   const EntryKey first(base_.epoch, base_.id.index + 1);
   it->Seek(to_leveldb(first.view()));
-  check(it->status());
-  if (!it->Valid() || to_view(it->key()) != first.view()) {
+  if (!has_pair(*it) || to_view(it->key()) != first.view()) {
     throw corrupt_log("entry " + std::to_string(base_.id.index + 1) + " is missing");
   }
 }
@@ -77,7 +75,7 @@ void Log::recover_tail() {
 void Log::recover_garbage() {
   auto it = db_->iterate(nullptr);
   it->Seek(to_leveldb(std::string_view(&kEntryPrefix, 1)));
-  while (it->Valid()) {
+  while (has_pair(*it)) {
     auto first = parse_entry_key(to_view(it->key()));
     if (!first.has_value()) throw corrupt_log("a key is damaged");
     if (first->epoch == base_.epoch) {
@@ -88,19 +86,17 @@ void Log::recover_garbage() {
     }
     // The last entry of this epoch immediately precedes the first entry of the next.
     it->Seek(to_leveldb(EntryKey(first->epoch + 1, 0).view()));
-    if (it->Valid()) {
+    if (has_pair(*it)) {
       it->Prev();
     } else {
-      check(it->status());
       it->SeekToLast();
     }
-    if (!it->Valid()) break;
+    if (!has_pair(*it)) break;
     auto end = parse_entry_key(to_view(it->key()));
     if (!end.has_value()) throw corrupt_log("a key is damaged");
     garbage_.push_back({first->epoch, first->index, end->index + 1});
     it->Next();
   }
-  check(it->status());
 }
 
 void Log::publish(const kvs_hard_state& hard, const Base& base, const kvs_log_id& last) {
@@ -209,7 +205,7 @@ kvs_status Log::read(uint64_t first, sdk::EntrySink& out) {
   auto it = db_->iterate(&snapshot);
   uint64_t index = first;
   it->Seek(to_leveldb(EntryKey(base.epoch, first).view()));
-  for (; it->Valid(); it->Next(), ++index) {
+  for (; has_pair(*it); it->Next(), ++index) {
     auto position = parse_entry_key(to_view(it->key()));
     kvs_entry entry;
     if (!position.has_value() || position->epoch != base.epoch || position->index != index ||
@@ -218,7 +214,6 @@ kvs_status Log::read(uint64_t first, sdk::EntrySink& out) {
     }
     if (!out.add(entry)) return KVS_OK;
   }
-  check(it->status());
   return index == first ? KVS_E_END : KVS_OK;
 }
 
@@ -246,8 +241,7 @@ kvs_status Log::term_from_database(uint64_t index, uint64_t* term) {
   auto it = db_->iterate(&snapshot);
   const EntryKey key(base.epoch, index);
   it->Seek(to_leveldb(key.view()));
-  check(it->status());
-  if (!it->Valid()) return KVS_E_END;  // truncated concurrently
+  if (!has_pair(*it)) return KVS_E_END;  // truncated concurrently
   kvs_entry entry;
   if (to_view(it->key()) != key.view() || !decode_entry(to_view(it->value()), index, &entry)) {
     throw corrupt_log("entry " + std::to_string(index) + " is missing or damaged");

@@ -20,10 +20,9 @@ bool for_each_key(Database& db, const kvs_kv_op& op, Visit visit) {
   table_key(op.table, sdk::view(op.key), &begin);
   const std::string end = range_end(op.table, sdk::view(op.value));
   auto it = db.iterate(nullptr);
-  for (it->Seek(begin); it->Valid() && it->key().compare(end) < 0; it->Next()) {
+  for (it->Seek(begin); has_pair(*it) && it->key().compare(end) < 0; it->Next()) {
     if (!visit(it->key(), it->value().size())) return false;
   }
-  check(it->status());
   return true;
 }
 
