@@ -33,8 +33,11 @@ void WorkPool::submit(std::shared_ptr<Work> work) {
     if (stopping_) return;
     queue_.push_back(std::move(work));
     waiter = next_waiter();
+    if (waiter == nullptr) return;
+    ++notifying_;
   }
-  if (waiter != nullptr) waiter->notify_one();
+  waiter->notify_one();  // without the lock, which the woken thread needs at once
+  --notifying_;
 }
 
 std::condition_variable* WorkPool::next_waiter() {
@@ -97,6 +100,8 @@ void WorkPool::stop() {
   if (watcher_.joinable()) watcher_.join();
   for (std::thread& thread : threads_) thread.join();
   threads_.clear();
+  // Work can finish, and its owner stop the pool, before submit() has returned.
+  while (notifying_ != 0) std::this_thread::yield();
 }
 
 }  // namespace kvstore::net

@@ -1,6 +1,7 @@
 // A thread pool that keeps blocking work off the event loops.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -52,7 +53,8 @@ class WorkPool {
 
   const std::string name_;
   const size_t threads_max_;
-  std::mutex mutex_;  // guards what follows
+  std::atomic<size_t> notifying_{0};  // calls of submit() that still use a condition
+  std::mutex mutex_;                  // guards what follows
   std::condition_variable ready_, full_;
   std::deque<std::shared_ptr<Work>> queue_;
   std::vector<std::thread> threads_;
