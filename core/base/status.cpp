@@ -110,6 +110,10 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"quota_exceeded"})";
     case Reason::kNamespaceNotFound:
       return R"({"code":"namespace_not_found"})";
+    case Reason::kKeyspaceExists:
+      return R"({"code":"keyspace_exists"})";
+    case Reason::kHostsKeyspaces:
+      return R"({"code":"hosts_keyspaces"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

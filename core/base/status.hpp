@@ -79,6 +79,8 @@ enum class Reason : uint8_t {
   kRulesChanged = 28,        // CONFLICT: the access rules are at another revision
   kQuotaExceeded = 29,       // NO_SPACE: the quota of a namespace
   kNamespaceNotFound = 30,   // NOT_FOUND
+  kKeyspaceExists = 31,      // CONFLICT
+  kHostsKeyspaces = 32,      // CONFLICT: the node to remove still has replicas
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -46,6 +46,8 @@ inline constexpr uint32_t kOriginLevel = 7;
 inline constexpr uint32_t kSharesLevel = 8;
 // The feature level that excludes the releases that cannot read the value files of storage-leveldb.
 inline constexpr uint32_t kValueFilesLevel = 9;
+// The feature level that adds keyspaces.  It is above kFeatureLevelMax, so only tests reach it.
+inline constexpr uint32_t kKeyspacesLevel = 10;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -351,9 +353,29 @@ struct NamespaceChange {
   bool operator==(const NamespaceChange&) const = default;
 };
 
-using Command =
-    std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact, LeaseGrant,
-                 LeaseEnd, RaiseLevel, BumpRevision, auth::Change, NamespaceChange>;
+inline constexpr uint64_t kCatalogBytesMax = 1'000'000;
+
+// Replaces the catalog of keyspaces.  Needs kKeyspacesLevel.  CONFLICT unless the catalog and the
+// access rules are still those from which the leader made it.
+struct CatalogChange {
+  uint64_t base_version = 0;
+  uint64_t rules_revision = 0;
+  std::string content;  // at most kCatalogBytesMax
+  bool operator==(const CatalogChange&) const = default;
+};
+
+// Sets the quota of the whole store, whose usage is counted from the first such command on.  Needs
+// kKeyspacesLevel.  It has no effect unless `version` is above that of the earlier ones.
+struct StoreQuota {
+  uint64_t version = 0;
+  uint64_t keys_max = 0;   // 0: no limit
+  uint64_t bytes_max = 0;  // 0: no limit
+  bool operator==(const StoreQuota&) const = default;
+};
+
+using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
+                             LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision, auth::Change,
+                             NamespaceChange, CatalogChange, StoreQuota>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

@@ -2,6 +2,10 @@ kvs_library(kvstore_node
   SOURCES context.cpp identity.cpp membership.cpp membership_policy.cpp node.cpp
           outgoing_snapshot.cpp raft_messages.cpp
           auth/documents.cpp auth/session_sharing.cpp auth/verbs.cpp
+          keyspaces/catalog.cpp keyspaces/group_keeper.cpp keyspaces/hosting.cpp
+          keyspaces/keyspace_settings.cpp
+          keyspaces/keyspace_survey.cpp keyspaces/keyspace_verbs.cpp keyspaces/local_replicas.cpp
+          keyspaces/placement.cpp keyspaces/replica_link.cpp keyspaces/topology_publisher.cpp
           leases/lease_clock.cpp leases/leases.cpp namespaces/namespace_verbs.cpp
           maintenance/compaction.cpp maintenance/hash_comparer.cpp maintenance/history_compactor.cpp
           maintenance/history_retention.cpp maintenance/log_compactor.cpp

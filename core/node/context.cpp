@@ -7,11 +7,8 @@
 namespace kvstore::node {
 
 AppliedReport AppliedReport::of(kv::StateMachine* machine) {
-  return {machine->progress(),
-          {machine->applied_index()},
-          0,
-          machine->take_lease_changes(),
-          machine->rules()};
+  return {machine->progress(),           {machine->applied_index()}, 0,
+          machine->take_lease_changes(), machine->rules(),           machine->catalog()};
 }
 
 Context::Context(Options options, Identity identity, raft::Restored restored,
@@ -52,6 +49,14 @@ void Context::set_applied(const AppliedReport& report) {
   applied_ = report;
   applied_.leases = {};
   limit_appends();
+}
+
+Status Context::refresh_catalog() {
+  if (applied_.catalog == nullptr || applied_.catalog->version == catalog_->version)
+    return Status();
+  Result<CatalogPtr> decoded = Catalog::decode(*applied_.catalog);
+  if (decoded) catalog_ = std::move(*decoded);
+  return decoded.status();
 }
 
 // The configured size of appends may be above what older members accept.

@@ -28,7 +28,8 @@ struct AppliedReport : kv::Progress {
   raft::Index index;
   uint64_t bytes = 0;  // written since the last report
   kv::LeaseChanges leases;
-  kv::auth::RulesPtr rules = nullptr;  // null: there are none
+  kv::auth::RulesPtr rules = nullptr;      // null: there are none
+  kv::CatalogRecordPtr catalog = nullptr;  // likewise
 };
 
 // Rejected lease requests, by reason.
@@ -67,6 +68,11 @@ class Context {
   const raft::RaftNode& raft() const { return raft_; }
   const Membership& membership() const { return membership_; }  // of raft().configuration()
   const AppliedReport& applied() const { return applied_; }     // without the lease changes
+  // True in `default`, if this build supports keyspaces.
+  bool has_catalog() const {
+    return options_.group == 0 && options_.feature_level_max >= kv::kKeyspacesLevel;
+  }
+  const CatalogPtr& catalog() const { return catalog_; }  // as applied; never null
   const Identity& identity() const { return identity_; }
   Identity& mutable_identity() { return identity_; }
   const Counters& counters() const { return counters_; }
@@ -93,10 +99,12 @@ class Context {
   Status send_frame(raft::NodeId to, std::string frame) const;
 
   void set_applied(const AppliedReport& report);
+  // Decodes the applied catalog if it has changed.  CORRUPT if it is malformed.
+  Status refresh_catalog();
   void set_membership(Membership membership) { membership_ = std::move(membership); }
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
     options_.history = history;
-    options_.membership = membership;
+    if (options_.group == 0) options_.membership = membership;
   }
   void set_installing(bool installing) { installing_ = installing; }
   void set_draining() { draining_ = true; }
@@ -113,6 +121,7 @@ class Context {
   raft::Output output_;
   Membership membership_;
   AppliedReport applied_;
+  CatalogPtr catalog_ = std::make_shared<const Catalog>();
   Counters counters_;
   bool installing_ = false;
   bool draining_ = false;

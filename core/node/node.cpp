@@ -1,21 +1,61 @@
 #include "node/node.hpp"
 
 #include "base/log.hpp"
+#include "node/json_fields.hpp"
 #include "wire/frame.hpp"
 #include "wire/peer_codec.hpp"
 
 namespace kvstore::node {
 
 std::vector<Verb> Node::verbs() {
+  std::vector<Verb> all = group_verbs();
+  for (Verb& verb : cluster_verbs()) {
+    if (ctx_.options().group != 0) {
+      verb.scope = Verb::kLocal;
+      verb.handler = [](ControlPtr call) {
+        call->fail(invalid_argument("'" + call->verb +
+                                    "' concerns the whole cluster: use the keyspace 'default'"));
+      };
+    }
+    all.push_back(std::move(verb));
+  }
+  return all;
+}
+
+// The verbs that only `default` serves.
+std::vector<Verb> Node::cluster_verbs() {
+  using std::bind_front;
+  std::vector<Verb> members{
+      {"cluster.add", Verb::kLeader, bind_front(&MemberChanges::add, &changes_)},
+      {"cluster.remove", Verb::kLeader, bind_front(&MemberChanges::remove, &changes_)},
+      {"cluster.moved", Verb::kLeader, bind_front(&MemberChanges::moved, &changes_)},
+  };
+  if (ctx_.options().feature_level_max < kv::kKeyspacesLevel) return members;
+  std::vector<Verb> all{
+      {"cluster.replace", Verb::kLeader, bind_front(&KeyspaceVerbs::replace, &keyspaces_)},
+      {"cluster.drain", Verb::kLeader, bind_front(&KeyspaceVerbs::drain, &keyspaces_)},
+      {"keyspace.create", Verb::kLeader, bind_front(&KeyspaceVerbs::create, &keyspaces_)},
+      {"keyspace.update", Verb::kLeader, bind_front(&KeyspaceVerbs::update, &keyspaces_)},
+      {"keyspace.delete", Verb::kLeader, bind_front(&KeyspaceVerbs::remove, &keyspaces_)},
+      {"keyspace.move", Verb::kLeader, bind_front(&KeyspaceVerbs::move, &keyspaces_)},
+      {"keyspace.rebalance", Verb::kLeader, bind_front(&KeyspaceVerbs::rebalance, &keyspaces_)},
+      {"keyspace.list", Verb::kLeader, bind_front(&KeyspaceVerbs::list, &keyspaces_)},
+      {"keyspace.get", Verb::kLeader, bind_front(&KeyspaceVerbs::get, &keyspaces_)},
+      {kReplicaRemovedVerb, Verb::kLeader, bind_front(&KeyspaceVerbs::drop_removed, &keyspaces_)},
+      {kLocalReplicasVerb, Verb::kPeer, bind_front(&LocalReplicas::describe, &replicas_)},
+  };
+  all.insert(all.end(), members.begin(), members.end());
+  return all;
+}
+
+// The verbs that every keyspace serves for itself.
+std::vector<Verb> Node::group_verbs() {
   using std::bind_front;
   return {
       {"health", Verb::kAlways, bind_front(&Health::check, &health_)},
       {"cluster.status", Verb::kLocal, bind_front(&StatusReport::cluster_status, &status_)},
       {"cluster.members", Verb::kLeader, bind_front(&StatusReport::cluster_members, &status_)},
       {kMemberHealthVerb, Verb::kPeer, bind_front(&Health::check, &health_)},
-      {"cluster.add", Verb::kLeader, bind_front(&MemberChanges::add, &changes_)},
-      {"cluster.remove", Verb::kLeader, bind_front(&MemberChanges::remove, &changes_)},
-      {"cluster.moved", Verb::kLeader, bind_front(&MemberChanges::moved, &changes_)},
       {"cluster.transfer", Verb::kLeader, bind_front(&LeadershipTransfer::transfer, &transfer_)},
       {"admin.snapshot", Verb::kLocal, bind_front(&LogCompactor::snapshot, &log_)},
       {"admin.compact", Verb::kLeader, bind_front(&HistoryCompactor::compact, &history_)},
@@ -44,6 +84,7 @@ Node::Node(Start start, const Ports& ports)
            start.applied, ports),
       discovery_(ctx_, manager_, start.new_cluster, [this](const Status& why) { stop_for(why); }) {
   leases_.on_applied(start.applied.leases);
+  refresh_catalog();
   on_configuration_changed();
   discovery_.view.publish();
 }
@@ -70,7 +111,11 @@ void Node::tick() {
   sessions_.tick(now_ms);
 
   changes_.tick(now_ms);
-  discovery_.tick(now_ms, [this](ControlPtr report) { router_.control(std::move(report)); });
+  const auto submit_report = [this](ControlPtr report) { router_.control(std::move(report)); };
+  discovery_.tick(now_ms, submit_report);
+  replicas_.tick(now_ms, submit_report);
+  keyspaces_.tick();
+  keeper_.tick(now_ms);
   changes_.settle_removals();
   // Repeat on every tick: a transfer may fail, and this node may be elected again.
   if (discovery_.claim.active() || ctx_.draining()) transfer_.step_down();
@@ -128,22 +173,28 @@ void Node::on_connected(raft::NodeId peer) {
   if (is_provisional(peer)) return;
   discovery_.peers.on_heard(peer, ctx_.now_ms());
   sessions_.on_connected(peer);
+  topology_.on_connected(peer);
   ctx_.step(raft::PeerConnected{peer});
-  // The voters of a new cluster elect their first leader without waiting for a timeout.
-  if (raft().log().last().index.value == 1 && !raft().leader()) ctx_.step(raft::Campaign{});
+  // The voters of a new cluster elect their first leader without waiting for a timeout.  In
+  // other keyspaces, GroupKeeper starts that election.
+  if (ctx_.options().group == 0 && raft().log().last().index.value == 1 && !raft().leader())
+    ctx_.step(raft::Campaign{});
   if (peer == raft().leader()) discovery_.view.publish();
 }
 
 void Node::on_disconnected(raft::NodeId peer) {
   discovery_.peers.set_connected(peer, false);
   if (is_provisional(peer)) return;
+  topology_.invalidate();
   changes_.settle_removals();
   forwarder_.on_disconnected(peer);
   ctx_.step(raft::PeerUnreachable{peer});
 }
 
 void Node::on_peer_writable(raft::NodeId peer, Lane lane) {
-  if (lane == Lane::kLog) ctx_.step(raft::PeerConnected{peer});
+  if (lane != Lane::kLog) return;
+  messages_.on_writable(peer);
+  topology_.on_writable(peer);
 }
 
 void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
@@ -154,6 +205,7 @@ void Node::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
 
 void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
   discovery_.peers.on_handshake(handshake, dialed, ctx_.now_ms());
+  topology_.invalidate();
   discovery_.auto_membership.bind_joining_node(handshake, level_.required());
   if (ctx_.membership().find({handshake.node}) == nullptr) discovery_.dialer.refresh();
   if (raft::NodeId{handshake.node} == raft().leader()) discovery_.view.publish();
@@ -162,6 +214,21 @@ void Node::on_handshake(const wire::Handshake& handshake, raft::NodeId dialed) {
 void Node::set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses) {
   ctx_.mutable_identity().api_addresses = std::move(addresses);
   discovery_.view.publish();
+  topology_.invalidate();
+}
+
+void Node::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
+  configured_history_ = history;
+  ctx_.set_policies(keeper_.keyspace().history.value_or(history), membership);
+  history_.on_limits_changed();
+}
+
+void Node::on_keyspace(const Keyspace& keyspace, uint32_t level) {
+  KVS_ASSERT(keyspace.group == ctx_.options().group);
+  const bool has_new_history = keyspace.history != keeper_.keyspace().history;
+  keeper_.set_keyspace(keyspace);
+  if (has_new_history) set_policies(configured_history_, {});
+  ctx_.mutable_identity().version_max = std::max(level, ctx_.applied().feature_level);
 }
 
 // ---- storage
@@ -181,6 +248,7 @@ void Node::on_applied(const AppliedReport& report) {
   ctx_.step(raft::Applied{report.index});
   reads_.on_applied();
   history_.on_applied();
+  keeper_.maybe_set_quota();
   leases_.expire(ctx_.now_ms());
 }
 
@@ -192,6 +260,11 @@ void Node::record_applied(const AppliedReport& report) {
   proposer_.on_applied();
   leases_.on_applied(report.leases);
   level_.on_applied();
+  refresh_catalog();
+}
+
+void Node::refresh_catalog() {
+  if (Status s = ctx_.refresh_catalog(); !s.ok()) stop_for(s);
 }
 
 void Node::on_state_synced(raft::LogId durable) {
@@ -265,6 +338,7 @@ void Node::flush() {
   if (failed()) return;
   settle_own_removal();
   discovery_.view.publish_if_settled();
+  topology_.publish_if_changed();
 }
 
 // Passes the pending Raft output to the ports. Returns false if it was empty.
@@ -320,6 +394,7 @@ void Node::on_configuration_changed() {
   discovery_.dialer.refresh();
   discovery_.dialer.invalidate();  // refresh again when the change is committed
   discovery_.view.publish();
+  topology_.invalidate();
 }
 
 // ---- stopping

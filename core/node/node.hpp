@@ -10,12 +10,17 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "node/auth/session_sharing.hpp"
 #include "node/context.hpp"
+#include "node/keyspaces/group_keeper.hpp"
+#include "node/keyspaces/keyspace_verbs.hpp"
+#include "node/keyspaces/local_replicas.hpp"
+#include "node/keyspaces/topology_publisher.hpp"
 #include "node/leases/lease_clock.hpp"
 #include "node/leases/leases.hpp"
 #include "node/maintenance/compaction.hpp"
@@ -106,6 +111,14 @@ class Node {
                           std::function<void(Status)> decided);
   void on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedReport& report);
 
+  // ---- keyspaces
+  // In `default`: the newest view of another replica in this process, or nothing if it is lost.
+  void on_replica(raft::NodeId id, std::optional<NodeView> view) {
+    replicas_.set(id, std::move(view));
+  }
+  // In any other: its entry in the catalog, and the feature level of `default`, which it follows.
+  void on_keyspace(const Keyspace& keyspace, uint32_t level);
+
   // This node's removal from its cluster is committed. It refuses all requests from now on. The
   // node calls this itself when its log or a peer says so.
   void on_removed();
@@ -114,10 +127,7 @@ class Node {
   void set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses);
 
   // Replaces Options::history and Options::membership.
-  void set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
-    ctx_.set_policies(history, membership);
-    history_.on_limits_changed();
-  }
+  void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
 
   // Performs the effects of all calls since the last flush().
   void flush();
@@ -146,9 +156,12 @@ class Node {
 
  private:
   std::vector<Verb> verbs();
+  std::vector<Verb> group_verbs();
+  std::vector<Verb> cluster_verbs();
   bool process_output();
   void count_unapplied_bytes();
   void record_applied(const AppliedReport& report);
+  void refresh_catalog();
   void on_role_changed();
   void on_configuration_changed();
   void settle_own_removal();
@@ -176,6 +189,12 @@ class Node {
   LeadershipTransfer transfer_{ctx_};
   LevelRaiser level_{ctx_, level_check_, proposer_, discovery_.view};
 
+  TopologyPublisher topology_{ctx_, discovery_.peers};
+  LocalReplicas replicas_{ctx_};
+  KeyspaceVerbs keyspaces_{ctx_,          discovery_.peers, replicas_, proposer_,
+                           leader_check_, forwarder_,       held_};
+  GroupKeeper keeper_{ctx_, manager_, proposer_};
+
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};
   SnapshotTransfers snapshots_{ctx_, compaction_};
@@ -190,6 +209,7 @@ class Node {
                  reads_, forwarder_,       leader_check_, verbs()};
 
   raft::NodeId known_leader_;
+  HistoryLimits configured_history_ = ctx_.options().history;  // a keyspace may have its own
 };
 
 }  // namespace kvstore::node

@@ -14,6 +14,7 @@
 #include "kv/apply/leases.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "node/identity.hpp"
+#include "node/keyspaces/topology.hpp"
 #include "node/requests.hpp"
 #include "raft/event.hpp"
 #include "raft/output.hpp"
@@ -135,6 +136,8 @@ class ObserverPort {
   // Called after every step, before its messages are sent.
   virtual void on_local_reads(const LocalReads& reads) = 0;
   virtual void on_view(const NodeView& view) = 0;
+  // Called only in `default`, and only if Options::feature_level_max allows keyspaces.
+  virtual void on_topology(const TopologyPtr& /*topology*/) {}
   // Durably records that this node now belongs to identity.cluster. This is the only port call that
   // may block; it happens only when the node joins a cluster.
   virtual Status save_identity(const Identity& identity) = 0;

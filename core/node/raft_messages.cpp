@@ -71,7 +71,13 @@ void RaftMessages::send(std::vector<raft::Message> messages) {
   for (auto& [key, batch] : batches) {
     Status sent = ctx_.send(key.first, key.second, std::move(batch));
     if (!sent.ok() && key.second == Lane::kLog) unreachable_.push_back(key.first);
+    if (sent.code() == Code::kBusy && key.second == Lane::kLog) refused_.insert(key.first);
   }
+}
+
+// All keyspaces share the queue.  One that probed without need could take the room every time.
+void RaftMessages::on_writable(raft::NodeId peer) {
+  if (refused_.erase(peer) != 0) ctx_.step(raft::PeerConnected{peer});
 }
 
 void RaftMessages::report_unreachable() {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <deque>
+#include <set>
 #include <vector>
 
 #include "node/context.hpp"
@@ -21,6 +22,8 @@ class RaftMessages {
   void send(std::vector<raft::Message> messages);
   // Tells Raft about the peers whose appends the transport has rejected since the last call.
   void report_unreachable();
+  // The queue of entries to this peer has room again.
+  void on_writable(raft::NodeId peer);
 
  private:
   struct Waiting {
@@ -33,6 +36,7 @@ class RaftMessages {
   Context& ctx_;
   Reads& reads_;
 
+  std::set<raft::NodeId> refused_;  // their queues were full
   std::vector<raft::NodeId> unreachable_;
   std::deque<Waiting> waiting_;
   uint64_t waiting_bytes_ = 0;

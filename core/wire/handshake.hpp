@@ -61,7 +61,7 @@ inline constexpr size_t kHandshakeBytesMax = 4096;
 // INVALID when it cannot fit.
 Result<std::string> encode_handshake(const Handshake& handshake);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
-// overlap those of this build.
-Result<Handshake> decode_handshake(Bytes bytes);
+// overlap kVersionMin..version_max.
+Result<Handshake> decode_handshake(Bytes bytes, uint32_t version_max = kVersionMax);
 
 }  // namespace kvstore::wire

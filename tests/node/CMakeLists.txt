@@ -1,7 +1,7 @@
 # Tests of the node's logic: its parts in isolation, and whole clusters in virtual time.
 kvs_test(node_test LABEL unit
   SOURCES apply_delay_test.cpp bootstrap_test.cpp compaction_test.cpp forward_table_test.cpp freshness_test.cpp handshake_test.cpp history_retention_test.cpp leadership_clock_test.cpp lease_clock_test.cpp log_clock_test.cpp membership_manager_test.cpp
-          membership_policy_test.cpp membership_test.cpp outgoing_snapshot_test.cpp peer_directory_test.cpp proposal_table_test.cpp read_table_test.cpp
+          membership_policy_test.cpp membership_test.cpp outgoing_snapshot_test.cpp peer_directory_test.cpp placement_test.cpp proposal_table_test.cpp read_table_test.cpp
           state_hashes_test.cpp
           leases_test.cpp maintenance_test.cpp members_test.cpp reads_test.cpp requests_test.cpp status_test.cpp
   LINK kvstore_node)

@@ -81,6 +81,10 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "refused at apply",
     "change seen by a user",
     "watch revoked",
+    "keyspace created",
+    "keyspace deleted",
+    "replicas moved",
+    "power cut in hosting",
 };
 
 }  // namespace

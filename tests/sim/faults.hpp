@@ -90,6 +90,11 @@ enum class Fault : uint8_t {
   kRefusedAtApply,
   kChangeWatched,
   kWatchRevoked,
+  // only in runs with keyspaces
+  kKeyspaceCreated,
+  kKeyspaceDeleted,
+  kReplicaMoved,
+  kPowerCutInHosting,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

@@ -2,10 +2,12 @@
 // Method: each seed is one run of a whole cluster in virtual time (run.hpp); seeds that failed once
 // always run first, followed by the requested number.
 //
-//   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | --revocation]
+//   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace]
+//            [--formation | --revocation | --keyspaces]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
 // --formation: only cluster formation.  --revocation: changes of the access rules under load.
+// --keyspaces: several groups on the same nodes.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -62,7 +64,7 @@ struct Arguments {
       const std::string name = argv[i];
       if (name == "--trace") {
         trace = true;
-      } else if (name == "--formation" || name == "--revocation") {
+      } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces") {
         scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
@@ -110,6 +112,7 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
   set_replay(seed, arguments.scenario);
   const RunResult result = arguments.scenario.empty()            ? run(options)
                            : arguments.scenario == "--formation" ? run_formation(options)
+                           : arguments.scenario == "--keyspaces" ? run_keyspaces(options)
                                                                  : run_revocation(options);
   ++totals->runs;
   totals->coverage.add(result.coverage);
@@ -164,7 +167,7 @@ int main(int argc, char** argv) {
   if (!arguments.good) {
     std::fprintf(stderr,
                  "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
-                 "--revocation]\n",
+                 "--revocation | --keyspaces]\n",
                  argv[0]);
     return 2;
   }

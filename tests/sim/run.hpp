@@ -36,5 +36,7 @@ RunResult run(const RunOptions& options);
 RunResult run_formation(const RunOptions& options);
 // Simulates changes of the access rules under load (revocation/README.md).
 RunResult run_revocation(const RunOptions& options);
+// Simulates several Raft groups on the same nodes, and changes of their catalog.
+RunResult run_keyspaces(const RunOptions& options);
 
 }  // namespace kvstore::sim

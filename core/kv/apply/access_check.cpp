@@ -13,12 +13,15 @@ bool is_housekeeping(const Command& command) {
   if (const auto* compact = std::get_if<Compact>(&command)) return !compact->watchable;
   if (const auto* end = std::get_if<LeaseEnd>(&command)) return end->is_expiry();
   return std::holds_alternative<SweepUploads>(command) ||
+         std::holds_alternative<StoreQuota>(command) ||
          std::holds_alternative<Checkpoint>(command) || std::holds_alternative<RaiseLevel>(command);
 }
 
 }  // namespace
 
 Status AccessCheck::run(const auth::Rules& rules, const DecodedCommand& decoded, Status* refusal) {
+  // The leader has checked it, and it has no effect if the rules have changed since.
+  if (std::holds_alternative<CatalogChange>(decoded.command)) return Status();
   if (decoded.caller.user == 0 && is_housekeeping(decoded.command)) return Status();
   const Result<const auth::User*> user = rules.authenticate(decoded.caller);
   *refusal = user ? check_command(rules, **user, decoded) : user.status();

@@ -12,12 +12,12 @@ namespace {
 // The message omits the usage, which would reveal keys and sizes to a user who cannot read them.
 Status check_quota(Bytes prefix, const char* unit, uint64_t before, uint64_t after, uint64_t max) {
   if (max == 0 || after <= max || after <= before) return Status();
-  return {
-      Code::kNoSpace,
-      fmt::format("namespace '{}' would have too many {} (its quota is {}): delete keys or raise "
-                  "the quota",
-                  prefix, unit, max),
-      Reason::kQuotaExceeded};
+  return {Code::kNoSpace,
+          fmt::format("{} would have too many {} (its quota is {}): delete keys or raise "
+                      "the quota",
+                      prefix.empty() ? "the keyspace" : fmt::format("namespace '{}'", prefix), unit,
+                      max),
+          Reason::kQuotaExceeded};
 }
 
 }  // namespace
@@ -26,6 +26,9 @@ Status Namespaces::load(View& view) {
   Result<std::vector<Namespace>> stored = read_namespaces(view);
   if (!stored) return stored.status();
   all_ = std::move(*stored);
+  Result<StoreUsage> usage = read_store_usage(view);
+  if (!usage) return usage.status();
+  store_ = std::move(*usage);
   return Status();
 }
 
@@ -55,6 +58,18 @@ Status Namespaces::run(const NamespaceChange& change, CommandResult* result) {
   return Status();
 }
 
+// A keyspace gets its first quota as soon as it has a leader, so there is little to count.
+Status Namespaces::run(const StoreQuota& quota) {
+  if (quota.version <= store_.version) return Status();
+  if (Status s = store_.version == 0 ? measure(&store_.space, nullptr) : Status(); !s.ok())
+    return s;
+  store_.version = quota.version;
+  store_.space.keys_max = quota.keys_max;
+  store_.space.bytes_max = quota.bytes_max;
+  write(store_.space);
+  return Status();
+}
+
 // `at` is the first namespace whose prefix is above the new one.
 Status Namespaces::check_new(Position at, Bytes prefix) {
   const Position other = at != all_.end() && at->prefix.starts_with(prefix) ? at : find(prefix);
@@ -76,8 +91,8 @@ Status Namespaces::measure(Namespace* space, Status* refusal) {
   Status decoded;
   uint64_t read_bytes = 0;
   const auto fits = [&] {
-    return space->keys <= limits_.namespace_scan_keys_max &&
-           read_bytes <= limits_.namespace_scan_bytes_max;
+    return refusal == nullptr || (space->keys <= limits_.namespace_scan_keys_max &&
+                                  read_bytes <= limits_.namespace_scan_bytes_max);
   };
   const ScanOptions options{kTableUser, space->prefix, sdk::end_of_prefix(space->prefix)};
   const Status scanned = (*view)->scan(options, [&](Bytes key, Bytes stored) {
@@ -109,8 +124,12 @@ Namespaces::Position Namespaces::find(Bytes key) {
 
 void Namespaces::count(Bytes key, std::optional<uint64_t> before, std::optional<uint64_t> after) {
   if (before == after) return;
-  const Position space = find(key);
-  if (space == all_.end()) return;
+  if (store_.version != 0) add_usage(&store_.space, key, before, after);
+  if (const Position space = find(key); space != all_.end()) add_usage(&*space, key, before, after);
+}
+
+void Namespaces::add_usage(Namespace* space, Bytes key, std::optional<uint64_t> before,
+                           std::optional<uint64_t> after) {
   auto usage = std::ranges::find(counted_, space, &Usage::of);
   if (usage == counted_.end()) usage = counted_.insert(usage, {space, space->keys, space->bytes});
   if (before) {
@@ -142,8 +161,10 @@ Status Namespaces::settle() {
 }
 
 void Namespaces::write(const Namespace& space) {
-  batch_.ops().push_back(
-      {WriteOp::Kind::kPut, kTableSystem, namespace_key(space.prefix), encode_namespace(space)});
+  const bool is_store = &space == &store_.space;
+  batch_.ops().push_back({WriteOp::Kind::kPut, kTableSystem,
+                          is_store ? std::string(kStoreUsageKey) : namespace_key(space.prefix),
+                          is_store ? encode_store_usage(store_) : encode_namespace(space)});
 }
 
 }  // namespace kvstore::kv

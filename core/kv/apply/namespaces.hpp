@@ -1,4 +1,4 @@
-// The namespaces and their usage, in memory and in the store.
+// The quotas of the namespaces and of the whole store, and their usage, in memory and in the store.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +17,12 @@ class Namespaces {
   Namespaces(Batch* batch, const Limits& limits) : batch_(*batch), limits_(limits) {}
 
   Status load(View& view);
-  bool empty() const { return all_.empty(); }
+  bool empty() const { return all_.empty() && store_.version == 0; }
+  const StoreUsage& store_usage() const { return store_; }
 
   // Returns an error only if the store failed.  Other outcomes are in *result.
   Status run(const NamespaceChange& change, CommandResult* result);
+  Status run(const StoreQuota& quota);
 
   // `before` and `after` are the sizes of the value, or nothing if the key does not exist.
   void count(Bytes key, std::optional<uint64_t> before, std::optional<uint64_t> after);
@@ -32,7 +34,7 @@ class Namespaces {
   using Position = std::vector<Namespace>::iterator;
   // The usage of a namespace after the current transaction.
   struct Usage {
-    Position of;
+    Namespace* of;
     uint64_t keys;
     uint64_t bytes;
   };
@@ -40,13 +42,16 @@ class Namespaces {
   // Returns the namespace that contains the key, or the end.
   Position find(Bytes key);
   Status check_new(Position at, Bytes prefix);
-  // Counts the existing keys.  Sets *refusal if there are too many.
+  void add_usage(Namespace* space, Bytes key, std::optional<uint64_t> before,
+                 std::optional<uint64_t> after);
+  // Counts the existing keys.  Sets *refusal if there are too many, unless it is null.
   Status measure(Namespace* space, Status* refusal);
   void write(const Namespace& space);
 
   Batch& batch_;
   const Limits limits_;
   std::vector<Namespace> all_;  // ordered by prefix
+  StoreUsage store_;
   std::vector<Usage> counted_;
 };
 

@@ -93,6 +93,7 @@ struct StateMachine::Impl {
   Status run_txn(const Txn& txn, const Requests::Sender& sender, size_t first_slot,
                  CommandResult* result);
   Status change_rules(const auth::Change& change);
+  Status change_catalog(CatalogChange* change);
   void set_rules(auth::RulesPtr next);
   Status check_supported(const char* what, uint32_t level) const;
   Status execute(size_t i, uint64_t index, uint64_t now_ms, const Requests::Sender& sender,
@@ -121,6 +122,7 @@ struct StateMachine::Impl {
   Requests requests;
   AccessCheck access;
   auth::RulesPtr rules;  // at the current entry
+  CatalogRecordPtr catalog;
   std::vector<Planned> planned;
   std::vector<uint32_t> slots;
   std::vector<uint64_t> lookups;
@@ -144,6 +146,9 @@ Status StateMachine::Impl::load() {
   Result<auth::RulesPtr> loaded = auth::Rules::load(view->get());
   if (!loaded) return loaded.status();
   set_rules(std::move(*loaded));
+  Result<CatalogRecordPtr> stored_catalog = read_catalog_record(**view);
+  if (!stored_catalog) return stored_catalog.status();
+  catalog = std::move(*stored_catalog);
   batch.load(*applied, *machine, *level);
   apply_status = Status();
   return Status();
@@ -240,6 +245,18 @@ Status StateMachine::Impl::change_rules(const auth::Change& change) {
   return Status();
 }
 
+// Returns the outcome of the command.
+Status StateMachine::Impl::change_catalog(CatalogChange* change) {
+  if (change->base_version != catalog->version || change->rules_revision != rules->revision())
+    return {Code::kConflict, "the keyspaces or the access rules have changed"};
+  if (change->content.size() > kCatalogBytesMax) return invalid("the catalog is too large");
+  catalog = std::make_shared<CatalogRecord>(
+      CatalogRecord{catalog->version + 1, std::move(change->content)});
+  batch.ops().push_back({WriteOp::Kind::kPut, kTableSystem, std::string(kCatalogKey),
+                         encode_catalog_record(*catalog)});
+  return Status();
+}
+
 // Publishes at once, because other threads can see each write before the batch ends.
 void StateMachine::Impl::set_rules(auth::RulesPtr next) {
   rules = std::move(next);
@@ -286,8 +303,12 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
     result->set_status(change_rules(*change));
   } else if (auto* quota = std::get_if<NamespaceChange>(&command)) {
     if (Status s = namespaces.run(*quota, result); !s.ok()) return s;
+  } else if (auto* keyspaces = std::get_if<CatalogChange>(&command)) {
+    result->set_status(change_catalog(keyspaces));
+  } else if (auto* store_quota = std::get_if<StoreQuota>(&command)) {
+    if (Status s = namespaces.run(*store_quota); !s.ok()) return s;
   } else {
-    static_assert(std::variant_size_v<Command> == 12);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 14);  // Checkpoint: nothing to do
   }
   return Status();
 }
@@ -383,6 +404,10 @@ Status StateMachine::apply(std::span<const LogEntry> entries, std::vector<Comman
   return Status();
 }
 
+const CatalogRecordPtr& StateMachine::catalog() const {
+  return impl_->catalog;
+}
+
 LeaseChanges StateMachine::take_lease_changes() {
   return impl_->leases.take_changes();
 }
@@ -412,6 +437,10 @@ void StateMachine::publish() {
   progress_.open_uploads = impl_->uploads.count();
   progress_.oldest_upload_ms = impl_->uploads.oldest_ms();
   progress_.request_records = impl_->requests.count();
+  const StoreUsage& usage = impl_->namespaces.store_usage();
+  progress_.quota_version = usage.version;
+  progress_.stored_keys = usage.space.keys;
+  progress_.stored_bytes = usage.space.bytes;
   progress_.feature_level = impl_->batch.feature_level();
   progress_.revision = machine.revision;
   compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);

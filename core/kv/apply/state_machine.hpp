@@ -18,6 +18,7 @@
 #include "kv/apply/progress.hpp"
 #include "kv/auth/rules.hpp"
 #include "kv/limits.hpp"
+#include "kv/records/catalog_record.hpp"
 #include "kv/store.hpp"
 #include "kv/types.hpp"
 
@@ -61,6 +62,7 @@ class StateMachine {
 
   // As of the last successful apply() or reload().
   const Progress& progress() const { return progress_; }
+  const CatalogRecordPtr& catalog() const;
 
   // The following are [any-thread].
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }

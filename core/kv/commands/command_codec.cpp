@@ -31,7 +31,9 @@ enum : uint8_t {
   kRequestTxn = 13,  // with a request id
   kRulesChange = 14,
   kWithCaller = 15,  // followed by the caller and another kind
-  kNamespaceChange = 16
+  kNamespaceChange = 16,
+  kCatalogChange = 17,
+  kStoreQuota = 18
 };
 
 constexpr uint32_t kKnownFlags =
@@ -152,6 +154,16 @@ struct Writer {
     e.bytes(change.prefix);
     e.varint(change.keys_max);
     e.varint(change.bytes_max);
+  }
+  void operator()(const CatalogChange& change) {
+    e.u8(kCatalogChange);
+    e.varint(change.base_version);
+    e.varint(change.rules_revision);
+    e.bytes(change.content);
+  }
+  void operator()(const StoreQuota& quota) {
+    e.u8(kStoreQuota);
+    for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e.varint(number);
   }
   void operator()(const auth::Change& change) {
     e.u8(kRulesChange);
@@ -446,6 +458,12 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kNamespaceChange:
       out.command = reader.namespace_change();
+      break;
+    case kCatalogChange:
+      out.command = CatalogChange{d.varint(), d.varint(), std::string(d.bytes())};
+      break;
+    case kStoreQuota:
+      out.command = StoreQuota{d.varint(), d.varint(), d.varint()};
       break;
     case kRulesChange:
       out.command = reader.rules_change();

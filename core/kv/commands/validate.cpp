@@ -161,6 +161,8 @@ uint32_t required_level(const Command& command) {
   // is valid only when it changes nothing.
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
   if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
+  if (std::holds_alternative<CatalogChange>(command)) return kKeyspacesLevel;
+  if (std::holds_alternative<StoreQuota>(command)) return kKeyspacesLevel;
   if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;
   if (std::holds_alternative<auth::Change>(command)) return kAuthLevel;
   if (const auto* compact = std::get_if<Compact>(&command))

@@ -27,6 +27,26 @@ std::string encode_namespace(const Namespace& record) {
   return out;
 }
 
+std::string encode_store_usage(const StoreUsage& record) {
+  std::string out = encode_namespace(record.space);
+  Encoder(&out).varint(record.version);
+  return out;
+}
+
+Result<StoreUsage> read_store_usage(View& view) {
+  Result<StoreUsage> record = StoreUsage();
+  const Status read = view.get(kTableSystem, kStoreUsageKey, [&](Bytes stored) {
+    Decoder d(stored);
+    const uint8_t format = d.u8();
+    record->space = {"", d.varint(), d.varint(), d.varint(), d.varint()};
+    record->version = d.varint();
+    if (format != kNamespaceFormat || record->version == 0 || !d.done())
+      record = corrupt("the record of the store's quota is damaged");
+  });
+  if (!read.ok() && read.code() != Code::kNotFound) return read;
+  return record;
+}
+
 Result<std::vector<Namespace>> read_namespaces(View& view) {
   std::vector<Namespace> all;
   const Status scanned = scan_system(view, kNamespacePrefix, [&](Bytes key, Bytes value) {

@@ -20,6 +20,17 @@ struct Namespace {
   bool operator==(const Namespace&) const = default;
 };
 
+// Key "quota": the quota and the usage of the whole store.
+struct StoreUsage {
+  uint64_t version = 0;  // of the last StoreQuota; 0: there was none, so nothing is counted
+  Namespace space;       // without a prefix
+};
+inline constexpr Bytes kStoreUsageKey = "quota";
+
+std::string encode_store_usage(const StoreUsage& record);
+// CORRUPT if the record is malformed.
+Result<StoreUsage> read_store_usage(View& view);
+
 std::string namespace_key(Bytes prefix);
 std::string encode_namespace(const Namespace& record);
 

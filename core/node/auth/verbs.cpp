@@ -538,7 +538,8 @@ Result<VerbResult> run_verb(const Rules& rules, const User* user, Bytes verb,
   return result;
 }
 
-kv::auth::Change first_administrator(const Rules& rules, const VerbInputs& inputs) {
+kv::auth::Change first_administrator(const Rules& rules, const VerbInputs& inputs,
+                                     kv::auth::Mode mode) {
   VerbCall call(rules, nullptr, "", inputs);
   const std::string name(kRootName);
   const Role* old_role = rules.role(name);
@@ -550,7 +551,7 @@ kv::auth::Change first_administrator(const Rules& rules, const VerbInputs& input
   user.roles = {role.number};
   call.put(role);
   call.put(user);
-  call.settings.mode = kv::auth::Mode::kOn;
+  call.settings.mode = mode;
   return call.take_change();
 }
 

@@ -50,8 +50,9 @@ std::optional<NewMode> new_mode(Bytes verb, const std::string& json);
 Result<VerbResult> run_verb(const kv::auth::Rules& rules, const kv::auth::User* user, Bytes verb,
                             const std::string& json, const VerbInputs& inputs);
 
-// Returns the change that creates the user and the role root if they are missing, and turns auth
-// on.  If inputs.password_hash is not empty, it becomes the password of a root who has none.
-kv::auth::Change first_administrator(const kv::auth::Rules& rules, const VerbInputs& inputs);
+// Returns the change that creates the user and the role root if they are missing, and sets the
+// mode.  If inputs.password_hash is not empty, it becomes the password of a root who has none.
+kv::auth::Change first_administrator(const kv::auth::Rules& rules, const VerbInputs& inputs,
+                                     kv::auth::Mode mode = kv::auth::Mode::kOn);
 
 }  // namespace kvstore::node::auth

@@ -19,6 +19,7 @@ struct HistoryLimits {
   uint64_t keep_revisions = 10'000;
   uint64_t keep_ms = 60 * 60 * 1000;
   uint64_t bytes_max = 256 << 20;
+  bool operator==(const HistoryLimits&) const = default;
 };
 // Limits that are never reached.  Only admin.compact and a nearly full disk discard history.
 inline constexpr HistoryLimits kKeepUntilCompacted{.keep_revisions = UINT64_MAX,

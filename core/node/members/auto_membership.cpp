@@ -20,6 +20,8 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
   const MemberInfo* old = ctx_.membership().find_name(handshake.name);
   const MembershipPolicy& policy = ctx_.options().membership;
   if (old != nullptr) {
+    // Replacing it would abandon its replicas.
+    if (ctx_.catalog()->replicas_on(old->id) != 0) return;
     if (policy.replace_ms == 0 || !handshake.empty ||
         silent_.silent_ms(old->id) < policy.replace_ms)
       return;
@@ -67,7 +69,7 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
 void AutoMembership::remove_silent(uint64_t now_ms) {
   silent_.observe(ctx_.raft().peers(), now_ms);
   const raft::NodeId id = silent_.to_remove(ctx_.raft().configuration(), ctx_.options().membership);
-  if (!id || removes_silent_) return;
+  if (!id || removes_silent_ || ctx_.catalog()->replicas_on(id) != 0) return;
   removes_silent_ = true;
   auto voters = std::make_shared<VoterCheck>(ctx_);
   manager_.enqueue(

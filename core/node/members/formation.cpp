@@ -30,7 +30,7 @@ Formation::Formation(Context& ctx, const PeerDirectory& peers, Dialer& dialer, V
 }
 
 void Formation::tick(uint64_t now_ms) {
-  if (restores_) return;
+  if (restores_ || ctx_.options().group != 0) return;
   no_cluster_.clear();
   if (!ctx_.is_empty() || ctx_.raft().leader()) {
     cluster_heard_ms_ = now_ms;

@@ -94,7 +94,7 @@ void LevelRaiser::on_applied() {
 // disconnected members, because one dead node must not delay the first command.
 uint32_t LevelRaiser::supported_by_all() const {
   const bool is_new = cluster_is_new();
-  uint32_t level = ctx_.options().feature_level_max;
+  uint32_t level = ctx_.identity().version_max;
   for (const MemberLevel& member : check_.members()) {
     if (member.connected) {
       level = std::min(level, member.level_max);

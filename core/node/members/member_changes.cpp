@@ -29,6 +29,14 @@ void refuse(Control* control, const std::string& message) {
   control->fail({Code::kConflict, message, Reason::kNoContact});
 }
 
+Status hosts_keyspaces(const std::string& name, size_t replicas) {
+  return {Code::kConflict,
+          fmt::format("'{}' still hosts {} of the keyspaces besides 'default': drain or replace it "
+                      "first, or remove it with force=true and lose these replicas",
+                      name, replicas),
+          Reason::kHostsKeyspaces};
+}
+
 Status not_a_member(const std::string& name) {
   return {Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember};
 }
@@ -184,12 +192,14 @@ void MemberChanges::remove(ControlPtr control) {
   uint64_t deadline_ms = control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(control));
   manager_.enqueue(
-      [name, voters](Membership* membership, raft::Configuration* configuration) {
+      [this, name, force, voters](Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(name);
         if (member == nullptr && membership->find_admission(name) == nullptr)
           return not_a_member(name);
         if (member != nullptr) {
           const raft::NodeId id = member->id;
+          const size_t replicas = ctx_.catalog()->replicas_on(id);
+          if (replicas != 0 && force != Force::kYes) return hosts_keyspaces(name, replicas);
           configuration->remove(id);
           membership->remove(id);
         }

@@ -47,6 +47,7 @@ class StatusReport {
   std::string status_json(const Inquiry& inquiry) const;
   void explain_silence(const MemberInfo& member, nlohmann::ordered_json* entry) const;
   nlohmann::ordered_json members_json() const;
+  std::string address_of(const MemberInfo& member) const;
 
   const Context& ctx_;
   const PeerDirectory& peers_;

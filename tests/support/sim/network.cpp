@@ -6,6 +6,7 @@
 
 #include "base/assert.hpp"
 #include "wire/frame.hpp"
+#include "wire/replica_frame.hpp"
 
 namespace kvstore::sim {
 namespace {
@@ -132,7 +133,7 @@ Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed, b
   auto pass = [](const wire::Handshake& handshake) {
     Result<std::string> bytes = wire::encode_handshake(handshake);
     KVS_ASSERT(bytes.ok());
-    return wire::decode_handshake(*bytes);
+    return wire::decode_handshake(*bytes, handshake.version_max);
   };
   Result<wire::Handshake> ours = pass(from->handshake());
   Result<wire::Handshake> theirs = pass(to->handshake());
@@ -176,7 +177,9 @@ Status Network::send(Endpoint* from, raft::NodeId to, node::Lane lane,
     ++counts_.sent;
     state.bytes += payload.size();
     uint64_t arrival_us = world_->now_us() + delay_between(key.first, link.address);
-    const bool consensus = wire::frame_kind(payload.view()).value() == wire::FrameKind::kRaft;
+    const size_t head = wire::is_replica_frame(payload.view()) ? wire::kReplicaFrameHeadBytes : 0;
+    const bool consensus =
+        wire::frame_kind(payload.view().substr(head)).value() == wire::FrameKind::kRaft;
     if (consensus && arrival_us < state.last_arrival_us && world_->chance(faults.reorder_percent)) {
       ++counts_.reordered;
     } else {

@@ -14,8 +14,12 @@ size_t SimCluster::add_node() {
   config.address = "host-" + config.name + ":7000";
   config.options.cluster_name = "sim";
   config.limits = limits;
-  nodes_.push_back(std::make_unique<SimNode>(&world, &network, std::move(config)));
+  add_node(std::move(config));
   return nodes_.size() - 1;
+}
+
+SimNode& SimCluster::add_node(SimConfig config) {
+  return *nodes_.emplace_back(std::make_unique<SimNode>(&world, &network, std::move(config)));
 }
 
 bool SimCluster::form(size_t count) {

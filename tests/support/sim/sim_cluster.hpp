@@ -38,18 +38,26 @@ using ControlCallPtr = std::shared_ptr<ControlCall>;
 
 // Names are n1, n2, ... and addresses host-n1:7000, ...; node numbers start at 0.
 class SimCluster {
+  std::optional<World> own_world_;
+  std::optional<Network> own_network_;
+
  public:
   static constexpr uint64_t kTimeoutMs = 5'000;
 
-  explicit SimCluster(uint64_t seed) : world(seed), network(&world) {}
+  explicit SimCluster(uint64_t seed)
+      : own_world_(seed), own_network_(&*own_world_), world(*own_world_), network(*own_network_) {}
+  // Another Raft group in the same world.
+  SimCluster(World& shared_world, Network& shared_network)
+      : world(shared_world), network(shared_network) {}
 
-  World world;
-  Network network;
+  World& world;
+  Network& network;
   kv::Limits limits;        // for nodes added later
   kv::auth::Caller caller;  // of the writes and verbs that are started below
 
   // Adds a stopped node with an empty disk.
   size_t add_node();
+  SimNode& add_node(SimConfig config);
   SimNode& operator[](size_t i) { return *nodes_[i]; }
   size_t size() const { return nodes_.size(); }
 

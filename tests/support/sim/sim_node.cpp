@@ -98,6 +98,24 @@ void SimNode::bootstrap(const wire::ClusterId& cluster, const raft::Configuratio
   log_.persist();
 }
 
+void SimNode::become_replica(SimNode* host, const node::Keyspace& keyspace, raft::NodeId id) {
+  host_ = host;
+  id_ = id;
+  cluster_ = keyspace.cluster;
+  std::optional<raft::Entry> entry = node::first_entry(keyspace, id);
+  if (!entry) return;
+  raft::LogWrite first;
+  first.sequence = 1;
+  first.hard_state = raft::HardState{entry->id.term, raft::kNoNode, entry->id.index};
+  first.entries.push_back(std::move(*entry));
+  log_.write(std::move(first));
+  log_.persist();
+}
+
+void SimNode::follow(const node::TopologyPtr& topology) {
+  enter_later(0, [this, topology](node::Node&) { link_->on_topology(topology); });
+}
+
 node::AppliedReport SimNode::report() const {
   return node::AppliedReport::of(machine_.get());
 }
@@ -136,7 +154,7 @@ node::Start SimNode::recover() {
   return start;
 }
 
-void SimNode::start() {
+void SimNode::start(const node::TopologyPtr& topology) {
   KVS_ASSERT(!running());
   ++life_;
   awake_since_us_ = world_->now_us();
@@ -153,9 +171,18 @@ void SimNode::start() {
       kv::StateMachine::open(store_.get(), config.options.feature_level_max, config.limits);
   KVS_ASSERT(opened.ok());
   machine_ = std::move(*opened);
-  network_->join(this);
+  if (host_ == this) network_->join(this);
+  if (guests != nullptr) guests->on_start();
+  node::Start recovered = recover();
+  if (host_ != this) {
+    node::Executor* executor = this;
+    link_ =
+        std::make_unique<node::ReplicaLink>(id_, topology, host_->guests->transport(), executor);
+    link_->prepare(&recovered);
+  }
   node::Ports ports{this, this, this, this, this, this, this};
-  node_ = std::make_unique<node::Node>(recover(), ports);
+  node_ = std::make_unique<node::Node>(std::move(recovered), ports);
+  if (link_ != nullptr) link_->attach(node_.get());
   if (probe != nullptr) probe->on_state(*this);
   schedule_tick();
 }
@@ -163,11 +190,13 @@ void SimNode::start() {
 void SimNode::pause() {
   KVS_ASSERT(running() && !paused_);
   paused_ = true;
+  if (guests != nullptr) guests->on_pause(true);
 }
 
 void SimNode::resume() {
   KVS_ASSERT(paused_);
   paused_ = false;
+  if (guests != nullptr) guests->on_pause(false);
   awake_since_us_ = world_->now_us();
   for (std::function<void()>& action : std::exchange(held_, {})) later(0, std::move(action));
   for (node::ProposalPtr& proposal : std::exchange(held_proposals_, {}))
@@ -193,6 +222,7 @@ void SimNode::fence(const char* what) {
 
 void SimNode::crash(Crash how) {
   KVS_ASSERT(running() && !entered_);
+  if (guests != nullptr) guests->on_crash(fenced_ ? Crash::kPower : how);
   if (how == Crash::kProcess && !fenced_) {
     found_ = store_->data();
     log_.kill();
@@ -221,7 +251,7 @@ void SimNode::shut_down(uint64_t limit_us) {
 
 void SimNode::end_life() {
   ++life_;
-  network_->leave(this);
+  if (host_ == this) network_->leave(this);
   // Completions of forwarded requests access the node, so destroy it last.
   for (ApplyTask& task : std::exchange(apply_queue_, {})) {
     auto* batch = std::get_if<node::ApplyBatch>(&task);
@@ -235,6 +265,7 @@ void SimNode::end_life() {
   for (node::ControlPtr& held : std::exchange(held_controls_, {}))
     held->finish(Code::kUnreachable, "the node stopped");
   node_.reset();
+  link_.reset();
   machine_.reset();
   store_.reset();
   persist_scheduled_ = apply_scheduled_ = receiving_ = fenced_ = paused_ = false;
@@ -568,6 +599,11 @@ void SimNode::install(std::unique_ptr<node::StagedSnapshot> staged,
 
 void SimNode::on_view(const node::NodeView& view) {
   view_ = view;
+  if (host_ != this) host_->enter_later(0, [view](node::Node& n) { n.on_replica(view.id, view); });
+}
+
+void SimNode::on_topology(const node::TopologyPtr& topology) {
+  if (guests != nullptr) guests->on_topology(topology);
 }
 
 Status SimNode::save_identity(const node::Identity& identity) {

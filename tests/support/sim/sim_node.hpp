@@ -12,6 +12,7 @@
 
 #include "kv/apply/state_machine.hpp"
 #include "kv/read/reader.hpp"
+#include "node/keyspaces/replica_link.hpp"
 #include "node/node.hpp"
 #include "support/memory_store.hpp"
 #include "support/raft/test_disk.hpp"
@@ -54,6 +55,7 @@ enum class StorageBug {
   kWipeKeepsId,       // an emptied disk comes back under the old id
 };
 
+class Guests;
 class SimNode;
 
 // Observes a node's actions as they happen.
@@ -125,7 +127,13 @@ class SimNode final : public Endpoint,
   void bootstrap(const wire::ClusterId& cluster);
   void bootstrap(const wire::ClusterId& cluster, const raft::Configuration& configuration);
 
-  void start();
+  // Makes this a replica of another keyspace, in the process of `host`.
+  void become_replica(SimNode* host, const node::Keyspace& keyspace, raft::NodeId id);
+  // Passes the topology of its host to such a replica.
+  void follow(const node::TopologyPtr& topology);
+
+  // Only a replica needs a topology.
+  void start(const node::TopologyPtr& topology = nullptr);
   void crash(Crash how);
   // Like SIGTERM: transfers leadership, waits until `limit_us` for pending work, and stops.
   void shut_down(uint64_t limit_us);
@@ -138,11 +146,13 @@ class SimNode final : public Endpoint,
   uint64_t awake_since_us() const { return paused_ ? world_->now_us() : awake_since_us_; }
 
   Probe* probe = nullptr;
+  Guests* guests = nullptr;
   int64_t wall_offset_ms = 0;
 
   // Running nodes only.
   node::Node& node() { return *node_; }
   const raft::RaftNode& raft() const { return node_->raft(); }
+  const node::NodeView& view() const { return view_; }
   test::MemoryStore& store() { return *store_; }
   const kv::StateMachine& machine() const { return *machine_; }
   // The value as applied here; nullopt when absent.
@@ -184,6 +194,11 @@ class SimNode final : public Endpoint,
   uint64_t store_revision();
   // The data that other threads of the node would use to serve local reads.
   const node::LocalReads& local_reads() const { return local_reads_; }
+
+  using Turn = std::function<void(node::Node&)>;
+  // Runs the action after a delay, unless the node has stopped since.
+  void later(uint64_t delay_us, std::function<void()> action);
+  void enter_later(uint64_t delay_us, Turn turn);
 
   // ---- Endpoint
   const std::string& address() const override { return config.address; }
@@ -236,6 +251,7 @@ class SimNode final : public Endpoint,
   void install(std::unique_ptr<node::StagedSnapshot> staged,
                const raft::SnapshotMeta& meta) override;
   void on_view(const node::NodeView& view) override;
+  void on_topology(const node::TopologyPtr& topology) override;
   void on_local_reads(const node::LocalReads& reads) override { local_reads_ = reads; }
   Status save_identity(const node::Identity& identity) override;
   void save_holdings(std::vector<raft::Holding> holdings) override {
@@ -246,12 +262,8 @@ class SimNode final : public Endpoint,
     if (probe != nullptr) probe->on_fatal(*this, why);
   }
 
-  using Turn = std::function<void(node::Node&)>;
   // Runs on the node's executor, followed by a flush.
   void enter(const Turn& turn);
-  // Runs the action after a delay, unless the node has stopped since.
-  void later(uint64_t delay_us, std::function<void()> action);
-  void enter_later(uint64_t delay_us, Turn turn);
 
   void look_up(const std::string& key, const kv::ItemSink& sink);
   node::Start recover();
@@ -273,6 +285,7 @@ class SimNode final : public Endpoint,
 
   World* world_;
   Network* network_;
+  SimNode* host_ = this;  // the node of `default` in this process
 
   // ---- persistent state
   raft::NodeId id_;
@@ -298,6 +311,7 @@ class SimNode final : public Endpoint,
   uint64_t streams_ = 0;
   std::unique_ptr<test::MemoryStore> store_;
   std::unique_ptr<kv::StateMachine> machine_;
+  std::unique_ptr<node::ReplicaLink> link_;  // only in a replica
   std::unique_ptr<node::Node> node_;
   node::NodeView view_;
   node::LocalReads local_reads_;
@@ -307,6 +321,19 @@ class SimNode final : public Endpoint,
   uint64_t report_due_us_ = 0;  // delivery time of the latest apply report
   bool receiving_ = false;
   uint64_t snapshots_received_ = 0;
+};
+
+// The other replicas in the process of a node of `default`.
+class Guests {
+ public:
+  virtual ~Guests() = default;
+  virtual void on_start() = 0;
+  virtual void on_crash(SimNode::Crash how) = 0;
+  virtual void on_pause(bool paused) = 0;
+  virtual void on_topology(const node::TopologyPtr& topology) = 0;
+  // Returns null unless the replica is running.
+  virtual SimNode* find(raft::NodeId replica) = 0;
+  virtual node::TransportPort* transport() = 0;
 };
 
 }  // namespace kvstore::sim

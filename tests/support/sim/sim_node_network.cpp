@@ -18,15 +18,18 @@ Status SimNode::send(raft::NodeId to, node::Lane lane, std::vector<wire::Encoded
     KVS_ASSERT(message.ok());
     probe->on_send(*this, *message);
   }
+  if (link_ != nullptr) return link_->send(to, lane, std::move(messages));
   return network_->send(this, to, lane, std::move(messages));
 }
 
 Status SimNode::set_peer(raft::NodeId id, const std::string& address) {
+  if (link_ != nullptr) return link_->set_peer(id, address);
   network_->dial(this, id, address);
   return Status();
 }
 
 void SimNode::remove_peer(raft::NodeId id) {
+  if (link_ != nullptr) return link_->remove_peer(id);
   network_->hang_up(this, id);
   network_->throw_out(this, id);
 }
@@ -48,6 +51,12 @@ Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
 }
 
 void SimNode::on_message(raft::NodeId from, SharedBytes payload) {
+  if (wire::is_replica_frame(payload.view())) {
+    const wire::ReplicaFrame frame = wire::decode_replica_frame(payload).value();
+    if (SimNode* to = guests->find(frame.to))
+      to->enter_later(0, [=](node::Node&) { to->link_->on_frame(from, frame); });
+    return;
+  }
   enter_later(0,
               [from, payload = std::move(payload)](node::Node& n) { n.on_message(from, payload); });
 }
@@ -96,7 +105,9 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
                          [peer](node::Node& n) { n.on_snapshot_sent(peer, Code::kInvalid, {}); });
     }
     ++streams_;
-    network_->stream(this, peer, std::move(*encoded), std::move(bytes),
+    if (link_ != nullptr) encoded->insert(0, wire::replica_frame_head(id_, peer));
+    network_->stream(host_, link_ != nullptr ? link_->keyspace().node_of(peer) : peer,
+                     std::move(*encoded), std::move(bytes),
                      [this, life = life_, peer, last = header->meta.last](Status status) {
                        if (life != life_) return;
                        --streams_;
@@ -109,6 +120,13 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
 
 void SimNode::on_stream(raft::NodeId from, const std::string& header_bytes,
                         const std::string& bytes, std::function<void(Status)> done) {
+  if (wire::is_replica_frame(header_bytes)) {
+    const wire::ReplicaFrame frame = wire::decode_replica_frame(SharedBytes(header_bytes)).value();
+    SimNode* to = guests->find(frame.to);
+    if (to == nullptr || to->link_->keyspace().node_of(frame.from) != from)
+      return done(Status(Code::kBusy, "the replica is not known here"));
+    return to->on_stream(frame.from, std::string(frame.message.view()), bytes, std::move(done));
+  }
   Result<wire::SnapshotHeader> header = wire::decode_snapshot_header(header_bytes);
   KVS_ASSERT(header.ok() && header->from == from.value);
   if (receiving_) return done(Status(Code::kBusy, "another snapshot is being received"));

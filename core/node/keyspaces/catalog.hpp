@@ -1,0 +1,93 @@
+// The catalog: which keyspaces exist besides `default`, and which nodes host their replicas.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "kv/auth/records.hpp"
+#include "kv/records/catalog_record.hpp"
+#include "node/maintenance/history_retention.hpp"
+#include "node/membership.hpp"
+#include "wire/handshake.hpp"
+
+namespace kvstore::node {
+
+inline constexpr Bytes kDefaultKeyspace = "default";
+
+struct ReplicaInfo {
+  raft::NodeId id;    // its Raft id in the group.  Ids increase, and are never used again
+  raft::NodeId node;  // the id of its node in `default`
+  std::string node_name;
+  bool leaving = false;  // never reset: the group may already have removed it
+
+  // Messages are routed by id, so the address is only a unique placeholder.
+  MemberInfo member() const;
+  bool operator==(const ReplicaInfo&) const = default;
+};
+
+struct Keyspace {
+  static constexpr size_t kNameBytesMax = 63;
+  static constexpr size_t kReplicasMax = 7;  // that stay; as many again may be leaving
+
+  std::string name;
+  uint64_t group = 0;  // from 1; never used again
+  // To clients, tokens and backups, each keyspace is a cluster of its own.
+  wire::ClusterId cluster{};
+  std::vector<ReplicaInfo> replicas;  // the first one that stays is the preferred leader
+  // The first entry of the log.  It is kept, because a founder may start long after the others.
+  raft::Configuration founders;
+  kv::StoreQuota quota{.version = 1};    // the leader copies it into the log of the group
+  std::optional<HistoryLimits> history;  // none: as configured for `default`
+  // What the first access rules inherit from `default`.
+  kv::auth::Mode auth_mode = kv::auth::Mode::kOff;
+  std::string root_password_hash;
+
+  // These return null if there is no such replica.
+  const ReplicaInfo* find(raft::NodeId replica) const;
+  const ReplicaInfo* staying_on(const std::string& node_name) const;
+
+  // Returns kNoNode if there is no such replica.
+  raft::NodeId node_of(raft::NodeId replica) const;
+  const ReplicaInfo& preferred_leader() const;
+  size_t staying() const;
+  bool operator==(const Keyspace&) const = default;
+};
+
+// A value type: each change is made on a copy, which is then proposed as a whole.
+struct Catalog {
+  static constexpr size_t kKeyspacesMax = 255;    // 256 with `default`
+  static constexpr size_t kNodeReplicasMax = 63;  // 64 with `default`
+
+  uint64_t version = 0;  // of the record that it was decoded from
+  uint64_t next_group = 1;
+  uint64_t next_replica = 1;
+  std::vector<Keyspace> keyspaces;  // sorted by name
+
+  // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
+  static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
+  // Returns the content of the record.
+  std::string encode() const;
+
+  // These return null if there is no such keyspace.
+  const Keyspace* find(Bytes name) const;
+  Keyspace* find(Bytes name);
+  const Keyspace* keyspace_of(raft::NodeId replica) const;
+  // Returns true if the replica existed and is gone, as opposed to newer than this catalog.
+  bool has_dropped(raft::NodeId replica) const {
+    return replica.value < next_replica && keyspace_of(replica) == nullptr;
+  }
+  // Includes those that are leaving.
+  size_t replicas_on(raft::NodeId node) const;
+
+  bool operator==(const Catalog&) const = default;
+};
+using CatalogPtr = std::shared_ptr<const Catalog>;
+
+// INVALID unless the name is a DNS label in lower case.  It appears in paths, URLs and metrics.
+Status validate_keyspace_name(Bytes name);
+Status keyspace_not_found(Bytes name);
+
+}  // namespace kvstore::node

@@ -1,0 +1,49 @@
+// Asks all members about their replicas, and describes the keyspaces from the responses.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "node/context.hpp"
+#include "node/keyspaces/local_replicas.hpp"
+#include "node/requests/forwarder.hpp"
+
+namespace kvstore::node {
+
+// The responses of the members that gave one in time.
+class Survey {
+ public:
+  // Ignores a malformed response.
+  void add(raft::NodeId node, const std::string& response);
+
+  // Returns true if all of them have a catalog of at least this version.
+  bool all_know(uint64_t version) const;
+  // Returns true if the keyspace has a leader, and its replicas on these members serve requests.
+  bool is_serving(const Keyspace& keyspace) const;
+  // Returns the keyspace as core/node/keyspaces/README.md describes it.
+  nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
+
+ private:
+  struct Replica {
+    std::string state;
+    uint64_t term = 0;
+    bool leads = false;
+  };
+
+  std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
+
+  std::map<raft::NodeId, uint64_t> versions_;  // by node
+  std::map<raft::NodeId, Replica> replicas_;
+};
+
+// Calls `done` once, on the executor.  It may do so before it returns.
+void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forwarder,
+                 uint64_t deadline_ms, std::function<void(const Survey&)> done);
+
+}  // namespace kvstore::node

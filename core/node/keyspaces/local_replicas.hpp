@@ -1,0 +1,42 @@
+// What the node of `default` knows about the other replicas in its process.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "base/function_ref.hpp"
+#include "node/context.hpp"
+
+namespace kvstore::node {
+
+// Asks any member for the version of its catalog and the states of its replicas.
+inline constexpr const char* kLocalReplicasVerb = "keyspace.local";
+// Tells the leader that a group has removed a leaving replica.
+inline constexpr const char* kReplicaRemovedVerb = "keyspace.removed";
+
+// Returns true if the replica with this view has joined its group, and may therefore get requests.
+bool serves_requests(const NodeView& view);
+
+class LocalReplicas {
+ public:
+  explicit LocalReplicas(const Context& ctx) : ctx_(ctx) {}
+
+  // A replica without a view has lost its files.
+  void set(raft::NodeId replica, std::optional<NodeView> view) {
+    views_[replica] = std::move(view);
+    next_report_ms_ = 0;
+  }
+  // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.
+  void tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit);
+  // The verb kLocalReplicasVerb.
+  void describe(ControlPtr control) const;
+
+ private:
+  const Context& ctx_;
+
+  std::map<raft::NodeId, std::optional<NodeView>> views_;
+  uint64_t next_report_ms_ = 0;
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,35 @@
+// Publishes the Topology of `default` whenever it changes.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "node/context.hpp"
+#include "node/keyspaces/topology.hpp"
+#include "node/members/peer_directory.hpp"
+
+namespace kvstore::node {
+
+class TopologyPublisher {
+ public:
+  TopologyPublisher(const Context& ctx, const PeerDirectory& peers) : ctx_(ctx), peers_(peers) {}
+
+  void on_connected(raft::NodeId peer);
+  void on_writable(raft::NodeId peer);
+  // Call it when a connection ends, and when a handshake or this node's identity changes.
+  void invalidate() { is_stale_ = true; }
+  // Call it at the end of each turn.
+  void publish_if_changed();
+
+ private:
+  const Context& ctx_;
+  const PeerDirectory& peers_;
+
+  std::map<raft::NodeId, Topology::Peer> known_;
+  uint64_t events_ = 0;
+  uint64_t catalog_version_ = 0;  // as published
+  uint32_t level_ = 0;            // likewise
+  bool is_stale_ = true;
+};
+
+}  // namespace kvstore::node

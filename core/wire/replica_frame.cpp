@@ -1,0 +1,31 @@
+#include "wire/replica_frame.hpp"
+
+#include "base/codec.hpp"
+
+namespace kvstore::wire {
+
+std::string replica_frame_head(raft::NodeId from, raft::NodeId to) {
+  std::string head;
+  Encoder e(&head);
+  e.u8(kReplicaFrameKind);
+  e.u64(from.value);
+  e.u64(to.value);
+  return head;
+}
+
+void wrap_replica_frame(raft::NodeId from, raft::NodeId to, EncodedMessage* message) {
+  message->bytes += kReplicaFrameHeadBytes;
+  message->parts.insert(message->parts.begin(), SharedBytes(replica_frame_head(from, to)));
+}
+
+Result<ReplicaFrame> decode_replica_frame(const SharedBytes& payload) {
+  Decoder d(payload.view());
+  const uint8_t kind = d.u8();
+  const raft::NodeId from{d.u64()};
+  const raft::NodeId to{d.u64()};
+  if (!d.ok() || kind != kReplicaFrameKind || !from || !to || d.remaining() == 0)
+    return corrupt("message for a replica: malformed");
+  return ReplicaFrame{from, to, payload.slice(kReplicaFrameHeadBytes, d.remaining())};
+}
+
+}  // namespace kvstore::wire

@@ -1,0 +1,160 @@
+// Goal: the catalog survives its encoding, and its changes spread the load or say why they cannot.
+// Method: Placement on catalogs in memory.
+#include "node/keyspaces/placement.hpp"
+
+#include <algorithm>
+
+#include <doctest/doctest.h>
+
+namespace kvstore::node::placement_test {
+namespace {
+
+struct Fixture {
+  Catalog catalog;
+  std::vector<Host> hosts;
+
+  void add_hosts(size_t count) {
+    while (hosts.size() < count)
+      hosts.push_back({{100 + hosts.size()}, "n" + std::to_string(hosts.size() + 1)});
+  }
+  Placement edit() { return {&catalog, hosts}; }
+  Status create(const std::string& name, uint64_t replicas = 0,
+                const std::vector<std::string>& nodes = {}) {
+    Keyspace keyspace;
+    keyspace.name = name;
+    return edit().create(keyspace, {1}, replicas, nodes);
+  }
+  void finish_moves() {
+    for (uint64_t id = 1; id < catalog.next_replica; ++id) edit().drop({id});
+  }
+  // The differences between the fullest and the emptiest node, in replicas and in leaders.
+  std::pair<size_t, size_t> spread() {
+    std::vector<size_t> replicas, leaders;
+    for (const Host& host : hosts) {
+      replicas.push_back(catalog.replicas_on(host.id));
+      leaders.push_back(static_cast<size_t>(std::ranges::count_if(
+          catalog.keyspaces, [&](const auto& k) { return k.preferred_leader().node == host.id; })));
+    }
+    return {std::ranges::max(replicas) - std::ranges::min(replicas),
+            std::ranges::max(leaders) - std::ranges::min(leaders)};
+  }
+};
+
+TEST_CASE_FIXTURE(Fixture, "new keyspaces spread their replicas and leaders evenly") {
+  size_t nodes = 0;
+  SUBCASE("3 nodes") {
+    nodes = 3;
+  }
+  SUBCASE("5 nodes") {
+    nodes = 5;
+  }
+  SUBCASE("12 nodes") {
+    nodes = 12;
+  }
+  add_hosts(nodes);
+  for (int i = 0; i < 60; ++i) {
+    REQUIRE(create("s" + std::to_string(i)).ok());
+    CHECK(spread().first <= 1);
+    CHECK(spread().second <= 1);
+  }
+}
+
+TEST_CASE_FIXTURE(Fixture, "a rebalance fills new nodes with the fewest moves") {
+  add_hosts(3);
+  for (int i = 0; i < 12; ++i) REQUIRE(create("s" + std::to_string(i)).ok());
+  add_hosts(6);
+  Placement placement = edit();
+  placement.rebalance();
+  CHECK(placement.moves().size() == 18);
+  finish_moves();
+  CHECK(spread() == std::pair<size_t, size_t>{0, 0});
+  const Catalog balanced = catalog;
+  edit().rebalance();
+  CHECK(catalog == balanced);
+}
+
+TEST_CASE_FIXTURE(Fixture, "a creation that cannot succeed says why") {
+  add_hosts(3);
+  REQUIRE(create("events").ok());
+  for (const char* name : {"", "Events", "-a", "a-", "a.b", "a/b", ".."})
+    CHECK(create(name).reason() == Reason::kInvalidArgument);
+  CHECK(create(std::string(64, 'a')).reason() == Reason::kInvalidArgument);
+  CHECK(create("events").reason() == Reason::kKeyspaceExists);
+  CHECK(create("default").reason() == Reason::kKeyspaceExists);
+  CHECK(create("x", 8).message() == "a keyspace has 1 to 7 replicas");
+  CHECK(create("x", 2, {"n1"}).message() == "'replicas' is 2, but 'nodes' has 1");
+  CHECK(create("x", 0, {"n1", "n1"}).message() == "'nodes' lists 'n1' twice");
+  CHECK(create("x", 0, {"n9"}).reason() == Reason::kNotAMember);
+  // It does not quietly get fewer replicas while a node is down, but the caller may name that node.
+  hosts[2].connected = false;
+  CHECK(create("x").message().starts_with("no other node can take a replica of 'x'"));
+  CHECK(create("x", 0, {"n1", "n2", "n3"}).ok());
+}
+
+TEST_CASE_FIXTURE(Fixture, "nodes and clusters have their limits of keyspaces") {
+  add_hosts(Membership::kMembersMax);
+  for (Host& host : hosts) host.name.resize(Membership::kNameBytesMax, 'x');
+  for (size_t i = 0; i < Catalog::kKeyspacesMax; ++i)
+    REQUIRE(create("s" + std::to_string(i), Keyspace::kReplicasMax).ok());
+  CHECK(create("x").message() == "the limit of 256 keyspaces is reached: delete one");
+  CHECK(catalog.encode().size() < kv::kCatalogBytesMax);
+
+  catalog = {};
+  hosts.resize(1);
+  for (size_t i = 0; i < Catalog::kNodeReplicasMax; ++i)
+    REQUIRE(create("s" + std::to_string(i)).ok());
+  CHECK(create("x").code() == Code::kConflict);
+  CHECK(create("x", 0, {hosts[0].name}).message().ends_with("the limit of 64 keyspaces"));
+}
+
+TEST_CASE_FIXTURE(Fixture, "a move that would lose data or has no target is refused") {
+  add_hosts(3);
+  REQUIRE(create("two", 0, {"n1", "n2"}).ok());
+  CHECK(edit().move("none", "n1", "n3").reason() == Reason::kKeyspaceNotFound);
+  CHECK(edit().move("two", "n3", "n1").reason() == Reason::kNotAMember);
+  CHECK(edit().move("two", "n1", "n2").message() == "'n2' already has a replica of 'two'");
+  CHECK(edit().move("two", "n1", "n1").message().starts_with("'two' has fewer than 3 replicas"));
+  CHECK(edit().move_all("n9", "").reason() == Reason::kNotAMember);
+  REQUIRE(edit().move("two", "n1", "").ok());
+  CHECK(catalog.find("two")->preferred_leader().node_name == "n3");
+  CHECK(edit().move("two", "n3", "n1").code() == Code::kConflict);
+  finish_moves();
+  CHECK(catalog.find("two")->replicas.size() == 2);
+  CHECK(catalog.has_dropped({1}));
+  CHECK_FALSE(catalog.has_dropped({4}));
+}
+
+TEST_CASE_FIXTURE(Fixture, "a keyspace that shrinks loses its unreachable replicas first") {
+  add_hosts(5);
+  REQUIRE(create("s", 0, {"n1"}).ok());
+  REQUIRE(edit().resize("s", 5).ok());
+  hosts[3].connected = false;
+  REQUIRE(edit().resize("s", 4).ok());
+  CHECK(catalog.find("s")->staying_on("n4") == nullptr);
+  CHECK(edit().resize("s", 1).code() == Code::kConflict);
+  finish_moves();
+  CHECK(edit().resize("s", 0).reason() == Reason::kInvalidArgument);
+  REQUIRE(edit().resize("s", 1).ok());
+  CHECK(catalog.find("s")->preferred_leader().node_name == "n1");
+}
+
+TEST_CASE_FIXTURE(Fixture, "a catalog survives its encoding, and a cut one is damaged") {
+  add_hosts(4);
+  REQUIRE(create("b").ok());
+  REQUIRE(create("a").ok());
+  REQUIRE(edit().move_all("n1", "").ok());
+  catalog.find("a")->auth_mode = kv::auth::Mode::kOn;
+  catalog.find("a")->root_password_hash = "$y$hash";
+  catalog.find("a")->quota = {2, 3, 4};
+  catalog.find("a")->history = kKeepUntilCompacted;
+  catalog.version = 7;
+  const std::string content = catalog.encode();
+  CHECK(*Catalog::decode({7, content}).value() == catalog);
+  for (size_t size = 0; size < content.size(); ++size)
+    CHECK(Catalog::decode({7, content.substr(0, size)}).status().code() == Code::kCorrupt);
+  catalog.find("a")->replicas[0].id = catalog.find("b")->replicas[0].id;
+  CHECK(Catalog::decode({7, catalog.encode()}).status().code() == Code::kCorrupt);
+}
+
+}  // namespace
+}  // namespace kvstore::node::placement_test
