@@ -42,7 +42,7 @@ kvs_status open_instance(const Table** table, const kvs_host* host, const Option
 template <typename Table, typename Handle>
 kvs_status open_storage(const Table** table, const kvs_host* host, const StorageOptions& options,
                         bool checked, const Contract& contract, Handle** out, kvs_error* err) {
-  SealedOptions<Table> all{{}, *table, options.keyring};
+  SealedOptions<Table> all{{}, *table, options.keyring, options.group};
   all.raw.struct_size = sizeof all.raw;
   all.raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
   all.raw.data_dir = to_slice(options.data_dir);

@@ -16,6 +16,7 @@ struct StorageOptions {
   bool create = false;        // the instance is new, see KVS_STORAGE_CREATE
   // If set, a proxy encrypts the data with these keys. They must outlive the instance.
   const seal::Keyring* keyring = nullptr;
+  uint64_t group = 0;  // the proxy binds the data to this keyspace
 };
 
 // Options common to all interfaces.

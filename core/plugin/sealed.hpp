@@ -22,6 +22,31 @@ struct SealedOptions {
   kvs_storage_options raw;
   const Table* plugin;
   const seal::Keyring* keyring;
+  uint64_t group = 0;
+};
+
+// The keyring as one keyspace uses it.  Data that is moved to another fails authentication.
+class GroupKeys {
+ public:
+  GroupKeys(const seal::Keyring* keyring, uint64_t group)
+      : keyring_(keyring), prefix_bytes_(group == 0 ? 0 : sizeof prefix_) {
+    seal::store_le(group, prefix_ + 1);
+  }
+
+  // As in seal::Keyring.  The context is `head` followed by `key`.
+  void seal(seal::Sealer* sealer, Bytes head, Bytes key, seal::Parts plaintext, char* out) const {
+    keyring_->seal(sealer, {prefix(), head, key}, plaintext, out);
+  }
+  [[nodiscard]] bool open(Bytes head, Bytes key, Bytes sealed, char* out) const {
+    return keyring_->open({prefix(), head, key}, sealed, out);
+  }
+
+ private:
+  Bytes prefix() const { return {prefix_, prefix_bytes_}; }
+
+  const seal::Keyring* keyring_;
+  char prefix_[1 + sizeof(uint64_t)] = {'G'};
+  uint8_t prefix_bytes_;
 };
 
 // The proxies keep the contract of their tables, with these exceptions:

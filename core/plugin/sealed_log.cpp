@@ -15,10 +15,10 @@ namespace {
 constexpr size_t kCrcBytes = kSealedEntryOverheadBytes - seal::kValueOverheadBytes;
 
 struct Log {
-  Log(const kvs_log_api* t, const seal::Keyring* k) : table(t), keyring(k) {}
+  Log(const kvs_log_api* t, GroupKeys k) : table(t), keyring(k) {}
 
   const kvs_log_api* const table;
-  const seal::Keyring* const keyring;
+  const GroupKeys keyring;
   kvs_log* inner = nullptr;
 
   // [log-thread]
@@ -49,7 +49,7 @@ class Context {
 kvs_status open(const kvs_host* host, const kvs_storage_options* raw, kvs_log** out,
                 kvs_error* err) noexcept {
   const auto& options = *reinterpret_cast<const SealedOptions<kvs_log_api>*>(raw);
-  auto log = std::make_unique<Log>(options.plugin, options.keyring);
+  auto log = std::make_unique<Log>(options.plugin, GroupKeys(options.keyring, options.group));
   const kvs_status status = log->table->open(host, raw, &log->inner, err);
   if (status == KVS_OK && log->inner != nullptr) *out = reinterpret_cast<kvs_log*>(log.release());
   return status;
@@ -75,7 +75,8 @@ kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexce
   for (kvs_entry& e : log.entries) {
     char crc[kCrcBytes];
     seal::store_le(e.crc32c, crc);
-    log.keyring->seal(&log.sealer, {Context(e).bytes()}, {to_bytes(e.data), {crc, kCrcBytes}}, out);
+    log.keyring.seal(&log.sealer, Context(e).bytes(), {}, {to_bytes(e.data), {crc, kCrcBytes}},
+                     out);
     e.crc32c = 0;
     e.data = to_slice({out, e.data.len + kSealedEntryOverheadBytes});
     out += e.data.len;
@@ -88,7 +89,7 @@ kvs_status write(kvs_log* handle, const kvs_log_write* w, kvs_error* err) noexce
 }
 
 struct Read {
-  const seal::Keyring* keyring;
+  GroupKeys keyring;
   kvs_entry_sink sink;
   void* ctx;
   Status damage{};
@@ -99,7 +100,7 @@ kvs_status open_entry(void* ctx, const kvs_entry* stored) noexcept {
   Read& read = *static_cast<Read*>(ctx);
   char* plain = read.buffer.get(stored->data.len);
   if (stored->data.len < kSealedEntryOverheadBytes ||
-      !read.keyring->open({Context(*stored).bytes()}, to_bytes(stored->data), plain)) {
+      !read.keyring.open(Context(*stored).bytes(), {}, to_bytes(stored->data), plain)) {
     read.damage = corrupt(fmt::format(
         "encrypted log entry {} fails authentication: it was changed or moved", stored->id.index));
     return KVS_E_CORRUPT;

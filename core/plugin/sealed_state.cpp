@@ -20,7 +20,7 @@ using seal::kValueOverheadBytes;
 template <typename Handle>
 struct Wrapped {
   const kvs_state_api* table;
-  const seal::Keyring* keyring;
+  GroupKeys keyring;
   Handle* inner = nullptr;
 };
 
@@ -36,9 +36,9 @@ class ValueWriter {
   // Call after reserve() for all values.
   void begin() { next_ = buffer_.get(std::exchange(bytes_, 0)); }
   // Replaces *value with its encrypted form, which is valid until end().
-  void seal(const seal::Keyring& keyring, uint32_t table, const kvs_slice& key, kvs_slice* value) {
+  void seal(const GroupKeys& keyring, uint32_t table, const kvs_slice& key, kvs_slice* value) {
     const char head[] = {'S', static_cast<char>(table)};
-    keyring.seal(&sealer_, {{head, sizeof head}, to_bytes(key)}, {to_bytes(*value)}, next_);
+    keyring.seal(&sealer_, {head, sizeof head}, to_bytes(key), {to_bytes(*value)}, next_);
     *value = to_slice({next_, value->len + kValueOverheadBytes});
     next_ += value->len;
   }
@@ -52,10 +52,10 @@ class ValueWriter {
 };
 
 // Decrypts *value into `out`, which must be at least as large, and points *value at the result.
-Status open_value(const seal::Keyring& keyring, uint32_t table, const kvs_slice& key,
-                  kvs_slice* value, char* out) {
+Status open_value(const GroupKeys& keyring, uint32_t table, const kvs_slice& key, kvs_slice* value,
+                  char* out) {
   const char head[] = {'S', static_cast<char>(table)};
-  if (!keyring.open({{head, sizeof head}, to_bytes(key)}, to_bytes(*value), out)) {
+  if (!keyring.open({head, sizeof head}, to_bytes(key), to_bytes(*value), out)) {
     return corrupt(fmt::format(
         "an encrypted value in table {} fails authentication: it was changed or moved", table));
   }
@@ -121,7 +121,7 @@ Result pass_and_free(Handle* handle, Args... args) noexcept {
 kvs_status open(const kvs_host* host, const kvs_storage_options* raw, kvs_state** out,
                 kvs_error* err) noexcept {
   const auto& options = *reinterpret_cast<const SealedOptions<kvs_state_api>*>(raw);
-  auto* state = new State{{options.plugin, options.keyring}};
+  auto* state = new State{{options.plugin, {options.keyring, options.group}}};
   return hand_over(state->table->open(host, raw, &state->inner, err), state, out);
 }
 
@@ -136,7 +136,7 @@ kvs_status write(kvs_state* handle, const kvs_kv_batch* batch, kvs_error* err) n
   }
   state.writer.begin();
   for (kvs_kv_op& op : state.ops) {
-    if (op.kind == KVS_KV_PUT) state.writer.seal(*state.keyring, op.table, op.key, &op.value);
+    if (op.kind == KVS_KV_PUT) state.writer.seal(state.keyring, op.table, op.key, &op.value);
   }
   kvs_kv_batch sealed = *batch;
   sealed.ops = state.ops.data();
@@ -148,7 +148,7 @@ kvs_status write(kvs_state* handle, const kvs_kv_batch* batch, kvs_error* err) n
 // One call of get_many() or view_get().  Each call has its own buffer, because a sink may read too.
 template <typename Sink>
 struct Get {
-  const seal::Keyring* keyring;
+  GroupKeys keyring;
   uint32_t table;
   std::span<const kvs_slice> keys;
   Sink sink;
@@ -157,7 +157,7 @@ struct Get {
   Scratch buffer{};
 
   bool open(uint32_t i, kvs_slice* value) {
-    damage = open_value(*keyring, table, keys[i], value, buffer.get(value->len));
+    damage = open_value(keyring, table, keys[i], value, buffer.get(value->len));
     return damage.ok();
   }
   kvs_status finish(kvs_status status, kvs_error* err) const {
@@ -216,7 +216,7 @@ Status open_pairs(Iter& iter, std::span<kvs_pair> pairs) {
   for (const kvs_pair& pair : pairs) bytes += pair.value.len;
   char* out = iter.buffer.get(bytes);
   for (kvs_pair& pair : pairs) {
-    Status status = open_value(*iter.keyring, iter.table_number, pair.key, &pair.value, out);
+    Status status = open_value(iter.keyring, iter.table_number, pair.key, &pair.value, out);
     if (!status.ok()) return status;
     out += pair.value.len;
   }
@@ -251,7 +251,7 @@ kvs_status restore_put(kvs_restore* handle, uint32_t table, const kvs_pair* pair
   }
   staging.writer.begin();
   for (kvs_pair& pair : staging.pairs) {
-    staging.writer.seal(*staging.keyring, table, pair.key, &pair.value);
+    staging.writer.seal(staging.keyring, table, pair.key, &pair.value);
   }
   const kvs_status status =
       staging.table->restore_put(staging.inner, table, staging.pairs.data(), n, err);

@@ -11,7 +11,8 @@ kvs_library(kvstore_runtime
           data_dir/identity_file.cpp data_dir/keyring_file.cpp data_dir/restore_file.cpp
           data_dir/restore_pairs.cpp data_dir/startup_checks.cpp data_dir/storage_directory.cpp
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
-          engine/engine_read.cpp engine/engine_txn.cpp engine/engine_watch.cpp engine/removal_guard.cpp
+          engine/engine_read.cpp engine/engine_router.cpp engine/engine_txn.cpp engine/engine_watch.cpp
+          keyspaces/hosted_replica.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
           replica/apply_thread.cpp replica/key_counts.cpp replica/log_thread.cpp replica/node_metrics.cpp
           replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp

@@ -12,7 +12,8 @@
 #include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/startup_checks.hpp"
-#include "runtime/engine/removal_guard.hpp"
+#include "runtime/engine/engine_router.hpp"
+#include "runtime/keyspaces/replica_set.hpp"
 #include "runtime/listen_check.hpp"
 #include "runtime/node_info.hpp"
 #include "runtime/replica/replica.hpp"
@@ -39,6 +40,9 @@ struct Server::Impl {
   Status finish_first_start();
   Status start_apis();
 
+  // Calls `visit` for `default` and for each other replica that is running.
+  void each_replica(const std::function<void(Replica&)>& visit);
+  void on_node(Node* node);
   void on_view(const NodeView& view);
   void record_feature_level(uint32_t level);
   void on_removed();
@@ -66,16 +70,21 @@ struct Server::Impl {
   GateResources gate_resources{&clock};
   PeerMetrics peer_metrics{options.metrics};
   Replica replica{{&options, &clock, &host, &transport, &peer_metrics, &budgets, &gate_resources,
-                   &stop_step, std::bind_front(&Impl::on_view, this),
-                   std::bind_front(&Impl::save_identity, this),
-                   std::bind_front(&Impl::fatal, this)}};
+                   &stop_step, std::make_shared<SnapshotSlots>(),
+                   std::bind_front(&Impl::on_view, this),
+                   std::bind_front(&ReplicaSet::on_topology, &hosted),
+                   std::bind_front(&Impl::save_identity, this), std::bind_front(&Impl::fatal, this),
+                   std::bind_front(&Impl::on_node, this)}};
+  ReplicaSet hosted{&replica, &keys};
   TransportHost host{&replica.raft_thread(),
+                     &hosted,
                      &peer_metrics,
                      options.node.membership,
-                     {options.peers_tls_required, options.metrics}};
+                     {options.peers_tls_required, options.metrics,
+                      std::max(options.node.feature_level_max, wire::kVersionMax)}};
   plugin::Transport transport;
   DiskMonitor disk_monitor;
-  std::vector<std::unique_ptr<RemovalGuard>> frontends;
+  std::vector<std::unique_ptr<EngineRouter>> frontends;
   std::vector<plugin::Api> apis;
   std::vector<std::pair<std::string, std::string>> api_addresses;
 };
@@ -98,13 +107,13 @@ Status Server::Impl::start_parts() {
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
   lock = std::move(*locked);
-  if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
   const Result<bool> requested = is_salvage_requested(options.data_dir);
   if (!requested) return requested.status();
   salvages = *requested;
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
+  if (Status s = hosted.claim(identity.id); !s.ok()) return s;
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
@@ -114,13 +123,26 @@ Status Server::Impl::start_parts() {
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
   if (Status s = replica.open(keys); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
-  if (Status s = replica.start(identity, file.removed, salvages); !s.ok()) return s;
+  if (Status s = replica.start({identity, file.removed, salvages}); !s.ok()) return s;
+  if (Status s = hosted.start(identity); !s.ok()) return s;
   disk_monitor.start({options.data_dir + "/log", options.data_dir + "/state"},
                      std::bind_front(&Impl::on_disk_use, this));
   // The state may lag far behind the log, and stale reads and snapshots would show that.
-  wait_until(salvages ? UINT32_MAX : kReplayWaitMs,
-             [this] { return failed || replica.has_replayed(); });
+  wait_until(salvages ? UINT32_MAX : kReplayWaitMs, [this] {
+    bool has_replayed = true;
+    each_replica([&](Replica& one) { has_replayed = has_replayed && one.has_replayed(); });
+    return failed || has_replayed;
+  });
   return start_apis();
+}
+
+void Server::Impl::each_replica(const std::function<void(Replica&)>& visit) {
+  visit(replica);
+  for (const ReplicaSet::ReplicaPtr& other : hosted.running()) visit(other->replica());
+}
+
+void Server::Impl::on_node(Node* node) {
+  host.open_for_peers(node, std::bind_front(&Replica::accept_snapshot, &replica));
 }
 
 Status Server::Impl::prepare_salvage() {
@@ -243,10 +265,10 @@ void Server::Impl::record_feature_level(uint32_t level) {
     KVS_LOG(kWarn, "server", "cannot record the feature level: {}", s.message());
 }
 
-// Ends the calls in progress. RemovalGuard refuses new ones.
+// Ends the calls in progress. EngineRouter refuses new ones.
 void Server::Impl::on_removed() {
   if (removed.exchange(true)) return;
-  replica.cancel_streams();
+  each_replica(&Replica::cancel_streams);
   if (std::exchange(file.removed, true)) return;
   if (Status s = write_identity(options.data_dir, file); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the removal: {}", s.message());
@@ -269,21 +291,25 @@ Status Server::Impl::finish_first_start() {
 
 void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t reserve = options.node.disk_reserve_bytes;
-  const uint64_t needed = replica.disk_bytes_needed();
+  uint64_t needed = 0;
+  each_replica([&needed](const Replica& one) { needed += one.disk_bytes_needed(); });
   const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
   ballast.on_free_space(available);
-  replica.on_disk_use(use, needed, /*is_low=*/available < reserve + reserve / 8);
+  const bool is_low = available < reserve + reserve / 8;
+  replica.on_disk_use(use, needed, is_low);
+  for (const ReplicaSet::ReplicaPtr& other : hosted.running())
+    other->on_disk_use(use.free_bytes, needed, is_low);
 }
 
 Status Server::Impl::open_apis() {
   ListenCheck addresses;
   for (const ApiUse& use : options.apis) {
-    frontends.push_back(std::make_unique<RemovalGuard>(use.name, &removed));
+    frontends.push_back(std::make_unique<EngineRouter>(use, frontends.size(), &hosted, &removed));
     const std::string advertise = advertised_address(use, identity.raft_address);
     Result<plugin::Api> api = plugin::Api::open(
         static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
         {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
-        frontends.back()->guarded_table(), {options.checked, use.plugin.id});
+        frontends.back()->table(), {options.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
     if (Status s = use.plugin.check_opened(); !s.ok()) return s;
     apis.push_back(std::move(*api));
@@ -314,7 +340,7 @@ Status Server::Impl::start_apis() {
 void Server::Impl::fatal(const Status& why) {
   const bool first = !failed.exchange(true);
   // Stop voting and serving before doing anything that may block on the disk.
-  if (first) replica.fail(why);
+  if (first) each_replica([&why](Replica& one) { one.fail(why); });
   if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
     KVS_LOG(kError, "server", "{} is damaged: {}; {}", options.data_dir, why.message(),
             rebuild_advice(options.data_dir));
@@ -326,8 +352,12 @@ void Server::Impl::fatal(const Status& why) {
 // Transfers leadership and drains requests. Then stops the front ends, the transport and the
 // threads, and finally releases the resources that they used.
 void Server::Impl::stop() {
+  stop_step = "the creation or deletion of a replica";
+  hosted.stop_hosting();
   stop_step = "the leadership transfer";
-  replica.drain();
+  each_replica(&Replica::begin_drain);
+  const uint64_t drained_ms = clock.now_ms() + options.drain_ms;
+  each_replica([drained_ms](Replica& one) { one.end_drain(drained_ms); });
   gate_resources.login.cancel();
   stop_step = "the requests in progress";
   wait_until(1'000,
@@ -338,13 +368,15 @@ void Server::Impl::stop() {
   disk_monitor.stop();
   stop_step = "the access checks";
   gate_resources.login.stop();
-  replica.stop_serving();
+  each_replica(&Replica::stop_serving);
   stop_step = "the transport plugin";
   log_statistics("transport", transport);
   if (transport.is_open()) transport.stop();
-  replica.stop_threads();
+  each_replica(&Replica::stop_threads);
   stop_step = "the closing of the API plugins";
   apis.clear();
+  stop_step = "the closing of the keyspaces";
+  hosted.close();
   replica.release();
   frontends.clear();
   stop_step = "the closing of the transport plugin";
@@ -378,6 +410,7 @@ Status Server::update_keyring(const MasterKeys& master) {
 
 void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
   impl_->host.set_policy(membership);
+  impl_->hosted.set_history(history);
   impl_->replica.post([impl = impl_.get(), history, membership](Node& node) {
     node.set_policies(history, membership);
     if (!impl->restart_options) return;

@@ -17,6 +17,7 @@
 #include <kvstore/abi/transport.h>
 
 #include "base/status.hpp"
+#include "node/keyspaces/catalog.hpp"
 #include "node/options.hpp"
 #include "node/requests.hpp"
 #include "runtime/auth/options.hpp"
@@ -43,7 +44,8 @@ struct ApiUse {
   PluginUse plugin;
   std::string name;  // instance name
   std::string listen_address;
-  std::string advertise_address;  // empty: the bound address
+  std::string advertise_address;           // empty: the bound address
+  std::string keyspace{kDefaultKeyspace};  // of the calls that name none
 };
 
 struct ServerOptions {
@@ -51,6 +53,7 @@ struct ServerOptions {
   std::string commit;   // likewise
   std::string name;     // node_id
   std::string data_dir;
+  std::string keyspace{kDefaultKeyspace};  // another only in the options of a HostedReplica
   std::string bind_address;
   std::string advertise_address;    // empty: bind_address with the bound port
   bool checked = false;             // plugins behind the checking proxy

@@ -19,11 +19,12 @@ namespace {
 using Json = nlohmann::json;
 
 // The arguments that are copied.  All others are left out, so that a new secret stays out too.
-constexpr const char* kTextArguments[] = {"name",  "user",    "role",   "label",
-                                          "state", "node_id", "address"};
-constexpr const char* kListArguments[] = {"roles", "access", "capabilities"};
-constexpr const char* kNumberArguments[] = {"id",        "ttl_ms",  "revision", "keys_max", "force",
-                                            "bytes_max", "learner", "existing", "exists"};
+constexpr const char* kTextArguments[] = {"name",    "user", "role", "label", "state", "node_id",
+                                          "address", "from", "to",   "old",   "new"};
+constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes"};
+constexpr const char* kNumberArguments[] = {"id",     "ttl_ms",    "revision", "keys_max",
+                                            "force",  "bytes_max", "learner",  "existing",
+                                            "exists", "replicas"};
 constexpr const char* kKeyArguments[] = {"key", "prefix", "start", "end"};
 constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision",
                                           "feature_level"};

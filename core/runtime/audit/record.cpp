@@ -85,6 +85,8 @@ struct AuditRecord::State {
     fields.reserve(kAuditLineBytes);
     audit::add_text("from", plugin::to_bytes(call.remote_address), &fields);
     audit::add_text("api", api, &fields);
+    if (call.keyspace.len != 0)
+      audit::add_text("keyspace", plugin::to_bytes(call.keyspace), &fields);
     if (std::ranges::any_of(call.trace_id, [](uint8_t byte) { return byte != 0; }))
       fields += fmt::format(R"(,"trace":"{:02x}")", fmt::join(call.trace_id, ""));
     audit::add_text("do", action, &fields);

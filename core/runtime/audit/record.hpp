@@ -33,7 +33,8 @@ enum class AuditAction : uint8_t { kTxn, kRead, kWatch, kUpload, kSnapshot, kMet
 class AuditRecord {
  public:
   AuditRecord() = default;
-  // `log` may be null.  `api` is the name of the front end.
+  // `log` may be null.  `api` is the name of the front end.  The keyspace of `call` must be the one
+  // that serves it, or empty for `default`.
   AuditRecord(AuditLog* log, Bytes api, const kvs_call& call, AuditAction action) {
     if (log != nullptr) begin(log, api, call, action);
   }

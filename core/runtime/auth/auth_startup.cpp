@@ -52,13 +52,15 @@ void AuthStartup::remove_mark_when_safe(const Node& node) {
 // Several nodes may try at once.  One change succeeds, and the others have no effect.
 void AuthStartup::create_administrator() {
   const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
-  if (rules->mode() == kv::auth::Mode::kOn) return end_attempt(Status());
+  if (!gate_->awaits_administrator(*rules)) return end_attempt(Status());
   auth::VerbInputs inputs = verb_inputs(*gate_, *rules);
   inputs.password_hash = gate_->options().root_password_hash;
   const uint64_t deadline_ms = gate_->deadline_ms(kvs_call{});
-  propose_change(gate_, auth::first_administrator(*rules, inputs), {}, deadline_ms,
+  const AuthOptions& options = gate_->options();
+  const kv::auth::Mode mode = options.required ? kv::auth::Mode::kOn : options.inherited_mode;
+  propose_change(gate_, auth::first_administrator(*rules, inputs, mode), {}, deadline_ms,
                  /*may_forward=*/true, [this](Status status) {
-                   if (status.ok())
+                   if (status.ok() && gate_->options().required)
                      KVS_LOG(kInfo, "auth", "turned auth on, with the administrator 'root'");
                    const bool lost_race = status.code() == Code::kUnauthenticated ||
                                           status.reason() == Reason::kRulesChanged;
@@ -69,7 +71,9 @@ void AuthStartup::create_administrator() {
 void AuthStartup::end_attempt(const Status& result) {
   if (!result.ok() && result.message() != last_problem_) {
     last_problem_ = result.message();
-    KVS_LOG(kWarn, "auth", "auth.required is set, but auth cannot be turned on yet: {}",
+    KVS_LOG(kWarn, "auth", "{}: {}",
+            gate_->options().required ? "auth.required is set, but auth cannot be turned on yet"
+                                      : "a new keyspace cannot inherit its access rules yet",
             last_problem_);
   }
   next_attempt_ms_.store(gate_->parts().clock->now_ms() + kStartupRetryMs);

@@ -3,6 +3,7 @@
 // * A node that started empty has the file CATCHING_UP until it has been up to date once.  Before
 //   that, its state may be from a time when auth was off, so it serves no stale reads.
 // * With auth.required, a node creates the first administrator if the rules are not on.
+// * In a new keyspace of a secured cluster, it does so with the inherited mode and password.
 //
 // Concurrency: [raft-thread]; the steps that take time run on `kvs-auth`.
 #pragma once

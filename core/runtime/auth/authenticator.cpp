@@ -180,8 +180,10 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
 
   const kv::auth::User* user = rules.user(name);
   const std::string hash = user != nullptr ? user->password_hash : "";
+  // A login in one keyspace must not end the delay of a user of the same name in another.
+  const std::string scope = parts_.group == 0 ? "" : ':' + std::to_string(parts_.group);
   // A wrong password may be the correct one of the next hash.
-  PasswordAttempt attempt{client_network(address), std::string(name),
+  PasswordAttempt attempt{client_network(address), std::string(name) + scope,
                           hmac_sha256(fingerprint_key_, hash + '\0' + pair), hash,
                           std::string(client_host(address))};
   const PasswordAttempts::Outcome outcome = parts_.attempts->begin(attempt, parts_.now_ms());

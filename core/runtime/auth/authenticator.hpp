@@ -47,6 +47,7 @@ class Authenticator {
     std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
     uint64_t session_ms = 0;                  // the time by which use extends a session
     PasswordAttempts* attempts = nullptr;
+    uint64_t group = 0;
   };
   static constexpr size_t kCacheSlots = 1'024;  // per thread
 

@@ -1,6 +1,8 @@
 // The checks.  gate_waiting.cpp has the requests that wait for a read barrier or a hash.
 #include "runtime/auth/gate.hpp"
 
+#include <array>
+
 #include <fmt/format.h>
 
 #include "node/auth/verbs.hpp"
@@ -11,6 +13,7 @@ namespace {
 
 // A store has no keys up to this revision.
 constexpr uint64_t kEmptyRevision = 1;
+constexpr size_t kCachedGates = 64;
 
 uint64_t next_gate_serial() {
   static std::atomic<uint64_t> last{0};
@@ -29,7 +32,10 @@ Status authorize(const kv::auth::Rules& rules, const kv::auth::User& user,
   return rules.check(user, access.need, access.action);
 }
 
-Status no_administrator() {
+Status no_administrator(const AuthOptions& options) {
+  if (!options.required)
+    return {Code::kUnreachable,
+            "this node does not have the keyspace's access rules yet: try again"};
   return {Code::kUnreachable,
           "auth.required is set, and this node does not have the access rules yet: try again"};
 }
@@ -71,7 +77,7 @@ Gate::Gate(Parts parts, AuthOptions options)
       metrics_(parts_.metrics),
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
-           parts_.cluster_id, options_.session_ms, &parts_.shared->attempts},
+           parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group},
           options_.hash_cost),
       catching_up_(parts_.catching_up) {
   worker_.start("kvs-auth", [](std::vector<std::function<void()>>* tasks) {
@@ -80,8 +86,9 @@ Gate::Gate(Parts parts, AuthOptions options)
 }
 
 kv::auth::RulesPtr& Gate::thread_rules() const {
-  thread_local uint64_t owner = 0;
-  thread_local kv::auth::RulesPtr rules;
+  // An event loop serves all keyspaces in turn.
+  thread_local std::array<std::pair<uint64_t, kv::auth::RulesPtr>, kCachedGates> cache;
+  auto& [owner, rules] = cache[serial_ % kCachedGates];
   if (owner != serial_ || rules->revision() < parts_.machine->rules_revision()) {
     rules = parts_.machine->rules();
     owner = serial_;
@@ -92,13 +99,13 @@ kv::auth::RulesPtr& Gate::thread_rules() const {
 Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barrier) {
   const kv::auth::Rules& rules = *thread_rules();
   Verdict verdict;
-  if (options_.required && rules.mode() != kv::auth::Mode::kOn) {
+  if (awaits_administrator(rules)) {
     if (access.diagnostic && call.credential.len == 0 &&
         plugin::to_bytes(call.principal) == "user:root") {
       verdict.user = kv::auth::kRootName;
       verdict.via = "certificate";
     } else if (!access.probe) {
-      verdict.status = no_administrator();
+      verdict.status = no_administrator(options_);
       verdict.pending = true;
     }
     return verdict;
@@ -125,7 +132,8 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
     verdict->caller = who.caller;
     verdict->user = who.user->name;
     verdict->via = who.via;
-    if (enforces(rules) && !rules.is_root(*who.user)) verdict->limited_user = who.user->number;
+    if (enforces(rules) && !rules.is_root(*who.user))
+      verdict->limited_user = share_of(who.user->number);
     verdict->pending = access.login;
   }
   // The response to a probe shows if its credential is valid, so a guess must be audited.
@@ -164,7 +172,7 @@ void Gate::count(const Verdict& verdict) const {
 }
 
 Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const {
-  if (options_.required && rules.mode() != kv::auth::Mode::kOn) return no_administrator();
+  if (awaits_administrator(rules)) return no_administrator(options_);
   if (rules.mode() == kv::auth::Mode::kOff) return Status();
   if (rules.mode() == kv::auth::Mode::kObserve && !verdict->would_refuse.ok()) return Status();
   const Result<const kv::auth::User*> user = rules.authenticate(verdict->caller);
@@ -186,8 +194,9 @@ Status Gate::recheck(kv::View* view, uint64_t revision, Verdict* verdict,
   return recheck(*rules, verdict, access);
 }
 
-bool Gate::awaits_administrator() const {
-  return options_.required && thread_rules()->mode() != kv::auth::Mode::kOn;
+bool Gate::awaits_administrator(const kv::auth::Rules& rules) const {
+  if (options_.required) return rules.mode() != kv::auth::Mode::kOn;
+  return options_.inherited_mode != kv::auth::Mode::kOff && rules.revision() == 0;
 }
 
 void Gate::caught_up() {

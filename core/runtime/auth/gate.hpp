@@ -39,6 +39,8 @@ class Gate {
     std::function<std::string()> cluster_id;  // empty until the node has joined a cluster
     uint64_t request_timeout_ms = 0;
     bool catching_up = false;  // the node started empty, and has never been up to date
+    uint64_t group = 0;
+    std::weak_ptr<void> owner = {};  // see Engine::Parts
   };
 
   Gate(Parts parts, AuthOptions options);
@@ -95,8 +97,10 @@ class Gate {
 
   // Returns true if requests without a user are refused.
   bool enforces() const { return enforces(*thread_rules()); }
-  // Returns true if auth.required is set and the rules are not on yet.
-  bool awaits_administrator() const;
+  // Returns true if auth.required is set and the rules are not on yet, or if the keyspace has not
+  // inherited its first rules yet.
+  bool awaits_administrator() const { return awaits_administrator(*thread_rules()); }
+  bool awaits_administrator(const kv::auth::Rules& rules) const;
   bool catching_up() const { return catching_up_.load(); }
   // The node has applied everything that was acknowledged before some moment since its start.
   void caught_up();
@@ -140,8 +144,11 @@ class Gate {
   // Returns this thread's reference to the newest rules.  The next call may replace them.
   kv::auth::RulesPtr& thread_rules() const;
   bool enforces(const kv::auth::Rules& rules) const {
-    return options_.required || rules.mode() == kv::auth::Mode::kOn;
+    return rules.mode() == kv::auth::Mode::kOn || awaits_administrator(rules);
   }
+  // Returns the number under which the user shares the limits of the process.
+  uint64_t share_of(uint64_t user) const { return user | parts_.group << 40; }
+  std::string waiting_source(const kvs_call& call, const Verdict& verdict) const;
   void judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
                   Verdict* verdict);
   Status check_fresh(const kv::auth::Rules& rules) const;

@@ -11,13 +11,8 @@ namespace {
 
 constexpr uint64_t kLoginRetryMs = 1'000;
 
-std::string user_source(const kv::auth::Caller& caller) {
-  return 'u' + std::to_string(caller.user);
-}
-
-std::string waiting_source(const kvs_call& call, const Verdict& verdict) {
-  return verdict.caller.user != 0 ? user_source(verdict.caller)
-                                  : client_network(plugin::to_bytes(call.remote_address));
+std::string user_source(uint64_t share) {
+  return 'u' + std::to_string(share);
 }
 
 Status logins_waiting() {
@@ -28,6 +23,7 @@ Status logins_waiting() {
 }  // namespace
 
 struct Gate::Waiting {
+  std::shared_ptr<void> owner;  // the login thread may have it after the gate has stopped
   CallCopy call;
   Access access;
   uint64_t deadline_ms;
@@ -38,6 +34,11 @@ struct Gate::Waiting {
   std::function<void(Verdict)> done;
   Code barrier = Code::kOk;
 };
+
+std::string Gate::waiting_source(const kvs_call& call, const Verdict& verdict) const {
+  return verdict.caller.user != 0 ? user_source(share_of(verdict.caller.user))
+                                  : client_network(plugin::to_bytes(call.remote_address));
+}
 
 Gate::Queue Gate::queue_of(const kvs_call& call, const Verdict& verdict) {
   if (verdict.unverified) return kPasswords;
@@ -66,9 +67,9 @@ bool Gate::defer(const kvs_call& call, const Access& access, uint64_t bytes, Ver
     overflow(queue, verdict);
     return false;
   }
-  const auto waiting =
-      std::make_shared<Waiting>(Waiting{CallCopy(call), access, deadline_ms(call), queue,
-                                        std::move(source), units, *verdict, std::move(done)});
+  const auto waiting = std::make_shared<Waiting>(
+      Waiting{parts_.owner.lock(), CallCopy(call), access, deadline_ms(call), queue,
+              std::move(source), units, *verdict, std::move(done)});
   if (!verdict->pending) {
     post([this, waiting] { finish(waiting); });
     return true;
@@ -173,14 +174,15 @@ void Gate::barrier(uint64_t deadline_ms, std::function<void(Status)> done) {
 
 void Gate::hash(const kv::auth::Caller& caller, std::string password, uint64_t deadline_ms,
                 std::function<void(Result<std::string>)> done) {
-  parts_.shared->login.push(
-      user_source(caller), deadline_ms,
-      [this, password = std::move(password), done = std::move(done)](bool in_time) {
-        if (in_time) metrics_.hashed();
-        const Result<std::string> hashed =
-            in_time ? hash_password(password, options_.hash_cost) : logins_waiting();
-        post([done, hashed] { done(hashed); });
-      });
+  parts_.shared->login.push(user_source(share_of(caller.user)), deadline_ms,
+                            [this, owner = parts_.owner.lock(), password = std::move(password),
+                             done = std::move(done)](bool in_time) {
+                              if (in_time) metrics_.hashed();
+                              const Result<std::string> hashed =
+                                  in_time ? hash_password(password, options_.hash_cost)
+                                          : logins_waiting();
+                              post([done, hashed] { done(hashed); });
+                            });
 }
 
 }  // namespace kvstore::node::runtime

@@ -4,10 +4,15 @@
 #include <cstdint>
 #include <string>
 
+#include "kv/auth/records.hpp"
+
 namespace kvstore::node::runtime {
 
 struct AuthOptions {
   bool required = false;
+  // In a keyspace other than `default`: the mode of its first rules.  It serves nothing before
+  // them.
+  kv::auth::Mode inherited_mode = kv::auth::Mode::kOff;
   std::string root_password_hash;    // for the first administrator; empty: no password
   bool client_certificates = false;  // clients can present certificates to this node
   bool open_metrics = false;

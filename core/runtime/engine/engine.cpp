@@ -57,11 +57,12 @@ Engine::Frontend::Frontend(std::string name) : name_(std::move(name)) {
 
 Engine::Engine(const Parts& parts, const ServerOptions& options)
     : parts_(parts),
+      audited_keyspace_(options.node.group == 0 ? "" : options.keyspace),
       limits_(options.limits),
       upload_seed_(make_node_id().value),
       gate_({parts.raft_thread, parts.machine, parts.clock, parts.gate_resources, options.metrics,
              [this] { return cluster_id(); }, limits_.request_timeout_ms,
-             is_marked_catching_up(options.data_dir)},
+             is_marked_catching_up(options.data_dir), options.node.group, parts.owner},
             options.auth),
       auth_verbs_(&gate_, options.peers_tls_required),
       auth_startup_(&gate_, options.data_dir) {

@@ -26,6 +26,7 @@
 
 #include "kv/apply/state_machine.hpp"
 #include "node/ports.hpp"
+#include "plugin/slice.hpp"
 #include "plugin/state_store.hpp"
 #include "runtime/audit/record.hpp"
 #include "runtime/auth/auth_startup.hpp"
@@ -55,6 +56,8 @@ class Engine {
     std::function<std::string()> metrics_text;  // Prometheus exposition
     FatalFn fatal;                              // a read found that the state cannot be trusted
     AuditLog* audit = nullptr;                  // null: off
+    // Handles share it, so that a replica which is deleted outlives them.  Empty in `default`.
+    std::weak_ptr<void> owner = {};
   };
 
   // The engine table for one front end. Must outlive the front end.
@@ -71,7 +74,8 @@ class Engine {
     const std::string& name() const { return name_; }
     // Begins the record of a request. The arguments are an AuditAction, or a verb and its JSON.
     template <typename... What>
-    AuditRecord audit(const kvs_call& call, What... what) const {
+    AuditRecord audit(kvs_call call, What... what) const {
+      call.keyspace = plugin::to_slice(engine_->audited_keyspace_);
       return {engine_->parts().audit, name_, call, what...};
     }
 
@@ -117,6 +121,9 @@ class Engine {
   // Makes every later blob read fail with CANCELLED. Called when the node stops or fails.
   void stop_blobs() { blobs_stopped_.store(true); }
   bool blobs_stopped() const { return blobs_stopped_.load(); }
+  // Likewise for readers, when the replica is about to be deleted.
+  void retire() { is_retired_.store(true); }
+  bool is_retired() const { return is_retired_.load(); }
   // A download's view pins disk space, so its idle timeout is shorter while the disk is nearly
   // full.
   void set_disk_low(bool is_low) { disk_low_.store(is_low); }
@@ -133,12 +140,14 @@ class Engine {
   std::string cluster_id() const;
 
   Parts parts_;
+  const std::string audited_keyspace_;  // empty for `default`
   EngineLimits limits_;
   const kvs_limits public_limits_{sizeof(kvs_limits),    0,
                                   limits_.key_bytes_max, limits_.value_bytes_max,
                                   limits_.txn_ops_max,   limits_.readers_max};
   ViewHolders view_holders_;
   std::atomic<bool> blobs_stopped_{false};
+  std::atomic<bool> is_retired_{false};
   std::atomic<bool> disk_low_{false};
   std::atomic<uint64_t> puts_without_lease_{0};
   std::atomic<uint64_t> puts_above_leases_{0};

@@ -13,6 +13,7 @@
 // Streams a view as a snapshot file. The first read opens the view on the caller's thread, because
 // opening may block on the disk. The view includes everything applied before blob_open().
 struct kvs_blob {
+  std::shared_ptr<void> owner;  // see Engine::Parts
   kvstore::node::runtime::Engine* engine = nullptr;
   std::optional<kvstore::node::runtime::CallCopy> pending;  // the first read waits for its verdict
   kvstore::node::runtime::Verdict verdict;
@@ -135,6 +136,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
   }
   auto blob = std::make_unique<kvs_blob>();
+  blob->owner = engine.parts().owner.lock();
   blob->engine = &engine;
   blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
   blob->used_ms = engine.parts().clock->now_ms();

@@ -20,7 +20,7 @@ constexpr Bytes kReadingVerbs[] = {
     "health",        "cluster.status", "cluster.members", "admin.hash",    "lease.get",
     "lease.list",    "auth.status",    "auth.login",      "auth.user.get", "auth.user.list",
     "auth.role.get", "auth.role.list", "auth.key.list",   "namespace.get", "namespace.list",
-    "auth.ticket",   "auth.check"};
+    "auth.ticket",   "auth.check",     "keyspace.get",    "keyspace.list"};
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {

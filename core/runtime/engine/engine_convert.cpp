@@ -17,7 +17,6 @@ constexpr uint32_t kOpFlags = [] {
   for (const kv::OpTraits& traits : kv::kOpTraits) all |= traits.flags;
   return all;
 }();
-constexpr size_t kShownKeyspaceBytesMax = 64;
 
 Status unknown_value(const char* field, uint32_t value) {
   return {Code::kUnsupported, fmt::format("{}: unknown value {}", field, value)};
@@ -156,15 +155,7 @@ Status unknown_flags(const char* field, uint32_t flags, uint32_t known) {
 Result<kvs_call> call_from_abi(const kvs_call* call) {
   Result<kvs_call> c = struct_from_abi(call, "kvs_call");
   if (!c) return c;
-  const Bytes keyspace = plugin::to_bytes(c->keyspace);
-  if ((c->flags & ~kCallFlags) != 0) {
-    c = unknown_flags("kvs_call.flags", c->flags, kCallFlags);
-  } else if (!keyspace.empty() && keyspace != KVS_KEYSPACE_DEFAULT) {
-    c = Status(Code::kNotFound,
-               fmt::format("there is no keyspace '{}': this cluster has only '{}'",
-                           keyspace.substr(0, kShownKeyspaceBytesMax), KVS_KEYSPACE_DEFAULT),
-               Reason::kKeyspaceNotFound);
-  }
+  if ((c->flags & ~kCallFlags) != 0) c = unknown_flags("kvs_call.flags", c->flags, kCallFlags);
   return c;
 }
 

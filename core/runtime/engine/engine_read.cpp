@@ -19,6 +19,7 @@
 // so that the raft and apply threads never wait for the store. A view opened later is newer, so the
 // read is still linearizable.
 struct kvs_reader {
+  std::shared_ptr<void> owner;  // see Engine::Parts
   kvstore::node::runtime::Engine* engine = nullptr;
   uint64_t wanted = 0;  // the requested revision; 0: the newest
   kvstore::node::runtime::Verdict verdict;
@@ -82,6 +83,8 @@ void close_view(kvs_reader* r) {
 
 // Requires the reader's mutex.
 Status open_view(kvs_reader* r) {
+  if (r->engine->is_retired())
+    return {Code::kCancelled, "the keyspace was deleted, or its replica on this node was moved"};
   const uint64_t now_ms = r->engine->parts().clock->now_ms();
   const bool is_first = r->end_ms == 0;
   if (!is_first && now_ms >= r->end_ms) {
@@ -175,6 +178,7 @@ kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
   reader->claim = std::move(claim);
   reader->audit = audit;
   reader->verdict = verdict;
+  reader->owner = engine->parts().owner.lock();
   reader->engine = engine;
   reader->wanted = wanted;
   return reader;

@@ -18,6 +18,7 @@
 // An upload of a large value. Used by one caller at a time. Freed by engine_upload_close(); the
 // completions of its parts do not refer to it.
 struct kvs_upload {
+  std::shared_ptr<void> replica;  // see Engine::Parts::owner
   kvstore::node::runtime::Engine::Frontend* frontend = nullptr;
   uint64_t id = 0;
   uint64_t total_bytes = 0;  // 0: unknown; a chunk shorter than a part is the last
@@ -103,10 +104,12 @@ bool is_complete(const kvs_upload& upload) {
 }
 
 // Builds and validates the transaction to propose, and lists its uploads.
-Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const EngineLimits& limits,
+Result<kv::Txn> make_txn(const kvs_call& c, const kvs_txn& t, const Engine& engine,
                          std::vector<kvs_upload*>* uploads) {
   std::vector<kv::Fingerprint> contents;
-  Result<kv::Txn> txn = txn_from_abi(t, limits, [&](kvs_upload* upload, kv::Op* op) {
+  Result<kv::Txn> txn = txn_from_abi(t, engine.limits(), [&](kvs_upload* upload, kv::Op* op) {
+    if (&upload->frontend->engine() != &engine)
+      return invalid("the upload belongs to another keyspace");
     if (!is_complete(*upload)) return invalid("the upload is not complete");
     op->upload_id = upload->id;
     op->upload_bytes = upload->received_bytes;
@@ -314,7 +317,7 @@ kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, k
   const Result<kvs_txn> t = struct_from_abi(request, "kvs_txn");
   if (!t) return plugin::fill_error(err, t.status());
   std::vector<kvs_upload*> uploads;
-  Result<kv::Txn> txn = make_txn(*c, *t, engine.limits(), &uploads);
+  Result<kv::Txn> txn = make_txn(*c, *t, engine, &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
   TxnRequest admitted{frontend,
                       frontend->audit(*c, AuditAction::kTxn),
@@ -349,6 +352,7 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
                                    std::to_string(engine.limits().value_bytes_max) + " bytes"));
   }
   auto upload = std::make_unique<kvs_upload>();
+  upload->replica = engine.parts().owner.lock();
   upload->frontend = frontend;
   upload->id = engine.next_upload_id();
   upload->total_bytes = total_bytes;
@@ -356,7 +360,7 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
   upload->call.emplace(*c);
   // Only an admitted caller may take a slot. The first chunk reports a refusal.
   const Verdict now = engine.gate().judge(*c, kUploadAccess);
-  if (now.limited_user != 0) upload->client = "user " + now.user;
+  if (now.limited_user != 0) upload->client = "user " + std::to_string(now.limited_user);
   if (now.status.ok() && !now.pending) {
     if (Status s = take_slot(upload.get()); !s.ok()) return plugin::fill_error(err, s);
   }

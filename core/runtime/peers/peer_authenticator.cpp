@@ -27,8 +27,9 @@ Status refuse_peer(const plugin::Metric& counter, std::string message) {
 
 }  // namespace
 
-PeerAuthenticator::PeerAuthenticator(bool required, const kvs_metrics* metrics)
+PeerAuthenticator::PeerAuthenticator(bool required, const kvs_metrics* metrics, uint32_t level_max)
     : required_(required),
+      level_max_(level_max),
       no_certificate_(refusal_counter(metrics, "no_certificate")),
       wrong_name_(refusal_counter(metrics, "wrong_name")),
       wrong_id_(refusal_counter(metrics, "wrong_id")) {}
@@ -51,7 +52,8 @@ Result<wire::Handshake> PeerAuthenticator::authenticate(const kvs_handshake& han
                                    "create one with 'kvstore-client cert node'",
                                    self, principal));
   }
-  Result<wire::Handshake> remote = wire::decode_handshake(plugin::to_bytes(handshake.remote));
+  Result<wire::Handshake> remote =
+      wire::decode_handshake(plugin::to_bytes(handshake.remote), level_max_);
   if (!remote || principal.empty()) return remote;
 
   const std::string_view certified = principal.substr(kNodePrincipalPrefix.size());

@@ -5,6 +5,7 @@
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
+#include "wire/replica_frame.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -58,13 +59,15 @@ void TransportHost::remove_peer(raft::NodeId id) {
 }
 
 void TransportHost::on_messages(std::span<plugin::RxMessage> messages) {
-  std::vector<IncomingMessage> batch;
+  std::vector<IncomingMessage> batch, for_replicas;
   batch.reserve(messages.size());
   for (plugin::RxMessage& m : messages) {
     metrics_->on_received({m.from}, m.payload.size());
-    batch.push_back({{m.from}, std::move(m.payload)});
+    const bool is_for_replica = wire::is_replica_frame(m.payload.view());
+    (is_for_replica ? for_replicas : batch).push_back({{m.from}, std::move(m.payload)});
   }
-  raft_thread_->post_messages(std::move(batch));
+  if (!for_replicas.empty()) replicas_->on_frames(for_replicas);
+  if (!batch.empty()) raft_thread_->post_messages(std::move(batch));
 }
 
 void TransportHost::post_to_node(std::function<void(Node&)> event) {
@@ -177,13 +180,15 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
 }
 
 Result<std::unique_ptr<plugin::RxStream>> TransportHost::on_stream(const kvs_stream_info& info) {
+  const Bytes header = plugin::to_bytes(info.header);
+  if (wire::is_replica_frame(header)) return replicas_->on_stream(info);
   StreamFn accept;
   {
     std::lock_guard lock(mutex_);
     accept = on_stream_;
   }
   if (!accept) return Status(Code::kBusy, "this node is starting");
-  return accept(info);
+  return accept({info.from}, header);
 }
 
 }  // namespace kvstore::node::runtime

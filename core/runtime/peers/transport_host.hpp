@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <mutex>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,17 +18,26 @@
 
 namespace kvstore::node::runtime {
 
-// Concurrency: TransportPort on the raft thread; events on the plugin's threads; the rest on any.
+// Receives what other nodes send to the replicas besides `default`: wire::ReplicaFrame.
+class ReplicaEvents {
+ public:
+  virtual ~ReplicaEvents() = default;
+  virtual void on_frames(std::span<const IncomingMessage> messages) = 0;
+  virtual Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) = 0;
+};
+
+// Concurrency: TransportPort on the raft threads; events on the plugin's threads; the rest on any.
 class TransportHost : public TransportPort, public plugin::TransportEvents {
  public:
   using StreamFn =
-      std::function<Result<std::unique_ptr<plugin::RxStream>>(const kvs_stream_info& info)>;
+      std::function<Result<std::unique_ptr<plugin::RxStream>>(raft::NodeId from, Bytes header)>;
 
   // `policy` determines which non-members may connect.
-  TransportHost(RaftThread* raft_thread, PeerMetrics* metrics, MembershipPolicy policy,
-                PeerAuthenticator authenticator)
+  TransportHost(RaftThread* raft_thread, ReplicaEvents* replicas, PeerMetrics* metrics,
+                MembershipPolicy policy, PeerAuthenticator authenticator)
       : authenticator_(authenticator),
         raft_thread_(raft_thread),
+        replicas_(replicas),
         metrics_(metrics),
         policy_(std::move(policy)) {}
 
@@ -61,6 +71,7 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
 
   const PeerAuthenticator authenticator_;
   RaftThread* raft_thread_;
+  ReplicaEvents* replicas_;
   PeerMetrics* metrics_;
   plugin::Transport* transport_ = nullptr;
   bool isolated_ = false;

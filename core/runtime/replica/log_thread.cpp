@@ -23,11 +23,11 @@ kvs_log_id to_abi(raft::LogId id) {
   return {id.term.value, id.index.value};
 }
 
-kvs_entry to_abi(const raft::Entry& e) {
+}  // namespace
+
+kvs_entry entry_to_abi(const raft::Entry& e) {
   return {to_abi(e.id), static_cast<uint32_t>(e.kind), e.crc, plugin::to_slice(e.data.view())};
 }
-
-}  // namespace
 
 Result<raft::Entry> entry_from_abi(const kvs_entry& e) {
   if (e.kind > static_cast<uint32_t>(raft::EntryKind::kConfiguration)) {
@@ -139,7 +139,7 @@ Status LogThread::write_group(const std::vector<raft::LogWrite*>& group) {
     // Raft does not need a durable commit index. But a node that restarts without a quorum applies
     // its log only that far, and a log may keep an unsynced write in memory until the next one.
     if (write->must_sync || write->hard_state) flags |= KVS_LOG_SYNC;
-    for (const raft::Entry& e : write->entries) entries_.push_back(to_abi(e));
+    for (const raft::Entry& e : write->entries) entries_.push_back(entry_to_abi(e));
   }
   return store_->write(flags, hard, truncate_from, entries_);
 }

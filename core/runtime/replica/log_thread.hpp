@@ -59,6 +59,8 @@ class LogThread : public LogPort {
   bool failed_ = false;             // [log-thread]
 };
 
+// The result borrows the data of `e`.
+kvs_entry entry_to_abi(const raft::Entry& e);
 // Converts an entry read from the log. CORRUPT on a checksum mismatch.
 Result<raft::Entry> entry_from_abi(const kvs_entry& e);
 

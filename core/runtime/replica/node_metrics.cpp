@@ -187,6 +187,7 @@ void NodeMetrics::update(const Node& node, Engine& engine, uint64_t now_ms) {
 }
 
 void NodeMetrics::update_peers(const Node& node) {
+  if (peers_ == nullptr) return;
   const raft::RaftNode& raft = node.raft();
   std::map<raft::NodeId, PeerMetrics::Peer> peers;
   for (const MemberInfo& member : node.membership().members()) {

@@ -21,7 +21,7 @@ class NodeMetrics {
     uint64_t state_bytes = 0;
   };
 
-  // If `metrics` is null, nothing is recorded.
+  // If `metrics` is null, nothing is recorded.  `peers` may be null too.
   NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers);
 
   // Updates every series, at most once per kIntervalMs.

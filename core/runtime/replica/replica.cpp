@@ -38,22 +38,23 @@ Status Replica::restore(const RestoreFile& from, const MemberInfo& self, Identit
   return restore_cluster(options_.data_dir, from, self, file, &log_store_, &state_store_);
 }
 
-Status Replica::start(const Identity& identity, bool is_removed, bool salvages) {
+Status Replica::start(const Role& role) {
   Start start;
   start.options = options_.node;
   start.options.node_info_json = node_info_json(options_);
-  start.options.raft.id = identity.id;
+  start.options.raft.id = role.identity.id;
   if (start.options.raft.seed == 1) start.options.raft.seed = make_node_id().value;
-  start.identity = identity;
+  start.identity = role.identity;
   start.new_cluster = make_cluster_id();
-  if (Status s = recover_node(&start, salvages); !s.ok()) return s;
-  build_workers(identity.id);
+  if (role.link != nullptr) role.link->prepare(&start);
+  if (Status s = recover_node(&start, role.salvages); !s.ok()) return s;
+  build_workers(start.identity.id, role);
   start.applied = AppliedReport::of(machine_.get());
-  const Ports ports{
-      process_.clock,   &raft_thread_, log_thread_.get(), apply_thread_.get(), process_.peers,
-      snapshots_.get(), this};
+  TransportPort* const peers = role.link != nullptr ? role.link : process_.peers;
+  const Ports ports{process_.clock,   &raft_thread_, log_thread_.get(), apply_thread_.get(), peers,
+                    snapshots_.get(), this};
   node_ = std::make_unique<Node>(std::move(start), ports);
-  if (is_removed) node_->on_removed();
+  if (role.is_removed) node_->on_removed();
   metrics_ = std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics);
   if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
   start_threads();
@@ -90,7 +91,7 @@ Status Replica::recover_node(Start* start, bool salvages) {
 }
 
 // Creates the parts that do the node's I/O. start_threads() starts them.
-void Replica::build_workers(raft::NodeId self) {
+void Replica::build_workers(raft::NodeId self, const Role& role) {
   const FatalFn& fatal = process_.fatal;
   kv::WatchLimits watch_limits;
   watch_limits.lag_bytes_max = options_.limits.watch_lag_bytes_max;
@@ -99,7 +100,7 @@ void Replica::build_workers(raft::NodeId self) {
   engine_ = std::make_unique<Engine>(
       Engine::Parts{&raft_thread_, &state_store_, machine_.get(), &key_counts_, watches_.get(),
                     process_.clock, process_.budgets, process_.gate_resources,
-                    options_.metrics_text, fatal, options_.audit},
+                    options_.metrics_text, fatal, options_.audit, role.owner},
       options_);
   log_thread_ = std::make_unique<LogThread>(
       &log_store_, LogThread::Callbacks{[this](uint64_t sequence) {
@@ -132,6 +133,8 @@ void Replica::build_workers(raft::NodeId self) {
   parts.apply = apply_thread_.get();
   parts.log = log_thread_.get();
   parts.self = self;
+  parts.link = role.link;
+  parts.slots = process_.snapshot_slots;
   parts.chunk_timeout_ms = options_.snapshot_chunk_timeout_ms;
   parts.finish_timeout_ms = options_.snapshot_finish_timeout_ms;
   parts.cluster = [this] {
@@ -157,11 +160,11 @@ void Replica::start_threads() {
   node_->share_sessions(engine_->gate().sessions());
   apply_thread_->start();
   snapshots_->start(node_.get());
-  process_.peers->open_for_peers(
-      node_.get(), [this](const kvs_stream_info& info) { return snapshots_->accept(info); });
+  process_.on_node(node_.get());
   raft_thread_.start(node_.get(), [this] {
     metrics_->update(*node_, *engine_, process_.clock->now_ms());
     engine_->after_round(*node_);
+    process_.after_round();
   });
   is_running_ = true;
 }
@@ -202,11 +205,14 @@ void Replica::fail(const Status& why) {
 
 // ---- Stopping
 
-void Replica::drain() {
+void Replica::begin_drain() {
+  if (is_running_) post(&Node::begin_shutdown);
+}
+
+void Replica::end_drain(uint64_t deadline_ms) {
   if (!is_running_) return;
   auto may_stop = std::make_shared<std::atomic<bool>>(false);
-  post(&Node::begin_shutdown);
-  wait_until(options_.drain_ms, [&] {
+  wait_until(deadline_ms - std::min(deadline_ms, process_.clock->now_ms()), [&] {
     post([may_stop](const Node& node) { *may_stop = node.may_stop(); });
     return may_stop->load();
   });

@@ -1,8 +1,8 @@
 // This node's part of one Raft group: its stores, its Node, its engine and their threads.
 //
 // Lifecycle, on the server's thread: claim(), open(), start(). To stop, even after a failure:
-// drain(), stop_serving(), stop_threads(), release(), close(). The server stops its own parts in
-// between; see README.md.
+// begin_drain(), end_drain(), stop_serving(), stop_threads(), release(), close(). The server stops
+// its own parts in between; see README.md.
 #pragma once
 
 #include <atomic>
@@ -14,7 +14,6 @@
 #include "runtime/data_dir/disk_monitor.hpp"
 #include "runtime/data_dir/restore_file.hpp"
 #include "runtime/engine/engine.hpp"
-#include "runtime/peers/transport_host.hpp"
 #include "runtime/replica/apply_thread.hpp"
 #include "runtime/replica/key_counts.hpp"
 #include "runtime/replica/log_thread.hpp"
@@ -32,16 +31,21 @@ class Replica final : private ObserverPort {
   struct Process {
     const ServerOptions* options;
     Clock* clock;
-    TransportHost* peers;
+    TransportPort* peers;
     plugin::Transport* transport;
-    PeerMetrics* peer_metrics;
+    PeerMetrics* peer_metrics;  // null except in `default`
     EngineBudgets* budgets;
     GateResources* gate_resources;
     std::atomic<const char*>* stop_step;  // see Server::stop_step()
-    // These three are as in ObserverPort.
+    std::shared_ptr<SnapshotSlots> snapshot_slots;
+    // These four are as in ObserverPort.
     std::function<void(const NodeView&)> on_view;
+    std::function<void(const TopologyPtr&)> on_topology;
     std::function<Status(const Identity&)> save_identity;
     FatalFn fatal;
+    // Gets the Node before its first round.
+    std::function<void(Node*)> on_node;
+    std::function<void()> after_round = [] {};
   };
 
   explicit Replica(Process process);
@@ -54,21 +58,36 @@ class Replica final : private ObserverPort {
   // Between open() and start(), a new node calls one of these two.
   Status check_is_new();
   Status restore(const RestoreFile& from, const MemberInfo& self, IdentityFile* file);
-  // Recovers the stores and starts the threads. With `salvages`, commits the whole log.
-  Status start(const Identity& identity, bool is_removed, bool salvages);
+  struct Role {
+    // In `default`:
+    Identity identity = {};
+    bool is_removed = false;
+    bool salvages = false;  // commits the whole log
+    // In any other keyspace:
+    ReplicaLink* link = nullptr;
+    std::weak_ptr<void> owner = {};  // see Engine::Parts
+  };
+  // Recovers the stores and starts the threads.
+  Status start(const Role& role);
   // Returns true if the entries that were known to be committed at the start are applied.
   bool has_replayed() const { return machine_->applied_index() >= known_commit_.value; }
 
   // ---- Running. [any-thread]
 
+  const Process& process() const { return process_; }
   RaftThread& raft_thread() { return raft_thread_; }
   Engine* engine() const { return engine_.get(); }  // null before start()
   // Runs `fn` on the raft thread.
   void post(std::function<void(Node&)> fn);
+  Result<std::unique_ptr<plugin::RxStream>> accept_snapshot(raft::NodeId from, Bytes header) {
+    return snapshots_->accept(from, header);
+  }
   uint64_t disk_bytes_needed() const;
   void on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low);
   // Ends the watches and downloads.
   void cancel_streams();
+  // Ends the transfers of snapshots, at their next chunk.
+  void cancel_snapshots() { snapshots_->begin_stop(); }
   // Shows the view to clients.  The process calls it from on_view(), once it has recorded the view.
   void publish(const NodeView& view);
   // Stops voting and serving, without blocking.
@@ -76,10 +95,14 @@ class Replica final : private ObserverPort {
 
   // ---- Stopping
 
-  // Transfers leadership, waits for the requests in progress with a time limit, and fails the rest.
-  void drain();
+  // Transfers leadership, and refuses new requests.
+  void begin_drain();
+  // Waits for the requests in progress, until this time on the process's clock.  Fails the rest.
+  void end_drain(uint64_t deadline_ms);
   // Call it after the front ends have stopped, and before the transport stops.
   void stop_serving();
+  // While this is true, stop_threads() may wait for a peer, unless the transport has stopped.
+  bool is_sending_snapshot() const { return snapshots_ && snapshots_->is_sending(); }
   void stop_threads();
   // Frees all that may hold a message of the transport.
   void release();
@@ -87,10 +110,11 @@ class Replica final : private ObserverPort {
 
  private:
   Status recover_node(Start* start, bool salvages);
-  void build_workers(raft::NodeId self);
+  void build_workers(raft::NodeId self, const Role& role);
   void start_threads();
 
   void on_view(const NodeView& view) override { process_.on_view(view); }
+  void on_topology(const TopologyPtr& topology) override { process_.on_topology(topology); }
   void on_local_reads(const LocalReads& reads) override { engine_->publish(reads); }
   Status save_identity(const Identity& joined) override { return process_.save_identity(joined); }
   void save_holdings(std::vector<raft::Holding> holdings) override {

@@ -7,7 +7,7 @@
 
 #include "base/log.hpp"
 #include "node/outgoing_snapshot.hpp"
-#include "plugin/slice.hpp"
+#include "runtime/clock.hpp"
 #include "runtime/data_dir/restore_pairs.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -84,7 +84,8 @@ void SnapshotStreams::start(Node* node) {
   sender_.start("kvs-snapshot", [this](std::vector<Outgoing>* tasks) {
     for (const Outgoing& task : *tasks) {
       raft::LogId last;
-      Status sent = stream_to(task, &last);
+      Status sent = stream_in_turn(task, &last);
+      --sends_;
       KVS_LOG(kInfo, "snapshot", "to={:016x} index={}: {}", task.peer.value, last.index.value,
               sent.to_string());
       parts_.raft_thread->post([node = node_, peer = task.peer, code = sent.code(), last] {
@@ -100,12 +101,25 @@ void SnapshotStreams::stop() {
 }
 
 void SnapshotStreams::send(raft::NodeId peer, raft::Term term) {
-  sender_.push({peer, term});
+  ++sends_;
+  sender_.push({peer, term, parts_.link != nullptr ? parts_.link->keyspace().node_of(peer) : peer});
 }
 
 Status SnapshotStreams::handle_read_error(const Status& why) {
   if (is_fatal_state_error(why.code())) parts_.fatal(why);
   return why;
+}
+
+Status SnapshotStreams::stream_in_turn(const Outgoing& task, raft::LogId* last) {
+  bool has_slot = false;
+  wait_until(UINT32_MAX, [&] {
+    has_slot = has_slot || !parts_.slots->sending.exchange(true);
+    return has_slot || stopping_;
+  });
+  if (!has_slot) return {Code::kCancelled, "the node is shutting down"};
+  Status sent = stream_to(task, last);
+  parts_.slots->sending = false;
+  return sent;
 }
 
 Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
@@ -121,8 +135,9 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   *last = header->meta.last;
   Result<std::string> encoded = wire::encode_snapshot_header(*header);
   if (!encoded) return encoded.status();
+  if (parts_.link != nullptr) encoded->insert(0, wire::replica_frame_head(parts_.self, task.peer));
   Result<plugin::TxStream> stream =
-      parts_.transport->stream_open(task.peer.value, *encoded, 0, parts_.chunk_timeout_ms);
+      parts_.transport->stream_open(task.node.value, *encoded, 0, parts_.chunk_timeout_ms);
   if (!stream) return stream.status();
   Status sent = Status();
   const auto write = [&](Bytes chunk) {
@@ -138,30 +153,31 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   return stream->finish(parts_.finish_timeout_ms);
 }
 
-Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(const kvs_stream_info& info) {
-  Result<wire::SnapshotHeader> header = wire::decode_snapshot_header(plugin::to_bytes(info.header));
+Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(raft::NodeId from,
+                                                                  Bytes encoded) {
+  Result<wire::SnapshotHeader> header = wire::decode_snapshot_header(encoded);
   if (!header) return header.status();
-  if (header->from != info.from)
+  if (header->from != from.value)
     return Status(Code::kInvalid, "the snapshot header names a different sender");
   wire::ClusterId cluster = parts_.cluster();
   if (cluster != wire::ClusterId{} && cluster != header->cluster) {
     return Status(Code::kIncompatible, "the snapshot belongs to another cluster");
   }
-  if (stopping_ || receiving_->exchange(true)) {
+  if (stopping_ || parts_.slots->receiving.exchange(true)) {
     return Status(Code::kBusy, "another snapshot is being received");
   }
   parts_.on_feature_level(header->feature_level);
   Result<plugin::Restore> opened = parts_.state->restore();
   if (!opened) {
-    *receiving_ = false;
+    parts_.slots->receiving = false;
     return opened.status();
   }
   // Accept the next snapshot only after this restore is destroyed, wherever it is queued until
   // then.
   std::shared_ptr<plugin::Restore> restore(new plugin::Restore(std::move(*opened)),
-                                           [receiving = receiving_](plugin::Restore* done) {
+                                           [slots = parts_.slots](plugin::Restore* done) {
                                              delete done;
-                                             *receiving = false;
+                                             slots->receiving = false;
                                            });
   KVS_LOG(kInfo, "snapshot", "receiving from={:016x} index={}", header->from,
           header->meta.last.index.value);

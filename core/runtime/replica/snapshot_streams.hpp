@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 
+#include "node/keyspaces/replica_link.hpp"
 #include "node/node.hpp"
 #include "node/ports.hpp"
 #include "plugin/transport.hpp"
@@ -17,7 +18,12 @@
 
 namespace kvstore::node::runtime {
 
-// One outgoing and one incoming stream at a time.
+// A process has one outgoing and one incoming stream at a time, whatever its number of replicas.
+struct SnapshotSlots {
+  std::atomic<bool> sending{false};
+  std::atomic<bool> receiving{false};
+};
+
 class SnapshotStreams : public SnapshotPort {
  public:
   struct Parts {
@@ -31,6 +37,9 @@ class SnapshotStreams : public SnapshotPort {
     std::function<void(uint32_t)> on_feature_level;
     FatalFn fatal;  // called if the local state cannot be read
     raft::NodeId self;
+    const ReplicaLink* link = nullptr;  // null in `default`
+    // Shared with the restore, which may outlive this object while it waits to be installed.
+    std::shared_ptr<SnapshotSlots> slots;
     uint32_t chunk_timeout_ms = 30'000;
     uint32_t finish_timeout_ms = 120'000;  // time for the receiver to install
   };
@@ -41,6 +50,8 @@ class SnapshotStreams : public SnapshotPort {
   void start(Node* node);
   // Streams in both directions end at their next chunk, or when the transport stops.  [any-thread]
   void begin_stop() { stopping_ = true; }
+  // Returns true while stop() may have to wait for a peer.  [any-thread]
+  bool is_sending() const { return sends_ != 0; }
   // Joins the sender thread. Stop the transport first: that unblocks a send to an unresponsive
   // peer.
   void stop();
@@ -50,23 +61,24 @@ class SnapshotStreams : public SnapshotPort {
   void install(std::unique_ptr<StagedSnapshot> staged, const raft::SnapshotMeta& meta) override;
 
   // [plugin-threads] Accepts or rejects an incoming stream.
-  Result<std::unique_ptr<plugin::RxStream>> accept(const kvs_stream_info& info);
+  Result<std::unique_ptr<plugin::RxStream>> accept(raft::NodeId from, Bytes header);
 
  private:
   struct Outgoing {
     raft::NodeId peer;
     raft::Term term;
+    raft::NodeId node;  // that hosts the peer
   };
   class Incoming;
   Status handle_read_error(const Status& why);
+  Status stream_in_turn(const Outgoing& task, raft::LogId* last);
   Status stream_to(const Outgoing& task, raft::LogId* last);
 
   Parts parts_;
   Node* node_ = nullptr;
   Worker<Outgoing> sender_;
+  std::atomic<size_t> sends_{0};  // queued or running
   std::atomic<bool> stopping_{false};
-  // Shared with the restore, which may outlive this object while it waits to be installed.
-  std::shared_ptr<std::atomic<bool>> receiving_ = std::make_shared<std::atomic<bool>>(false);
 };
 
 }  // namespace kvstore::node::runtime

@@ -28,9 +28,10 @@ Status claim_store(const std::string& path, const PluginUse& use, bool may_creat
 template <typename Table, typename Store>
 Status open_store(const ServerOptions& options, const PluginUse& use, const KeyringFile& keys,
                   StorageDirectory* dir, Store* store) {
-  Result<Store> opened = Store::open(static_cast<const Table*>(use.table), use.host,
-                                     {dir->path(), use.config_json, dir->is_new(), keys.keyring()},
-                                     {options.checked, use.id});
+  Result<Store> opened =
+      Store::open(static_cast<const Table*>(use.table), use.host,
+                  {dir->path(), use.config_json, dir->is_new(), keys.keyring(), options.node.group},
+                  {options.checked, use.id});
   if (!opened) return opened.status();
   *store = std::move(*opened);
   return dir->finish_open();

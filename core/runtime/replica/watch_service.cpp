@@ -28,6 +28,7 @@ kvs_origin origin_to_abi(const kvstore::kv::Origin& origin, const kvstore::kv::a
 }  // namespace
 
 struct kvs_watch final : kvstore::kv::WatchListener {
+  std::shared_ptr<void> owner;  // see Engine::Parts; until it is closed
   kvstore::node::runtime::WatchService* service = nullptr;
   kvs_watch_fn fn = nullptr;
   void* user = nullptr;
@@ -170,6 +171,7 @@ Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compact
                   fmt::format("{}the limit of {} open watches is reached (limits.watches_max)",
                               used > watches_max_ ? "" : "this user's share of ", watches_max_));
   }
+  watch->owner = gate_->parts().owner.lock();
   watch->service = this;
   watch->fn = fn;
   watch->user = user;
@@ -423,6 +425,7 @@ void engine_watch_progress(kvs_watch* w) noexcept {
 }
 
 void engine_watch_close(kvs_watch* w) noexcept {
+  const std::shared_ptr<void> owner = std::move(w->owner);
   w->service->close(w);
 }
 

@@ -22,16 +22,6 @@ std::string text(const kvs_slice& s) {
   return std::string(plugin::to_bytes(s));
 }
 
-kvs_call call_for(uint64_t timeout_ms, uint32_t flags = 0) {
-  kvs_call call{};
-  call.struct_size = sizeof call;
-  call.flags = flags;
-  if (timeout_ms != 0) {
-    call.deadline_ns = node::runtime::boot_time_ns() + timeout_ms * 1'000'000;
-  }
-  return call;
-}
-
 kvs_error new_error() {
   kvs_error err{};
   err.struct_size = sizeof err;
@@ -154,6 +144,18 @@ void TestServer::stop() {
   if (server_) server_->stop();
   server_.reset();
   engine_ = nullptr;
+}
+
+kvs_call TestServer::call_for(uint64_t timeout_ms, uint32_t flags) const {
+  kvs_call call{};
+  call.struct_size = sizeof call;
+  call.flags = flags | (credential.empty() ? 0U : uint32_t{KVS_CALL_SECURE});
+  call.keyspace = plugin::to_slice(keyspace);
+  call.credential = plugin::to_slice(credential);
+  if (timeout_ms != 0) {
+    call.deadline_ns = node::runtime::boot_time_ns() + timeout_ms * 1'000'000;
+  }
+  return call;
 }
 
 Pending TestServer::txn(const kvs_txn& txn, uint64_t timeout_ms, uint32_t flags) {

@@ -76,6 +76,10 @@ class TestServer {
 
   // The request id for subsequent transactions. Empty means none.
   std::string request_id;
+  // Likewise for all calls: their keyspace and their credential.
+  std::string keyspace;
+  std::string credential;
+  kvs_call call_for(uint64_t timeout_ms, uint32_t flags = 0) const;
   // Asynchronous engine calls.
   Pending txn(const kvs_txn& txn, uint64_t timeout_ms = 0, uint32_t flags = 0);
   Pending put(const std::string& key, const std::string& value, uint64_t timeout_ms = 0,

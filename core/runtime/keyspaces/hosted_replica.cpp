@@ -1,0 +1,133 @@
+#include "runtime/keyspaces/hosted_replica.hpp"
+
+#include <utility>
+
+#include "plugin/slice.hpp"
+#include "runtime/clock.hpp"
+#include "runtime/keyspaces/replica_files.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr uint64_t kRetireWaitMs = 1'000;
+
+Status write_first_entry(const raft::Entry& entry, plugin::LogStore* log) {
+  const kvs_entry stored = entry_to_abi(entry);
+  const kvs_hard_state hard{stored.id.term, 0, stored.id.index};
+  return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, hard, 0, {&stored, 1});
+}
+
+}  // namespace
+
+ServerOptions replica_options(const ServerOptions& process, const Keyspace& keyspace,
+                              const std::string& folder) {
+  ServerOptions options = process;
+  options.data_dir = folder;
+  options.keyspace = keyspace.name;
+  options.node.group = keyspace.group;
+  options.auth.inherited_mode = keyspace.auth_mode;
+  if (keyspace.auth_mode != kv::auth::Mode::kOff)
+    options.auth.root_password_hash = keyspace.root_password_hash;
+  // Those of the process need a user of `default`.
+  options.metrics = nullptr;
+  options.metrics_text = [] { return std::string(); };
+  return options;
+}
+
+Status create_stores(const ServerOptions& options, const KeyringFile& keys,
+                     const Keyspace& keyspace, raft::NodeId replica) {
+  StoreOpener stores;
+  plugin::LogStore log;
+  plugin::StateStore state;
+  Status status = remove_replica_folder(options.data_dir);
+  if (status.ok()) status = stores.claim(options, /*is_fresh=*/true, /*restores=*/false);
+  if (status.ok()) status = stores.open(options, keys, &log, &state);
+  const std::optional<raft::Entry> entry = first_entry(keyspace, replica);
+  if (status.ok() && entry) status = write_first_entry(*entry, &log);
+  state.close();
+  log.close();
+  return status;
+}
+
+HostedReplica::HostedReplica(const Replica::Process& process, ServerOptions options,
+                             raft::NodeId id, const TopologyPtr& topology, Report report)
+    : options_(std::move(options)),
+      id_(id),
+      report_(std::move(report)),
+      replica_(adapt(process)),
+      link_(id, topology, process.peers, &replica_.raft_thread()) {}
+
+HostedReplica::~HostedReplica() {
+  replica_.stop_serving();
+  replica_.stop_threads();
+  replica_.release();
+  replica_.close();
+}
+
+Replica::Process HostedReplica::adapt(Replica::Process process) {
+  process.options = &options_;
+  process.peer_metrics = nullptr;
+  process.stop_step = &stop_step_;
+  process.on_view = std::bind_front(&HostedReplica::on_view, this);
+  process.save_identity = [](const Identity&) { return Status(); };  // the catalog has it
+  process.on_node = [this](Node* node) { link_.attach(node); };
+  process.after_round = std::bind_front(&HostedReplica::after_round, this);
+  return process;
+}
+
+Status HostedReplica::start(const KeyringFile& keys) {
+  Status status = replica_.claim(/*is_fresh=*/false, /*restores=*/false);
+  if (status.ok()) status = replica_.open(keys);
+  if (status.ok()) status = replica_.start({.link = &link_, .owner = weak_from_this()});
+  if (!status.ok()) return status;
+  for (const ApiUse& use : options_.apis)
+    frontends_.emplace_back(std::make_unique<Engine::Frontend>(use.name))
+        ->attach(replica_.engine());
+  return Status();
+}
+
+void HostedReplica::retire(const Status& why) {
+  replica_.engine()->retire();
+  replica_.fail(why);
+  // Without this wait, the requests would only learn that "the node is stopping".
+  auto has_failed = std::make_shared<std::atomic<bool>>(false);
+  replica_.post([has_failed](Node&) { *has_failed = true; });
+  wait_until(kRetireWaitMs, [&] { return has_failed->load(); });
+  replica_.cancel_streams();
+  replica_.cancel_snapshots();
+}
+
+void HostedReplica::on_topology(TopologyPtr topology) {
+  replica_.raft_thread().post([this, next = std::move(topology)] { link_.on_topology(next); });
+}
+
+void HostedReplica::on_frames(
+    std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>> frames_by_node) {
+  replica_.raft_thread().post([this, frames = std::move(frames_by_node)] {
+    for (const auto& [node, frame] : frames) link_.on_frame(node, frame);
+  });
+}
+
+void HostedReplica::on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool is_low) {
+  disk_use_.free_bytes = free_bytes;
+  if (disk_reports_++ % DiskMonitor::kRoundsPerWalk == 0)
+    disk_use_.used_bytes = {used_bytes_of(folder() + "/log"), used_bytes_of(folder() + "/state")};
+  replica_.on_disk_use(disk_use_, needed_bytes, is_low);
+}
+
+void HostedReplica::on_view(const NodeView& view) {
+  replica_.publish(view);
+  serves_ = serves_requests(view);
+  // A removed replica gets no more changes.  Its watchers must go to another node.
+  if (view.removed) replica_.cancel_streams();
+  unreported_ = view;
+}
+
+// keyspace.create responds once the replicas have reported.  They must accept requests by then.
+void HostedReplica::after_round() {
+  if (!unreported_ || replica_.engine()->gate().awaits_administrator()) return;
+  report_(*unreported_);
+  unreported_.reset();
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,76 @@
+// The running replica of a keyspace other than `default`: a Replica with its own options, its link
+// to the other replicas, and an engine table for each front end.
+//
+// Lifecycle: create_stores() once for its folder.  Then construct it in a shared_ptr and call
+// start().  Calls and handles of the engine share that pointer, so call retire() or stop the
+// replica before dropping it.  The destructor stops the threads and closes the stores.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/keyspaces/replica_link.hpp"
+#include "runtime/replica/replica.hpp"
+
+namespace kvstore::node::runtime {
+
+// Derives the options of a replica in `folder` from those of its process.
+ServerOptions replica_options(const ServerOptions& process, const Keyspace& keyspace,
+                              const std::string& folder);
+// See HostingPort::create().
+Status create_stores(const ServerOptions& options, const KeyringFile& keys,
+                     const Keyspace& keyspace, raft::NodeId replica);
+
+class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
+ public:
+  using Report = std::function<void(const NodeView&)>;
+
+  // `process` is that of `default`.  The catalog of `topology` must list the replica.  `report`
+  // gets its views, on its raft thread.
+  HostedReplica(const Replica::Process& process, ServerOptions options, raft::NodeId id,
+                const TopologyPtr& topology, Report report);
+  ~HostedReplica();
+
+  Status start(const KeyringFile& keys);
+  // Fails its requests with `why`, now and later.  Its threads go on, because a completion must not
+  // run inside its call.
+  void retire(const Status& why);
+
+  // ---- [any-thread], after start()
+
+  raft::NodeId id() const { return id_; }
+  const std::string& folder() const { return options_.data_dir; }
+  Replica& replica() { return replica_; }
+  // See serves_requests().
+  bool serves() const { return serves_.load(); }
+  const kvs_engine* table(size_t api) const { return frontends_[api]->table(); }
+
+  void on_topology(TopologyPtr topology);
+  void on_frames(std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>> frames_by_node);
+  // [disk-thread]
+  void on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool is_low);
+
+ private:
+  Replica::Process adapt(Replica::Process process);
+  void on_view(const NodeView& view);
+  void after_round();
+
+  const ServerOptions options_;
+  const raft::NodeId id_;
+  const Report report_;
+  std::atomic<const char*> stop_step_{""};
+  std::atomic<bool> serves_{false};
+  std::optional<NodeView> unreported_;  // [raft-thread]
+  DiskUse disk_use_{0, {0, 0}};         // [disk-thread]
+  uint64_t disk_reports_ = 0;           // [disk-thread]
+
+  std::vector<std::unique_ptr<Engine::Frontend>> frontends_;
+  Replica replica_;
+  ReplicaLink link_;
+};
+
+}  // namespace kvstore::node::runtime

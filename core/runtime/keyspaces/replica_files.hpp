@@ -1,0 +1,29 @@
+// The files of the keyspaces in a data directory: the HostingRecord in `keyspaces`, and the folder
+// replicas/NAME.ID of each replica.  The record is outside that folder, so that it reveals the loss
+// of all replicas too.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "node/keyspaces/hosting.hpp"
+
+namespace kvstore::node::runtime {
+
+struct ReplicaFiles {
+  HostingRecord record;
+  std::map<raft::NodeId, std::string> folders;  // paths, by replica
+};
+
+// Changes no file.  Returns an empty result if there is neither a record nor a folder.  CORRUPT if
+// the record is damaged, missing, or that of another node.
+Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node);
+Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
+                            const HostingRecord& record);
+
+std::string replica_folder(const std::string& data_dir, const Keyspace& keyspace,
+                           raft::NodeId replica);
+// Succeeds if the folder does not exist.
+Status remove_replica_folder(const std::string& path);
+
+}  // namespace kvstore::node::runtime

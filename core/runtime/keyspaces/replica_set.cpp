@@ -1,0 +1,328 @@
+#include "runtime/keyspaces/replica_set.hpp"
+
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include "base/log.hpp"
+#include "plugin/slice.hpp"
+#include "runtime/data_dir/holdings_file.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr std::chrono::seconds kHostingRetry{1};
+
+// Keeps the replica alive while the transport has its stream.
+class ReplicaStream final : public plugin::RxStream {
+ public:
+  ReplicaStream(ReplicaSet::ReplicaPtr owner, std::unique_ptr<plugin::RxStream> stream)
+      : owner_(std::move(owner)), stream_(std::move(stream)) {}
+  Status write(Bytes chunk) override { return stream_->write(chunk); }
+  Status finish() override { return stream_->finish(); }
+  void abort(Code why) override { stream_->abort(why); }
+
+ private:
+  const ReplicaSet::ReplicaPtr owner_;
+  const std::unique_ptr<plugin::RxStream> stream_;
+};
+
+Status not_hosted(const Keyspace& keyspace, const std::string& self) {
+  std::vector<std::string> others;
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    if (replica.node_name != self) others.push_back(replica.node_name);
+  }
+  const bool is_listed = keyspace.staying_on(self) != nullptr;
+  return {
+      Code::kUnreachable,
+      fmt::format("this node {} the keyspace '{}': {}",
+                  is_listed ? "has no working replica of" : "does not host", keyspace.name,
+                  others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")))};
+}
+
+Status in_keyspace(const Keyspace& keyspace, const Status& status) {
+  if (status.ok()) return status;
+  return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message())};
+}
+
+}  // namespace
+
+// ---- Starting and stopping
+
+Status ReplicaSet::claim(raft::NodeId node) {
+  options_ = *home_->process().options;
+  options_.master_keys = {};
+  history_ = options_.node.history;
+  if (options_.node.feature_level_max < kv::kKeyspacesLevel)
+    return check_no_replicas(options_.data_dir);
+  Result<ReplicaFiles> files = read_replica_files(options_.data_dir, node);
+  if (!files) return files.status();
+  node_ = node;
+  folders_ = std::move(files->folders);
+  std::set<raft::NodeId> on_disk;
+  for (const auto& [id, folder] : folders_) {
+    on_disk.insert(id);
+    const Keyspace* keyspace = files->record.catalog->keyspace_of(id);
+    // The others are the remains of a deletion or a creation.
+    if (keyspace == nullptr || id > files->record.newest_created) continue;
+    Status status = read_holdings(folder).status();
+    if (status.ok()) status = StoreOpener().claim(options_for(*keyspace, id), false, false);
+    if (!status.ok()) return in_keyspace(*keyspace, status);
+  }
+  std::lock_guard lock(mutex_);
+  catalog_ = files->record.catalog;
+  hosting_.emplace(node, std::move(files->record), std::move(on_disk),
+                   static_cast<HostingPort*>(this));
+  return Status();
+}
+
+Status ReplicaSet::start(const Identity& identity) {
+  if (!hosting_) return Status();
+  {
+    std::lock_guard lock(mutex_);
+    if (topology_ == nullptr)
+      topology_ = std::make_shared<Topology>(Topology{catalog_, identity, {}});
+  }
+  if (Status s = follow_catalog(); !s.ok()) return s;
+  thread_ = std::thread([this] { run(); });
+  return Status();
+}
+
+void ReplicaSet::stop_hosting() {
+  {
+    std::lock_guard lock(mutex_);
+    is_stopping_ = true;
+  }
+  wake_.notify_one();
+  if (thread_.joinable()) thread_.join();
+}
+
+void ReplicaSet::close() {
+  std::map<raft::NodeId, ReplicaPtr> stopped;
+  {
+    std::lock_guard lock(mutex_);
+    stopped.swap(running_);
+  }
+  stopped.clear();
+  close_unused(/*waits=*/true);
+}
+
+// ---- Lookups
+
+ReplicaSet::ReplicaPtr ReplicaSet::find(raft::NodeId replica) const {
+  const auto found = running_.find(replica);
+  return found == running_.end() ? nullptr : found->second;
+}
+
+Result<ReplicaSet::ReplicaPtr> ReplicaSet::serving(Bytes name) const {
+  std::lock_guard lock(mutex_);
+  const Keyspace* keyspace = catalog_->find(name);
+  if (keyspace == nullptr) return keyspace_not_found(name);
+  for (const ReplicaInfo& listed : keyspace->replicas) {
+    ReplicaPtr replica = listed.node == node_ ? find(listed.id) : nullptr;
+    if (replica != nullptr && replica->serves()) return replica;
+  }
+  return not_hosted(*keyspace, options_.name);
+}
+
+std::vector<ReplicaSet::ReplicaPtr> ReplicaSet::running() const {
+  std::vector<ReplicaPtr> all;
+  std::lock_guard lock(mutex_);
+  for (const auto& [id, replica] : running_) all.push_back(replica);
+  return all;
+}
+
+void ReplicaSet::end_calls() const {
+  if (!has_replicas_.load()) return;
+  std::lock_guard lock(mutex_);
+  for (const auto& [id, replica] : running_) replica->replica().raft_thread().end_calls();
+}
+
+// ---- Events
+
+void ReplicaSet::on_topology(const TopologyPtr& topology) {
+  std::lock_guard lock(mutex_);
+  topology_ = topology;
+  for (const auto& [id, replica] : running_) replica->on_topology(topology);
+  if (topology->catalog->version <= catalog_->version) return;
+  catalog_ = topology->catalog;
+  has_work_ = true;
+  wake_.notify_one();
+}
+
+void ReplicaSet::set_history(const HistoryLimits& history) {
+  std::lock_guard lock(mutex_);
+  history_ = history;
+  for (const auto& [id, replica] : running_)
+    replica->replica().post([history](Node& node) { node.set_policies(history, {}); });
+}
+
+// A message for a replica that does not run here yet, or any more, is lost like any other.
+void ReplicaSet::on_frames(std::span<const IncomingMessage> messages) {
+  std::map<raft::NodeId, std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>> batches;
+  for (const IncomingMessage& message : messages) {
+    Result<wire::ReplicaFrame> frame = wire::decode_replica_frame(message.payload);
+    if (frame) batches[frame->to].emplace_back(message.from, std::move(*frame));
+  }
+  std::lock_guard lock(mutex_);
+  for (auto& [id, batch] : batches) {
+    if (const ReplicaPtr replica = find(id)) replica->on_frames(std::move(batch));
+  }
+}
+
+Result<std::unique_ptr<plugin::RxStream>> ReplicaSet::on_stream(const kvs_stream_info& info) {
+  const Result<wire::ReplicaFrame> frame =
+      wire::decode_replica_frame(SharedBytes(nullptr, plugin::to_bytes(info.header)));
+  if (!frame) return frame.status();
+  ReplicaPtr replica;
+  {
+    std::lock_guard lock(mutex_);
+    const Keyspace* keyspace = catalog_->keyspace_of(frame->to);
+    if (keyspace != nullptr && keyspace->node_of(frame->from).value == info.from)
+      replica = find(frame->to);
+  }
+  if (replica == nullptr) return Status(Code::kBusy, "this node does not know the replicas yet");
+  Result<std::unique_ptr<plugin::RxStream>> stream =
+      replica->replica().accept_snapshot(frame->from, frame->message.view());
+  if (!stream) return stream.status();
+  return std::unique_ptr<plugin::RxStream>(
+      std::make_unique<ReplicaStream>(std::move(replica), std::move(*stream)));
+}
+
+// ---- The thread
+
+void ReplicaSet::run() {
+  pthread_setname_np(pthread_self(), "kvs-keyspaces");
+  while (true) {
+    {
+      std::unique_lock lock(mutex_);
+      const auto is_due = [this] { return has_work_ || is_stopping_; };
+      if (!must_repeat_) {
+        wake_.wait(lock, is_due);
+      } else {
+        wake_.wait_for(lock, kHostingRetry, is_due);
+      }
+      if (is_stopping_) return;
+    }
+    if (Status s = follow_catalog(); !s.ok()) return home_->process().fatal(s);
+  }
+}
+
+Status ReplicaSet::follow_catalog() {
+  CatalogPtr catalog;
+  {
+    std::lock_guard lock(mutex_);
+    has_work_ = false;
+    catalog = catalog_;
+  }
+  const bool has_closed_all = close_unused(/*waits=*/false);
+  Status status = hosting_->update(catalog);
+  must_repeat_ = !has_closed_all || !status.ok();
+  const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory;
+  if (std::exchange(last_problem_, status.message()) != status.message() && may_pass)
+    KVS_LOG(kWarn, "keyspace", "{}; trying again every second", status.message());
+  return may_pass ? Status() : status;
+}
+
+// Unless `waits`, it leaves those whose threads may wait for a peer, and then returns false.
+bool ReplicaSet::close_unused(bool waits) {
+  std::vector<std::unique_ptr<HostedReplica>> unused;
+  {
+    std::lock_guard lock(mutex_);
+    unused.swap(unused_);
+  }
+  bool has_closed_all = true;
+  for (std::unique_ptr<HostedReplica>& replica : unused) {
+    if (!waits && replica->replica().is_sending_snapshot()) {
+      has_closed_all = false;
+      std::lock_guard lock(mutex_);
+      unused_.push_back(std::move(replica));
+      continue;
+    }
+    const raft::NodeId id = replica->id();
+    replica.reset();
+    if (doomed_.erase(id) == 0) continue;
+    if (Status s = destroy(id); !s.ok())
+      KVS_LOG(kWarn, "keyspace", "{}; the next start tries again", s.message());
+  }
+  return has_closed_all;
+}
+
+ServerOptions ReplicaSet::options_for(const Keyspace& keyspace, raft::NodeId replica) {
+  const std::string& folder =
+      folders_.emplace(replica, replica_folder(options_.data_dir, keyspace, replica)).first->second;
+  return replica_options(options_, keyspace, folder);
+}
+
+Status ReplicaSet::save(const HostingRecord& record) {
+  return write_hosting_record(options_.data_dir, node_, record);
+}
+
+Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
+  return in_keyspace(keyspace,
+                     create_stores(options_for(keyspace, replica), *keys_, keyspace, replica));
+}
+
+Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
+  const Keyspace& keyspace = *catalog->keyspace_of(id);
+  std::unique_lock lock(mutex_);
+  auto first = std::make_shared<Topology>(*topology_);
+  lock.unlock();
+  first->catalog = catalog;
+  const auto report = [this](const NodeView& view) {
+    home_->post([view](Node& node) { node.on_replica(view.id, view); });
+  };
+  // The last reference may end on any thread, which must not wait for the stores to close.
+  const auto hand_back = [this](HostedReplica* unused) {
+    std::lock_guard held(mutex_);
+    unused_.emplace_back(unused);
+    has_work_ = true;
+    wake_.notify_one();
+  };
+  ReplicaPtr replica(
+      new HostedReplica(home_->process(), options_for(keyspace, id), id, first, report), hand_back);
+  if (Status s = replica->start(*keys_); !s.ok()) {
+    replica.reset();
+    close_unused(/*waits=*/false);
+    lock.lock();
+    has_work_ = false;  // the next attempt waits for kHostingRetry
+    return in_keyspace(keyspace, s);
+  }
+  KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
+  has_replicas_ = true;
+  lock.lock();
+  replica->on_topology(topology_);
+  replica->replica().post([history = history_](Node& node) { node.set_policies(history, {}); });
+  running_.emplace(id, std::move(replica));
+  return Status();
+}
+
+Status ReplicaSet::destroy(raft::NodeId id) {
+  std::unique_lock lock(mutex_);
+  const ReplicaPtr replica = find(id);
+  running_.erase(id);
+  lock.unlock();
+  if (replica != nullptr) {
+    replica->retire(
+        {Code::kClosed, "the keyspace was deleted, or its replica on this node was moved"});
+    doomed_.insert(id);
+    return Status();
+  }
+  const std::string folder = folders_.at(id);
+  if (Status s = remove_replica_folder(folder); !s.ok()) return s;
+  KVS_LOG(kInfo, "keyspace", "deleted {}", folder);
+  folders_.erase(id);
+  return Status();
+}
+
+void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
+  KVS_LOG(kError, "keyspace",
+          "keyspace={} has lost its replica on this node, because {} is missing: move the replica, "
+          "also to this node, to build it again",
+          keyspace.name, replica_folder(options_.data_dir, keyspace, replica));
+  home_->post([replica](Node& node) { node.on_replica(replica, std::nullopt); });
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,96 @@
+// The replicas that this process hosts besides that of `default`.
+//
+// The thread `kvs-keyspaces` runs node::Hosting, which creates, starts and deletes them.  Other
+// threads look them up for calls, messages and snapshots.
+//
+// Lifecycle, on the server's thread: claim(), start().  To stop, even after a failure:
+// stop_hosting(), the steps of Replica for each of running(), close().
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "node/keyspaces/hosting.hpp"
+#include "runtime/keyspaces/hosted_replica.hpp"
+#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/peers/transport_host.hpp"
+
+namespace kvstore::node::runtime {
+
+class ReplicaSet final : public ReplicaEvents, private HostingPort {
+ public:
+  using ReplicaPtr = std::shared_ptr<HostedReplica>;
+
+  // `home` is the replica of `default`.  It and `keys` must outlive this object.
+  ReplicaSet(Replica* home, const KeyringFile* keys) : home_(home), keys_(keys) {}
+
+  // Makes the checks that can refuse the start, and changes no file.
+  Status claim(raft::NodeId node);
+  // Starts the replicas that are on disk, and then the thread.
+  Status start(const Identity& identity);
+  void stop_hosting();
+  // Call it when the front ends have closed their handles, and before the transport closes.
+  void close();
+
+  // ---- [any-thread]
+
+  // NOT_FOUND if there is no such keyspace.  UNREACHABLE if other nodes must serve it.
+  Result<ReplicaPtr> serving(Bytes keyspace) const;
+  std::vector<ReplicaPtr> running() const;
+  // See kvs_engine.calls_end.
+  void end_calls() const;
+  void on_topology(const TopologyPtr& topology);
+  void set_history(const HistoryLimits& history);
+
+  void on_frames(std::span<const IncomingMessage> messages) override;
+  Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override;
+
+ private:
+  Status save(const HostingRecord& record) override;
+  Status create(const Keyspace& keyspace, raft::NodeId replica) override;
+  Status start(const CatalogPtr& catalog, raft::NodeId replica) override;
+  Status destroy(raft::NodeId replica) override;
+  void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
+
+  void run();
+  // Returns an error only if the node must stop.
+  Status follow_catalog();
+  bool close_unused(bool waits);
+  ServerOptions options_for(const Keyspace& keyspace, raft::NodeId replica);
+  ReplicaPtr find(raft::NodeId replica) const;  // requires mutex_
+
+  Replica* const home_;
+  const KeyringFile* const keys_;
+  std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
+
+  // The server's thread until start() returns, then `kvs-keyspaces`.
+  raft::NodeId node_;
+  ServerOptions options_;  // a copy, because the server changes its own
+  std::map<raft::NodeId, std::string> folders_;
+  std::optional<Hosting> hosting_;
+  std::set<raft::NodeId> doomed_;  // their files are deleted when their last handle is closed
+  std::string last_problem_;       // as logged
+  bool must_repeat_ = false;
+  std::thread thread_;
+
+  mutable std::mutex mutex_;  // guards what follows
+  std::condition_variable wake_;
+  std::vector<std::unique_ptr<HostedReplica>> unused_;  // without references
+  std::map<raft::NodeId, ReplicaPtr> running_;
+  CatalogPtr catalog_ = std::make_shared<const Catalog>();  // the newest
+  TopologyPtr topology_;
+  HistoryLimits history_;
+  bool has_work_ = false;
+  bool is_stopping_ = false;
+};
+
+}  // namespace kvstore::node::runtime
