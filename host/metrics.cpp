@@ -1,8 +1,10 @@
 #include "host/metrics.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <cmath>
 #include <exception>
+#include <iterator>
 #include <map>
 #include <mutex>
 #include <set>
@@ -146,8 +148,10 @@ struct Metrics::Impl {
   kvs_metrics table{};
   prometheus::Registry registry;
   ProcessCollector process;
-  std::mutex mutex;  // guards families
+  std::string keyspace;  // empty in the registry of the process
+  std::mutex mutex;      // guards the following
   std::map<std::string, Family> families;
+  std::map<std::string, std::weak_ptr<const Metrics>> keyspaces;
 
   Family& family(uint32_t kind, const std::string& name, const std::string& help) {
     Family& f = families[name];
@@ -172,8 +176,8 @@ struct Metrics::Impl {
     if (kind < KVS_METRIC_COUNTER || kind > KVS_METRIC_HISTOGRAM) return nullptr;
     Labels labels;
     if (!parse_labels(labels_text, &labels)) return nullptr;
-    // Reserved: the host will add this label to the series of each keyspace.
     if (labels.contains("keyspace")) return nullptr;
+    if (!keyspace.empty()) labels["keyspace"] = keyspace;
     std::lock_guard lock(mutex);
     Family& f = family(kind, name, help);
     if (f.kind != kind) return nullptr;
@@ -202,6 +206,28 @@ struct Metrics::Impl {
       for (const auto& label : metric.label) labels.emplace(label.name, label.value);
       return hidden.contains(labels);
     });
+  }
+
+  // Adds this registry's series to `all`.  The text format allows each family only once.
+  void collect(std::vector<prometheus::MetricFamily>* all) {
+    for (prometheus::MetricFamily& family : registry.Collect()) {
+      remove_hidden(&family);
+      const auto known = std::ranges::find(*all, family.name, &prometheus::MetricFamily::name);
+      if (known == all->end()) {
+        all->push_back(std::move(family));
+      } else {
+        std::ranges::move(family.metric, std::back_inserter(known->metric));
+      }
+    }
+  }
+
+  std::vector<std::shared_ptr<const Metrics>> live_keyspaces() {
+    std::vector<std::shared_ptr<const Metrics>> live;
+    std::lock_guard lock(mutex);
+    for (const auto& [name, weak] : keyspaces) {
+      if (auto one = weak.lock()) live.push_back(std::move(one));
+    }
+    return live;
   }
 };
 
@@ -242,11 +268,20 @@ const kvs_metrics* Metrics::table() const {
   return &impl_->table;
 }
 
+std::shared_ptr<const Metrics> Metrics::add_keyspace(const std::string& name) const {
+  auto added = std::make_shared<Metrics>();
+  added->impl_->keyspace = name;
+  std::lock_guard lock(impl_->mutex);
+  std::erase_if(impl_->keyspaces, [](const auto& keyspace) { return keyspace.second.expired(); });
+  impl_->keyspaces[name] = added;
+  return added;
+}
+
 std::string Metrics::expose() const {
-  std::vector<prometheus::MetricFamily> all = impl_->registry.Collect();
-  for (prometheus::MetricFamily& family : all) impl_->remove_hidden(&family);
-  for (prometheus::MetricFamily& family : impl_->process.Collect())
-    all.push_back(std::move(family));
+  std::vector<prometheus::MetricFamily> all;
+  impl_->collect(&all);
+  for (const auto& keyspace : impl_->live_keyspaces()) keyspace->impl_->collect(&all);
+  if (impl_->keyspace.empty()) std::ranges::move(impl_->process.Collect(), std::back_inserter(all));
   std::erase_if(all, [](const prometheus::MetricFamily& family) { return family.metric.empty(); });
   return prometheus::TextSerializer().Serialize(all);
 }

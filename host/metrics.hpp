@@ -23,6 +23,10 @@ class Metrics {
   // the measured object no longer exists.
   std::string expose() const;
 
+  // Returns a registry whose series have the label `keyspace`.  While it exists, expose() includes
+  // them, until a newer registry for the same keyspace replaces it.  It has no process statistics.
+  std::shared_ptr<const Metrics> add_keyspace(const std::string& name) const;
+
  private:
   struct Impl;
   std::unique_ptr<Impl> impl_;

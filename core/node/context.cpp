@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
+
 #include "kv/apply/state_machine.hpp"
 
 namespace kvstore::node {
@@ -63,6 +65,15 @@ Status Context::refresh_catalog() {
 void Context::limit_appends() {
   raft_.limit_appends(
       std::min(options_.raft.append_bytes_max, options_.payload_bytes_max(applied_.feature_level)));
+}
+
+Status default_not_hosted(const Membership& membership) {
+  std::vector<std::string> names;
+  for (const MemberInfo& member : membership.members()) {
+    if (!member.host_only) names.push_back(member.name);
+  }
+  return {Code::kUnreachable, fmt::format("this node does not host the keyspace 'default': use {}",
+                                          fmt::join(names, ", "))};
 }
 
 uint64_t first_number(uint64_t seed, Clock* clock) {

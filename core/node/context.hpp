@@ -82,6 +82,8 @@ class Context {
   bool leads() const { return raft_.role() == raft::Role::kLeader; }
   // An empty node cannot have acknowledged anything, regardless of node.json.
   bool is_empty() const;
+  // Its state is only a copy of a few records, see HostFeeder.
+  bool is_host_only() const { return is_host_only_; }
   bool installing() const { return installing_; }  // a snapshot is replacing the state and the log
   bool draining() const { return draining_; }      // the node is shutting down
   bool removed() const { return removed_; }        // from its cluster, which is permanent
@@ -101,7 +103,10 @@ class Context {
   void set_applied(const AppliedReport& report);
   // Decodes the applied catalog if it has changed.  CORRUPT if it is malformed.
   Status refresh_catalog();
-  void set_membership(Membership membership) { membership_ = std::move(membership); }
+  void set_membership(Membership membership) {
+    membership_ = std::move(membership);
+    is_host_only_ = membership_.is_host_only(identity_.id);
+  }
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
     options_.history = history;
     if (options_.group == 0) options_.membership = membership;
@@ -123,6 +128,7 @@ class Context {
   AppliedReport applied_;
   CatalogPtr catalog_ = std::make_shared<const Catalog>();
   Counters counters_;
+  bool is_host_only_ = false;
   bool installing_ = false;
   bool draining_ = false;
   bool removed_ = false;

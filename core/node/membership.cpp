@@ -1,6 +1,7 @@
 #include "node/membership.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include <kvstore/sdk/text/host_port.hpp>
 
@@ -10,6 +11,14 @@ namespace kvstore::node {
 namespace {
 
 constexpr uint8_t kFormat = 1;
+// Each member and admission is followed by `host_only`.  Used only if one of them has it.
+constexpr uint8_t kHostOnlyFormat = 2;
+
+bool decode_flag(Decoder* d) {
+  const uint8_t flag = d->u8();
+  if (flag > 1) d->fail();
+  return flag == 1;
+}
 
 void sort_by_name(std::vector<MemberInfo>* members) {
   std::sort(members->begin(), members->end(),
@@ -39,6 +48,11 @@ bool is_valid_label(const std::string& text, size_t bytes_max) {
   });
 }
 
+const char* role_of(const MemberInfo& member, const raft::Configuration& configuration) {
+  if (member.host_only) return "host";
+  return configuration.is_voter(member.id) ? "voter" : "learner";
+}
+
 raft::Configuration Membership::bootstrap(const std::vector<MemberInfo>& voters) {
   Membership membership;
   membership.members_ = voters;
@@ -52,18 +66,21 @@ raft::Configuration Membership::bootstrap(const std::vector<MemberInfo>& voters)
 std::string Membership::encode_context() const {
   std::string out;
   Encoder e(&out);
-  e.u8(kFormat);
+  const bool has_hosts = has_host_only();
+  e.u8(has_hosts ? kHostOnlyFormat : kFormat);
   e.varint(members_.size());
   for (const MemberInfo& m : members_) {
     e.u64(m.id.value);
     e.bytes(m.name);
     e.bytes(m.address);
+    if (has_hosts) e.u8(m.host_only ? 1 : 0);
   }
   e.varint(admissions_.size());
   for (const Admission& a : admissions_) {
     e.bytes(a.name);
     e.bytes(a.address);
     e.u8(a.learner ? 1 : 0);
+    if (has_hosts) e.u8(a.host_only ? 1 : 0);
   }
   e.varint(removed_.size());
   for (raft::NodeId id : removed_) e.u64(id.value);
@@ -80,21 +97,23 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
   Membership out;
   if (configuration.members.empty() && configuration.context.empty()) return out;
   Decoder d(configuration.context);
-  if (d.u8() != kFormat) return Status(Code::kCorrupt, "membership: unknown format");
+  const uint8_t format = d.u8();
+  const bool has_hosts = format == kHostOnlyFormat;
+  if (format != kFormat && !has_hosts) return Status(Code::kCorrupt, "membership: unknown format");
   for (uint64_t n = d.count(10); n > 0; --n) {
     MemberInfo m;
     m.id.value = d.u64();
     m.name = d.bytes();
     m.address = d.bytes();
+    m.host_only = has_hosts && decode_flag(&d);
     out.members_.push_back(std::move(m));
   }
   for (uint64_t n = d.count(3); n > 0; --n) {
     Admission a;
     a.name = d.bytes();
     a.address = d.bytes();
-    const uint8_t learner = d.u8();
-    if (learner > 1) d.fail();
-    a.learner = learner == 1;
+    a.learner = decode_flag(&d);
+    a.host_only = has_hosts && decode_flag(&d);
     out.admissions_.push_back(std::move(a));
   }
   for (uint64_t n = d.count(8); n > 0; --n) out.removed_.push_back({d.u64()});
@@ -104,10 +123,14 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
     for (Admission& a : out.admissions_) any |= a.id.value = d.u64();
     if (any == 0) d.fail();
   }
-  if (!d.done()) return Status(Code::kCorrupt, "membership: malformed");
-  bool agree = out.members_.size() == configuration.members.size() &&
+  if (!d.done() || has_hosts != out.has_host_only())
+    return Status(Code::kCorrupt, "membership: malformed");
+  bool agree = std::cmp_equal(std::ranges::count(out.members_, false, &MemberInfo::host_only),
+                              configuration.members.size()) &&
                std::all_of(configuration.members.begin(), configuration.members.end(),
-                           [&](const raft::Member& m) { return out.find(m.id) != nullptr; });
+                           [&](const raft::Member& m) {
+                             return out.find(m.id) != nullptr && !out.is_host_only(m.id);
+                           });
   if (!agree) return Status(Code::kCorrupt, "membership: the names do not match the configuration");
   return out;
 }
@@ -116,6 +139,16 @@ const MemberInfo* Membership::find(raft::NodeId id) const {
   auto it = std::find_if(members_.begin(), members_.end(),
                          [&](const MemberInfo& m) { return m.id == id; });
   return it == members_.end() ? nullptr : &*it;
+}
+
+bool Membership::has_host_only() const {
+  return std::ranges::any_of(members_, &MemberInfo::host_only) ||
+         std::ranges::any_of(admissions_, &Admission::host_only);
+}
+
+bool Membership::is_host_only(raft::NodeId id) const {
+  const MemberInfo* member = find(id);
+  return member != nullptr && member->host_only;
 }
 
 const MemberInfo* Membership::find_name(const std::string& name) const {
@@ -181,7 +214,7 @@ Status Membership::bind(const MemberInfo& member) {
   if (admission == nullptr) return {Code::kNotFound, "not admitted"};
   if (find_name(member.name) != nullptr) return {Code::kConflict, "this name is already a member"};
   if (Status s = check_labels(member.name, admission->address); !s.ok()) return s;
-  members_.push_back({member.id, member.name, member.address, admission->id});
+  members_.push_back({member.id, member.name, member.address, admission->id, admission->host_only});
   admissions_.erase(admissions_.begin() + (admission - admissions_.data()));
   sort_by_name(&members_);
   return Status();

@@ -10,12 +10,15 @@
 
 namespace kvstore::node {
 
-// A member that has an id in the Raft configuration.
+// A node of the cluster.  It has this id in the Raft configuration, unless it is host-only.
 struct MemberInfo {
   raft::NodeId id;
   std::string name;             // unique in the cluster
   std::string address;          // advertised Raft address; unique in the cluster
   raft::NodeId admission_id{};  // Admission::id
+  // It hosts only other keyspaces than `default`.  This never changes.  Requires
+  // kv::kKeyspacesLevel.
+  bool host_only = false;
   bool operator==(const MemberInfo&) const = default;
 };
 
@@ -27,6 +30,7 @@ struct Admission {
   // Set if the node was added by address alone. It is then recognized by its advertised address,
   // and `name` is a placeholder. Requires kv::kEtcdLevel.
   raft::NodeId id{};
+  bool host_only = false;
   bool operator==(const Admission&) const = default;
 };
 
@@ -59,6 +63,7 @@ class Membership {
   const Admission* find_admission(const std::string& name) const;
   // Returns the admission that lets a node with this name and advertised address join.
   const Admission* admission_for(const std::string& name, const std::string& address) const;
+  bool is_host_only(raft::NodeId id) const;
   bool is_removed(raft::NodeId id) const;
 
   // INVALID when the name or address is malformed, CONFLICT when another member or admission has
@@ -84,6 +89,7 @@ class Membership {
   bool operator==(const Membership&) const = default;
 
  private:
+  bool has_host_only() const;
   // CONFLICT if a member or admission other than `name` has the address.
   Status check_address(const std::string& address, const std::string& name) const;
 
@@ -91,6 +97,9 @@ class Membership {
   std::vector<Admission> admissions_;
   std::vector<raft::NodeId> removed_;  // oldest first
 };
+
+// Returns "voter", "learner" or "host".
+const char* role_of(const MemberInfo& member, const raft::Configuration& configuration);
 
 // Returns true if a name or address is safe to display and store: 1..bytes_max bytes of printable
 // ASCII without spaces, quotes or slashes.

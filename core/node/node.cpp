@@ -114,6 +114,7 @@ void Node::tick() {
   const auto submit_report = [this](ControlPtr report) { router_.control(std::move(report)); };
   discovery_.tick(now_ms, submit_report);
   replicas_.tick(now_ms, submit_report);
+  feeder_.tick(now_ms, submit_report);
   keyspaces_.tick();
   keeper_.tick(now_ms);
   changes_.settle_removals();
@@ -155,6 +156,8 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
   level_.before_requests();
   switch (*kind) {
     case wire::FrameKind::kRaft:
+      // Its state lacks the keys, so it must neither apply entries nor get a read index.
+      if (ctx_.is_host_only()) return;
       return messages_.receive(from, payload, log_.is_full());
     case wire::FrameKind::kForwardRequest:
       return router_.on_forward_request(from, payload);
@@ -292,7 +295,7 @@ void Node::on_state_hash(const kv::StateHash& hash) {
 // ---- snapshots
 
 void Node::on_snapshot_sent(raft::NodeId peer, Code code, raft::LogId last) {
-  snapshots_.on_sent(peer, code, last);
+  if (!feeder_.on_sent(peer, code, last)) snapshots_.on_sent(peer, code, last);
 }
 
 void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId& cluster,

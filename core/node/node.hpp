@@ -185,7 +185,8 @@ class Node {
   Leases leases_{ctx_, proposer_, leader_check_, forwarder_, held_};
   NamespaceVerbs namespaces_{ctx_, proposer_, leader_check_, forwarder_, held_};
 
-  MemberChanges changes_{ctx_, discovery_.peers, discovery_.dialer, manager_, forwarder_};
+  HostFeeder feeder_{ctx_, forwarder_};
+  MemberChanges changes_{ctx_, discovery_.peers, discovery_.dialer, manager_, forwarder_, feeder_};
   LeadershipTransfer transfer_{ctx_};
   LevelRaiser level_{ctx_, level_check_, proposer_, discovery_.view};
 

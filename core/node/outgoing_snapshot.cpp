@@ -4,6 +4,11 @@
 
 #include <fmt/format.h>
 
+#include "kv/auth/records.hpp"
+#include "kv/range.hpp"
+#include "kv/records/catalog_record.hpp"
+#include "kv/records/system_records.hpp"
+
 namespace kvstore::node {
 
 Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32_t feature_level,
@@ -28,6 +33,19 @@ Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32
   header.cluster = cluster;
   header.meta = {{{mark.term}, {mark.index}}, std::move(*configuration)};
   return header;
+}
+
+Result<std::vector<kv::ScanOptions>> snapshot_ranges(const wire::SnapshotHeader& header,
+                                                     raft::NodeId peer) {
+  if (header.feature_level < kv::kKeyspacesLevel) return wire::all_tables();
+  const Result<Membership> membership = Membership::decode(header.meta.configuration);
+  if (!membership) return membership.status();
+  if (membership->is_removed(peer)) return Status(Code::kClosed, "the node was removed");
+  if (!membership->is_host_only(peer)) return wire::all_tables();
+  std::vector<kv::ScanOptions> ranges;
+  for (const Bytes prefix : {kv::auth::kPrefix, kv::kFeatureKey, kv::kCatalogKey})
+    ranges.push_back({kv::kTableSystem, std::string(prefix), sdk::end_of_prefix(prefix)});
+  return ranges;
 }
 
 Result<wire::SnapshotFileHeader> file_header(const kv::AppliedMark& mark,

@@ -29,4 +29,10 @@ Result<wire::SnapshotFileHeader> file_header(const kv::AppliedMark& mark,
                                              const kv::Revisions& revisions, const Identity& self,
                                              uint64_t created_ms);
 
+// Returns what `peer` gets of the state with this header: everything, or for a host-only node the
+// access rules, the feature level and the catalog.  CLOSED for a removed node, which may have been
+// either.
+Result<std::vector<kv::ScanOptions>> snapshot_ranges(const wire::SnapshotHeader& header,
+                                                     raft::NodeId peer);
+
 }  // namespace kvstore::node

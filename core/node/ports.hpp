@@ -123,6 +123,9 @@ struct NodeView {
 inline constexpr const char* kRemovedMessage =
     "this node was removed from the cluster: use another node";
 
+// Returns the error with which a host-only node refuses the requests of `default`.
+Status default_not_hosted(const Membership& membership);
+
 // Lets other threads serve reads without involving the node. See LeadershipClock and Freshness.
 struct LocalReads {
   uint64_t lease_until_ms = 0;  // end of the leader lease, on the node's clock

@@ -130,6 +130,8 @@ struct Read {
   bool may_forward = true;
   Completion<ReadOutcome> done;
   uint64_t limited_user = 0;  // has only a share of the waits for min_revision; 0: none
+  bool is_for_rules =
+      false;  // it only checks a credential, for which a host-only node's copy will do
 
   void fail(Code code, std::string message, Reason reason = Reason::kNone) {
     ReadOutcome outcome;

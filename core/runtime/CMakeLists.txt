@@ -13,9 +13,10 @@ kvs_library(kvstore_runtime
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
           engine/engine_read.cpp engine/engine_router.cpp engine/engine_txn.cpp engine/engine_watch.cpp
           keyspaces/hosted_replica.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp
+          keyspaces/shared_sender.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
           replica/apply_thread.cpp replica/key_counts.cpp replica/log_thread.cpp replica/node_metrics.cpp
-          replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
+          replica/raft_loop.cpp replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
           replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
           replica/store_opener.cpp replica/watch_service.cpp
   LINK kvstore_credentials kvstore_node kvstore_plugin kvstore_abi)

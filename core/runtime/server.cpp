@@ -237,7 +237,10 @@ void Server::Impl::on_view(const NodeView& view) {
     name_node(member.id.value, member.name);
   record_feature_level(view.identity.version_min);
   if (view.removed && !salvages) on_removed();
+  const bool was_host_only = replica.engine()->is_host_only();
   replica.publish(view);
+  // Watches that were opened before the node joined would never see a change.
+  if (!was_host_only && replica.engine()->is_host_only()) replica.cancel_streams();
   host.set_identity(view.identity, view.membership);
   if (options.on_voters) options.on_voters(view.voters);
   if (restart_options && !view.voters.empty()) {

@@ -73,6 +73,9 @@ struct ServerOptions {
   std::vector<ApiUse> apis;
   const kvs_metrics* metrics = nullptr;  // may be null
   std::function<std::string()> metrics_text;
+  // Sets the two members above in the options of another keyspace.  Its series must disappear with
+  // the last copy of `metrics_text`.  If empty, such keyspaces have no metrics.
+  std::function<void(ServerOptions* keyspace)> add_keyspace_metrics;
   // Called on the raft thread with the names of the voters, at least after each change. May be
   // empty.
   std::function<void(const std::vector<std::string>&)> on_voters;

@@ -1,6 +1,7 @@
 #include "wire/replica_frame.hpp"
 
 #include "base/codec.hpp"
+#include "wire/checked_frame.hpp"
 
 namespace kvstore::wire {
 
@@ -10,6 +11,7 @@ std::string replica_frame_head(raft::NodeId from, raft::NodeId to) {
   e.u8(kReplicaFrameKind);
   e.u64(from.value);
   e.u64(to.value);
+  append_checksum(&head);
   return head;
 }
 
@@ -19,13 +21,17 @@ void wrap_replica_frame(raft::NodeId from, raft::NodeId to, EncodedMessage* mess
 }
 
 Result<ReplicaFrame> decode_replica_frame(const SharedBytes& payload) {
-  Decoder d(payload.view());
+  if (payload.size() <= kReplicaFrameHeadBytes) return corrupt("message for a replica: truncated");
+  const Result<Bytes> head =
+      checked_content(payload.view().substr(0, kReplicaFrameHeadBytes), "message for a replica");
+  if (!head) return head.status();
+  Decoder d(*head);
   const uint8_t kind = d.u8();
   const raft::NodeId from{d.u64()};
   const raft::NodeId to{d.u64()};
-  if (!d.ok() || kind != kReplicaFrameKind || !from || !to || d.remaining() == 0)
-    return corrupt("message for a replica: malformed");
-  return ReplicaFrame{from, to, payload.slice(kReplicaFrameHeadBytes, d.remaining())};
+  if (kind != kReplicaFrameKind || !from || !to) return corrupt("message for a replica: malformed");
+  return ReplicaFrame{
+      from, to, payload.slice(kReplicaFrameHeadBytes, payload.size() - kReplicaFrameHeadBytes)};
 }
 
 }  // namespace kvstore::wire

@@ -8,6 +8,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/status.hpp"
@@ -44,6 +45,9 @@ inline constexpr size_t kSnapshotChunkBytes = 256 << 10;
 // The largest pair: the longest key and the largest stored value plus overhead.
 inline constexpr size_t kSnapshotPairBytesMax = (1 << 20) + (192 << 10);
 
+// Returns one range for each table.
+std::vector<kv::ScanOptions> all_tables();
+
 // Produces the snapshot stream for all tables of a view, in bounded pieces.  The bytes depend only
 // on the content, not on the storage engine.
 // Lifecycle: call next() until it returns false or fails.  The view must outlive this object.
@@ -57,6 +61,8 @@ class SnapshotFrames {
   void replace_record(Bytes key, std::string value) {
     replaced_ = {std::string(key), std::move(value)};
   }
+  // Writes only these ranges, which must ascend.  Call it before next().
+  void select(std::vector<kv::ScanOptions> ranges) { ranges_ = std::move(ranges); }
   // Appends the next piece of the stream.  At the end, appends nothing and returns false.
   // Errors: those of the view; CORRUPT for a pair larger than kSnapshotPairBytesMax.
   Result<bool> next(std::string* out);
@@ -66,11 +72,12 @@ class SnapshotFrames {
   void send(uint8_t type, std::string* out);
 
   kv::View* view_;
-  std::unique_ptr<kv::Cursor> cursor_;  // over table_; null until opened
+  std::unique_ptr<kv::Cursor> cursor_;  // over ranges_[range_]; null until opened
   bool at_pair_ = false;                // the cursor is at an unconsumed pair
   std::string body_;
   std::pair<std::string, std::string> replaced_;  // an empty key: none
-  uint32_t table_ = 0;
+  std::vector<kv::ScanOptions> ranges_ = all_tables();
+  size_t range_ = 0;
   uint32_t chain_;
   uint64_t pairs_ = 0;
   uint64_t bytes_ = 0;
@@ -81,7 +88,8 @@ class SnapshotFrames {
 // Writes the whole stream to `sink` in pieces.  The sink may block.  If it fails, its error is
 // returned immediately.
 Status write_snapshot(kv::View& view, const std::function<Status(Bytes chunk)>& sink,
-                      std::string configuration = {});
+                      std::string configuration = {},
+                      std::vector<kv::ScanOptions> ranges = all_tables());
 
 struct SnapshotPair {
   uint32_t table = 0;

@@ -15,6 +15,12 @@ uint32_t chain_checksum(uint32_t chain, uint8_t type, Bytes body) {
   return crc32c(crc32c(chain, head), body);
 }
 
+std::vector<kv::ScanOptions> all_tables() {
+  std::vector<kv::ScanOptions> ranges(kv::kTableCount);
+  for (uint32_t table = 0; table < kv::kTableCount; ++table) ranges[table].table = table;
+  return ranges;
+}
+
 Result<bool> SnapshotFrames::next(std::string* out) {
   if (ended_) return false;
   if (!started_) {
@@ -38,13 +44,12 @@ Result<bool> SnapshotFrames::next(std::string* out) {
   return true;
 }
 
-// Collects pairs of one table until a chunk is full or the table ends; false when none is left.
+// Collects pairs of one range until a chunk is full or the range ends; false when none is left.
 Result<bool> SnapshotFrames::fill() {
-  while (table_ < kv::kTableCount) {
+  while (range_ < ranges_.size()) {
+    const uint32_t table = ranges_[range_].table;
     if (cursor_ == nullptr) {
-      kv::ScanOptions options;
-      options.table = table_;
-      Result<std::unique_ptr<kv::Cursor>> opened = view_->cursor(options);
+      Result<std::unique_ptr<kv::Cursor>> opened = view_->cursor(ranges_[range_]);
       if (!opened) return opened.status();
       cursor_ = std::move(*opened);
     }
@@ -55,21 +60,21 @@ Result<bool> SnapshotFrames::fill() {
     }
     if (!at_pair_) {
       cursor_.reset();
-      ++table_;
+      ++range_;
       if (!body_.empty()) return true;
       continue;
     }
     const Bytes key = cursor_->key();
-    const bool is_replaced = table_ == kv::kTableSystem && !key.empty() && key == replaced_.first;
+    const bool is_replaced = table == kv::kTableSystem && !key.empty() && key == replaced_.first;
     const Bytes value = is_replaced ? Bytes(replaced_.second) : cursor_->value();
     const size_t pair_bytes = key.size() + value.size() + kPairOverheadMax;
     if (pair_bytes > kSnapshotPairBytesMax)
       return Status(Code::kCorrupt,
-                    fmt::format("snapshot: a pair in table {} has {} bytes; the limit is {}",
-                                table_, pair_bytes, kSnapshotPairBytesMax));
+                    fmt::format("snapshot: a pair in table {} has {} bytes; the limit is {}", table,
+                                pair_bytes, kSnapshotPairBytesMax));
     if (!body_.empty() && body_.size() + pair_bytes > kSnapshotChunkBytes) return true;
     Encoder e(&body_);
-    if (body_.empty()) e.varint(table_);
+    if (body_.empty()) e.varint(table);
     e.bytes(key);
     e.bytes(value);
     pairs_++;
@@ -90,8 +95,9 @@ void SnapshotFrames::send(uint8_t type, std::string* out) {
 }
 
 Status write_snapshot(kv::View& view, const std::function<Status(Bytes chunk)>& sink,
-                      std::string configuration) {
+                      std::string configuration, std::vector<kv::ScanOptions> ranges) {
   SnapshotFrames frames(&view, 0, std::move(configuration));
+  frames.select(std::move(ranges));
   std::string piece;
   for (;;) {
     piece.clear();

@@ -203,6 +203,11 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.node.membership = membership_policy(config.membership);
   out.metrics = metrics->table();
   out.metrics_text = [metrics] { return metrics->expose(); };
+  out.add_keyspace_metrics = [metrics](ServerOptions* keyspace) {
+    const std::shared_ptr<const Metrics> own = metrics->add_keyspace(keyspace->keyspace);
+    keyspace->metrics = own->table();
+    keyspace->metrics_text = [own] { return own->expose(); };
+  };
   set_raft(config, &out);
   set_limits(config, &out);
   if (Status s = set_auth(config, &out); !s.ok()) return s;

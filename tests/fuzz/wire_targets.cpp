@@ -3,12 +3,14 @@
 
 #include "../support/memory_store.hpp"
 #include "base/codec.hpp"
+#include "node/keyspaces/placement.hpp"
 #include "node/membership.hpp"
 #include "target.hpp"
 #include "wire/frame.hpp"
 #include "wire/handshake.hpp"
 #include "wire/peer_codec.hpp"
 #include "wire/raft_codec.hpp"
+#include "wire/replica_frame.hpp"
 #include "wire/snapshot_file.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -87,6 +89,13 @@ void assert_same(const Decoded& decoded, Bytes input) {
 
 // Selects the decoder by frame kind, as the node does.
 void run_peer_message(Bytes input) {
+  if (wire::is_replica_frame(input)) {
+    const auto frame = wire::decode_replica_frame(SharedBytes::copy_of(input));
+    if (!frame) return assert_says_why(frame.status());
+    KVS_ASSERT(wire::replica_frame_head(frame->from, frame->to).append(frame->message.view()) ==
+               input);
+    return;
+  }
   const auto kind = wire::frame_kind(input);
   if (!kind) return assert_says_why(kind.status());
   const SharedBytes payload = SharedBytes::copy_of(input);
@@ -113,6 +122,25 @@ void seed_peer_message(Seeds* out) {
   out->push_back(wire::encode(wire::ControlRequest{1, 250, "lease.list", "{}", {3, 1, 77, 9}}));
   out->push_back(wire::encode(wire::ControlRequest{1, 250, "cluster.members", "", {}, true}));
   out->push_back(wire::encode(wire::ControlResponse{1, Code::kOk, "", R"({"state":"voter"})"}));
+  out->push_back(wire::replica_frame_head({1}, {2}) + out->back());
+}
+
+// ---- catalog of keyspaces
+
+void run_catalog(Bytes input) {
+  const auto catalog = node::Catalog::decode({1, std::string(input)});
+  if (!catalog) return assert_says_why(catalog.status());
+  KVS_ASSERT((*catalog)->encode() == input);
+}
+
+void seed_catalog(Seeds* out) {
+  node::Catalog catalog;
+  node::Placement placement(&catalog, {{{7}, "n1"}, {{8}, "n2"}});
+  node::Keyspace keyspace;
+  keyspace.name = "events";
+  keyspace.history.emplace();
+  KVS_ASSERT(placement.create(keyspace, {1}, 1, {}).ok() && placement.move_all("n1", "").ok());
+  out->push_back(catalog.encode());
 }
 
 // ---- handshake
@@ -290,6 +318,7 @@ void seed_snapshot_file(Seeds* out) {
 constexpr Target kWireTargets[] = {
     {"raft_message", run_raft_message, seed_raft_message},
     {"peer_message", run_peer_message, seed_peer_message},
+    {"catalog", run_catalog, seed_catalog},
     {"handshake", run_handshake, seed_handshake},
     {"snapshot_header", run_snapshot_header, seed_snapshot_header},
     {"snapshot_stream", run_snapshot_stream, seed_snapshot_stream},

@@ -18,7 +18,8 @@ struct MemberFixture : PartFixture {
   Dialer dialer{ctx, peers};
   Formation formation{ctx, peers, dialer, view, {}, [this](const Status& why) { fatal = why; }};
   MembershipManager manager;
-  MemberChanges changes{ctx, peers, dialer, manager, forwarder};
+  HostFeeder feeder{ctx, forwarder};
+  MemberChanges changes{ctx, peers, dialer, manager, forwarder, feeder};
 
   void pump() {
     manager.pump(ctx.raft(), ctx.membership(), ports.time_ms,

@@ -14,7 +14,8 @@ struct StatusFixture : PartFixture {
   ForeignClaim claim{ctx};
   Health health{ctx, peers, formation, claim, reserve};
   MembershipManager manager;
-  MemberChanges changes{ctx, peers, dialer, manager, forwarder};
+  HostFeeder feeder{ctx, forwarder};
+  MemberChanges changes{ctx, peers, dialer, manager, forwarder, feeder};
   StatusReport status{ctx, peers, changes, reserve, health, forwarder};
 
   nlohmann::json health_status() {

@@ -75,14 +75,20 @@ class KeyspacesRun {
     keyspaces_->on_created = [this](const node::Keyspace& keyspace, SimNode& replica) {
       on_created(keyspace, replica);
     };
-    watch(0, &cluster_, 1);
+    members_ = world_.chance(50) ? cluster_.size() : world_.between(1, cluster_.size());
+    for (size_t i = 0; i < members_; ++i) default_.borrow_node(&cluster_[i]);
+    watch(0, &default_, 1);
     steps_ = world_.between(30, 90);
-    result_.plan = fmt::format("keyspaces on {} nodes in {} steps", cluster_.size(), steps_);
+    result_.plan = fmt::format("keyspaces on {} nodes, {} of them host-only, in {} steps",
+                               cluster_.size(), cluster_.size() - members_, steps_);
   }
 
   RunResult run() {
     world_.after_each = [this] { look(); };
-    if (!cluster_.form(cluster_.size())) fail("liveness: the cluster forms", "");
+    bool is_formed = cluster_.form(members_);
+    for (size_t i = members_; i < cluster_.size() && is_formed; ++i)
+      is_formed = cluster_.add_host(0, i);
+    if (!is_formed) fail("liveness: the cluster forms", "");
     NetworkFaults& network = cluster_.network.faults;
     network.delay_max_us = world_.between(kMs, 20 * kMs);
     network.drop_percent = world_.chance(30) ? world_.between(1, 5) : 0;
@@ -181,7 +187,7 @@ class KeyspacesRun {
   // Returns false if the node does not serve the group.
   bool send(uint64_t number, size_t host, bool writes, const std::string& key) {
     SimNode* node = number == 0 ? &cluster_[host] : keyspaces_->host(host).serving(number);
-    if (node == nullptr || !node->running()) return false;
+    if (node == nullptr || !node->running() || (number == 0 && host >= members_)) return false;
     Group& group = groups_.at(number);
     size_t i = 0;
     while (&(*group.replicas)[i] != node) ++i;
@@ -231,7 +237,7 @@ class KeyspacesRun {
   std::string some_node() { return cluster_[world_.below(cluster_.size())].name(); }
 
   void run_verb(Fault fault, const char* verb, const std::string& json) {
-    const size_t via = world_.below(cluster_.size());
+    const size_t via = world_.below(members_);
     if (!cluster_[via].running()) return;
     count(fault, json);
     cluster_.control(via, verb, json);
@@ -364,6 +370,7 @@ class KeyspacesRun {
     const auto is_settled = [this] { return cluster_.converged() && keyspaces_->settled(); };
     if (!repeat_until(is_settled, [this] { rebuild_lost(); }))
       return fail("liveness: every move ends", describe());
+    cluster_.run_for(2 * node::HostFeeder::kPollMs * kMs);
     catalog_ = keyspaces_->catalog();
     for (const node::Keyspace& keyspace : catalog_->keyspaces) check_serves(keyspace);
     for (size_t i = 0; i < cluster_.size(); ++i) {
@@ -371,6 +378,11 @@ class KeyspacesRun {
         if (catalog_->keyspace_of(id) == nullptr)
           fail("a deleted replica leaves nothing", fmt::format("{} on n{}", id.value, i + 1));
       }
+    }
+    for (size_t i = members_; i < cluster_.size(); ++i) {
+      if (cluster_[i].machine().catalog()->version != catalog_->version ||
+          !cluster_[i].list("").empty())
+        fail("a host-only node has the catalog and no keys", cluster_[i].name());
     }
     if (awaits_leaders_ && !repeat_until([this] { return preferred_lead(); }, [] {}))
       fail("liveness: the preferred leaders take over", describe());
@@ -431,8 +443,10 @@ class KeyspacesRun {
   RunResult result_;
   SimCluster cluster_;
   World& world_;
+  SimCluster default_{world_, cluster_.network};  // without the host-only nodes
   TraceSink sink_;
   const bool awaits_leaders_;  // which takes more than a minute
+  size_t members_ = 0;         // of `default`; they come first
   uint64_t steps_ = 0;
   std::map<uint64_t, Group> groups_;
   std::optional<SimKeyspaces> keyspaces_;

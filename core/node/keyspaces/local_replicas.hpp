@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "base/function_ref.hpp"
 #include "node/context.hpp"
@@ -18,6 +19,9 @@ inline constexpr const char* kReplicaRemovedVerb = "keyspace.removed";
 // Returns true if the replica with this view has joined its group, and may therefore get requests.
 bool serves_requests(const NodeView& view);
 
+// Returns a call of kReplicaRemovedVerb that ignores its response.
+ControlPtr removal_report(const std::vector<uint64_t>& replicas, uint64_t now_ms);
+
 class LocalReplicas {
  public:
   explicit LocalReplicas(const Context& ctx) : ctx_(ctx) {}
@@ -27,12 +31,15 @@ class LocalReplicas {
     views_[replica] = std::move(view);
     next_report_ms_ = 0;
   }
-  // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.
+  // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
+  // node leaves that to the leader, who asks it.
   void tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit);
   // The verb kLocalReplicasVerb.
   void describe(ControlPtr control) const;
 
  private:
+  std::vector<uint64_t> removed() const;
+
   const Context& ctx_;
 
   std::map<raft::NodeId, std::optional<NodeView>> views_;

@@ -46,7 +46,8 @@ void HashComparer::ask_members(const ProposalOutcome& checkpoint) {
   }
   std::shared_ptr<Comparison> comparison = comparison_;
   comparison->at = checkpoint.at;
-  const std::vector<MemberInfo> members = ctx_.membership().members();
+  std::vector<MemberInfo> members = ctx_.membership().members();
+  std::erase_if(members, [](const MemberInfo& member) { return member.host_only; });
   comparison->outstanding = members.size();
   // Finish shortly before the caller's deadline, so that the response can name unresponsive
   // members.

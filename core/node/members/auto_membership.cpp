@@ -28,6 +28,8 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
   } else if (admission == nullptr && !policy.admits(handshake.name)) {
     return;
   }
+  // A copy must not replace the state of a node that was once a member.
+  if (admission != nullptr && admission->host_only && !handshake.empty) return;
   const bool admitted = admission != nullptr;
   const MemberInfo member{id, handshake.name,
                           admitted ? admission->address : handshake.raft_address};
@@ -56,7 +58,8 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
         const Status added =
             is_stale ? membership->add_at_stale_address(member) : membership->bind(member);
         if (!added.ok()) return added;
-        configuration->set({.id = member.id, .voter = false, .auto_promote = auto_promote});
+        if (!membership->is_host_only(member.id))
+          configuration->set({.id = member.id, .voter = false, .auto_promote = auto_promote});
         return voters->check(*configuration);
       },
       UINT64_MAX,

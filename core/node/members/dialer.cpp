@@ -14,6 +14,7 @@ namespace {
 
 constexpr uint64_t kRedialIntervalMs = 1'000;
 constexpr uint64_t kSearchIntervalMs = 1'000;
+constexpr uint64_t kUnpolledMs = 3'000;  // three polls of HostFeeder
 
 }  // namespace
 
@@ -38,6 +39,10 @@ void Dialer::refresh() {
       wanted[provisional_id(a.address)] = a.address;
     }
     for (const std::string& address : probes_) wanted[provisional_id(address)] = address;
+  }
+  for (const MemberInfo& m : ctx_.membership().members()) {
+    const std::string& address = peers_.address_of(m);
+    if (checks_membership_ && !m.host_only) wanted[provisional_id(address)] = address;
   }
   dial_listed(&wanted);
   // Respond to any node of our cluster, even if our configuration does not list it yet. A joining
@@ -105,7 +110,21 @@ void Dialer::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
 
 void Dialer::tick(uint64_t now_ms) {
   redial_admitted(now_ms);
+  check_membership(now_ms);
   if (stale_) refresh();
+}
+
+// A host-only node has no log that could show its removal, so it learns of it from a refused
+// handshake.  While no member contacts it, it opens and closes further connections in turn.
+void Dialer::check_membership(uint64_t now_ms) {
+  if (!ctx_.is_host_only() || now_ms - last_check_ms_ < kUnpolledMs) return;
+  last_check_ms_ = now_ms;
+  const bool is_polled = std::ranges::any_of(ctx_.membership().members(), [&](const MemberInfo& m) {
+    const PeerInfo* peer = peers_.find(m.id);
+    return peer != nullptr && now_ms - peer->heard_ms < kUnpolledMs;
+  });
+  checks_membership_ = !checks_membership_ && !is_polled && !ctx_.removed();
+  invalidate();
 }
 
 // Repeats the handshake with admitted nodes. The first one may have arrived before this node became

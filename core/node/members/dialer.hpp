@@ -31,6 +31,7 @@ class Dialer {
 
  private:
   void dial_listed(std::map<raft::NodeId, std::string>* wanted) const;
+  void check_membership(uint64_t now_ms);
   void redial_admitted(uint64_t now_ms);
   std::vector<ControlPtr> report_moves() const;
 
@@ -39,6 +40,8 @@ class Dialer {
 
   bool stale_ = true;
   std::vector<std::string> probes_;
+  bool checks_membership_ = false;
+  uint64_t last_check_ms_ = 0;
   uint64_t last_redial_ms_ = 0;
   bool member_missing_ = false;  // at the last search
   bool searching_ = false;       // for missing members, at every known address

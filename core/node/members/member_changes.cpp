@@ -29,6 +29,13 @@ void refuse(Control* control, const std::string& message) {
   control->fail({Code::kConflict, message, Reason::kNoContact});
 }
 
+Status changes_kind(const MemberInfo& member) {
+  return {Code::kConflict,
+          fmt::format("'{}' is {}a host-only node: to change that, remove it, empty its data "
+                      "directory and add it again",
+                      member.name, member.host_only ? "" : "not ")};
+}
+
 Status hosts_keyspaces(const std::string& name, size_t replicas) {
   return {Code::kConflict,
           fmt::format("'{}' still hosts {} of the keyspaces besides 'default': drain or replace it "
@@ -54,11 +61,13 @@ void MemberChanges::add(ControlPtr control) {
   if (args.has("node_id")) wanted.name = args.string("node_id");
   wanted.address = args.string("address");
   wanted.learner = args.boolean("learner", false);
+  wanted.host_only = ctx_.has_catalog() && args.boolean("host_only", false);
   call.must_exist = args.boolean("existing", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
   if (!args.error().empty()) {
     return control->fail(invalid_argument(args.error()));
   }
+  if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
   if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ctx_.now_ms();
@@ -82,6 +91,13 @@ void MemberChanges::add(ControlPtr control) {
   dialer_.redial(provisional_id(wanted.address));
   moves_.push_back(std::move(call));
   probe_moves();
+}
+
+Status MemberChanges::check_host_only(const Admission& admission) const {
+  if (!admission.host_only) return Status();
+  if (admission.learner || admission.name.empty())
+    return invalid_argument("a host-only node needs 'node_id', and cannot be a learner");
+  return LevelCheck(ctx_, peers_).check_level(kv::kKeyspacesLevel);
 }
 
 // Gives a node without a name an id, which also serves as its name until it joins.
@@ -159,7 +175,8 @@ void MemberChanges::admit(AddCall call) {
             membership->find_admission(admission.name) == nullptr)
           return not_a_member(admission.name);
         if (member == nullptr) return membership->admit(admission);
-        if (admission.learner || !configuration->is_voter(member->id)) {
+        if (admission.host_only != member->host_only) return changes_kind(*member);
+        if (!member->host_only && (admission.learner || !configuration->is_voter(member->id))) {
           configuration->set(
               {.id = member->id, .voter = false, .auto_promote = !admission.learner});
         }
@@ -273,6 +290,9 @@ Obstacle MemberChanges::obstacle_of(const std::string& name) const {
             true};
   }
   const PeerInfo* peer = peers_.find(id);
+  if (peer != nullptr && peer->connected && member != nullptr && member->host_only &&
+      !feeder_.has_copy(id))
+    return {fmt::format("'{}' has not confirmed its copy of the catalog yet", name), false};
   const Dialed* dialed = peers_.dialed(id);
   const bool found = dialed != nullptr && dialed->found;  // it will join shortly
   if (found || (peer != nullptr && peer->connected)) return {};

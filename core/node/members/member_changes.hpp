@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "node/context.hpp"
+#include "node/keyspaces/host_feeder.hpp"
 #include "node/members/dialer.hpp"
 #include "node/members/membership_manager.hpp"
 #include "node/members/peer_directory.hpp"
@@ -16,8 +17,13 @@ namespace kvstore::node {
 class MemberChanges {
  public:
   MemberChanges(const Context& ctx, const PeerDirectory& peers, Dialer& dialer,
-                MembershipManager& manager, Forwarder& forwarder)
-      : ctx_(ctx), peers_(peers), dialer_(dialer), manager_(manager), forwarder_(forwarder) {}
+                MembershipManager& manager, Forwarder& forwarder, const HostFeeder& feeder)
+      : ctx_(ctx),
+        peers_(peers),
+        dialer_(dialer),
+        manager_(manager),
+        forwarder_(forwarder),
+        feeder_(feeder) {}
 
   // The verbs cluster.add, cluster.remove and cluster.moved.
   void add(ControlPtr control);
@@ -42,6 +48,7 @@ class MemberChanges {
     bool must_exist = false;
   };
 
+  Status check_host_only(const Admission& admission) const;
   Status assign_id(Admission* admission) const;
   void admit(AddCall call);
   void check_moves(uint64_t now_ms);
@@ -53,6 +60,7 @@ class MemberChanges {
   Dialer& dialer_;
   MembershipManager& manager_;
   Forwarder& forwarder_;
+  const HostFeeder& feeder_;
 
   std::vector<AddCall> moves_;  // wait for the member to respond at its new address
 };

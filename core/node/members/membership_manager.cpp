@@ -112,7 +112,7 @@ std::string role_json(const raft::RaftNode& raft, const Membership& membership,
   if (const MemberInfo* member = membership.find_name(name)) {
     out["address"] = member->address;
     out["id"] = fmt::format("{:016x}", member->id.value);
-    out["state"] = raft.configuration().is_voter(member->id) ? "voter" : "learner";
+    out["state"] = role_of(*member, raft.configuration());
   } else if (const Admission* admission = membership.find_admission(name)) {
     out["address"] = admission->address;
     if (admission->id) out["id"] = fmt::format("{:016x}", admission->id.value);
@@ -130,8 +130,9 @@ void MembershipManager::check_role_waits(const raft::RaftNode& raft, const Membe
   std::vector<RoleWait> waits = std::exchange(role_waits_, {});
   for (RoleWait& wait : waits) {
     const MemberInfo* member = membership.find_name(wait.name);
-    const bool settled = member != nullptr && !raft.configuration_change_pending() &&
-                         (wait.learner_is_enough || raft.configuration().is_voter(member->id));
+    const bool settled =
+        member != nullptr && !raft.configuration_change_pending() &&
+        (wait.learner_is_enough || member->host_only || raft.configuration().is_voter(member->id));
     const bool gone = member == nullptr && membership.find_admission(wait.name) == nullptr;
     const bool leads = raft.role() == raft::Role::kLeader;
     // A node can be demoted even if it is down.

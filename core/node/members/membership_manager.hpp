@@ -85,7 +85,7 @@ class MembershipManager {
   std::vector<RoleWait> role_waits_;
 };
 
-// Returns the response of cluster.add. Its state is "voter", "learner" or "pending".
+// Returns the response of cluster.add. Its state is that of role_of(), or "pending".
 std::string role_json(const raft::RaftNode& raft, const Membership& membership,
                       const std::string& name, const Obstacle& obstacle);
 

@@ -57,6 +57,7 @@ Status Router::check_serving() const {
   if (ctx_.removed()) return {Code::kClosed, kRemovedMessage};
   if (claim_.active()) return {Code::kUnreachable, claim_.problem()};
   if (ctx_.draining()) return {Code::kClosed, "the node is shutting down"};
+  if (ctx_.is_host_only()) return default_not_hosted(ctx_.membership());
   return Status();
 }
 
@@ -77,7 +78,13 @@ void Router::submit(std::vector<ProposalPtr> proposals) {
 void Router::read(std::vector<ReadPtr> reads) {
   ctx_.counters().reads += reads.size();
   if (Status status = check_serving(); !status.ok()) {
-    for (ReadPtr& r : reads) r->fail(status.code(), status.message());
+    for (ReadPtr& r : reads) {
+      if (r->is_for_rules && ctx_.is_host_only()) {
+        r->done({});
+      } else {
+        r->fail(status.code(), status.message());
+      }
+    }
     return;
   }
   // The read index of a new cluster may precede its first command.

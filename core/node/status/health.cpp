@@ -39,7 +39,8 @@ void Health::check(ControlPtr control) const {
   report("storage", ctx_.failed() ? ctx_.failure().message() : "");
   report("cluster", claim_.problem());
   report("bootstrap", "");
-  const bool member = ctx_.raft().configuration().find(ctx_.identity().id) != nullptr;
+  const bool member =
+      ctx_.is_host_only() || ctx_.raft().configuration().find(ctx_.identity().id) != nullptr;
   report("membership", member ? "" : "not a member of a cluster", "member");
   report("disk", slow_disk());
   report("replication", ctx_.raft().reverted()
@@ -56,8 +57,9 @@ void Health::check(ControlPtr control) const {
   }
   const bool has_leader = ctx_.raft().leader() && (!ctx_.leads() || ctx_.raft().leader_ready());
   const MemberInfo* leader = ctx_.membership().find(ctx_.raft().leader());
-  report("leader", has_leader ? "" : "no leader is known",
-         leader != nullptr ? leader->name : "known");
+  if (!ctx_.is_host_only())
+    report("leader", has_leader ? "" : "no leader is known",
+           leader != nullptr ? leader->name : "known");
   report("serving", ctx_.draining() ? "shutting down" : "");
 
   bool ok = true;
@@ -73,7 +75,7 @@ void Health::check(ControlPtr control) const {
   ordered_json out;
   out["status"] = !ok ? "unavailable" : degraded ? "degraded" : "ok";
   out["node_id"] = ctx_.identity().name;
-  out["role"] = role_name(ctx_.raft().role());
+  out["role"] = ctx_.is_host_only() ? "host" : role_name(ctx_.raft().role());
   out["checks"] = std::move(checks);
   control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
 }
@@ -94,7 +96,7 @@ Health::MissingLeader Health::missing_leader() const {
                         "directory and add it again",
                         ctx_.identity().name)};
   }
-  if (ctx_.raft().leader()) return {};
+  if (ctx_.raft().leader() || ctx_.is_host_only()) return {};
   MissingLeader missing = missing_members();
   if (missing.why.empty()) return {"leader", "no leader is known"};
   // A peer whose certificate this node refuses would otherwise appear only as unresponsive.

@@ -164,7 +164,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   ordered_json node;
   node["node_id"] = ctx_.identity().name;
   node["id"] = id_text(ctx_.identity().id);
-  node["role"] = role_name(ctx_.raft().role());
+  node["role"] = ctx_.is_host_only() ? "host" : role_name(ctx_.raft().role());
   node["address"] = ctx_.identity().raft_address;
   node["api_addresses"] = apis_json(ctx_.identity().api_addresses);
   add_admission_id(ctx_.membership().find(ctx_.identity().id), &node);
@@ -273,7 +273,7 @@ ordered_json StatusReport::members_json() const {
   ordered_json members = ordered_json::array();
   for (const MemberInfo& m : ctx_.membership().members()) {
     ordered_json entry{{"node_id", m.name}, {"id", id_text(m.id)}, {"address", address_of(m)}};
-    entry["role"] = ctx_.raft().configuration().is_voter(m.id) ? "voter" : "learner";
+    entry["role"] = role_of(m, ctx_.raft().configuration());
     entry["is_leader"] = m.id == ctx_.raft().leader();
     add_admission_id(&m, &entry);
     const raft::Member* role = ctx_.raft().configuration().find(m.id);
@@ -285,6 +285,7 @@ ordered_json StatusReport::members_json() const {
     }
     if (auto it = progress.find(m.id); it != progress.end()) entry.update(it->second);
     add_problem(&entry);
+    if (m.host_only && ctx_.leads()) entry["healthy"] = !entry.contains("problem");
     if (!entry.value("healthy", true)) explain_silence(m, &entry);
     members.push_back(std::move(entry));
   }

@@ -19,8 +19,10 @@ namespace {
 using Json = nlohmann::json;
 
 // The arguments that are copied.  All others are left out, so that a new secret stays out too.
-constexpr const char* kTextArguments[] = {"name",    "user", "role", "label", "state", "node_id",
-                                          "address", "from", "to",   "old",   "new"};
+constexpr const char* kTextArguments[] = {"name",  "user",    "role",   "label",
+                                          "state", "node_id", "address"};
+// Only for the verbs that move replicas.  In others, such a field could hold a password.
+constexpr const char* kNodeArguments[] = {"from", "to", "old", "new"};
 constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes"};
 constexpr const char* kNumberArguments[] = {"id",     "ttl_ms",    "revision", "keys_max",
                                             "force",  "bytes_max", "learner",  "existing",
@@ -192,9 +194,13 @@ void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
   const Json request = sdk::parse_json<Json>(json);
   if (!request.is_object()) return;
   std::string members;
-  for (const char* name : kTextArguments) {
+  const auto copy_text = [&](const char* name) {
     const Json& value = member(request, name);
     if (value.is_string()) add_text(name, text_of(value), &members);
+  };
+  for (const char* name : kTextArguments) copy_text(name);
+  if (verb == "keyspace.move" || verb == "cluster.replace") {
+    for (const char* name : kNodeArguments) copy_text(name);
   }
   for (const char* name : kNumberArguments) copy_number(request, name, &members);
   // For other verbs, a field `key` could be a service key.

@@ -165,6 +165,7 @@ void Gate::post(const std::function<void()>& work) {
 void Gate::barrier(uint64_t deadline_ms, std::function<void(Status)> done) {
   auto read = std::make_unique<Read>();
   read->deadline_ms = deadline_ms;
+  read->is_for_rules = true;
   read->done = Completion<ReadOutcome>([this, done = std::move(done)](ReadOutcome&& outcome) {
     if (outcome.code == Code::kOk) caught_up();
     post([done, status = Status(outcome.code, std::move(outcome.message))] { done(status); });

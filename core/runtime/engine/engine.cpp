@@ -73,6 +73,7 @@ Engine::Engine(const Parts& parts, const ServerOptions& options)
 void Engine::publish(std::shared_ptr<const NodeView> view) {
   std::lock_guard lock(view_mutex_);
   view_ = std::move(view);
+  is_host_only_.store(view_->membership.is_host_only(view_->id));
 }
 
 // Store the commit index first: a thread that sees the lease must also see the index to read at.

@@ -91,6 +91,7 @@ class Engine {
   // The newest view of the node, for leader names and addresses.
   void publish(std::shared_ptr<const NodeView> view);
   std::shared_ptr<const NodeView> view() const;
+  bool is_host_only() const { return is_host_only_.load(); }
 
   // [raft-thread]
   void publish(const LocalReads& reads);
@@ -147,6 +148,7 @@ class Engine {
                                   limits_.txn_ops_max,   limits_.readers_max};
   ViewHolders view_holders_;
   std::atomic<bool> blobs_stopped_{false};
+  std::atomic<bool> is_host_only_{false};
   std::atomic<bool> is_retired_{false};
   std::atomic<bool> disk_low_{false};
   std::atomic<uint64_t> puts_without_lease_{0};

@@ -9,12 +9,6 @@
 namespace kvstore::node::runtime {
 namespace {
 
-// The engine validates the call later.  An older plugin's is shorter.
-Bytes keyspace_of(const kvs_call* call) {
-  constexpr size_t kEnd = offsetof(kvs_call, keyspace) + sizeof(kvs_slice);
-  return call != nullptr && call->struct_size >= kEnd ? plugin::to_bytes(call->keyspace) : Bytes();
-}
-
 template <typename... Args>
 kvs_status refuse(const Status& why, Args... args) {
   return plugin::fill_error(std::get<kvs_error*>(std::tuple(args...)), why);
@@ -22,11 +16,17 @@ kvs_status refuse(const Status& why, Args... args) {
 
 }  // namespace
 
+// The engine validates the call later.  An older plugin's is shorter.
+Bytes EngineRouter::keyspace_of(const kvs_call* call) const {
+  constexpr size_t kEnd = offsetof(kvs_call, keyspace) + sizeof(kvs_slice);
+  const bool has_name = call != nullptr && call->struct_size >= kEnd && call->keyspace.len != 0;
+  return has_name ? plugin::to_bytes(call->keyspace) : Bytes(keyspace_);
+}
+
 template <auto kFunction, typename... Args>
 kvs_status EngineRouter::route(void* ctx, const kvs_call* call, Args... args) noexcept {
   EngineRouter& router = of(ctx);
-  Bytes name = keyspace_of(call);
-  if (name.empty()) name = router.keyspace_;
+  const Bytes name = router.keyspace_of(call);
   const auto call_in = [&](const kvs_engine* to) {
     return (to->*kFunction)(to->ctx, call, args...);
   };
@@ -38,6 +38,9 @@ kvs_status EngineRouter::route(void* ctx, const kvs_call* call, Args... args) no
 template <auto kFunction, typename... Args>
 kvs_status EngineRouter::guard(void* ctx, const kvs_call* call, Args... args) noexcept {
   if (of(ctx).removed_->load()) return refuse({Code::kClosed, kRemovedMessage}, args...);
+  const Engine& home = of(ctx).default_.engine();
+  if (home.is_host_only() && of(ctx).keyspace_of(call) == kDefaultKeyspace)
+    return refuse(default_not_hosted(home.view()->membership), args...);
   return route<kFunction>(ctx, call, args...);
 }
 
@@ -60,6 +63,9 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   table_.control = [](void* ctx, const kvs_call* call, const char* verb, auto... rest) noexcept {
     // These two tell the operator what happened.
     if (Bytes(verb) == "health" || Bytes(verb) == "cluster.status")
+      return route<&kvs_engine::control>(ctx, call, verb, rest...);
+    // They and the metrics may need a login, also on a host-only node.
+    if (Bytes(verb) == "auth.login" && !of(ctx).removed_->load())
       return route<&kvs_engine::control>(ctx, call, verb, rest...);
     return guard<&kvs_engine::control>(ctx, call, verb, rest...);
   };

@@ -32,10 +32,11 @@ class EngineRouter {
 
  private:
   static EngineRouter& of(void* ctx) { return *static_cast<EngineRouter*>(ctx); }
+  Bytes keyspace_of(const kvs_call* call) const;
   // Calls the function in the keyspace of the call.
   template <auto kFunction, typename... Args>
   static kvs_status route(void* ctx, const kvs_call* call, Args... args) noexcept;
-  // The same, unless the node was removed.
+  // The same, unless the node was removed, or lacks the keys of `default`.
   template <auto kFunction, typename... Args>
   static kvs_status guard(void* ctx, const kvs_call* call, Args... args) noexcept;
 

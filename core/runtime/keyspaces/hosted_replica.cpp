@@ -11,6 +11,14 @@ namespace {
 
 constexpr uint64_t kRetireWaitMs = 1'000;
 
+// A user of a keyspace sees only its series.  Those of the process need a user of `default`.
+ServerOptions with_own_metrics(ServerOptions options) {
+  options.metrics = nullptr;
+  options.metrics_text = [] { return std::string(); };
+  if (options.add_keyspace_metrics) options.add_keyspace_metrics(&options);
+  return options;
+}
+
 Status write_first_entry(const raft::Entry& entry, plugin::LogStore* log) {
   const kvs_entry stored = entry_to_abi(entry);
   const kvs_hard_state hard{stored.id.term, 0, stored.id.index};
@@ -28,9 +36,6 @@ ServerOptions replica_options(const ServerOptions& process, const Keyspace& keys
   options.auth.inherited_mode = keyspace.auth_mode;
   if (keyspace.auth_mode != kv::auth::Mode::kOff)
     options.auth.root_password_hash = keyspace.root_password_hash;
-  // Those of the process need a user of `default`.
-  options.metrics = nullptr;
-  options.metrics_text = [] { return std::string(); };
   return options;
 }
 
@@ -51,7 +56,7 @@ Status create_stores(const ServerOptions& options, const KeyringFile& keys,
 
 HostedReplica::HostedReplica(const Replica::Process& process, ServerOptions options,
                              raft::NodeId id, const TopologyPtr& topology, Report report)
-    : options_(std::move(options)),
+    : options_(with_own_metrics(std::move(options))),
       id_(id),
       report_(std::move(report)),
       replica_(adapt(process)),
@@ -101,10 +106,9 @@ void HostedReplica::on_topology(TopologyPtr topology) {
   replica_.raft_thread().post([this, next = std::move(topology)] { link_.on_topology(next); });
 }
 
-void HostedReplica::on_frames(
-    std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>> frames_by_node) {
-  replica_.raft_thread().post([this, frames = std::move(frames_by_node)] {
-    for (const auto& [node, frame] : frames) link_.on_frame(node, frame);
+void HostedReplica::on_frames(Frames frames) {
+  replica_.raft_thread().dispatch([this, batch = std::move(frames)] {
+    for (const auto& [node, frame] : batch) link_.on_frame(node, frame);
   });
 }
 

@@ -27,10 +27,11 @@ Status create_stores(const ServerOptions& options, const KeyringFile& keys,
 
 class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
  public:
+  using Frames = std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>;  // with their nodes
   using Report = std::function<void(const NodeView&)>;
 
-  // `process` is that of `default`.  The catalog of `topology` must list the replica.  `report`
-  // gets its views, on its raft thread.
+  // `process` is that of `default`, with the shared loop and sender.  The catalog of `topology`
+  // must list the replica.  `report` gets its views, on its raft thread.
   HostedReplica(const Replica::Process& process, ServerOptions options, raft::NodeId id,
                 const TopologyPtr& topology, Report report);
   ~HostedReplica();
@@ -50,7 +51,8 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   const kvs_engine* table(size_t api) const { return frontends_[api]->table(); }
 
   void on_topology(TopologyPtr topology);
-  void on_frames(std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>> frames_by_node);
+  // Runs a round on the calling thread if it can, see RaftThread::dispatch().
+  void on_frames(Frames frames);
   // [disk-thread]
   void on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool is_low);
 

@@ -1,6 +1,8 @@
 #include "runtime/keyspaces/replica_set.hpp"
 
+#include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <utility>
 
 #include <fmt/format.h>
@@ -51,6 +53,12 @@ Status in_keyspace(const Keyspace& keyspace, const Status& status) {
 
 // ---- Starting and stopping
 
+ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys)
+    : home_(home),
+      keys_(keys),
+      loop_("kvs-replicas", home->process().options->tick_ms),
+      sender_(&loop_, home->process().peers) {}
+
 Status ReplicaSet::claim(raft::NodeId node) {
   options_ = *home_->process().options;
   options_.master_keys = {};
@@ -100,10 +108,12 @@ void ReplicaSet::stop_hosting() {
 }
 
 void ReplicaSet::close() {
+  loop_.stop();
   std::map<raft::NodeId, ReplicaPtr> stopped;
   {
     std::lock_guard lock(mutex_);
     stopped.swap(running_);
+    received_.clear();
   }
   stopped.clear();
   close_unused(/*waits=*/true);
@@ -159,17 +169,33 @@ void ReplicaSet::set_history(const HistoryLimits& history) {
     replica->replica().post([history](Node& node) { node.set_policies(history, {}); });
 }
 
-// A message for a replica that does not run here yet, or any more, is lost like any other.
+// Wakes the loop once for all of them, so that their responses leave together too.
 void ReplicaSet::on_frames(std::span<const IncomingMessage> messages) {
-  std::map<raft::NodeId, std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>> batches;
+  if (!has_replicas_.load()) return;
+  std::map<raft::NodeId, HostedReplica::Frames> batches;
   for (const IncomingMessage& message : messages) {
     Result<wire::ReplicaFrame> frame = wire::decode_replica_frame(message.payload);
     if (frame) batches[frame->to].emplace_back(message.from, std::move(*frame));
   }
   std::lock_guard lock(mutex_);
+  const bool is_posted = !received_.empty();
   for (auto& [id, batch] : batches) {
-    if (const ReplicaPtr replica = find(id)) replica->on_frames(std::move(batch));
+    // A message for a replica that does not run here yet, or any more, is lost like any other.
+    if (running_.contains(id)) std::ranges::move(batch, std::back_inserter(received_[id]));
   }
+  if (!is_posted && !received_.empty()) loop_.post([this] { deliver(); });
+}
+
+void ReplicaSet::deliver() {
+  std::vector<std::pair<ReplicaPtr, HostedReplica::Frames>> batches;
+  {
+    std::lock_guard lock(mutex_);
+    for (auto& [id, frames] : std::exchange(received_, {})) {
+      if (ReplicaPtr replica = find(id))
+        batches.emplace_back(std::move(replica), std::move(frames));
+    }
+  }
+  for (auto& [replica, frames] : batches) replica->on_frames(std::move(frames));
 }
 
 Result<std::unique_ptr<plugin::RxStream>> ReplicaSet::on_stream(const kvs_stream_info& info) {
@@ -271,6 +297,9 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   auto first = std::make_shared<Topology>(*topology_);
   lock.unlock();
   first->catalog = catalog;
+  Replica::Process process = home_->process();
+  process.loop = &loop_;
+  process.peers = &sender_;
   const auto report = [this](const NodeView& view) {
     home_->post([view](Node& node) { node.on_replica(view.id, view); });
   };
@@ -281,8 +310,8 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
     has_work_ = true;
     wake_.notify_one();
   };
-  ReplicaPtr replica(
-      new HostedReplica(home_->process(), options_for(keyspace, id), id, first, report), hand_back);
+  ReplicaPtr replica(new HostedReplica(process, options_for(keyspace, id), id, first, report),
+                     hand_back);
   if (Status s = replica->start(*keys_); !s.ok()) {
     replica.reset();
     close_unused(/*waits=*/false);

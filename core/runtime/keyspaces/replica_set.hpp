@@ -1,7 +1,8 @@
 // The replicas that this process hosts besides that of `default`.
 //
 // The thread `kvs-keyspaces` runs node::Hosting, which creates, starts and deletes them.  Other
-// threads look them up for calls, messages and snapshots.
+// threads look them up for calls, messages and snapshots.  Their rounds share the thread
+// `kvs-replicas`.
 //
 // Lifecycle, on the server's thread: claim(), start().  To stop, even after a failure:
 // stop_hosting(), the steps of Replica for each of running(), close().
@@ -22,6 +23,7 @@
 #include "node/keyspaces/hosting.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/keyspaces/shared_sender.hpp"
 #include "runtime/peers/transport_host.hpp"
 
 namespace kvstore::node::runtime {
@@ -31,7 +33,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   using ReplicaPtr = std::shared_ptr<HostedReplica>;
 
   // `home` is the replica of `default`.  It and `keys` must outlive this object.
-  ReplicaSet(Replica* home, const KeyringFile* keys) : home_(home), keys_(keys) {}
+  ReplicaSet(Replica* home, const KeyringFile* keys);
 
   // Makes the checks that can refuse the start, and changes no file.
   Status claim(raft::NodeId node);
@@ -61,6 +63,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status destroy(raft::NodeId replica) override;
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
 
+  void deliver();
   void run();
   // Returns an error only if the node must stop.
   Status follow_catalog();
@@ -70,6 +73,8 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
 
   Replica* const home_;
   const KeyringFile* const keys_;
+  RaftLoop loop_;
+  SharedSender sender_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
 
   // The server's thread until start() returns, then `kvs-keyspaces`.
@@ -86,6 +91,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::condition_variable wake_;
   std::vector<std::unique_ptr<HostedReplica>> unused_;  // without references
   std::map<raft::NodeId, ReplicaPtr> running_;
+  std::map<raft::NodeId, HostedReplica::Frames> received_;  // for deliver()
   CatalogPtr catalog_ = std::make_shared<const Catalog>();  // the newest
   TopologyPtr topology_;
   HistoryLimits history_;

@@ -1,20 +1,13 @@
 #include "runtime/replica/raft_thread.hpp"
 
-#include <chrono>
 #include <iterator>
 #include <mutex>
-#include <thread>
 #include <utility>
-
-#include <boost/asio/executor_work_guard.hpp>
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
-#include <pthread.h>
 
 namespace kvstore::node::runtime {
 
-struct RaftThread::Impl {
-  explicit Impl(uint64_t tick) : tick_ms(tick), loop(1) {}
+struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<Impl> {
+  explicit Impl(RaftLoop* on) : loop(on) {}
 
   struct Inbox {
     std::vector<std::function<void()>> work;
@@ -48,18 +41,19 @@ struct RaftThread::Impl {
   }
 
   void wake_loop() {
-    boost::asio::post(loop, [this] {
-      std::lock_guard lock(node_mutex);
-      run_inbox();
+    loop->post([self = shared_from_this()] {
+      std::lock_guard lock(self->node_mutex);
+      self->run_inbox();
     });
   }
 
-  // The caller holds node_mutex.
-  void run_inbox() {
+  // The caller holds node_mutex.  Returns false before start() and after stop().
+  bool run_inbox() {
     Inbox taken;
     {
       std::lock_guard lock(mutex);
-      if (stopped) return;
+      woke_early = node == nullptr;
+      if (stopped || woke_early) return false;
       std::swap(taken, inbox);
       armed = held = false;
     }
@@ -69,6 +63,7 @@ struct RaftThread::Impl {
     if (!taken.reads.empty()) node->read(std::move(taken.reads));
     for (ControlPtr& c : taken.controls) node->control(std::move(c));
     finish_round();
+    return true;
   }
 
   void finish_round() {
@@ -76,29 +71,19 @@ struct RaftThread::Impl {
     if (after_flush) after_flush();
   }
 
-  // A steady_timer would make Asio wait in epoll, which takes more system calls per wake-up.
-  void run() {
-    pthread_setname_np(pthread_self(), "kvs-raft");
-    const auto guard = boost::asio::make_work_guard(loop);
-    const std::chrono::milliseconds tick(tick_ms);
-    for (auto next = std::chrono::steady_clock::now() + tick;; next += tick) {
-      loop.run_until(next);
-      if (loop.stopped()) return;
-      std::lock_guard lock(node_mutex);
-      run_inbox();  // the loop runs nothing if the tick was already due
-      node->tick();
-      finish_round();
-      // Ticks missed during a stall or pause are skipped rather than run in a burst.
-      if (const auto now = std::chrono::steady_clock::now(); next + tick < now) next = now;
-    }
+  void tick() override {
+    std::lock_guard lock(node_mutex);
+    // The loop runs nothing if the tick was already due.
+    if (!run_inbox()) return;
+    node->tick();
+    finish_round();
   }
 
-  const uint64_t tick_ms;
-  boost::asio::io_context loop;
-  std::thread thread;
+  RaftLoop* const loop;
   std::mutex node_mutex;  // held during each round; precedes `mutex`
   Node* node = nullptr;
   std::function<void()> after_flush;
+  bool woke_early = false;  // a shared loop already runs before start()
   std::mutex mutex;
   Inbox inbox;
   bool armed = false;  // the loop is scheduled to run the inbox
@@ -106,7 +91,9 @@ struct RaftThread::Impl {
   bool stopped = false;
 };
 
-RaftThread::RaftThread(uint64_t tick_ms) : impl_(std::make_unique<Impl>(tick_ms)) {}
+RaftThread::RaftThread(uint64_t tick_ms, RaftLoop* shared)
+    : own_loop_(shared == nullptr ? std::make_unique<RaftLoop>("kvs-raft", tick_ms) : nullptr),
+      impl_(std::make_shared<Impl>(shared != nullptr ? shared : own_loop_.get())) {}
 
 RaftThread::~RaftThread() {
   stop();
@@ -116,7 +103,8 @@ void RaftThread::start(Node* node, std::function<void()> after_flush) {
   std::lock_guard lock(impl_->node_mutex);
   impl_->node = node;
   impl_->after_flush = std::move(after_flush);
-  impl_->thread = std::thread([impl = impl_.get()] { impl->run(); });
+  impl_->loop->add(impl_);
+  if (impl_->woke_early) impl_->wake_loop();
 }
 
 void RaftThread::stop() {
@@ -126,8 +114,8 @@ void RaftThread::stop() {
     if (std::exchange(impl_->stopped, true)) return;
     std::swap(rest, impl_->inbox);
   }
-  impl_->loop.stop();
-  if (impl_->thread.joinable()) impl_->thread.join();
+  impl_->loop->remove(impl_.get());
+  if (own_loop_) own_loop_->stop();
   std::lock_guard last_round(impl_->node_mutex);  // it may run on another thread
   for (ProposalPtr& p : rest.proposals) p->fail(Code::kClosed, "the node stopped", Committed::kNo);
   for (ReadPtr& r : rest.reads) r->fail(Code::kClosed, "the node stopped");
@@ -138,10 +126,14 @@ void RaftThread::post(std::function<void()> work) {
   impl_->put([&](Impl::Inbox* inbox) { inbox->work.push_back(std::move(work)); });
 }
 
+void RaftThread::post_lazily(std::function<void()> work) {
+  impl_->put([&](Impl::Inbox* inbox) { inbox->work.push_back(std::move(work)); }, /*more=*/true);
+}
+
 void RaftThread::dispatch(std::function<void()> work) {
   std::unique_lock lock(impl_->node_mutex, std::try_to_lock);
   if (!lock || impl_->node == nullptr) return post(std::move(work));
-  impl_->put([&](Impl::Inbox* inbox) { inbox->work.push_back(std::move(work)); }, /*more=*/true);
+  post_lazily(std::move(work));
   impl_->run_inbox();
 }
 

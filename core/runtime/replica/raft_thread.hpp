@@ -1,10 +1,10 @@
-// The thread that owns the Node: an Asio loop with periodic ticks and an inbox.
+// The thread that owns the Node: an inbox, and a RaftLoop, which other replicas may share.
 //
-// Lifecycle: start() attaches the Node; stop() joins the thread. Work posted before start() waits.
-// Work posted after stop() is dropped, and requests fail with CLOSED.
-// Concurrency: any thread may post. A post wakes the loop only if the inbox was empty. The loop
-// runs the whole inbox and then flushes the Node once; this is a round. Rounds never overlap.
-// The label [raft-thread] means "inside a round", on whichever thread runs it.
+// Lifecycle: start() attaches the Node; stop() waits for its last round. Work posted before start()
+// waits. Work posted after stop() is dropped, and requests fail with CLOSED. Concurrency: any
+// thread may post. A post wakes the loop only if the inbox was empty. The loop runs the whole inbox
+// and then flushes the Node once; this is a round. Rounds never overlap. The label [raft-thread]
+// means "inside a round", on whichever thread runs it.
 #pragma once
 
 #include <cstdint>
@@ -14,6 +14,7 @@
 
 #include "node/node.hpp"
 #include "node/ports.hpp"
+#include "runtime/replica/raft_loop.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -24,7 +25,8 @@ struct IncomingMessage {
 
 class RaftThread : public Executor {
  public:
-  explicit RaftThread(uint64_t tick_ms);
+  // Without `shared`, it has a loop of its own.  `shared` must outlive this object.
+  explicit RaftThread(uint64_t tick_ms, RaftLoop* shared = nullptr);
   ~RaftThread() override;
 
   // `after_flush` runs on the thread after each round, e.g. to publish metrics.
@@ -35,6 +37,8 @@ class RaftThread : public Executor {
   // Like post(), but if no round is running, runs one on the calling thread. This saves a wake-up.
   // Only the host's own threads may call it, holding no lock, and never from inside a round.
   void dispatch(std::function<void()> work);
+  // Like post(), but the work waits for a round that has another reason, such as the next tick.
+  void post_lazily(std::function<void()> work);
   void post_messages(std::vector<IncomingMessage> messages);
   // If `more` is set, waking the thread is deferred to end_calls(). Other events may wake it
   // earlier.
@@ -45,7 +49,8 @@ class RaftThread : public Executor {
 
  private:
   struct Impl;
-  std::unique_ptr<Impl> impl_;
+  const std::unique_ptr<RaftLoop> own_loop_;
+  const std::shared_ptr<Impl> impl_;  // the loop may hold it a little longer
 };
 
 }  // namespace kvstore::node::runtime

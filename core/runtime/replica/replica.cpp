@@ -12,7 +12,9 @@
 namespace kvstore::node::runtime {
 
 Replica::Replica(Process process)
-    : process_(std::move(process)), options_(*process_.options), raft_thread_(options_.tick_ms) {}
+    : process_(std::move(process)),
+      options_(*process_.options),
+      raft_thread_(options_.tick_ms, process_.loop) {}
 
 // ---- Starting
 
@@ -141,6 +143,7 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
     auto view = engine_->view();
     return view ? view->cluster : wire::ClusterId{};
   };
+  parts.is_host_only = [this] { return engine_->is_host_only(); };
   parts.on_feature_level = [this](uint32_t level) { stores_.upgrade_state(level, &state_store_); };
   parts.fatal = fatal;
   snapshots_ = std::make_unique<SnapshotStreams>(std::move(parts));
@@ -186,10 +189,10 @@ uint64_t Replica::disk_bytes_needed() const {
 void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
   engine_->set_disk_low(is_low);
   if (is_low) release_idle_views(&engine_->view_holders());
-  post([this, use, needed_bytes](Node& node) {
+  raft_thread_.post_lazily([this, use, needed_bytes] {
     metrics_->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
-    node.on_disk_space(use.free_bytes, needed_bytes);
-    node.on_state_bytes(use.used_bytes[1]);
+    node_->on_disk_space(use.free_bytes, needed_bytes);
+    node_->on_state_bytes(use.used_bytes[1]);
   });
 }
 

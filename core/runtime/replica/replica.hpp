@@ -46,6 +46,7 @@ class Replica final : private ObserverPort {
     // Gets the Node before its first round.
     std::function<void(Node*)> on_node;
     std::function<void()> after_round = [] {};
+    RaftLoop* loop = nullptr;  // null: it has its own
   };
 
   explicit Replica(Process process);

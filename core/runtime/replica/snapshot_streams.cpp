@@ -102,7 +102,8 @@ void SnapshotStreams::stop() {
 
 void SnapshotStreams::send(raft::NodeId peer, raft::Term term) {
   ++sends_;
-  sender_.push({peer, term, parts_.link != nullptr ? parts_.link->keyspace().node_of(peer) : peer});
+  sender_.push({peer, term, parts_.link != nullptr ? parts_.link->keyspace().node_of(peer) : peer,
+                node_->membership().is_host_only(peer)});
 }
 
 Status SnapshotStreams::handle_read_error(const Status& why) {
@@ -111,6 +112,7 @@ Status SnapshotStreams::handle_read_error(const Status& why) {
 }
 
 Status SnapshotStreams::stream_in_turn(const Outgoing& task, raft::LogId* last) {
+  if (task.is_small) return stream_to(task, last);
   bool has_slot = false;
   wait_until(UINT32_MAX, [&] {
     has_slot = has_slot || !parts_.slots->sending.exchange(true);
@@ -133,6 +135,8 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
       outgoing_header(*mark, *level, task.term, parts_.self, parts_.cluster());
   if (!header) return handle_read_error(header.status());
   *last = header->meta.last;
+  Result<std::vector<kv::ScanOptions>> ranges = snapshot_ranges(*header, task.peer);
+  if (!ranges) return ranges.status();
   Result<std::string> encoded = wire::encode_snapshot_header(*header);
   if (!encoded) return encoded.status();
   if (parts_.link != nullptr) encoded->insert(0, wire::replica_frame_head(parts_.self, task.peer));
@@ -145,7 +149,8 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
                      : stream->write(chunk, parts_.chunk_timeout_ms);
     return sent;
   };
-  Status written = wire::write_snapshot(**view, write, header->stream_configuration());
+  Status written =
+      wire::write_snapshot(**view, write, header->stream_configuration(), std::move(*ranges));
   // Dropping the stream aborts it: the receiver keeps nothing of a state that cannot be read.
   if (!written.ok()) {
     return sent.ok() ? handle_read_error(written) : written;
@@ -163,19 +168,20 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(raft::NodeId f
   if (cluster != wire::ClusterId{} && cluster != header->cluster) {
     return Status(Code::kIncompatible, "the snapshot belongs to another cluster");
   }
-  if (stopping_ || parts_.slots->receiving.exchange(true)) {
+  const std::shared_ptr<SnapshotSlots> slots = parts_.is_host_only() ? own_slots_ : parts_.slots;
+  if (stopping_ || slots->receiving.exchange(true)) {
     return Status(Code::kBusy, "another snapshot is being received");
   }
   parts_.on_feature_level(header->feature_level);
   Result<plugin::Restore> opened = parts_.state->restore();
   if (!opened) {
-    parts_.slots->receiving = false;
+    slots->receiving = false;
     return opened.status();
   }
   // Accept the next snapshot only after this restore is destroyed, wherever it is queued until
   // then.
   std::shared_ptr<plugin::Restore> restore(new plugin::Restore(std::move(*opened)),
-                                           [slots = parts_.slots](plugin::Restore* done) {
+                                           [slots](plugin::Restore* done) {
                                              delete done;
                                              slots->receiving = false;
                                            });

@@ -33,6 +33,7 @@ class SnapshotStreams : public SnapshotPort {
     ApplyThread* apply = nullptr;
     LogThread* log = nullptr;
     std::function<wire::ClusterId()> cluster;
+    std::function<bool()> is_host_only;
     // Gets the feature level of an incoming snapshot, or 0, before it is staged.
     std::function<void(uint32_t)> on_feature_level;
     FatalFn fatal;  // called if the local state cannot be read
@@ -68,6 +69,7 @@ class SnapshotStreams : public SnapshotPort {
     raft::NodeId peer;
     raft::Term term;
     raft::NodeId node;  // that hosts the peer
+    bool is_small;      // the copy for a host-only node, which does not wait for other keyspaces
   };
   class Incoming;
   Status handle_read_error(const Status& why);
@@ -77,7 +79,9 @@ class SnapshotStreams : public SnapshotPort {
   Parts parts_;
   Node* node_ = nullptr;
   Worker<Outgoing> sender_;
-  std::atomic<size_t> sends_{0};  // queued or running
+  const std::shared_ptr<SnapshotSlots> own_slots_ =
+      std::make_shared<SnapshotSlots>();  // for copies
+  std::atomic<size_t> sends_{0};          // queued or running
   std::atomic<bool> stopping_{false};
 };
 

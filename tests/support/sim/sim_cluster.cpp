@@ -19,7 +19,7 @@ size_t SimCluster::add_node() {
 }
 
 SimNode& SimCluster::add_node(SimConfig config) {
-  return *nodes_.emplace_back(std::make_unique<SimNode>(&world, &network, std::move(config)));
+  return *nodes_.emplace_back(std::make_shared<SimNode>(&world, &network, std::move(config)));
 }
 
 bool SimCluster::form(size_t count) {
@@ -43,6 +43,16 @@ ControlCallPtr SimCluster::add_member(size_t via, size_t joiner, bool learner) {
                  R"({"node_id":")" + joining.name + R"(","address":")" + joining.address +
                      R"(","learner":)" + (learner ? "true" : "false") + "}",
                  20'000);
+}
+
+bool SimCluster::add_host(size_t via, size_t joiner) {
+  const SimConfig& joining = nodes_[joiner]->config;
+  nodes_[joiner]->start();
+  run_until([&] { return nodes_[via]->node().applied().feature_level >= kv::kKeyspacesLevel; });
+  return wait(control(via, "cluster.add",
+                      R"({"node_id":")" + joining.name + R"(","address":")" + joining.address +
+                          R"(","host_only":true})",
+                      20'000)) == Code::kOk;
 }
 
 ControlCallPtr SimCluster::remove_member(size_t via, const std::string& name, bool force) {

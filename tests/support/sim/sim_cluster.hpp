@@ -58,6 +58,8 @@ class SimCluster {
   // Adds a stopped node with an empty disk.
   size_t add_node();
   SimNode& add_node(SimConfig config);
+  // Adds a node that another cluster object owns.
+  void borrow_node(SimNode* node) { nodes_.emplace_back(std::shared_ptr<void>(), node); }
   SimNode& operator[](size_t i) { return *nodes_[i]; }
   size_t size() const { return nodes_.size(); }
 
@@ -65,6 +67,8 @@ class SimCluster {
   bool form(size_t count);
   // cluster.add of node `joiner` through node `via`.
   ControlCallPtr add_member(size_t via, size_t joiner, bool learner = false);
+  // Starts a node and adds it as a host-only one.  Returns false unless that succeeds.
+  bool add_host(size_t via, size_t joiner);
   ControlCallPtr remove_member(size_t via, const std::string& name, bool force = false);
 
   // Returns the running leader with the highest term that has committed in that term, if any.
@@ -103,7 +107,7 @@ class SimCluster {
   bool states_agree();
 
  private:
-  std::vector<std::unique_ptr<SimNode>> nodes_;
+  std::vector<std::shared_ptr<SimNode>> nodes_;
 };
 
 }  // namespace kvstore::sim

@@ -98,24 +98,6 @@ void SimNode::bootstrap(const wire::ClusterId& cluster, const raft::Configuratio
   log_.persist();
 }
 
-void SimNode::become_replica(SimNode* host, const node::Keyspace& keyspace, raft::NodeId id) {
-  host_ = host;
-  id_ = id;
-  cluster_ = keyspace.cluster;
-  std::optional<raft::Entry> entry = node::first_entry(keyspace, id);
-  if (!entry) return;
-  raft::LogWrite first;
-  first.sequence = 1;
-  first.hard_state = raft::HardState{entry->id.term, raft::kNoNode, entry->id.index};
-  first.entries.push_back(std::move(*entry));
-  log_.write(std::move(first));
-  log_.persist();
-}
-
-void SimNode::follow(const node::TopologyPtr& topology) {
-  enter_later(0, [this, topology](node::Node&) { link_->on_topology(topology); });
-}
-
 node::AppliedReport SimNode::report() const {
   return node::AppliedReport::of(machine_.get());
 }

@@ -87,8 +87,10 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
     Result<uint32_t> level = kv::read_feature_level(**view);
     KVS_ASSERT(mark.ok() && level.ok());
     Result<wire::SnapshotHeader> header = node::outgoing_header(*mark, *level, term, id_, cluster_);
-    if (!header) {
-      KVS_ASSERT(header.status().code() == Code::kNotLeader);
+    Result<std::vector<kv::ScanOptions>> ranges =
+        header.status().ok() ? node::snapshot_ranges(*header, peer) : header.status();
+    if (!ranges) {
+      KVS_ASSERT(ranges.status().code() == (header ? Code::kClosed : Code::kNotLeader));
       return enter_later(0,
                          [peer](node::Node& n) { n.on_snapshot_sent(peer, Code::kNotLeader, {}); });
     }
@@ -97,7 +99,8 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
       bytes += chunk;
       return Status();
     };
-    Status written = wire::write_snapshot(**view, write, header->stream_configuration());
+    Status written =
+        wire::write_snapshot(**view, write, header->stream_configuration(), std::move(*ranges));
     KVS_ASSERT(written.ok());
     Result<std::string> encoded = wire::encode_snapshot_header(*header);
     if (!encoded) {

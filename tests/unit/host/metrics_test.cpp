@@ -36,6 +36,18 @@ struct Fixture {
 
 }  // namespace
 
+TEST_CASE_FIXTURE(Fixture, "the series of a keyspace have its label, and end with it") {
+  t->add(t->ctx, series(KVS_METRIC_COUNTER, "kvstore_x_total", ""), 1);
+  std::shared_ptr<const host::Metrics> events = metrics.add_keyspace("events");
+  t = events->table();
+  t->add(t->ctx, series(KVS_METRIC_COUNTER, "kvstore_x_total", ""), 2);
+  const std::string own = "kvstore_x_total{keyspace=\"events\"} 2\n";
+  CHECK(events->expose() == "# HELP kvstore_x_total Help.\n# TYPE kvstore_x_total counter\n" + own);
+  CHECK(metrics.expose().find("kvstore_x_total 1\n" + own) != std::string::npos);
+  events.reset();
+  CHECK(metrics.expose().find("keyspace") == std::string::npos);
+}
+
 TEST_CASE_FIXTURE(Fixture, "counters, gauges and histograms are exposed") {
   uint64_t counter = series(KVS_METRIC_COUNTER, "kvstore_things_total", R"(a="1",b="x\"y")");
   t->add(t->ctx, counter, 2);

@@ -189,6 +189,51 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a drained node hands its replicas over and c
   verb("cluster.remove", {{"node_id", "b"}});
 }
 
+TEST_CASE_FIXTURE(KeyspaceCluster, "a host-only node serves its keyspaces, but never default") {
+  grow_to(1);
+  start(add_stopped(), {{"host_only", true}});
+  CHECK(verb("cluster.status")["members"][1]["role"] == "host");
+  CHECK(verb("admin.hash")["members"].size() == 1);
+  CHECK(attempt("cluster.add", {{"node_id", "b"}, {"address", at(1).options.bind_address}})
+            .message.starts_with("'b' is a host-only node"));
+  verb("keyspace.create", {{"name", "events"}, {"nodes", {"a"}}});
+  put("events", 0, "k", "v");
+  verb("keyspace.move", {{"name", "events"}, {"from", "a"}});
+  REQUIRE(reaches("events", "ok"));
+  // It needs no member to start.
+  for (size_t i = 0; i < 2; ++i) at(i).stop();
+  REQUIRE(at(1).start().ok());
+  CHECK(in("events", 1).get("k") == "v");
+  CHECK(in("", 1).control("health", "{}").wait().status == KVS_OK);
+  kvs_read_options stale = linearizable();
+  stale.consistency = KVS_READ_STALE;
+  for (const Answer& refused : {at(1).open(stale).wait(), at(1).put("k", "v").wait(),
+                                at(1).control("auth.user.list", "{}").wait()})
+    CHECK(refused.message == "this node does not host the keyspace 'default': use a");
+  CHECK(at(1).snapshot().status == KVS_E_UNREACHABLE);
+
+  // The rules of default protect its status.
+  REQUIRE(at(0).start().ok());
+  REQUIRE(eventually([&] { return verb("cluster.status")["members"][1]["healthy"] == true; }));
+  verb("auth.role.put", {{"name", "root"}});
+  at(0).credential = "Bearer none";  // for KVS_CALL_SECURE
+  verb("auth.user.put", {{"name", "root"}, {"password", "secret"}, {"roles", {"root"}}});
+  at(0).credential = basic_credential("root", "secret");
+  verb("auth.set", {{"state", "on"}, {"force", true}});
+  const auto status = [&] {
+    return at(1).control("cluster.status", "{}", kPatientMs).wait().status;
+  };
+  CHECK(eventually([&] { return status() == KVS_E_UNAUTHENTICATED; }));
+  at(1).credential = at(0).credential;
+  CHECK(status() == KVS_OK);
+
+  verb("cluster.drain", {{"node_id", "b"}});
+  REQUIRE(reaches("events", "ok"));
+  CHECK(eventually([&] { return folders_of(1).empty(); }));
+  verb("cluster.remove", {{"node_id", "b"}});
+  CHECK(eventually([&] { return in("events", 1).put("k", "w").wait().status == KVS_E_CLOSED; }));
+}
+
 TEST_CASE_FIXTURE(KeyspaceCluster, "a lost replica returns only under a new id") {
   grow_to(3);
   verb("keyspace.create", {{"name", "events"}, {"nodes", {"a", "b", "c"}}});

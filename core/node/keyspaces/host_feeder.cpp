@@ -1,0 +1,86 @@
+#include "node/keyspaces/host_feeder.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <kvstore/sdk/text/json.hpp>
+
+#include <nlohmann/json.hpp>
+
+#include "node/keyspaces/local_replicas.hpp"
+
+namespace kvstore::node {
+
+void HostFeeder::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) {
+  if (!ctx_.has_catalog() || !ctx_.raft().leader_ready()) return;
+  std::erase_if(hosts_, [this](const auto& host) {
+    return !host.second.is_sending && ctx_.membership().find(host.first) == nullptr;
+  });
+  // A copy without the node's own entry would look like the state of a member.
+  if (ctx_.raft().configuration_change_pending()) return;
+  const std::vector<MemberInfo>& members = ctx_.membership().members();
+  if (std::ranges::none_of(members, &MemberInfo::host_only)) return;
+  observe_changes();
+  for (const MemberInfo& member : members) {
+    if (!member.host_only) continue;
+    Host& host = hosts_[member.id];
+    if (now_ms >= host.next_poll_ms) poll(member.id, now_ms);
+    if (!host.applied || *host.applied >= changed_) continue;
+    if (host.is_sending || now_ms < host.next_send_ms) continue;
+    host.is_sending = true;
+    ctx_.ports().snapshot->send(member.id, ctx_.raft().term());
+  }
+  if (!removed_replicas_.empty())
+    submit(removal_report(std::exchange(removed_replicas_, {}), now_ms));
+}
+
+void HostFeeder::observe_changes() {
+  const AppliedReport& applied = ctx_.applied();
+  const uint64_t rules = applied.rules != nullptr ? applied.rules->revision() : 0;
+  const auto now =
+      std::tie(ctx_.catalog()->version, rules, applied.feature_level, ctx_.raft().configuration());
+  if (seen_ == now) return;
+  seen_ = now;
+  changed_ = applied.index;
+}
+
+void HostFeeder::poll(raft::NodeId node, uint64_t now_ms) {
+  hosts_[node].next_poll_ms = now_ms + kPollMs;
+  auto ask = std::make_unique<Control>();
+  ask->verb = kLocalReplicasVerb;
+  ask->may_forward = false;
+  ask->deadline_ms = now_ms + kPollMs;
+  ask->done = Completion<ControlOutcome>([this, node](ControlOutcome&& outcome) {
+    const auto host = hosts_.find(node);
+    if (host == hosts_.end()) return;
+    auto json = sdk::parse_json<nlohmann::json>(outcome.json);
+    // A node that does not respond gets no snapshot, which could occupy the sender for long.
+    host->second.applied.reset();
+    if (!json.is_object() || !json["applied_index"].is_number_unsigned()) return;
+    host->second.applied = raft::Index{json["applied_index"].get<uint64_t>()};
+    for (const nlohmann::json& id : json["removed"]) {
+      if (id.is_number_unsigned()) removed_replicas_.push_back(id);
+    }
+  });
+  forwarder_.ask_member(node, std::move(ask));
+}
+
+bool HostFeeder::on_sent(raft::NodeId peer, Code code, raft::LogId last) {
+  const auto found = hosts_.find(peer);
+  if (found == hosts_.end()) return false;
+  Host& host = found->second;
+  host.is_sending = false;
+  if (code == Code::kOk) {
+    host.applied = last.index;
+  } else {
+    host.next_send_ms = ctx_.now_ms() + kPollMs;
+  }
+  return true;
+}
+
+bool HostFeeder::has_copy(raft::NodeId node) const {
+  const auto found = hosts_.find(node);
+  return found != hosts_.end() && found->second.applied > raft::Index{0};
+}
+
+}  // namespace kvstore::node
