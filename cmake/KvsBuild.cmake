@@ -147,17 +147,17 @@ function(kvs_scale_timeout variable)
   endif()
 endfunction()
 
-# kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] PROPERTIES ...): one CTest entry
-# AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
+# kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] [ALONE case...] PROPERTIES ...): one
+# CTest entry AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
 function(kvs_discover_tests area)
-  cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;PROPERTIES" ${ARGN})
+  cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;ALONE;PROPERTIES" ${ARGN})
   list(APPEND ARG_ENV TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(ARG_PROPERTIES)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "
     include([=[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/KvsDiscoverTests.cmake]=])
     kvs_add_cases(${area} [=[$<TARGET_FILE:${ARG_PROGRAM}>;${ARG_ARGS}]=]
-      [=[${ARG_ENV}]=] [=[${ARG_PROPERTIES}]=])\n")
+      [=[${ARG_ENV}]=] [=[${ARG_PROPERTIES}]=] [=[${ARG_ALONE}]=])\n")
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})
 endfunction()
 

@@ -4,8 +4,9 @@
 # that pass without running anything, and it cannot set more than one environment variable.
 
 # Adds the entry AREA.CASE for each case that `command` lists.  CASE is the name of the case with
-# hyphens for spaces and punctuation, so that `ctest -R` takes it without quoting.
-function(kvs_add_cases area command environment properties)
+# hyphens for spaces and punctuation, so that `ctest -R` takes it without quoting.  No other
+# test runs beside the cases in `alone`.
+function(kvs_add_cases area command environment properties alone)
   execute_process(COMMAND ${command} --list-test-cases OUTPUT_VARIABLE text RESULT_VARIABLE status)
   string(REGEX REPLACE "(\\[doctest\\] [^\n]*|=====+)\n" "" text "${text}")
   if(NOT status EQUAL 0 OR text STREQUAL "")
@@ -25,5 +26,9 @@ function(kvs_add_cases area command environment properties)
     # doctest reports success when a filter selects nothing.
     set_tests_properties(${area}.${case} PROPERTIES ${properties} ENVIRONMENT "${environment}"
       FAIL_REGULAR_EXPRESSION "test cases: +0 ")
+    list(FIND alone ${case} position)
+    if(position GREATER -1)
+      set_tests_properties(${area}.${case} PROPERTIES RUN_SERIAL TRUE)
+    endif()
   endforeach()
 endfunction()

@@ -49,7 +49,7 @@ target_compile_definitions(cluster_test PRIVATE
 # Clusters run one at a time: two cores are too few for several elections at once.  COST starts them
 # first, so that the other tests run beside them.
 set(properties LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster COST 100 SKIP_RETURN_CODE 77)
-kvs_discover_tests(cluster PROGRAM cluster_test PROPERTIES ${properties})
+kvs_discover_tests(cluster PROGRAM cluster_test ALONE cost-per-request PROPERTIES ${properties})
 
 add_test(NAME cluster.through-nginx COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs nginx
   ${CMAKE_CURRENT_SOURCE_DIR}/proxy/through-nginx nginx $<TARGET_FILE:kvstore-server>)

@@ -7,12 +7,14 @@
 #include <cstdio>
 #include <deque>
 #include <fstream>
+#include <utility>
 
 #include <Poco/Net/HTTPResponse.h>
 #include <Poco/Net/SocketStream.h>
 #include <Poco/Net/StreamSocket.h>
 #include <doctest/doctest.h>
 #include <sched.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "cost/system_calls.hpp"
@@ -58,6 +60,7 @@ constexpr char kMemoryDir[] = "/dev/shm";
 constexpr size_t kConnectionsMax = 64;
 constexpr size_t kValueBytes = 256;
 constexpr size_t kSamples = kIsSanitized ? 8 : 24;
+constexpr size_t kRetakesMax = 40 * kSamples;
 
 // Confines this thread and its new children to one core, on which a wake-up does not preempt.
 class OneCore {
@@ -80,6 +83,12 @@ class OneCore {
   cpu_set_t old_cores_{};
 };
 
+long preemptions() {
+  rusage usage{};
+  REQUIRE(::getrusage(RUSAGE_THREAD, &usage) == 0);
+  return usage.ru_nivcsw;
+}
+
 // Keep-alive connections, each with its own key.
 class Clients {
  public:
@@ -91,8 +100,9 @@ class Clients {
     }
   }
 
-  // Sends one request on each connection, and then reads all responses.
-  void burst(const std::string& method, size_t connections) {
+  // Sends one request on each connection, and then reads all responses.  Returns false if the
+  // server could run between two of the requests, and so split them into several batches.
+  bool burst(const std::string& method, size_t connections) {
     const std::string body = method == "PUT" ? pattern(kValueBytes, 1) : "";
     const std::string rest =
         " HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: application/octet-stream\r\n"
@@ -101,7 +111,9 @@ class Clients {
     for (size_t i = 0; i < connections; ++i) {
       streams_[i] << method << " /api/v1/kv/key" << i << rest;
     }
+    const long before = preemptions();
     for (size_t i = 0; i < connections; ++i) streams_[i].flush();
+    const bool is_whole = connections == 1 || preemptions() == before;
     for (size_t i = 0; i < connections; ++i) {
       Poco::Net::HTTPResponse response;
       response.read(streams_[i]);
@@ -109,6 +121,7 @@ class Clients {
       std::string ignored(static_cast<size_t>(response.getContentLength()), '\0');
       streams_[i].read(ignored.data(), response.getContentLength());
     }
+    return is_whole;
   }
 
  private:
@@ -140,20 +153,25 @@ Counts traced_totals(const SystemCallCounter& counter) {
 }
 
 // Adds the growth of `totals` per request to `costs`.  Takes the lower quartile of the samples,
-// because timers and interrupted bursts only add work.
+// because timers only add work.
 void sample(Clients* clients, const Scenario& scenario, Costs* costs,
             const std::function<Costs()>& totals) {
   const size_t bursts = scenario.connections == 1 ? 4 : 1;
-  std::vector<Costs> readings = {totals()};
-  while (readings.size() <= kSamples) {
-    for (size_t i = 0; i < bursts; ++i) clients->burst(scenario.method, scenario.connections);
-    readings.push_back(totals());
+  std::vector<std::pair<Costs, Costs>> readings;  // before and after
+  Costs after = totals();
+  for (size_t retakes = 0; readings.size() < kSamples;) {
+    bool is_whole = true;
+    for (size_t i = 0; i < bursts; ++i) {
+      is_whole &= clients->burst(scenario.method, scenario.connections);
+    }
+    const Costs before = std::exchange(after, totals());
+    if (is_whole || ++retakes > kRetakesMax) readings.emplace_back(before, after);
   }
   for (size_t role = 0; role < costs->size(); ++role) {
     for (size_t kind = 0; kind < kKinds; ++kind) {
       std::array<double, kSamples> growth;
       for (size_t i = 0; i < kSamples; ++i) {
-        growth[i] = readings[i + 1][role][kind] - readings[i][role][kind];
+        growth[i] = readings[i].second[role][kind] - readings[i].first[role][kind];
       }
       std::ranges::sort(growth);
       (*costs)[role][kind] +=
