@@ -1,5 +1,7 @@
 // Goal: the bytes on the wire are those of peer_link.thrift, although the plugin writes and reads
 // `deliver` without the generated code.  Method: talk to it with Thrift's stock client and server.
+#include <kvstore/sdk/slice.hpp>
+
 #include <doctest/doctest.h>
 
 #include "fixture.hpp"
@@ -70,14 +72,13 @@ TEST_CASE("many messages share a frame") {
   api().send(a.raw(), 2, KVS_LANE_LOG, all.data(), 10'000, &accepted, nullptr);
   REQUIRE(accepted == 10'000);
   CHECK(b.wait([&] { return b.received_count(1, KVS_LANE_LOG) == 10'000; }));
+  // The sender counts a frame after it has written it, so the receiver may see it first.
   std::string stats;
-  api().stats(
-      a.raw(),
-      [](void* ctx, const kvs_slice* s) noexcept -> kvs_status {
-        static_cast<std::string*>(ctx)->assign(reinterpret_cast<const char*>(s->data), s->len);
-        return KVS_OK;
-      },
-      &stats);
+  CHECK(a.wait([&] {
+    stats.clear();
+    api().stats(a.raw(), sdk::append_to_string, &stats);
+    return stats.find("\"messages_sent\":10000,") != std::string::npos;
+  }));
   CHECK_MESSAGE(stats.find("\"frames_sent\":3,") != std::string::npos, stats);  // 4096 per frame
 }
 
