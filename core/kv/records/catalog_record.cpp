@@ -1,6 +1,7 @@
 #include "kv/records/catalog_record.hpp"
 
 #include "base/codec.hpp"
+#include "kv/types.hpp"
 
 namespace kvstore::kv {
 namespace {
