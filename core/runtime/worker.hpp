@@ -10,6 +10,7 @@
 #include <pthread.h>
 
 #include "base/bounded_queue.hpp"
+#include "base/log_scope.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -23,8 +24,10 @@ class Worker {
   ~Worker() { stop(); }
 
   // `run` receives all queued tasks at once. `name` is the thread name, at most 15 characters.
+  // The thread inherits the caller's LogScope.
   void start(const char* name, std::function<void(std::vector<Task>*)> run) {
-    thread_ = std::thread([this, name, run = std::move(run)] {
+    thread_ = std::thread([this, name, keyspace = LogScope::current(), run = std::move(run)] {
+      const LogScope scope(&keyspace);
       pthread_setname_np(pthread_self(), name);
       std::vector<Task> batch;
       while (queue_.drain(&batch)) run(&batch);

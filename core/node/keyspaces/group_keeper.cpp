@@ -105,8 +105,8 @@ void GroupKeeper::change(const ReplicaInfo& replica, uint64_t now_ms) {
   };
   manager_.enqueue(edit, now_ms + kReplicaChangeTimeoutMs, [this, replica](const Status& status) {
     is_changing_ = false;
-    KVS_LOG(kInfo, "keyspace", "keyspace={} {} the replica on {}: {}", keyspace_.name,
-            replica.leaving ? "removing" : "adding", replica.node_name, status.to_string());
+    KVS_LOG(kInfo, "keyspace", "{} the replica on {}: {}", replica.leaving ? "removing" : "adding",
+            replica.node_name, status.to_string());
   });
 }
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/log_scope.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/clock.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
@@ -41,6 +42,7 @@ ServerOptions replica_options(const ServerOptions& process, const Keyspace& keys
 
 Status create_stores(const ServerOptions& options, const KeyringFile& keys,
                      const Keyspace& keyspace, raft::NodeId replica) {
+  const LogScope scope(&options.keyspace);
   StoreOpener stores;
   plugin::LogStore log;
   plugin::StateStore state;
@@ -63,6 +65,7 @@ HostedReplica::HostedReplica(const Replica::Process& process, ServerOptions opti
       link_(id, topology, process.peers, &replica_.raft_thread()) {}
 
 HostedReplica::~HostedReplica() {
+  const LogScope scope(&options_.keyspace);
   replica_.stop_serving();
   replica_.stop_threads();
   replica_.release();
@@ -81,6 +84,7 @@ Replica::Process HostedReplica::adapt(Replica::Process process) {
 }
 
 Status HostedReplica::start(const KeyringFile& keys) {
+  const LogScope scope(&options_.keyspace);
   Status status = replica_.claim(/*is_fresh=*/false, /*restores=*/false);
   if (status.ok()) status = replica_.open(keys);
   if (status.ok()) status = replica_.start({.link = &link_, .owner = weak_from_this()});

@@ -2,7 +2,10 @@
 
 #include <iterator>
 #include <mutex>
+#include <string>
 #include <utility>
+
+#include "base/log_scope.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -57,6 +60,7 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
       std::swap(taken, inbox);
       armed = held = false;
     }
+    const LogScope scope(&keyspace);
     for (auto& work : taken.work) work();
     for (IncomingMessage& m : taken.messages) node->on_message(m.from, m.payload);
     if (!taken.proposals.empty()) node->submit(std::move(taken.proposals));
@@ -75,6 +79,7 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
     std::lock_guard lock(node_mutex);
     // The loop runs nothing if the tick was already due.
     if (!run_inbox()) return;
+    const LogScope scope(&keyspace);
     node->tick();
     finish_round();
   }
@@ -82,6 +87,7 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
   RaftLoop* const loop;
   std::mutex node_mutex;  // held during each round; precedes `mutex`
   Node* node = nullptr;
+  std::string keyspace;
   std::function<void()> after_flush;
   bool woke_early = false;  // a shared loop already runs before start()
   std::mutex mutex;
@@ -102,6 +108,7 @@ RaftThread::~RaftThread() {
 void RaftThread::start(Node* node, std::function<void()> after_flush) {
   std::lock_guard lock(impl_->node_mutex);
   impl_->node = node;
+  impl_->keyspace = LogScope::current();
   impl_->after_flush = std::move(after_flush);
   impl_->loop->add(impl_);
   if (impl_->woke_early) impl_->wake_loop();

@@ -29,7 +29,8 @@ class RaftThread : public Executor {
   explicit RaftThread(uint64_t tick_ms, RaftLoop* shared = nullptr);
   ~RaftThread() override;
 
-  // `after_flush` runs on the thread after each round, e.g. to publish metrics.
+  // `after_flush` runs on the thread after each round, e.g. to publish metrics.  Rounds inherit
+  // the caller's LogScope.
   void start(Node* node, std::function<void()> after_flush);
   void stop();
 

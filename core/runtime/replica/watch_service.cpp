@@ -8,6 +8,7 @@
 #include <pthread.h>
 
 #include "base/log.hpp"
+#include "base/log_scope.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/engine_convert.hpp"
@@ -122,7 +123,10 @@ WatchService::~WatchService() {
 void WatchService::start() {
   std::lock_guard lock(mutex_);
   running_ = true;
-  thread_ = std::thread([this] { run(); });
+  thread_ = std::thread([this, keyspace = LogScope::current()] {
+    const LogScope scope(&keyspace);
+    run();
+  });
   thread_id_ = thread_.get_id();
 }
 

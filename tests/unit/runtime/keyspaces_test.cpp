@@ -2,8 +2,10 @@
 // Method: several servers in this process, called through the engine's table.
 #include <atomic>
 #include <fstream>
+#include <mutex>
 #include <sstream>
 
+#include "base/log.hpp"
 #include "keyspace_fixture.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/audit/log.hpp"
@@ -58,6 +60,27 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "each keyspace has its own keys, revisions an
   CHECK(verb("admin.hash", json::object(), "events")["agree"] == true);
   CHECK(attempt("cluster.remove", {{"node_id", "b"}}, "events").status == KVS_E_INVALID);
   CHECK(attempt("keyspace.delete", {{"name", "locks"}}, "events").status == KVS_E_INVALID);
+}
+
+TEST_CASE("the log lines of a replica name its keyspace, and those of default do not") {
+  struct Lines final : LogSink {
+    Lines() { set_log_sink(this); }
+    ~Lines() override { set_log_sink(nullptr); }
+    bool enabled(LogLevel level, const char*) override { return level >= LogLevel::kInfo; }
+    void write(LogLevel, const char*, const std::string& line) override {
+      const std::lock_guard lock(mutex);
+      if (has(line, "role=leader")) prefixes.insert(line.substr(0, line.find("role=leader")));
+    }
+    std::mutex mutex;
+    std::set<std::string> prefixes;
+  } lines;
+  {
+    KeyspaceCluster cluster;
+    cluster.grow_to(1);
+    cluster.verb("keyspace.create", {{"name", "events"}});
+    cluster.verb("keyspace.create", {{"name", "locks"}});
+  }
+  CHECK(lines.prefixes == std::set<std::string>{"", "keyspace=events ", "keyspace=locks "});
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "a quota limits the whole keyspace, also after a restart") {
