@@ -166,7 +166,8 @@ Status Server::Impl::load_identity() {
     if (Status s = defer_restore(&options); !s.ok()) return s;
   } else {
     Result<std::optional<RestoreFile>> to_restore = find_restore_file(
-        options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
+        options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key,
+        std::max(options.node.feature_level_max, kv::kFeatureLevelMax));
     if (!to_restore) return to_restore.status();
     restore = std::move(*to_restore);
   }

@@ -94,7 +94,7 @@ class SnapshotFileReader {
   uint32_t fingerprint() const { return fingerprint_; }
   uint64_t keys() const { return keys_; }  // user keys at the latest revision
   // Call after finish().  UNSUPPORTED if the data requires another version of kvstore.
-  Status check_feature_level() const;
+  Status check_feature_level(uint32_t level_max = kv::kFeatureLevelMax) const;
   uint64_t pairs() const { return stream_ ? stream_->pairs() : 0; }
   uint64_t bytes() const { return bytes_; }  // bytes fed so far
 

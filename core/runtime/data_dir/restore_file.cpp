@@ -15,6 +15,8 @@
 
 #include "base/log.hpp"
 #include "kv/auth/records.hpp"
+#include "kv/records/catalog_record.hpp"
+#include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
 #include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
@@ -183,16 +185,20 @@ Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
   return kv::encode_machine(*machine);
 }
 
+bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
+  if (pair.table != kv::kTableSystem) return false;
+  // The catalog lists replicas of the old cluster, and only the catalog can change a store's quota.
+  if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
+  return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
+}
+
 // Writes the pairs to the plugin. Draws a new session secret. Raises the revision, unless changes
 // must be replayed first.
 Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
                    std::span<const wire::SnapshotPair> pairs) {
   const uint64_t revision = file.changes ? file.header.revision : file.revision;
   std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
-  std::erase_if(changed, [&](const wire::SnapshotPair& pair) {
-    return file.drops_users && pair.table == kv::kTableSystem &&
-           pair.key.starts_with(kv::auth::kPrefix);
-  });
+  std::erase_if(changed, [&](const wire::SnapshotPair& pair) { return is_omitted(file, pair); });
   std::list<std::string> values;
   for (wire::SnapshotPair& pair : changed) {
     const bool is_machine = pair.key == kv::kMachineKey;
@@ -295,7 +301,7 @@ Status check_may_join(const ServerOptions& options, const wire::ClusterId& clust
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
-                                                     seal::KeyPtr key) {
+                                                     seal::KeyPtr key, uint32_t level_max) {
   if (!is_present(data_dir, wire::kRestoreFileName)) {
     if (Status s = check_leftovers(data_dir, known == nullptr); !s.ok()) return s;
     return std::optional<RestoreFile>();
@@ -326,7 +332,7 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               found.path));
   }
   if (!read.ok()) return read;
-  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
+  if (Status s = reader.check_feature_level(level_max); !s.ok()) return with_path(found.path, s);
   found.header = *reader.header();
   found.fingerprint = reader.fingerprint();
   if (Status s = read_plan(data_dir, &found); !s.ok()) return s;

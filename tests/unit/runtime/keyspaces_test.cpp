@@ -10,6 +10,7 @@
 #include "plugin/slice.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/auth/authenticator.hpp"
+#include "wire/snapshot_file.hpp"
 
 namespace kvstore::test::keyspaces_test {
 namespace {
@@ -60,6 +61,43 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "each keyspace has its own keys, revisions an
   CHECK(verb("admin.hash", json::object(), "events")["agree"] == true);
   CHECK(attempt("cluster.remove", {{"node_id", "b"}}, "events").status == KVS_E_INVALID);
   CHECK(attempt("keyspace.delete", {{"name", "locks"}}, "events").status == KVS_E_INVALID);
+}
+
+// Starts a new cluster from a snapshot of the keyspace.
+void restore(KeyspaceCluster* from, const std::string& keyspace, KeyspaceCluster* to) {
+  const TestServer::Blob blob = from->in(keyspace).snapshot();
+  REQUIRE_MESSAGE(blob.status == KVS_E_END, blob.message);
+  TestServer& node = to->add_stopped();
+  fs::create_directories(node.options.data_dir);
+  std::ofstream(fs::path(node.options.data_dir) / wire::kRestoreFileName, std::ios::binary)
+      << blob.bytes;
+  const Status started = node.start();
+  REQUIRE_MESSAGE(started.ok(), started.message());
+}
+
+TEST_CASE_FIXTURE(KeyspaceCluster, "a restore of default has no keyspaces or host-only nodes") {
+  grow_to(1);
+  start(add_stopped(), {{"host_only", true}});
+  const json old = verb("keyspace.create", {{"name", "events"}, {"replicas", 2}});
+  put("events", 0, "k", "event");
+  KeyspaceCluster restored;
+  restore(this, "default", &restored);
+  CHECK(restored.in("").get("first") == "1");
+  CHECK(restored.verb("cluster.status")["members"].size() == 1);
+  REQUIRE(restored.verb("keyspace.list")["keyspaces"].empty());
+  CHECK(restored.verb("keyspace.create", {{"name", "events"}})["cluster_id"] != old["cluster_id"]);
+  CHECK(restored.in("events").put("k", "new", kPatientMs).wait().revision == 2);
+}
+
+TEST_CASE_FIXTURE(KeyspaceCluster, "a keyspace becomes the default of a new cluster, unlimited") {
+  grow_to(1);
+  verb("keyspace.create", {{"name", "small"}, {"keys_max", 1}});
+  put("small", 0, "a", "kept");
+  REQUIRE(in("small").put("b", "2", kPatientMs).wait().status != KVS_OK);
+  KeyspaceCluster restored;
+  restore(this, "small", &restored);
+  CHECK(restored.in("").get("a") == "kept");
+  restored.put("", 0, "b", "2");
 }
 
 TEST_CASE("the log lines of a replica name its keyspace, and those of default do not") {
