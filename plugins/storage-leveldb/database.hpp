@@ -32,7 +32,7 @@ inline std::string_view to_view(const leveldb::Slice& s) {
 bool is_absent(const leveldb::Status& status);
 // Unless the status is OK, throws CORRUPT, NO_SPACE, NO_MEMORY or IO with LevelDB's message.
 void check(const leveldb::Status& status);
-// Use this instead of Valid().  An iterator skips a block that it cannot read and stays valid, and
+// Valid() with a check.  An iterator skips a block that it cannot read and stays valid, and
 // may then show older versions of the block's pairs.  Throws like check().
 inline bool has_pair(const leveldb::Iterator& it) {
   check(it.status());

@@ -162,9 +162,9 @@ void MergingIterator::skip_key() {
   }
 }
 
-// Stops at the nearest key that exists.  A failed read ends the iteration, see has_pair().
+// Stops at the nearest key that exists.
 void MergingIterator::skip_deleted() {
-  while (stored_->status().ok() && (layer_ = nearest_layer()) != kNone) {
+  while ((layer_ = nearest_layer()) != kNone) {
     const KeyRange* range = hiding_range();
     if (range == nullptr && (layer_ == kDatabase || cursors_[layer_].value())) return;
     if (layer_ != kDatabase) {
@@ -173,6 +173,7 @@ void MergingIterator::skip_deleted() {
       std::string begin;
       seek_database(reverse_ ? table_key(table_, range->begin, &begin)
                              : range_end(table_, range->end));
+      if (!stored_->status().ok()) break;  // the seek may not have left the range
     }
   }
   layer_ = kNone;

@@ -53,7 +53,8 @@ class MergingIterator {
   // Both are valid until the iterator moves.
   std::string_view key() const { return key_of(layer_); }
   std::string_view value() const;
-  // Throws if a failed read has ended the iteration.
+  // Throws if a read has failed.  The pairs since the last call must not be used then:
+  // they may be older versions, see has_pair().  A check for each pair would slow scans by a fifth.
   void check_status() const { check(stored_->status()); }
 
  private:

@@ -294,6 +294,7 @@ void ValueCollector::move_values(const Database* db, const std::set<uint64_t>& f
   };
   scan(layers, [&](uint32_t table, const MergingIterator& it, const Reference& reference) {
     if (!files.contains(reference.file)) return;
+    it.check_status();
     moves.push_back({table, std::string(it.key()), std::string(it.value()),
                      std::string(reference.stored_bytes, '\0')});
     layers.values->read_stored(reference, moves.back().body.data());

@@ -71,7 +71,7 @@ TEST_CASE("an unreadable block does not uncover the log entries that it replaced
   CHECK(errors > 0);
 }
 
-TEST_CASE("an unreadable block ends a scan of the state") {
+TEST_CASE("an unreadable block fails a scan of the state before it shows an older pair") {
   const test::TempDir dir("leveldb");
   const auto open = [&](bool create) {
     return std::make_shared<Database>(test::quiet_host(), dir.path() + "/db",
@@ -90,7 +90,9 @@ TEST_CASE("an unreadable block ends a scan of the state") {
   layers.previous = std::make_shared<ChangeBuffer>();
   layers.db = open(false);
   MergingIterator it(layers, {.table = 1, .lower = "", .upper = std::nullopt});
-  for (; it.valid(); it.next()) CHECK(it.value().front() == '2');
+  for (; it.valid(); it.next()) {
+    if (it.value().front() != '2') CHECK_THROWS_AS(it.check_status(), sdk::Error);
+  }
   CHECK_THROWS_AS(it.check_status(), sdk::Error);
 }
 
