@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -73,6 +74,9 @@ class Context {
     return options_.group == 0 && options_.feature_level_max >= kv::kKeyspacesLevel;
   }
   const CatalogPtr& catalog() const { return catalog_; }  // as applied; never null
+  // A proposal that changes the catalog keeps the token until its outcome is known.
+  std::shared_ptr<void> catalog_change_token() const { return catalog_change_token_; }
+  bool is_changing_catalog() const { return catalog_change_token_.use_count() > 1; }
   const Identity& identity() const { return identity_; }
   Identity& mutable_identity() { return identity_; }
   const Counters& counters() const { return counters_; }
@@ -127,6 +131,7 @@ class Context {
   Membership membership_;
   AppliedReport applied_;
   CatalogPtr catalog_ = std::make_shared<const Catalog>();
+  const std::shared_ptr<void> catalog_change_token_ = std::make_shared<char>();
   Counters counters_;
   bool is_host_only_ = false;
   bool installing_ = false;

@@ -264,6 +264,8 @@ void Node::record_applied(const AppliedReport& report) {
   leases_.on_applied(report.leases);
   level_.on_applied();
   refresh_catalog();
+  // A verb may report this catalog before the next flush.  Calls must already be routed by it.
+  topology_.publish_if_changed();
 }
 
 void Node::refresh_catalog() {

@@ -29,6 +29,7 @@ struct Options {
   MembershipPolicy membership;
   // Describes a certificate that expires very soon, or returns "". Not set without TLS.
   std::function<std::string()> certificate_problem;
+  bool has_client_certificates = false;  // with which users can log in
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;
   bool hold_feature_level = false;  // see LevelRaiser

@@ -1,6 +1,7 @@
 #include "runtime/server.hpp"
 
 #include <atomic>
+#include <mutex>
 
 #include <fmt/format.h>
 
@@ -44,6 +45,7 @@ struct Server::Impl {
   void each_replica(const std::function<void(Replica&)>& visit);
   void on_node(Node* node);
   void on_view(const NodeView& view);
+  Status mark_has_hosted();
   void record_feature_level(uint32_t level);
   void on_removed();
   Status save_identity(const Identity& joined);
@@ -56,6 +58,7 @@ struct Server::Impl {
   Ballast ballast{options.data_dir, options.node.disk_reserve_bytes};
   bool fresh = false;
   bool salvages = false;  // see is_salvage_requested()
+  std::mutex file_mutex;  // guards `file` once the replicas run
   IdentityFile file;
   Identity identity;
   std::optional<RestoreFile> restore;            // the file to create a new cluster from
@@ -75,7 +78,7 @@ struct Server::Impl {
                    std::bind_front(&ReplicaSet::on_topology, &hosted),
                    std::bind_front(&Impl::save_identity, this), std::bind_front(&Impl::fatal, this),
                    std::bind_front(&Impl::on_node, this)}};
-  ReplicaSet hosted{&replica, &keys};
+  ReplicaSet hosted{&replica, &keys, std::bind_front(&Impl::mark_has_hosted, this)};
   TransportHost host{&replica.raft_thread(),
                      &hosted,
                      &peer_metrics,
@@ -107,13 +110,16 @@ Status Server::Impl::start_parts() {
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
   lock = std::move(*locked);
+  if (options.node.feature_level_max < kv::kKeyspacesLevel) {
+    if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
+  }
   const Result<bool> requested = is_salvage_requested(options.data_dir);
   if (!requested) return requested.status();
   salvages = *requested;
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
-  if (Status s = hosted.claim(identity.id); !s.ok()) return s;
+  if (Status s = hosted.claim(file); !s.ok()) return s;
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
@@ -254,6 +260,7 @@ Status Server::Impl::save_identity(const Identity& joined) {
   if (restart_options) {
     if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
   }
+  const std::lock_guard held(file_mutex);
   IdentityFile changed = file;
   changed.cluster = joined.cluster;
   Status s = write_identity(options.data_dir, changed);
@@ -261,8 +268,17 @@ Status Server::Impl::save_identity(const Identity& joined) {
   return s;
 }
 
+Status Server::Impl::mark_has_hosted() {
+  const std::lock_guard held(file_mutex);
+  if (std::exchange(file.has_hosted, true)) return Status();
+  Status written = write_identity(options.data_dir, file);
+  file.has_hosted = written.ok();
+  return written;
+}
+
 // A failure is harmless: the state has the level too.
 void Server::Impl::record_feature_level(uint32_t level) {
+  const std::lock_guard held(file_mutex);
   if (level <= std::max(file.feature_level, kv::kFeatureLevelMin)) return;
   file.feature_level = level;
   if (Status s = write_identity(options.data_dir, file); !s.ok())
@@ -273,6 +289,7 @@ void Server::Impl::record_feature_level(uint32_t level) {
 void Server::Impl::on_removed() {
   if (removed.exchange(true)) return;
   each_replica(&Replica::cancel_streams);
+  const std::lock_guard held(file_mutex);
   if (std::exchange(file.removed, true)) return;
   if (Status s = write_identity(options.data_dir, file); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the removal: {}", s.message());

@@ -180,10 +180,10 @@ Status validate_keyspace_name(Bytes name) {
 
 Status keyspace_not_found(Bytes name) {
   // The name comes from a client, so it may contain anything.
-  const bool is_printable = is_valid_label(std::string(name), Keyspace::kNameBytesMax);
-  return {Code::kNotFound,
-          is_printable ? fmt::format("there is no keyspace '{}'", name)
-                       : "there is no keyspace of this name",
+  std::string shown(name.substr(0, Keyspace::kNameBytesMax + 1));
+  std::ranges::replace_if(
+      shown, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return {Code::kNotFound, fmt::format("there is no keyspace '{}'", shown),
           Reason::kKeyspaceNotFound};
 }
 

@@ -43,6 +43,14 @@ bool Survey::is_serving(const Keyspace& keyspace) const {
          });
 }
 
+std::set<raft::NodeId> Survey::lost() const {
+  std::set<raft::NodeId> ids;
+  for (const auto& [id, replica] : replicas_) {
+    if (replica.state == "lost") ids.insert(id);
+  }
+  return ids;
+}
+
 // A leader that is cut off may not know its successor yet.
 const ReplicaInfo* Survey::leader_of(const Keyspace& keyspace) const {
   const ReplicaInfo* leader = nullptr;

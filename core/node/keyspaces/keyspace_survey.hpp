@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 
 #include <nlohmann/json_fwd.hpp>
@@ -25,6 +26,8 @@ class Survey {
   bool all_know(uint64_t version) const;
   // Returns true if the keyspace has a leader, and its replicas on these members serve requests.
   bool is_serving(const Keyspace& keyspace) const;
+  // Returns the replicas whose files are gone.
+  std::set<raft::NodeId> lost() const;
   // Returns the keyspace as core/node/keyspaces/README.md describes it.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
 

@@ -44,6 +44,13 @@ void KeyspaceVerbs::create(ControlPtr control) {
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   auto edit = [=, this](Placement* placement) {
     Keyspace keyspace = inherit_access(name, ctx_.applied().rules);
+    if (keyspace.auth_mode != kv::auth::Mode::kOff && keyspace.root_password_hash.empty() &&
+        !ctx_.options().has_client_certificates) {
+      return Status(Code::kConflict,
+                    "root could not log in to the keyspace, because a service key is valid in only "
+                    "one: give root a password first",
+                    Reason::kRootRequired);
+    }
     if (Status s = settings.apply(&keyspace); !s.ok()) return s;
     return placement->create(std::move(keyspace), ctx_.identity().cluster, replicas.value_or(0),
                              nodes.value_or(std::vector<std::string>()));
@@ -56,10 +63,13 @@ void KeyspaceVerbs::update(ControlPtr control) {
   const std::string name = required_text(&arguments, "name");
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const KeyspaceSettings settings(&arguments);
-  plan_moves(std::move(control), arguments.finish(), [=](Placement* placement) {
-    const Result<Keyspace*> keyspace = placement->find(name);
-    const Status changed = keyspace ? settings.apply(*keyspace) : keyspace.status();
-    return changed.ok() && replicas ? placement->resize(name, *replicas) : changed;
+  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
+  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+    plan_moves(std::move(call), Status(), [=, lost = found.lost()](Placement* placement) {
+      const Result<Keyspace*> keyspace = placement->find(name);
+      const Status changed = keyspace ? settings.apply(*keyspace) : keyspace.status();
+      return changed.ok() && replicas ? placement->resize(name, *replicas, lost) : changed;
+    });
   });
 }
 
@@ -119,7 +129,7 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
 
 void KeyspaceVerbs::list(ControlPtr control) {
   if (Status s = auth::Arguments(control->json).finish(); !s.ok()) return control->fail(s);
-  survey(std::move(control), [this](Control* call, const Survey& found) {
+  survey(std::move(control), [this](ControlPtr call, const Survey& found) {
     auth::Document out{{"keyspaces", auth::Document::array()}};
     for (const Keyspace& keyspace : ctx_.catalog()->keyspaces)
       out["keyspaces"].push_back(found.describe(keyspace, ctx_.membership()));
@@ -131,7 +141,7 @@ void KeyspaceVerbs::get(ControlPtr control) {
   auth::Arguments arguments(control->json);
   const std::string name = required_text(&arguments, "name");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
-  survey(std::move(control), [this, name](Control* call, const Survey& found) {
+  survey(std::move(control), [this, name](ControlPtr call, const Survey& found) {
     const Keyspace* keyspace = ctx_.catalog()->find(name);
     if (keyspace == nullptr) return call->fail(keyspace_not_found(name));
     call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, ctx_.membership())));
@@ -139,12 +149,12 @@ void KeyspaceVerbs::get(ControlPtr control) {
 }
 
 void KeyspaceVerbs::survey(ControlPtr control,
-                           std::function<void(Control*, const Survey&)> respond) {
+                           std::function<void(ControlPtr, const Survey&)> respond) {
   leader_.confirm(std::move(control), [this, respond = std::move(respond)](ControlPtr confirmed) {
     const uint64_t deadline_ms = confirmed->deadline_ms;
     const uint64_t number = held_.hold(std::move(confirmed));
     take_survey(ctx_, local_, &forwarder_, deadline_ms, [=, this](const Survey& found) {
-      if (const ControlPtr call = held_.take(number)) respond(call.get(), found);
+      if (ControlPtr call = held_.take(number)) respond(std::move(call), found);
     });
   });
 }
@@ -180,8 +190,8 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
     return control->fail({Code::kConflict, "the catalog is full: delete a keyspace"});
   proposer_.propose_for(
       std::move(control), command,
-      [this, edit, changed, version = catalog.version + 1, moves = placement.moves()](
-          ControlPtr call, const ProposalOutcome& outcome) {
+      [this, edit, changed, version = catalog.version + 1, moves = placement.moves(),
+       token = ctx_.catalog_change_token()](ControlPtr call, const ProposalOutcome& outcome) {
         if (outcome.code == Code::kOk) return changed(std::move(call), version, moves);
         if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(call));
         // The catalog or the rules have changed meanwhile.

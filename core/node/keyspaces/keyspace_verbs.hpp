@@ -64,7 +64,7 @@ class KeyspaceVerbs {
   void plan_moves(ControlPtr control, const Status& arguments, Edit edit);
   Changed await_members(const std::string& name, bool creates);
   void check(const Wait& wait);
-  void survey(ControlPtr control, std::function<void(Control*, const Survey&)> respond);
+  void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);
   std::vector<Host> hosts() const;
 
   const Context& ctx_;

@@ -91,7 +91,8 @@ Result<Keyspace*> Placement::find(const std::string& name) {
   return keyspace;
 }
 
-Status Placement::resize(const std::string& name, uint64_t replicas) {
+Status Placement::resize(const std::string& name, uint64_t replicas,
+                         const std::set<raft::NodeId>& lost) {
   const Result<Keyspace*> found = find(name);
   if (!found) return found.status();
   Keyspace& keyspace = **found;
@@ -107,7 +108,7 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
   // Those that do not respond go first, and the preferred leader last.
   const auto rank = [&](const ReplicaInfo& r) {
     const auto host = std::ranges::find(hosts_, r.node, &Host::id);
-    return std::tuple(!r.leaving, host == hosts_.end() || !host->connected,
+    return std::tuple(!r.leaving, lost.contains(r.id), host == hosts_.end() || !host->connected,
                       &r != &keyspace.preferred_leader(), load(r.node));
   };
   while (keyspace.staying() > replicas) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -34,8 +35,9 @@ class Placement {
   // replicas, or one on each node of a smaller cluster.  Its cluster id is derived from `cluster`.
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                 const std::vector<std::string>& nodes);
-  // Adds replicas, or lets those on the fullest nodes leave.
-  Status resize(const std::string& name, uint64_t replicas);
+  // Adds replicas, or lets some leave: first the `lost` ones, then those on the fullest nodes.
+  Status resize(const std::string& name, uint64_t replicas,
+                const std::set<raft::NodeId>& lost = {});
   Status remove(const std::string& name);
   // If `to` is empty, chooses the node.  If it equals `from`, the replica is built again.
   Status move(const std::string& name, const std::string& from, const std::string& to);

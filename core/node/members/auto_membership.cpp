@@ -1,12 +1,19 @@
 #include "node/members/auto_membership.hpp"
 
 #include "base/log.hpp"
+#include "node/keyspaces/catalog_barrier.hpp"
 #include "node/members/voter_check.hpp"
 
 namespace kvstore::node {
 namespace {
 
 constexpr uint64_t kRemovalTimeoutMs = 10'000;
+
+// The member had no replicas when the change was queued.
+Status check_hosts_nothing(const Context& ctx, raft::NodeId member, CatalogBarrier* barrier) {
+  if (ctx.catalog()->replicas_on(member) == 0) return barrier->check();
+  return {Code::kConflict, "the member hosts keyspaces"};
+}
 
 }  // namespace
 
@@ -39,12 +46,14 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
                             : before != nullptr ? before->voter || before->auto_promote
                                                 : true;
   auto voters = std::make_shared<VoterCheck>(ctx_);
+  auto catalog = std::make_shared<CatalogBarrier>(ctx_);
   manager_.enqueue(
       [=, this](Membership* membership, raft::Configuration* configuration) {
         if (replaced) {
           if (membership->find(replaced) == nullptr) return Status(Code::kNotFound, "was removed");
           if (silent_.silent_ms(replaced) < ctx_.options().membership.replace_ms)
             return Status(Code::kConflict, "the member is responding again");
+          if (Status s = check_hosts_nothing(ctx_, replaced, catalog.get()); !s.ok()) return s;
           configuration->remove(replaced);
           membership->remove(replaced);
         }
@@ -75,12 +84,14 @@ void AutoMembership::remove_silent(uint64_t now_ms) {
   if (!id || removes_silent_ || ctx_.catalog()->replicas_on(id) != 0) return;
   removes_silent_ = true;
   auto voters = std::make_shared<VoterCheck>(ctx_);
+  auto catalog = std::make_shared<CatalogBarrier>(ctx_);
   manager_.enqueue(
-      [this, id, voters](Membership* membership, raft::Configuration* configuration) {
+      [this, id, voters, catalog](Membership* membership, raft::Configuration* configuration) {
         if (configuration->voter_count() <= SilentMembers::kVotersMin)
           return Status(Code::kConflict, "too few voters would remain");
         if (silent_.silent_ms(id) < ctx_.options().membership.remove_silent_ms)
           return Status(Code::kConflict, "the member is responding again");
+        if (Status s = check_hosts_nothing(ctx_, id, catalog.get()); !s.ok()) return s;
         configuration->remove(id);
         membership->remove(id);
         return voters->check(*configuration);

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/json_fields.hpp"
+#include "node/keyspaces/catalog_barrier.hpp"
 #include "node/members/voter_check.hpp"
 #include "node/requests/level_check.hpp"
 
@@ -209,7 +210,8 @@ void MemberChanges::remove(ControlPtr control) {
   uint64_t deadline_ms = control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(control));
   manager_.enqueue(
-      [this, name, force, voters](Membership* membership, raft::Configuration* configuration) {
+      [this, name, force, voters, catalog = std::make_shared<CatalogBarrier>(ctx_)](
+          Membership* membership, raft::Configuration* configuration) {
         const MemberInfo* member = membership->find_name(name);
         if (member == nullptr && membership->find_admission(name) == nullptr)
           return not_a_member(name);
@@ -221,7 +223,8 @@ void MemberChanges::remove(ControlPtr control) {
           membership->remove(id);
         }
         membership->remove_admission(name);
-        return voters->check(*configuration);
+        const Status status = voters->check(*configuration);
+        return status.ok() && force != Force::kYes ? catalog->check() : status;
       },
       deadline_ms,
       [this, shared, name](const Status& status) {

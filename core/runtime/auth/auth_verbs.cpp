@@ -85,6 +85,7 @@ void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller&
 }
 
 struct AuthVerbs::Job {
+  std::shared_ptr<void> owner;  // see Engine::Parts
   ControlPtr control;
   Verdict verdict;
   bool secure = false;
@@ -111,7 +112,8 @@ void AuthVerbs::login(ControlPtr control, const Verdict& verdict) {
 }
 
 void AuthVerbs::run(ControlPtr control, const Verdict& verdict, bool secure) {
-  const auto job = std::make_shared<Job>(Job{std::move(control), verdict, secure});
+  const auto job =
+      std::make_shared<Job>(Job{gate_->parts().owner.lock(), std::move(control), verdict, secure});
   if (running_.try_acquire(job->source(), 1)) return begin(job);
   gate_->post([job] { job->control->fail({Code::kBusy, "too many auth requests are running"}); });
 }

@@ -38,7 +38,8 @@ Status make_durable_directory(const std::string& path) {
   fs::create_directories(path, error);
   const fs::path real = error ? fs::path() : fs::canonical(path, error);
   if (error) {
-    return {Code::kIo, fmt::format("cannot create the directory {}: {}", path, error.message())};
+    errno = error.value();
+    return io_error("cannot create the directory", path);
   }
   for (fs::path dir = real;; dir = dir.parent_path()) {
     // If a directory cannot be read or synced, only an administrator can have changed it.

@@ -45,6 +45,7 @@ Result<IdentityFile> parse(const json& j) {
   if (j.contains("restored_file")) out.restored_file = j["restored_file"].get<uint32_t>();
   out.feature_level = j.value("feature_level", uint32_t{0});
   out.removed = j.value("removed", false);
+  out.has_hosted = j.value("has_hosted", false);
   std::string cluster = j.at("cluster_id").get<std::string>();
   if (!cluster.empty()) {
     boost::uuids::uuid uuid = boost::uuids::string_generator()(cluster);
@@ -87,6 +88,7 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.restored_file) j["restored_file"] = *identity.restored_file;
   if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
   if (identity.removed) j["removed"] = true;
+  if (identity.has_hosted) j["has_hosted"] = true;
   return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
 }
 

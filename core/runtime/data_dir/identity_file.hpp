@@ -28,6 +28,8 @@ struct IdentityFile {
   // changes its files when it is opened.
   uint32_t feature_level = 0;
   bool removed = false;  // from the cluster; the log may lack that entry
+  // The file `keyspaces` exists.  Without it, the node could create a lost replica again.
+  bool has_hosted = false;
 };
 
 // Returns nullopt if the file does not exist. CORRUPT, naming the file, if it cannot be parsed.
@@ -43,7 +45,8 @@ wire::ClusterId make_cluster_id();
 // Creates the directory if necessary, and holds its lock file for the lifetime of the object.
 class DataDirLock {
  public:
-  // IO if the directory cannot be created or written; BUSY if another process holds the lock.
+  // Fails like io_error() if the directory cannot be created or written; BUSY if another process
+  // holds the lock.
   static Result<DataDirLock> acquire(const std::string& data_dir);
   DataDirLock(DataDirLock&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
   DataDirLock& operator=(DataDirLock&& other) noexcept {

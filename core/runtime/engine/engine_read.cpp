@@ -248,7 +248,8 @@ struct ReadRequest {
     read->limited_user = verdict.limited_user;
     read->deadline_ms = deadline_ms;
     read->may_forward = (flags & KVS_CALL_NO_FORWARD) == 0;
-    read->done = Completion<ReadOutcome>([r = *this, v = verdict](ReadOutcome&& outcome) mutable {
+    read->done = Completion<ReadOutcome>([owner = engine.parts().owner.lock(), r = *this,
+                                          v = verdict](ReadOutcome&& outcome) mutable {
       Engine& e = r.frontend->engine();
       e.reads().release(0);
       if (outcome.code == Code::kOk && !r.access().local_state) e.gate().caught_up();

@@ -62,14 +62,14 @@ Result<HostingRecord> read_record(const std::string& path, raft::NodeId node) {
 
 }  // namespace
 
-Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node) {
+Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node,
+                                        bool has_hosted) {
   ReplicaFiles files;
   if (Status s = list_folders(data_dir + "/replicas", &files.folders); !s.ok()) return s;
   const std::string path = data_dir + "/" + kHostingFile;
   if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) {
-    if (files.folders.empty()) return files;
-    return corrupt(
-        fmt::format("{} is missing, but {} exists", path, files.folders.begin()->second));
+    if (files.folders.empty() && !has_hosted) return files;
+    return corrupt(path + " is missing, but this node has hosted keyspaces");
   }
   Result<HostingRecord> record = read_record(path, node);
   if (!record) return record.status();

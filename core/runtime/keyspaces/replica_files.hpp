@@ -15,9 +15,10 @@ struct ReplicaFiles {
   std::map<raft::NodeId, std::string> folders;  // paths, by replica
 };
 
-// Changes no file.  Returns an empty result if there is neither a record nor a folder.  CORRUPT if
+// Changes no file.  Returns an empty result if the node has never hosted a keyspace.  CORRUPT if
 // the record is damaged, missing, or that of another node.
-Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node);
+Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node,
+                                        bool has_hosted);
 Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
                             const HostingRecord& record);
 

@@ -46,28 +46,30 @@ Status not_hosted(const Keyspace& keyspace, const std::string& self) {
 
 Status in_keyspace(const Keyspace& keyspace, const Status& status) {
   if (status.ok()) return status;
-  return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message())};
+  return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message()),
+          status.reason()};
 }
 
 }  // namespace
 
 // ---- Starting and stopping
 
-ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys)
+ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys,
+                       std::function<Status()> mark_has_hosted)
     : home_(home),
       keys_(keys),
+      mark_has_hosted_(std::move(mark_has_hosted)),
       loop_("kvs-replicas", home->process().options->tick_ms),
       sender_(&loop_, home->process().peers) {}
 
-Status ReplicaSet::claim(raft::NodeId node) {
+Status ReplicaSet::claim(const IdentityFile& node) {
   options_ = *home_->process().options;
   options_.master_keys = {};
   history_ = options_.node.history;
-  if (options_.node.feature_level_max < kv::kKeyspacesLevel)
-    return check_no_replicas(options_.data_dir);
-  Result<ReplicaFiles> files = read_replica_files(options_.data_dir, node);
+  if (options_.node.feature_level_max < kv::kKeyspacesLevel) return Status();
+  Result<ReplicaFiles> files = read_replica_files(options_.data_dir, node.id, node.has_hosted);
   if (!files) return files.status();
-  node_ = node;
+  node_ = node.id;
   folders_ = std::move(files->folders);
   std::set<raft::NodeId> on_disk;
   for (const auto& [id, folder] : folders_) {
@@ -81,7 +83,7 @@ Status ReplicaSet::claim(raft::NodeId node) {
   }
   std::lock_guard lock(mutex_);
   catalog_ = files->record.catalog;
-  hosting_.emplace(node, std::move(files->record), std::move(on_disk),
+  hosting_.emplace(node_, std::move(files->record), std::move(on_disk),
                    static_cast<HostingPort*>(this));
   return Status();
 }
@@ -243,10 +245,11 @@ Status ReplicaSet::follow_catalog() {
     has_work_ = false;
     catalog = catalog_;
   }
-  const bool has_closed_all = close_unused(/*waits=*/false);
+  close_unused(/*waits=*/false);
   Status status = hosting_->update(catalog);
-  must_repeat_ = !has_closed_all || !status.ok();
-  const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory;
+  must_repeat_ = !close_unused(/*waits=*/false) || !status.ok();
+  const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory ||
+                        status.reason() == Reason::kHostsKeyspaces;
   if (std::exchange(last_problem_, status.message()) != status.message() && may_pass)
     KVS_LOG(kWarn, "keyspace", "{}; trying again every second", status.message());
   return may_pass ? Status() : status;
@@ -276,6 +279,15 @@ bool ReplicaSet::close_unused(bool waits) {
   return has_closed_all;
 }
 
+// A deleted replica has its stores open until its last handle is closed, and the plugins allow only
+// KVS_STORAGE_INSTANCES_MAX.
+Status ReplicaSet::make_room() {
+  close_unused(/*waits=*/false);
+  if (running().size() + doomed_.size() < Catalog::kNodeReplicasMax) return Status();
+  return {Code::kBusy, "clients still use a deleted replica, whose place this one needs",
+          Reason::kHostsKeyspaces};
+}
+
 ServerOptions ReplicaSet::options_for(const Keyspace& keyspace, raft::NodeId replica) {
   const std::string& folder =
       folders_.emplace(replica, replica_folder(options_.data_dir, keyspace, replica)).first->second;
@@ -287,12 +299,16 @@ Status ReplicaSet::save(const HostingRecord& record) {
 }
 
 Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
-  return in_keyspace(keyspace,
-                     create_stores(options_for(keyspace, replica), *keys_, keyspace, replica));
+  Status status = make_room();
+  if (status.ok()) status = mark_has_hosted_();
+  if (status.ok())
+    status = create_stores(options_for(keyspace, replica), *keys_, keyspace, replica);
+  return in_keyspace(keyspace, status);
 }
 
 Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   const Keyspace& keyspace = *catalog->keyspace_of(id);
+  if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace, s);
   std::unique_lock lock(mutex_);
   auto first = std::make_shared<Topology>(*topology_);
   lock.unlock();

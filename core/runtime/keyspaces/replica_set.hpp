@@ -10,6 +10,7 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -21,6 +22,7 @@
 #include <vector>
 
 #include "node/keyspaces/hosting.hpp"
+#include "runtime/data_dir/identity_file.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
 #include "runtime/keyspaces/shared_sender.hpp"
@@ -33,10 +35,11 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   using ReplicaPtr = std::shared_ptr<HostedReplica>;
 
   // `home` is the replica of `default`.  It and `keys` must outlive this object.
-  ReplicaSet(Replica* home, const KeyringFile* keys);
+  // `mark_has_hosted` durably sets IdentityFile::has_hosted.
+  ReplicaSet(Replica* home, const KeyringFile* keys, std::function<Status()> mark_has_hosted);
 
   // Makes the checks that can refuse the start, and changes no file.
-  Status claim(raft::NodeId node);
+  Status claim(const IdentityFile& node);
   // Starts the replicas that are on disk, and then the thread.
   Status start(const Identity& identity);
   void stop_hosting();
@@ -68,11 +71,13 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   // Returns an error only if the node must stop.
   Status follow_catalog();
   bool close_unused(bool waits);
+  Status make_room();
   ServerOptions options_for(const Keyspace& keyspace, raft::NodeId replica);
   ReplicaPtr find(raft::NodeId replica) const;  // requires mutex_
 
   Replica* const home_;
   const KeyringFile* const keys_;
+  const std::function<Status()> mark_has_hosted_;
   RaftLoop loop_;
   SharedSender sender_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex

@@ -42,8 +42,13 @@ Status store_failed(const ServerOptions& options, const char* role, const Plugin
   Status error = with_role(role, plugin, status);
   // Only a directory without node.json may have no store yet.
   if (status.code() != Code::kNotFound) return error;
-  return {status.code(), error.message() + ": it was lost, and an old copy cannot replace it; " +
-                             rebuild_advice(options.data_dir)};
+  const std::string advice =
+      options.node.group == 0
+          ? rebuild_advice(options.data_dir)
+          : "delete " + options.data_dir +
+                ", start the node, and move the replica, also to this node, to build it again";
+  return {status.code(),
+          error.message() + ": it was lost, and an old copy cannot replace it; " + advice};
 }
 
 }  // namespace

@@ -9,7 +9,7 @@ add_dependencies(runtime_test storage-memory transport-loopback)
 kvs_test(peer_authenticator_test LABEL unit SOURCES peer_authenticator_test.cpp LINK kvstore_runtime)
 kvs_test(authenticator_test LABEL unit SOURCES authenticator_test.cpp LINK kvstore_credentials)
 
-kvs_test(keyspaces_test LABEL unit SOURCES keyspaces_test.cpp plugin_set.cpp server_fixture.cpp
+kvs_test(keyspaces_test LABEL unit SOURCES keyspace_faults_test.cpp keyspaces_test.cpp plugin_set.cpp server_fixture.cpp
   LINK kvstore_runtime nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS}
   ENV KVS_STORAGE_PLUGIN=$<TARGET_FILE:storage-leveldb>
       KVS_TRANSPORT_PLUGIN=$<TARGET_FILE:transport-loopback>)
