@@ -9,7 +9,7 @@ add_library(kvstore_client STATIC
   lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
   lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
   lib/txn_codec.cpp lib/watcher.cpp lib/client_auth.cpp lib/connection.cpp lib/credentials.cpp lib/tls.cpp
-  lib/tls_socket.cpp)
+  lib/tls_socket.cpp lib/client_keyspaces.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
@@ -45,7 +45,7 @@ add_subdirectory(restore)
 # The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
   cli/commands_audit.cpp cli/commands_backup.cpp cli/commands_level.cpp cli/commands_namespace.cpp
-  cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp
+  cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp cli/commands_keyspace.cpp
   cli/auth_request.cpp cli/commands_auth.cpp cli/commands_role.cpp cli/commands_user.cpp cli/credentials.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp

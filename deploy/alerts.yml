@@ -8,7 +8,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} has no leader and cannot serve writes or linearizable reads"
           action: "Check which members are down or partitioned. A majority of the voters must be able to reach each other."
           runbook: docs/operations.md#kvstorenoleader
       - alert: KvstoreAllDown
@@ -31,22 +31,30 @@ groups:
         expr: increase(kvstore_raft_leader_changes_total[15m]) > 4
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} saw leadership change {{ $value }} times in 15 minutes"
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} saw leadership change {{ $value }} times in 15 minutes"
           action: "Check log write latency and CPU load on the members. A slow disk can cause leader changes."
           runbook: docs/operations.md#kvstoreleaderunstable
       - alert: KvstorePeerDown
-        expr: (kvstore_peer_active == 0 and on (instance) kvstore_raft_is_leader == 1) + on (instance, peer) group_left (node_id) kvstore_peer_info
+        expr: (kvstore_peer_active == 0 and on (instance) kvstore_raft_is_leader{keyspace=""} == 1) + on (instance, peer) group_left (node_id) kvstore_peer_info
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node_id }} ({{ $labels.peer }}) is not responding to the leader {{ $labels.instance }}"
           action: "Find the member with kvstore-client cluster-status. Start it, or remove it permanently."
           runbook: docs/operations.md#kvstorepeerdown
+      - alert: KvstoreReplicaDown
+        expr: kvstore_cluster_silent_members{keyspace!=""} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a replica of the keyspace {{ $labels.keyspace }} is not responding to its leader {{ $labels.instance }}"
+          action: "Find it with kvstore-client keyspace list. Start its node, or move the replica."
+          runbook: docs/operations.md#kvstorereplicadown
       - alert: KvstoreMemberReverted
         expr: kvstore_cluster_reverted_members > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} detected a member that was restored from an old disk image; it does not count toward a quorum"
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} detected a member that was restored from an old disk image; it does not count toward a quorum"
           action: "Find the member with kvstore-client cluster-status. Remove it, empty its data directory and add it again; never restore a member from a disk snapshot."
           runbook: docs/operations.md#kvstorememberreverted
       - alert: KvstorePeerLags
@@ -62,7 +70,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} committed entries waiting to be applied"
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} has {{ $value }} committed entries waiting to be applied"
           action: "Its state engine or disk is too slow for the write load."
           runbook: docs/operations.md#kvstoreapplylags
       - alert: KvstoreLogWriteSlow
@@ -74,7 +82,7 @@ groups:
           action: "The disk is busy or failing; every write waits for it."
           runbook: docs/operations.md#kvstorelogwriteslow
       - alert: KvstoreDiskSpaceLow
-        expr: kvstore_disk_space_low == 1
+        expr: max without (keyspace) (kvstore_disk_space_low) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -82,7 +90,7 @@ groups:
           action: "Free up disk space. Deletes and reads still work."
           runbook: docs/operations.md#kvstorediskspacelow
       - alert: KvstoreQueueNearlyFull
-        expr: kvstore_engine_proposals / kvstore_engine_proposals_limit > 0.8 or kvstore_engine_proposal_bytes / kvstore_engine_proposal_bytes_limit > 0.8 or kvstore_engine_reads_waiting / kvstore_engine_reads_waiting_limit > 0.8 or kvstore_http_requests_open / kvstore_http_requests_open_limit > 0.8 or kvstore_http_connections / kvstore_http_connections_limit > 0.8
+        expr: kvstore_engine_proposals{keyspace=""} / kvstore_engine_proposals_limit > 0.8 or kvstore_engine_proposal_bytes{keyspace=""} / kvstore_engine_proposal_bytes_limit > 0.8 or kvstore_engine_reads_waiting{keyspace=""} / kvstore_engine_reads_waiting_limit > 0.8 or kvstore_http_requests_open / kvstore_http_requests_open_limit > 0.8 or kvstore_http_connections / kvstore_http_connections_limit > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -94,7 +102,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "leases and keys with a TTL on {{ $labels.instance }} are at {{ $value | humanizePercentage }} of their limit; at the limit, grants and puts with a TTL get 429"
+          summary: "leases and keys with a TTL on {{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} are at {{ $value | humanizePercentage }} of their limit; at the limit, grants and puts with a TTL get 429"
           action: "Look for a client that leaks leases, or attach many keys to one lease instead of using per-key TTLs."
           runbook: docs/operations.md#kvstoreleasesnearlyfull
       - alert: KvstoreServerErrors
@@ -109,7 +117,7 @@ groups:
         expr: kvstore_state_divergences_total > 0
         labels: {severity: critical}
         annotations:
-          summary: "a comparison on {{ $labels.instance }} found members with different states"
+          summary: "a comparison on {{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} found members with different states"
           action: "GET /api/v1/admin/hash lists the members. Rebuild the one that differs."
           runbook: docs/operations.md#kvstorestatediverged
       - alert: KvstorePluginBug
@@ -206,6 +214,6 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps less than 5 minutes of history, so a short outage of the backup causes a gap"
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} keeps less than 5 minutes of history, so a short outage of the backup causes a gap"
           action: "Raise history.bytes_max or history.keep_ms on all nodes."
           runbook: docs/operations.md#kvstorebackuphistoryshort

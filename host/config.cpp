@@ -172,11 +172,29 @@ Json default_apis() {
   return Json::array({{{"plugin", "api-http"}, {"listen", "127.0.0.1:8081"}}});
 }
 
-// Returns the index of the first API that uses `plugin`, or apis.size() if there is none.
+// Returns the index of the first API of `default` that uses `plugin`, or apis.size().
 size_t find_api(const Json& apis, std::string_view plugin) {
+  const auto matches = [plugin](const Json& api) {
+    return base_name(api["plugin"].get<std::string>()) == plugin &&
+           api.value("keyspace", "default") == "default";
+  };
   size_t i = 0;
-  while (i < apis.size() && base_name(apis[i]["plugin"].get<std::string>()) != plugin) ++i;
+  while (i < apis.size() && !matches(apis[i])) ++i;
   return i;
+}
+
+// Appends an API for `default`.  That of another keyspace may already have its name.
+void add_api(Json api, Json* apis) {
+  const auto name_of = [](const Json& one) {
+    const std::string name = one.value("name", "");
+    return name.empty() ? base_name(one["plugin"].get<std::string>()) : name;
+  };
+  const auto has_its_name = [&](const Json& other) {
+    return other.value("keyspace", "default") != "default" && name_of(other) == name_of(api);
+  };
+  if (std::any_of(apis->begin(), apis->end(), has_its_name))
+    api["name"] = name_of(api) + "-default";
+  apis->push_back(std::move(api));
 }
 
 std::string with_port(const Json& address, uint16_t port) {
@@ -192,7 +210,7 @@ void add_grpc_api(uint16_t port, Json* document) {
   Json grpc = {
       {"name", "grpc"}, {"plugin", "api-grpc"}, {"listen", with_port(http["listen"], port)}};
   if (!http.value("advertise", "").empty()) grpc["advertise"] = with_port(http["advertise"], port);
-  apis.push_back(std::move(grpc));
+  add_api(std::move(grpc), &apis);
   (*document)["apis"] = std::move(apis);
 }
 
@@ -383,7 +401,7 @@ Status ConfigBuilder::set_http_address(const std::string& source, const std::str
   if (!sdk::is_utf8(address)) return bad(source, "is not valid UTF-8");
   Json apis = document_->json.value("apis", default_apis());
   const size_t i = find_api(apis, "api-http");
-  if (i == apis.size()) apis.push_back({{"plugin", "api-http"}});
+  if (i == apis.size()) add_api({{"plugin", "api-http"}}, &apis);
   apis[i]["listen"] = address;
   return set(source, "apis", apis.dump());
 }

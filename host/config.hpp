@@ -86,6 +86,7 @@ struct LimitsConfig {
   uint64_t forwarded_requests_max = 8'192;
   uint64_t forwarded_bytes_max = 256 << 20;
   uint64_t disk_reserve_bytes = 256 << 20;
+  uint64_t keyspace_cache_percent = 10;
 };
 
 struct SnapshotConfig {
@@ -176,6 +177,7 @@ class ConfigBuilder {
   // parsed as JSON; if that fails, it is treated as a string.  Keys of the gRPC API that finish()
   // adds are set and validated there.
   Status set(const std::string& source, const std::string& path, std::string_view value);
+  // These three ignore the APIs of other keyspaces than `default`.
   // Sets the port of the first "api-http" API.  If there is none, adds one on loopback.
   Status set_http_port(const std::string& source, uint16_t port);
   // Like set_http_port(), but sets the full "host:port" address.

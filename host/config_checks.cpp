@@ -2,6 +2,8 @@
 
 #include <set>
 
+#include <kvstore/sdk/text/keyspace_name.hpp>
+
 #include "host/key_source.hpp"
 #include "host/log_levels.hpp"
 
@@ -70,9 +72,9 @@ Status check_apis(const Config& c) {
       return bad(pointer + "/listen",
                  '"' + api.listen + "\" is already in use; choose another port");
     }
-    if (api.keyspace != ApiChoice().keyspace) {
-      return bad(pointer + "/keyspace", "there is no keyspace \"" + api.keyspace +
-                                            "\"; this version has only \"default\"");
+    if (!sdk::is_keyspace_name(api.keyspace)) {
+      return bad(pointer + "/keyspace", '"' + api.keyspace + "\" is not the name of a keyspace: " +
+                                            sdk::kKeyspaceNameRule);
     }
     if (!names.insert(api.name).second) {
       return bad(pointer + "/name",

@@ -68,6 +68,7 @@ void limits_fields(Visit&& visit, Limits& c) {
   visit("forwarded_requests_max", c.forwarded_requests_max);
   visit("forwarded_bytes_max", c.forwarded_bytes_max);
   visit("disk_reserve_bytes", c.disk_reserve_bytes);
+  visit("keyspace_cache_percent", c.keyspace_cache_percent);
 }
 
 template <typename Visit, typename Snapshot>

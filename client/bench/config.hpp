@@ -26,6 +26,7 @@ enum class Distribution : uint8_t { kSequential, kUniform, kZipfian };
 
 struct Config {
   std::vector<client::Endpoint> servers;  // at least one; connections are assigned round-robin
+  std::string keyspace;                   // empty: that of the servers' port
   std::string cluster;                    // expected cluster id; empty: any
   bool grpc = false;                      // the servers are gRPC addresses
   size_t connections = 16;                // 1..10,000, each with at most one request in flight

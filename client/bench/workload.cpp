@@ -54,6 +54,7 @@ Workload::Workload(const Config& config)
       chooser_(config.distribution, config.keys, config.theta),
       encoded_prefix_(client::percent_encode(config.prefix)),
       read_query_(name_of(config.consistency)),
+      api_(config.keyspace.empty() ? "/api/v1" : "/api/v1/keyspaces/" + config.keyspace),
       cluster_field_(config.cluster.empty() ? "" : "X-Kvstore-Cluster: " + config.cluster + "\r\n"),
       common_fields_(cluster_field_),
       // Values are slices of this buffer at varying offsets.
@@ -124,7 +125,7 @@ void Workload::next(const std::string& host, Request* out) {
   if (config_.grpc) return next_call(out);
   if (out->operation == Operation::kPut && config_.batch > 1) {
     const std::string body = batch_body();
-    out->head.assign("POST /api/v1/batch HTTP/1.1\r\nHost: ").append(host);
+    out->head.assign("POST ").append(api_).append("/batch HTTP/1.1\r\nHost: ").append(host);
     out->head.append("\r\nContent-Type: application/json\r\nContent-Length: ");
     out->head.append(std::to_string(body.size())).append("\r\n");
     append_request_id(&out->head);
@@ -132,7 +133,9 @@ void Workload::next(const std::string& host, Request* out) {
     return;
   }
   const std::string key = encoded_prefix_ + padded(chooser_.next(random_));
-  const auto begin = [&](const char* method) { out->head.assign(method).append(" /api/v1/kv"); };
+  const auto begin = [&](const char* method) {
+    out->head.assign(method).append(" ").append(api_).append("/kv");
+  };
   const auto end = [&](std::string_view headers) {
     out->head.append(" HTTP/1.1\r\nHost: ").append(host).append("\r\n").append(headers);
     out->head.append(common_fields_).append("\r\n");

@@ -51,6 +51,7 @@ class Workload {
   std::mt19937_64 ids_;  // independent of the seed, so that later runs do not reuse request ids
   KeyChooser chooser_;
   std::string encoded_prefix_, read_query_;
+  const std::string api_;  // the start of each path
   const std::string cluster_field_;
   std::string authorization_;
   std::string common_fields_;  // of every HTTP request

@@ -1,10 +1,16 @@
 #include "command.hpp"
 
+#include <filesystem>
+
 #include <kvstore/sdk/text/duration.hpp>
+#include <kvstore/sdk/text/keyspace_name.hpp>
 #include <kvstore/sdk/text/size.hpp>
 #include <kvstore/sdk/text/time.hpp>
 
 #include <fmt/format.h>
+
+#include "display.hpp"
+#include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -60,15 +66,9 @@ uint64_t require_time(const std::string& option, const std::string& text) {
   reject(option, text, sdk::kNotATime);
 }
 
-CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& target,
-                      const std::string& help) {
-  const auto parse = [name, &target](const std::string& text) {
-    const auto bytes = sdk::parse_size_bytes(text);
-    if (!bytes)
-      reject(name, text, "is not a size such as 4096, 64MiB or 1GB" + sdk::size_hint(text));
-    target = *bytes;
-  };
-  return app.add_option_function<std::string>(name, parse, help)->type_name("SIZE");
+uint64_t require_size(const std::string& option, const std::string& text) {
+  if (const auto bytes = sdk::parse_size_bytes(text)) return *bytes;
+  reject(option, text, "is not a size such as 4096, 64MiB or 1GB" + sdk::size_hint(text));
 }
 
 std::string without_leading_zeros(const std::string& text) {
@@ -89,6 +89,11 @@ std::string check_lease_id(const std::string& text) {
   return in_range ? "" : "'" + text + "' is not in 1.." + std::to_string(kMax);
 }
 
+std::string check_keyspace_name(const std::string& text) {
+  if (sdk::is_keyspace_name(text)) return "";
+  return "'" + escape(text) + "' is not the name of a keyspace: " + sdk::kKeyspaceNameRule;
+}
+
 // The messages omit the text, because it may be "NAME:PASSWORD" as in other programs.
 std::string check_auth_name(const std::string& text) {
   if (text.empty()) return "the name is empty";
@@ -99,6 +104,27 @@ std::string check_auth_name(const std::string& text) {
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
                    const std::string& help) {
   app.add_option(name, target, help)->required()->check(check_auth_name)->type_name("");
+}
+
+CLI::Option* add_restore_target(CLI::App& app, Options& options) {
+  app.callback([&options] {
+    require(!options.data_dir.empty(), "--data-dir is empty");
+    if (options.as_keyspace.empty()) return;
+    require(options.as_keyspace != "default",
+            "only a new cluster can restore the keyspace 'default'");
+    const std::filesystem::path dir = options.data_dir;
+    std::error_code error;
+    const bool has_node = exists(dir / "node.json", error);
+    require(has_node, "--as-keyspace needs the data directory of a member, but " +
+                          escape(options.data_dir) +
+                          (error ? ": " + error.message() : " has no node.json"));
+    options.data_dir = dir / wire::kKeyspaceRestoresName / options.as_keyspace;
+  });
+  return app
+      .add_option("--as-keyspace", options.as_keyspace,
+                  "Prepare a new keyspace instead; --data-dir is then that of a running member")
+      ->check(check_keyspace_name)
+      ->type_name("NAME");
 }
 
 void add_consistency(CLI::App& app, Options& options) {

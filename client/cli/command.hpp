@@ -32,12 +32,14 @@ void require(bool condition, const std::string& message);
                          const std::string& reason);
 std::chrono::milliseconds require_duration(const std::string& option, const std::string& text,
                                            std::chrono::milliseconds min, std::chrono::hours max);
+uint64_t require_size(const std::string& option, const std::string& text);
 // Returns Unix milliseconds.
 uint64_t require_time(const std::string& option, const std::string& text);
 
 // Validators for CLI::Option::check().  They return the error, or "" if `text` is valid.
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
+std::string check_keyspace_name(const std::string& text);
 std::string check_auth_name(const std::string& text);
 
 // For CLI::Option::transform().  CLI11 alone would read "010" as an octal number.
@@ -53,8 +55,14 @@ CLI::Option* add_number(CLI::App& app, const std::string& name, Target& target,
       ->type_name("N");
 }
 
-CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& target,
-                      const std::string& help);
+template <typename Target>
+CLI::Option* add_size(CLI::App& app, const std::string& name, Target& target,
+                      const std::string& help) {
+  const auto parse = [name, &target](const std::string& text) {
+    target = require_size(name, text);
+  };
+  return app.add_option_function<std::string>(name, parse, help)->type_name("SIZE");
+}
 
 template <typename Target>
 CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target,
@@ -86,6 +94,8 @@ CLI::Option* add_choice(CLI::App& app, const std::string& name, Enum& target,
 // Options that several commands share.
 void add_consistency(CLI::App& app, Options& options);
 void add_request_id(CLI::App& app, Options& options);
+// Adds --as-keyspace to a command with --data-dir, and sets the command's callback.
+CLI::Option* add_restore_target(CLI::App& app, Options& options);
 // Adds a required argument that names a user or a role.
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
                    const std::string& help);
@@ -100,6 +110,7 @@ void add_watch_command(CLI::App& app, Options& options);
 void add_lease_commands(CLI::App& app, Options& options);
 void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
+void add_keyspace_commands(CLI::App& app, Options& options);  // after add_cluster_commands()
 void add_level_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);

@@ -147,6 +147,9 @@ bool is_by(const Json& record, const std::string& user) {
 }
 
 bool matches(const AuditFilter& filter, const Json& record) {
+  if (filter.keyspace &&
+      text(record, "keyspace") != (filter.keyspace == "default" ? "" : *filter.keyspace))
+    return false;
   return (!filter.revision || member(record, "revision") == *filter.revision) &&
          (!filter.user || is_by(record, *filter.user)) && (!filter.denied || is_denied(record));
 }
@@ -290,6 +293,9 @@ void add_audit_command(CLI::App& app, Options& options) {
   command.add_option("FILE", filter.files, "Audit files, in any order")->required()->type_name("");
   add_number(command, "--revision", filter.revision, "Only the request that made this revision");
   add_text("--user", filter.user, "Only requests of this user; '' selects anonymous requests")
+      ->type_name("NAME");
+  add_text("--keyspace", filter.keyspace, "Only requests in this keyspace")
+      ->check(check_keyspace_name)
       ->type_name("NAME");
   CLI::Option* key =
       add_text("--key", filter.key, "Only requests that cover this key")->type_name("KEY");

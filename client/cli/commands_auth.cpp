@@ -19,11 +19,28 @@ int run_auth_status(const Options& options, client::Client& client, Io& io) {
   });
 }
 
+// Returns "" if there are none, or if this client cannot list them.
+std::string other_keyspaces(const Options& options, client::Client& client) {
+  if (!options.keyspace.empty() && options.keyspace != "default") return "";
+  const auto list = client.list_keyspaces();
+  std::string names;
+  for (size_t i = 1; list && i < list->keyspaces.size(); ++i)
+    names += (i == 1 ? "" : ", ") + escape(list->keyspaces[i].name);
+  return names;
+}
+
 int run_auth_set(const Options& options, client::Client& client, Io& io) {
   const std::string state = options.command.substr(options.command.find(' ') + 1);
   Json body = {{"state", state}};
   if (options.force) body["force"] = true;
-  return run_auth_change(options, client, io, {"PUT", "", body}, "auth " + state);
+  // Ask first: afterwards this client may have no user.
+  const std::string others = state == "on" ? other_keyspaces(options, client) : "";
+  const int code = run_auth_change(options, client, io, {"PUT", "", body}, "auth " + state);
+  if (code == kExitDone && !others.empty()) {
+    io.err << "Each keyspace has its own users.  Check these with --keyspace NAME auth status: "
+           << others << '\n';
+  }
+  return code;
 }
 
 int run_auth_login(const Options& options, client::Client& client, Io& io) {

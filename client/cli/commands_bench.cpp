@@ -89,6 +89,7 @@ client::Result<Config> bench_config(const Options& options, client::Client& clie
     if (!endpoint) return endpoint.error();
     config.servers.push_back(std::move(*endpoint));
   }
+  config.keyspace = options.keyspace;
   // The servers might belong to different clusters, so pin one.
   config.cluster = options.cluster;
   if (config.cluster.empty() && config.servers.size() > 1) {

@@ -32,13 +32,14 @@ void print_members(const client::ClusterStatus& status, Io& io) {
                                          : Cell{"down", Colour::kBad};
     const std::string role = member.is_leader ? "leader" : escape(member.role);
     const bool has_state = !member.state.empty() && !member.is_leader;
+    const bool has_log = member.reported && member.role != "host";
     table.add({{escape(member.node_id), member.is_leader ? Colour::kStrong : Colour::kNone},
                {role},
                {escape(member.address)},
                {escape(engine_of(member))},
                {has_state ? escape(member.state) : "-"},
-               {member.reported ? std::to_string(member.match_index) : "-"},
-               {member.reported ? std::to_string(member.lag) : "-"},
+               {has_log ? std::to_string(member.match_index) : "-"},
+               {has_log ? std::to_string(member.lag) : "-"},
                health});
   }
   table.print(io.out, io.colours);
@@ -122,7 +123,9 @@ int run_health(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_member_add(const Options& options, client::Client& client, Io& io) {
-  const auto added = client.add_member(options.node_id, options.address, options.learner);
+  const auto added = options.host_only
+                         ? client.add_host(options.node_id, options.address)
+                         : client.add_member(options.node_id, options.address, options.learner);
   if (!added) return fail(options, io, added.error());
   return print_added(options, *added, options.learner, io);
 }
@@ -214,12 +217,15 @@ void add_cluster_commands(CLI::App& app, Options& options) {
   add.add_option("ADDRESS", options.address, "The node's Raft address, HOST:PORT")
       ->required()
       ->type_name("");
-  add.add_flag("--learner", options.learner, "Keep the node as a non-voting learner");
+  CLI::Option* learner =
+      add.add_flag("--learner", options.learner, "Keep the node as a non-voting learner");
+  add.add_flag("--host-only", options.host_only, "The node hosts only other keyspaces than default")
+      ->excludes(learner);
   CLI::App& remove =
       add_command(member, options, "remove", run_member_remove, "Remove a node permanently");
   add_name(remove);
   remove.add_flag("--force", options.force,
-                  "Remove the node even if the cluster may lose its quorum");
+                  "Remove the node even if the cluster may lose its quorum, or it hosts keyspaces");
   add_command(member, options, "list", run_member_list, "List the members");
   add_name(add_command(member, options, "promote", run_member_promote,
                        "Promote a learner to a voter once it has caught up"));

@@ -95,9 +95,9 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
          << ", in " << escape(options.data_dir) << '\n'
          << fmt::format("It consists of the base of {} (revision {}) and {} changes.\n",
                         backup::time_text(base.time_ms), base.revision, reader.changes())
-         << "The new cluster starts at revision " << *revision << ".\n"
-         << "To create it, start kvstore-server on this directory with --initial-members or "
-            "--bootstrap.\n";
+         << next_step(options, *revision,
+                      "To create it, start kvstore-server on this directory with --initial-members "
+                      "or --bootstrap.");
   if (backups.key) io.out << "The files are encrypted: set encryption.restore_key to their key.\n";
   return Status();
 }
@@ -331,7 +331,7 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
       ->excludes(force);
   add_number(restore, "--revision-gap", options.revision_gap,
              "Start N revisions above the newest one in the destination (default: 1000000000)");
-  restore.callback([&options] { require(!options.data_dir.empty(), "--data-dir is empty"); });
+  add_restore_target(restore, options)->excludes("--if-new");
 
   CLI::App& exporter = add("export", with_backups<export_moment>,
                            "Print the keys at a moment, in the format that import reads");

@@ -265,9 +265,10 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
     print_json(document, io.out);
   } else {
     io.out << "OK " << summary_of(reader) << " in " << escape(path) << '\n'
-           << "The new cluster starts at revision " << *revision << ".\n"
-           << "Start kvstore-server with --bootstrap on this data directory to create the new "
-              "cluster.\n"
+           << next_step(
+                  options, *revision,
+                  "Start kvstore-server with --bootstrap on this data directory to create the "
+                  "new cluster.")
            << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
     if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   }
@@ -321,7 +322,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
                 "Continue from the snapshot's revision. Use only for a planned migration with no "
                 "writes after the snapshot")
       ->excludes(gap);
-  restore.callback([&options] { require(!options.data_dir.empty(), "--data-dir is empty"); });
+  add_restore_target(restore, options);
 }
 
 }  // namespace kvstore::cli

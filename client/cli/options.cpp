@@ -50,6 +50,10 @@ void add_program_options(CLI::App& app, Options& options) {
                  "Expected cluster id (see cluster-status); servers in other clusters are skipped")
       ->envname("KVSTORE_CLUSTER")
       ->type_name("ID");
+  app.add_option("--keyspace", options.keyspace, "The keyspace to use (default: that of the port)")
+      ->envname("KVSTORE_KEYSPACE")
+      ->check(check_keyspace_name)
+      ->type_name("NAME");
   add_choice(app, "--protocol", options.protocol,
              {{"http", Protocol::kHttp}, {"grpc", Protocol::kGrpc}},
              "Protocol of the servers' addresses");
@@ -117,6 +121,12 @@ std::string command_of(const CLI::App& app) {
   return chosen.front()->get_name() + (below.empty() ? "" : " " + below);
 }
 
+// These go to the keyspace "default", so that they also work while KVSTORE_KEYSPACE is set.
+// Changes of members do not: their user could mean the replicas, so the server must refuse them.
+bool concerns_cluster(const std::string& command) {
+  return command.starts_with("keyspace ") || command.starts_with("feature-level ");
+}
+
 std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
   if (app.get_subcommands().empty() && !app.remaining().empty()) {
     return "unknown command or option '" + app.remaining().front() + "'";
@@ -139,11 +149,13 @@ client::ClientOptions Options::client_options() const {
           .tls = security.tls,
           .token = security.token,
           .user = security.password.empty() ? "" : security.user,
-          .password = security.password};
+          .password = security.password,
+          .keyspace = keyspace};
 }
 
 std::string Options::title() const {
   std::string subject = !key.empty() ? key : !prefix.empty() ? prefix : node_id;
+  if (subject.empty()) subject = keyspaces.keyspace.name;
   if (lease_id != 0) subject = std::to_string(lease_id);
   return subject.empty() ? command : command + " " + subject;
 }
@@ -172,6 +184,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_lease_commands(app, options);
   add_lock_command(app, options);
   add_cluster_commands(app, options);
+  add_keyspace_commands(app, options);
   add_level_commands(app, options);
   add_snapshot_commands(app, options);
   add_backup_commands(app, options);
@@ -206,6 +219,8 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         (options.protocol == Protocol::kGrpc ? kDefaultGrpcServer : kDefaultHttpServer)};
   }
   options.command = command_of(app);
+  if (concerns_cluster(options.command) && !options.keyspace.empty())
+    options.keyspace = options.protocol == Protocol::kHttp ? "default" : "";
   return options;
 }
 

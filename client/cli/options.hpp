@@ -78,12 +78,20 @@ struct RestoreOptions {
   uint64_t at_least = 0, since_ms = 0;
 };
 
+// Options of the commands keyspace, member drain and member replace.
+struct KeyspaceOptions {
+  client::NewKeyspace keyspace;
+  std::string from, to;  // nodes
+  bool waits = false, undoes = false;
+};
+
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
   // Global options.
   std::vector<std::string> servers = client::ClientOptions().servers;
-  std::string cluster;  // expected cluster id; if empty, taken from the first response
+  std::string cluster;   // expected cluster id; if empty, taken from the first response
+  std::string keyspace;  // empty: that of the servers' port
   std::chrono::milliseconds timeout{5000};
   Protocol protocol = Protocol::kHttp;
   Format format = Format::kTable;
@@ -93,6 +101,7 @@ struct Options {
   std::string value;  // "-": standard input
   std::string file;   // put, txn, import: read from here; "-": standard input; snapshot: the file
   std::string data_dir;                  // restore: the first node's data directory
+  std::string as_keyspace;               // restore: into a running cluster, under this name
   std::optional<uint64_t> revision_gap;  // restore; unset: the default
   bool keep_revisions = false;           // snapshot restore
   std::string key_file;                  // snapshot, backup; empty: no encryption
@@ -120,7 +129,9 @@ struct Options {
   std::string node_id;
   std::string address;
   bool learner = false;
+  bool host_only = false;
   bool force = false;
+  KeyspaceOptions keyspaces;
   AuthOptions auth;
   CertOptions cert;
   BackupOptions backup;

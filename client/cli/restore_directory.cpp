@@ -2,10 +2,12 @@
 
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "auth_request.hpp"
 #include "base/crc32c.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
@@ -129,15 +131,16 @@ Status check_data_dir(const std::filesystem::path& dir, bool force) {
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
   if (exists(dir / "node.json", error)) {
-    return invalid(dir.string() + " already belongs to a cluster: restore into an empty directory");
+    return invalid(dir.string() +
+                   " already belongs to a cluster: restore into an empty directory, or pass "
+                   "--as-keyspace NAME");
   }
   for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
        it.increment(error)) {
     const std::string name = it->path().filename().string();
     if (name == wire::kRestoreFileName && !force) {
       return invalid(it->path().string() +
-                     " already exists and is ready for kvstore-server --bootstrap; use --force to "
-                     "replace it");
+                     " already exists and is ready to be restored; use --force to replace it");
     }
     if (name == "LOCK" || name == "lost+found" || wire::is_restore_file(name)) continue;
     return invalid(dir.string() + " is not empty (" + escape(name) +
@@ -164,6 +167,20 @@ Result<uint64_t> new_revision(const Options& options, uint64_t newest) {
     return newest + gap;
   return invalid("--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
                  std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap");
+}
+
+std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster) {
+  const std::string starts = " starts at revision " + std::to_string(revision) + ".\n";
+  if (options.as_keyspace.empty()) return "The new cluster" + starts + for_cluster + '\n';
+  std::ifstream in(std::filesystem::path(options.data_dir) / "../../node.json");
+  const Json node = Json::parse(in, nullptr, /*allow_exceptions=*/false);
+  return "The new keyspace" + starts +
+         (options.key_file.empty()
+              ? ""
+              : "The node must have been started with encryption.restore_key.\n") +
+         "To create it, run: kvstore-client keyspace create " + options.as_keyspace +
+         " --restore-on " + (node.contains("node_id") ? field_text(node, "node_id") : "NODE") +
+         '\n';
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {

@@ -22,6 +22,10 @@ Status make_directories(const std::filesystem::path& dir);
 // Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
 Result<uint64_t> new_revision(const Options& options, uint64_t newest);
 
+// Returns two lines: the first revision, and how to go on.  `for_cluster` is the latter for a new
+// cluster.
+std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster);
+
 struct RestorePlan {
   uint32_t fingerprint = 0;  // of the snapshot file
   uint64_t revision = 0;     // the first revision of the new cluster

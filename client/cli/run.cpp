@@ -27,6 +27,9 @@ const char* advice_for(const std::string& code) {
   }
   if (code == "invalid_token") return "Run 'auth login' again, or use another service key.\n";
   if (code == "permission_denied") return "'auth status' shows the current user and its roles.\n";
+  if (code == "keyspace_not_found") return "'keyspace list' shows the keyspaces.\n";
+  if (code == "hosts_keyspaces")
+    return "See 'member drain' and 'member replace', or pass --force.\n";
   if (code == "tls_required") return "Use --server https://HOST:PORT and --tls DIR.\n";
   return "";
 }
@@ -48,6 +51,10 @@ int fail(const Options& options, Io& io, const client::Error& error) {
   }
   io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n'
          << advice_for(error.code);
+  if (error.kind == client::ErrorKind::kUnauthenticated && !options.keyspace.empty() &&
+      options.keyspace != "default")
+    io.err << "The keyspace '" << options.keyspace
+           << "' has users of its own: those of 'default' do not apply.\n";
   if (!request.id.empty() && error.code != "request_too_old") {
     io.err << "To retry safely, run it again with --request-id " << escape(request.id)
            << " --request-revision " << request.revision << '\n';

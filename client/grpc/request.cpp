@@ -44,6 +44,15 @@ constexpr Route kRoutes[] = {
     {"POST", "/cluster/nodes", "AddNode"},
     {"DELETE", "/cluster/nodes/*", "RemoveNode", "node_id"},
     {"POST", "/cluster/leader", "TransferLeader"},
+    {"POST", "/keyspaces", "CreateKeyspace"},
+    {"GET", "/keyspaces", "ListKeyspaces"},
+    {"GET", "/keyspaces/*", "GetKeyspace", "name"},
+    {"PUT", "/keyspaces/*", "UpdateKeyspace", "name"},
+    {"DELETE", "/keyspaces/*", "DeleteKeyspace", "name"},
+    {"POST", "/cluster/move", "MoveReplica"},
+    {"POST", "/cluster/rebalance", "Rebalance"},
+    {"POST", "/cluster/drain", "DrainNode"},
+    {"POST", "/cluster/replace", "ReplaceNode"},
     {"GET", "/health", "Health"},
     {"GET", "/metrics", "Metrics"},
     {"POST", "/admin/compact", "Compact"},
@@ -61,7 +70,8 @@ std::string_view take_until(char separator, std::string_view* text) {
 }
 
 void add_parameter(std::string_view name, std::string_view value, Document* fields) {
-  constexpr std::string_view kTexts[] = {"key", "prefix", "start", "end", "cursor", "node_id"};
+  constexpr std::string_view kTexts[] = {"key",    "prefix",  "start", "end",
+                                         "cursor", "node_id", "name"};
   Document& field = (*fields)[std::string(name)] = percent_decode(value);
   if (std::ranges::count(kTexts, name) != 0) return;
   if (value == "true") field = true;

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <thread>
+#include <utility>
 
 namespace kvstore::client {
 namespace {
 
 using std::chrono::milliseconds;
 
-constexpr size_t kDiscoveredLeadersMax = 16;
 constexpr int kLeaderHopsMax = 5;  // redirects followed per round
 constexpr milliseconds kBackoffFirst{50};
 constexpr milliseconds kBackoffLast{500};
@@ -53,6 +53,7 @@ struct Caller::Progress {
   bool any_connected = false;  // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
+  std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
   uint64_t revision = 0;            // the latest revision known before the first attempt
   std::optional<Error> last_error;  // from the last server that responded
   std::vector<std::pair<std::string, std::string>>
@@ -64,13 +65,9 @@ struct Caller::Progress {
 
 Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
     : shared_(std::move(shared)),
-      transport_(transport_of(options)),
-      configured_count_(servers.size()),
+      connections_(transport_of(options), std::move(servers), shared_),
       timeout_(options.timeout),
-      repeat_unknown_writes_(options.repeat_unknown_writes) {
-  for (auto& server : servers)
-    connections_.push_back(transport_.create(std::move(server), shared_));
-}
+      repeat_unknown_writes_(options.repeat_unknown_writes) {}
 
 Result<Response> Caller::run(const Call& call) {
   Progress progress;
@@ -129,9 +126,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     while (progress.servers_left > 0) {
       const Step step = attempt(call, progress);
       if (step == Step::kFinished) return std::move(*progress.result);
-      if (step == Step::kFollowLeader) continue;
-      current_ = (current_ + 1) % connections_.size();
-      --progress.servers_left;
+      if (step == Step::kNextServer) choose_next_server(progress);
     }
     if (!progress.any_connected && is_cancelled()) {
       return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
@@ -149,13 +144,32 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
   }
 }
 
+// A round tries each server once, so that redirects to a dead one cannot hide the others.
+void Caller::choose_next_server(Progress& progress) {
+  std::vector<size_t> untried;
+  const auto add = [&](size_t index) {
+    const std::string url = connections_[index].endpoint().url();
+    const auto is_its_note = [&url](const auto& note) { return note.first == url; };
+    if (std::ranges::none_of(progress.notes, is_its_note) &&
+        std::ranges::count(untried, index) == 0)
+      untried.push_back(index);
+  };
+  std::ranges::for_each(std::exchange(progress.redirects, {}), add);
+  // A redirect takes no share of the time, so that its target cannot use more than its sender.
+  const size_t shares_min = untried.empty() ? 0 : progress.servers_left;
+  for (size_t step = 1; step < connections_.size(); ++step)
+    add((current_ + step) % connections_.size());
+  progress.servers_left = std::max(untried.size(), shares_min);
+  current_ = untried.empty() ? (current_ + 1) % connections_.size() : untried.front();
+}
+
 Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   const auto now = Clock::now();
   if (is_cancelled()) {
     progress.result = Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     return Step::kFinished;
   }
-  Connection& connection = *connections_[current_];
+  Connection& connection = connections_[current_];
   if (now >= progress.deadline) {
     progress.notes.emplace_back(connection.endpoint().url(), "not tried, no time left");
     return Step::kNextServer;
@@ -192,7 +206,7 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
 }
 
 Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progress& progress) {
-  const Endpoint& endpoint = connections_[current_]->endpoint();
+  const Endpoint& endpoint = connections_[current_].endpoint();
   if (exchange.end == ExchangeEnd::kOtherCluster) {
     progress.any_other_cluster = true;
   } else if (exchange.end != ExchangeEnd::kUnusable) {
@@ -249,7 +263,7 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
 // Handles a request that was sent but received no response.
 Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exchange,
                                           Progress& progress) {
-  const std::string url = connections_[current_]->endpoint().url();
+  const std::string url = connections_[current_].endpoint().url();
   progress.notes.emplace_back(url, exchange.message);
   // The next attempt checks for cancellation before it sends anything.
   if (!call.is_write) return Step::kNextServer;
@@ -266,29 +280,24 @@ Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exch
 
 Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse& response,
                                            Progress& progress) {
-  const std::string url = connections_[current_]->endpoint().url();
+  const std::string url = connections_[current_].endpoint().url();
   ErrorResponse failure = read_error_response(response, call.is_write);
   if (failure.error.code == kTooOld) return handle_too_old(std::move(failure.error), progress);
   const bool unknown = failure.error.kind == ErrorKind::kUnknownOutcome;
   if (unknown) progress.unknown = failure.error;
   const bool repeat = failure.retryable || (unknown && retries_unknown(call));
-  if (!repeat && !failure.follow) {
+  if (!repeat) {
     progress.result = std::move(failure.error);
     return Step::kFinished;
   }
   progress.notes.emplace_back(url, failure.error.message);
   progress.last_error = std::move(failure.error);
   progress.retry_after = failure.retry_after;
-  if (failure.follow && failure.leader && progress.hops < kLeaderHopsMax) {
-    // A redirect never leads from TLS to clear text.
-    failure.leader->tls = failure.leader->tls || connections_[current_]->endpoint().tls;
-    const size_t leader = find_or_add(*failure.leader);
-    if (leader != current_) {
-      ++progress.hops;
-      current_ = leader;
-      return Step::kFollowLeader;
-    }
-  }
+  if (failure.redirects.empty() || progress.hops >= kLeaderHopsMax) return Step::kNextServer;
+  const bool from_tls = connections_[current_].endpoint().tls;
+  for (const Endpoint& server : failure.redirects)
+    progress.redirects.push_back(connections_.find_or_add(server, from_tls));
+  ++progress.hops;
   return Step::kNextServer;
 }
 
@@ -303,9 +312,9 @@ Caller::Step Caller::handle_too_old(Error error, Progress& progress) const {
   // A lagging server may not have reported a newer revision yet.
   const bool is_renewed = newest_revision_ > progress.revision;
   progress.revision = newest_revision_;
-  progress.notes.emplace_back(connections_[current_]->endpoint().url(), error.message);
+  progress.notes.emplace_back(connections_[current_].endpoint().url(), error.message);
   progress.last_error = std::move(error);
-  return is_renewed ? Step::kFollowLeader : Step::kNextServer;
+  return is_renewed ? Step::kSameServer : Step::kNextServer;
 }
 
 bool Caller::wait_for_next_round(Progress& progress) const {
@@ -334,18 +343,6 @@ Error Caller::timeout_error(const Call& call, const Progress& progress) const {
   return {
       ErrorKind::kUnreachable, call.is_write ? "unreachable" : "timeout",
       "no response within " + std::to_string(timeout_.count()) + " ms: " + join(progress.notes)};
-}
-
-size_t Caller::find_or_add(const Endpoint& endpoint) {
-  for (size_t i = 0; i < connections_.size(); ++i) {
-    if (connections_[i]->endpoint() == endpoint) return i;
-  }
-  if (connections_.size() - configured_count_ >= kDiscoveredLeadersMax) {
-    connections_.back() = transport_.create(endpoint, shared_);
-  } else {
-    connections_.push_back(transport_.create(endpoint, shared_));
-  }
-  return connections_.size() - 1;
 }
 
 }  // namespace kvstore::client

@@ -48,10 +48,11 @@ class Caller {
 
  private:
   struct Progress;
-  enum class Step { kNextServer, kFollowLeader, kFinished };
+  enum class Step { kNextServer, kSameServer, kFinished };
 
   Result<Response> run_attempts(const Call& call, Progress& progress);
   Result<Response> run_rounds(const Call& call, Progress& progress);
+  void choose_next_server(Progress& progress);
   Step attempt(const Call& call, Progress& progress);
   Step handle_exchange(const Call& call, Exchange& exchange, Progress& progress);
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
@@ -63,13 +64,9 @@ class Caller {
   }
   bool is_cancelled() const { return limits_.cancel && limits_.cancel->is_cancelled(); }
   Error timeout_error(const Call& call, const Progress& progress) const;
-  size_t find_or_add(const Endpoint& endpoint);
 
   const SharedState shared_;
-  const Transport transport_;
-  std::vector<std::unique_ptr<Connection>>
-      connections_;  // configured servers, then discovered leaders
-  size_t configured_count_;
+  ConnectionList connections_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
   CallLimits limits_;

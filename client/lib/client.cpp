@@ -305,7 +305,15 @@ Result<AddResult> Client::add_member(const std::string& name, const std::string&
                                      bool learner) {
   Json document = {{"node_id", name}, {"address", address}};
   if (learner) document["learner"] = true;
-  auto response = impl_->run_json(write_call("POST", kApi + "/cluster/nodes"), document);
+  return admit(text_of(document));
+}
+
+Result<AddResult> Client::add_host(const std::string& name, const std::string& address) {
+  return admit(text_of({{"node_id", name}, {"address", address}, {"host_only", true}}));
+}
+
+Result<AddResult> Client::admit(std::string_view document) {
+  auto response = impl_->run_text(write_call("POST", kApi + "/cluster/nodes"), document);
   if (!response) return response.error();
   auto added = parse_add(response->http.body);
   if (!added) return malformed(*response, "member add result");

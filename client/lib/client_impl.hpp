@@ -67,6 +67,10 @@ inline Call write_call(std::string method, std::string target) {
   return call;
 }
 
+inline std::string text_of(const Json& document) {
+  return document.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
 class Client::Impl {
  public:
   Impl(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
@@ -113,7 +117,7 @@ class Client::Impl {
   Result<Response> run(const Call& call) { return caller_.run(call); }
 
   Result<Response> run_json(Call call, const Json& document) {
-    return run_text(std::move(call), document.dump(-1, ' ', false, Json::error_handler_t::replace));
+    return run_text(std::move(call), text_of(document));
   }
 
   // `json` is borrowed for the call.

@@ -1,6 +1,8 @@
 // The part of a connection that HTTP and gRPC share: connecting, TLS and credentials.
 #include <cerrno>
 
+#include <kvstore/sdk/text/keyspace_name.hpp>
+
 #include <Poco/Exception.h>
 #include <Poco/Net/SocketAddress.h>
 #include <sys/socket.h>
@@ -19,6 +21,8 @@ constexpr std::chrono::milliseconds kConnectLimit{2000};
 // How often a call checks for cancellation while it waits for DNS.
 constexpr std::chrono::milliseconds kCancelInterval{50};
 
+constexpr size_t kDiscoveredServersMax = 16;
+
 bool rejects_token(const Exchange& exchange) {
   return exchange.end == ExchangeEnd::kResponded && exchange.response.status == 401 &&
          read_error_response(exchange.response, false).error.code == "invalid_token";
@@ -27,11 +31,37 @@ bool rejects_token(const Exchange& exchange) {
 }  // namespace
 
 Result<SharedState> SharedState::create(const ClientOptions& options) {
+  const auto refuse = [](std::string why) {
+    return Error{ErrorKind::kInvalidArgument, "invalid_argument", std::move(why)};
+  };
+  if (!options.keyspace.empty() && !sdk::is_keyspace_name(options.keyspace))
+    return refuse("invalid keyspace name '" + options.keyspace + "': " + sdk::kKeyspaceNameRule);
+  if (!options.keyspace.empty() && options.transport != nullptr)
+    return refuse("a gRPC port serves one keyspace: name no keyspace, and use its port");
   auto tls = TlsContext::create(options.tls);
   if (!tls) return tls.error();
   auto credentials = Credentials::create(options);
   if (!credentials) return credentials.error();
-  return SharedState{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials};
+  return SharedState{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials,
+                     options.keyspace};
+}
+
+ConnectionList::ConnectionList(Transport transport, std::vector<Endpoint> servers,
+                               SharedState shared)
+    : transport_(transport), shared_(std::move(shared)), configured_count_(servers.size()) {
+  for (Endpoint& server : servers)
+    connections_.push_back(transport_.create(std::move(server), shared_));
+}
+
+size_t ConnectionList::find_or_add(Endpoint endpoint, bool from_tls) {
+  endpoint.tls = endpoint.tls || from_tls;  // a redirect never leads from TLS to clear text
+  for (size_t i = 0; i < connections_.size(); ++i) {
+    if (connections_[i]->endpoint() == endpoint) return i;
+  }
+  const size_t index = configured_count_ + discovered_count_++ % kDiscoveredServersMax;
+  if (index == connections_.size()) connections_.emplace_back();
+  connections_[index] = transport_.create(std::move(endpoint), shared_);
+  return index;
 }
 
 Connection::Connection(Endpoint endpoint, SharedState shared)

@@ -180,7 +180,10 @@ Exchange HttpConnection::run(const HttpRequest& request, const std::string& auth
                              Deadline deadline) {
   const Clock::duration extension =
       request.progress_extends ? deadline - Clock::now() : Clock::duration::zero();
-  Poco::Net::HTTPRequest head(request.method, request.target, Poco::Net::HTTPMessage::HTTP_1_1);
+  std::string target = request.target;
+  if (!shared_.keyspace.empty())
+    target.insert(std::string_view("/api/v1").size(), "/keyspaces/" + shared_.keyspace);
+  Poco::Net::HTTPRequest head(request.method, target, Poco::Net::HTTPMessage::HTTP_1_1);
   for (const auto& [name, value] : request.headers) head.set(name, value);
   if (!authorization.empty()) head.set("Authorization", authorization);
   const std::string wanted = shared_.cluster->id();

@@ -89,6 +89,7 @@ struct SharedState {
   std::shared_ptr<ClusterPin> cluster;
   std::shared_ptr<TlsContext> tls{};
   std::shared_ptr<Credentials> credentials{};  // null: none
+  std::string keyspace{};                      // see ClientOptions
 };
 
 // Reports how far each exchange got before it failed.  Requests and responses have the form of the
@@ -150,6 +151,24 @@ class Connection {
 // Creates the connections of one protocol.
 struct Transport {
   std::unique_ptr<Connection> (*create)(Endpoint endpoint, SharedState shared);
+};
+
+// The connections of one caller: to the configured servers, and to those it was redirected to.
+class ConnectionList {
+ public:
+  ConnectionList(Transport transport, std::vector<Endpoint> servers, SharedState shared);
+
+  size_t size() const { return connections_.size(); }
+  Connection& operator[](size_t index) const { return *connections_[index]; }
+  // Returns the index of a server that another has named.  It may replace another such server.
+  size_t find_or_add(Endpoint endpoint, bool from_tls);
+
+ private:
+  const Transport transport_;
+  const SharedState shared_;
+  const size_t configured_count_;
+  std::vector<std::unique_ptr<Connection>> connections_;
+  size_t discovered_count_ = 0;
 };
 
 template <typename Type>

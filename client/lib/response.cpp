@@ -15,7 +15,8 @@ uint64_t number_or_zero(std::string_view text) {
 ErrorKind kind_of(int status, const std::string& code, bool retryable) {
   if (status == 401 || code == "too_many_logins") return ErrorKind::kUnauthenticated;
   if (code == "permission_denied") return ErrorKind::kPermissionDenied;
-  if (status == 412 || code == "lease_exists" || code == "user_exists" || code == "role_exists") {
+  if (status == 412 || code == "lease_exists" || code == "user_exists" || code == "role_exists" ||
+      code == "keyspace_exists") {
     return ErrorKind::kConditionFailed;
   }
   constexpr std::string_view kNotFound[] = {
@@ -48,6 +49,20 @@ bool is_not_done(const Json& error) {
   return get_string(error, "committed") != "unknown";
 }
 
+std::vector<Endpoint> redirects_of(const Json& error) {
+  constexpr size_t kHostsMax = 14;  // the replicas of a keyspace, including those that leave
+  std::vector<Endpoint> servers;
+  const auto add = [&servers](const Json& node) {
+    const std::string address = get_string(node, "api_address");
+    const auto endpoint = parse_endpoint(address);
+    if (!address.empty() && endpoint && servers.size() < kHostsMax) servers.push_back(*endpoint);
+  };
+  if (const Json* leader = find_object(error, "leader")) add(*leader);
+  if (const Json* hosts = find_array(error, "hosts"))
+    std::for_each(hosts->begin(), hosts->end(), add);
+  return servers;
+}
+
 }  // namespace
 
 Error error_of(const Json& error, int status, bool is_write) {
@@ -70,12 +85,7 @@ ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
     const bool not_done = is_not_done(*error);
     out.error = error_of(*error, response.status, is_write);
     out.retryable = get_bool(*error, "retryable") && (not_done || !is_write);
-    const Json* leader = find_object(*error, "leader");
-    const std::string address = leader ? get_string(*leader, "api_address") : "";
-    if (auto endpoint = parse_endpoint(address); !address.empty() && endpoint) {
-      out.leader = *endpoint;
-    }
-    out.follow = response.status == 421 && out.retryable;
+    if (response.status == 421 && out.retryable) out.redirects = redirects_of(*error);
   }
   out.error.current_revision = read_etag(response);
   const uint64_t seconds = number_or_zero(response.header("Retry-After"));

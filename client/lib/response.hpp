@@ -2,8 +2,8 @@
 #pragma once
 
 #include <chrono>
-#include <optional>
 #include <string>
+#include <vector>
 
 #include <kvstore/client/result.hpp>
 #include <kvstore/client/types.hpp>
@@ -18,8 +18,8 @@ namespace kvstore::client {
 struct ErrorResponse {
   Error error;
   bool retryable = false;  // safe to retry later or on another server
-  bool follow = false;     // only the leader accepts this request
-  std::optional<Endpoint> leader;
+  // The servers that accept this request instead: the leader, or the hosts of the keyspace.
+  std::vector<Endpoint> redirects;
   std::chrono::milliseconds retry_after{0};
 };
 

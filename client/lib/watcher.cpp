@@ -19,19 +19,17 @@ constexpr milliseconds kReconnectDelayLast{1000};
 Watcher::Watcher(Transport transport, std::vector<Endpoint> servers, const SharedState& shared,
                  milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
                  const ChangeSink& sink)
-    : limits_(limits),
+    : connections_(transport, std::move(servers), shared),
+      limits_(limits),
       options_(options),
       timeout_(timeout),
       lines_(options.from_revision, &sink, options.on_progress),
-      reconnect_deadline_(Clock::now() + timeout) {
-  for (Endpoint& server : servers)
-    connections_.push_back(transport.create(std::move(server), shared));
-}
+      reconnect_deadline_(Clock::now() + timeout) {}
 
 Result<WatchEnd> Watcher::run() {
   milliseconds backoff = kReconnectDelayFirst;
   for (size_t turn = 0; !result_; ++turn) {
-    Connection& connection = *connections_[turn % connections_.size()];
+    Connection& connection = connections_[turn % connections_.size()];
     if (turn % connections_.size() == 0 && turn != 0 && !received_data_) {
       // Every server has been tried without success.
       const auto left =
@@ -123,6 +121,8 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
   if (exchange.response.status == 200) return true;
   ErrorResponse refusal = read_error_response(exchange.response, false);
   notes_ += "; " + server.url() + ": " + refusal.error.message;
+  const bool from_tls = server.tls;  // the next line may destroy `server`
+  for (const Endpoint& host : refusal.redirects) connections_.find_or_add(host, from_tls);
   if (refusal.retryable) return true;
   return stop(std::move(refusal.error));
 }

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -35,7 +34,7 @@ class Watcher {
   std::string target() const;
   void alive();
 
-  std::vector<std::unique_ptr<Connection>> connections_;
+  ConnectionList connections_;
   const CallLimits limits_;
   const WatchOptions& options_;
   const std::chrono::milliseconds timeout_;

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 9;
+inline constexpr uint32_t kFeatureLevelMax = 10;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
@@ -46,7 +46,7 @@ inline constexpr uint32_t kOriginLevel = 7;
 inline constexpr uint32_t kSharesLevel = 8;
 // The feature level that excludes the releases that cannot read the value files of storage-leveldb.
 inline constexpr uint32_t kValueFilesLevel = 9;
-// The feature level that adds keyspaces.  It is above kFeatureLevelMax, so only tests reach it.
+// The feature level that adds keyspaces.
 inline constexpr uint32_t kKeyspacesLevel = 10;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.

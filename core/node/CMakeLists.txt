@@ -3,7 +3,7 @@ kvs_library(kvstore_node
           outgoing_snapshot.cpp raft_messages.cpp
           auth/documents.cpp auth/session_sharing.cpp auth/verbs.cpp
           keyspaces/catalog.cpp keyspaces/group_keeper.cpp keyspaces/hosting.cpp
-          keyspaces/host_feeder.cpp keyspaces/keyspace_settings.cpp
+          keyspaces/host_feeder.cpp keyspaces/journal.cpp keyspaces/keyspace_settings.cpp
           keyspaces/keyspace_survey.cpp keyspaces/keyspace_verbs.cpp keyspaces/local_replicas.cpp
           keyspaces/placement.cpp keyspaces/replica_link.cpp keyspaces/topology_publisher.cpp
           leases/lease_clock.cpp leases/leases.cpp namespaces/namespace_verbs.cpp

@@ -42,7 +42,11 @@ std::vector<Verb> Node::cluster_verbs() {
       {"keyspace.list", Verb::kLeader, bind_front(&KeyspaceVerbs::list, &keyspaces_)},
       {"keyspace.get", Verb::kLeader, bind_front(&KeyspaceVerbs::get, &keyspaces_)},
       {kReplicaRemovedVerb, Verb::kLeader, bind_front(&KeyspaceVerbs::drop_removed, &keyspaces_)},
-      {kLocalReplicasVerb, Verb::kPeer, bind_front(&LocalReplicas::describe, &replicas_)},
+      {kLocalReplicasVerb, Verb::kPeer,
+       [this](ControlPtr call) {
+         const uint64_t token = ctx_.is_host_only() ? reads_.on_poll(*call) : 0;
+         replicas_.describe(std::move(call), token);
+       }},
   };
   all.insert(all.end(), members.begin(), members.end());
   return all;
@@ -140,6 +144,7 @@ void Node::submit(std::vector<ProposalPtr> proposals) {
 
 void Node::control(ControlPtr control) {
   level_.before_requests();
+  if (Status s = changes_.check_forwardable(*control); !s.ok()) return control->fail(s);
   router_.control(std::move(control));
 }
 
@@ -407,7 +412,7 @@ void Node::on_configuration_changed() {
 void Node::on_removed() {
   if (ctx_.removed()) return;
   ctx_.set_removed();
-  KVS_LOG(kWarn, "node", "{}", health_.missing_leader().why);
+  if (ctx_.options().group == 0) KVS_LOG(kWarn, "node", "{}", health_.missing_leader().why);
   discovery_.view.publish();
 }
 

@@ -112,10 +112,8 @@ class Node {
   void on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedReport& report);
 
   // ---- keyspaces
-  // In `default`: the newest view of another replica in this process, or nothing if it is lost.
-  void on_replica(raft::NodeId id, std::optional<NodeView> view) {
-    replicas_.set(id, std::move(view));
-  }
+  // In `default`: takes the reports of the other replicas in this process.
+  LocalReplicas& local_replicas() { return replicas_; }
   // In any other: its entry in the catalog, and the feature level of `default`, which it follows.
   void on_keyspace(const Keyspace& keyspace, uint32_t level);
 
@@ -204,7 +202,8 @@ class Node {
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};
 
-  Health health_{ctx_, discovery_.peers, discovery_.formation, discovery_.claim, reserve_};
+  Health health_{ctx_,     discovery_.peers, discovery_.formation, discovery_.claim,
+                 reserve_, replicas_};
   StatusReport status_{ctx_, discovery_.peers, changes_, reserve_, health_, forwarder_};
   Router router_{ctx_,   discovery_.claim, level_check_,  proposer_,
                  reads_, forwarder_,       leader_check_, verbs()};

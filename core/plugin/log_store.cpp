@@ -139,6 +139,11 @@ uint64_t LogStore::disk_bytes_needed() const {
   return needed_bytes_of(handle_->table->get_extension(handle_->log, KVS_DISK_SPACE_ID));
 }
 
+bool LogStore::shares_syncs() const {
+  KVS_ASSERT(is_open());
+  return handle_->table->get_extension(handle_->log, KVS_LOG_SHARED_ID) != nullptr;
+}
+
 Result<std::string> LogStore::stats() const {
   KVS_ASSERT(is_open());
   std::string json;

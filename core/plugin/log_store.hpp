@@ -56,6 +56,8 @@ class LogStore {
   Result<std::string> stats() const;
   // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]
   uint64_t disk_bytes_needed() const;
+  // Returns true if the plugin offers kvs_log_shared.
+  bool shares_syncs() const;
 
  private:
   struct Handle;

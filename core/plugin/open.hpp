@@ -47,6 +47,7 @@ kvs_status open_storage(const Table** table, const kvs_host* host, const Storage
   all.raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
   all.raw.data_dir = to_slice(options.data_dir);
   all.raw.config_json = to_slice(options.config_json);
+  all.raw.cache_percent = options.cache_percent;
   if (options.keyring != nullptr) *table = sealed_proxy(*table);
   return open_instance(table, host, all.raw, checked, contract, out, err);
 }

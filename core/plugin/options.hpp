@@ -1,6 +1,7 @@
 // Options for opening plugin instances.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 namespace kvstore::seal {
@@ -17,6 +18,7 @@ struct StorageOptions {
   // If set, a proxy encrypts the data with these keys. They must outlive the instance.
   const seal::Keyring* keyring = nullptr;
   uint64_t group = 0;  // the proxy binds the data to this keyspace
+  uint32_t cache_percent = 100;
 };
 
 // Options common to all interfaces.

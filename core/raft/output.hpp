@@ -27,6 +27,12 @@ struct LogWrite {
   bool must_sync = true;
 };
 
+inline uint64_t data_bytes(const LogWrite& write) {
+  uint64_t bytes = 0;
+  for (const Entry& entry : write.entries) bytes += entry.data.size();
+  return bytes;
+}
+
 // Entries first..last (at most bytes_max, but at least one) are needed and not in memory: for a
 // peer, or to be applied when peer is kNoNode.  Respond with EntriesLoaded.
 struct LoadRequest {

@@ -12,13 +12,14 @@ kvs_library(kvstore_runtime
           data_dir/restore_pairs.cpp data_dir/startup_checks.cpp data_dir/storage_directory.cpp
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
           engine/engine_read.cpp engine/engine_router.cpp engine/engine_txn.cpp engine/engine_watch.cpp
-          keyspaces/hosted_replica.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp
-          keyspaces/shared_sender.cpp
+          keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp keyspaces/replica_files.cpp
+          keyspaces/replica_set.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
-          replica/apply_thread.cpp replica/key_counts.cpp replica/log_thread.cpp replica/node_metrics.cpp
+          replica/apply_thread.cpp replica/key_counts.cpp replica/log_thread.cpp replica/log_writer.cpp
+          replica/node_metrics.cpp
           replica/raft_loop.cpp replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
           replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
-          replica/store_opener.cpp replica/watch_service.cpp
+          replica/store_opener.cpp replica/stored_log.cpp replica/watch_service.cpp thread_pool.cpp
   LINK kvstore_credentials kvstore_node kvstore_plugin kvstore_abi)
 target_link_libraries(kvstore_runtime PRIVATE Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
 target_link_libraries(kvstore_runtime PUBLIC kvstore_audit)

@@ -45,6 +45,8 @@ struct Server::Impl {
   void each_replica(const std::function<void(Replica&)>& visit);
   void on_node(Node* node);
   void on_view(const NodeView& view);
+  template <typename Field>
+  Status update_identity(Field IdentityFile::*field, const Field& value);
   Status mark_has_hosted();
   void record_feature_level(uint32_t level);
   void on_removed();
@@ -58,7 +60,7 @@ struct Server::Impl {
   Ballast ballast{options.data_dir, options.node.disk_reserve_bytes};
   bool fresh = false;
   bool salvages = false;  // see is_salvage_requested()
-  std::mutex file_mutex;  // guards `file` once the replicas run
+  std::mutex file_mutex;  // guards changes of `file` once the replicas run
   IdentityFile file;
   Identity identity;
   std::optional<RestoreFile> restore;            // the file to create a new cluster from
@@ -83,8 +85,7 @@ struct Server::Impl {
                      &hosted,
                      &peer_metrics,
                      options.node.membership,
-                     {options.peers_tls_required, options.metrics,
-                      std::max(options.node.feature_level_max, wire::kVersionMax)}};
+                     {options.peers_tls_required, options.metrics}};
   plugin::Transport transport;
   DiskMonitor disk_monitor;
   std::vector<std::unique_ptr<EngineRouter>> frontends;
@@ -110,16 +111,13 @@ Status Server::Impl::start_parts() {
   Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
   if (!locked) return locked.status();
   lock = std::move(*locked);
-  if (options.node.feature_level_max < kv::kKeyspacesLevel) {
-    if (Status s = check_no_replicas(options.data_dir); !s.ok()) return s;
-  }
   const Result<bool> requested = is_salvage_requested(options.data_dir);
   if (!requested) return requested.status();
   salvages = *requested;
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
-  if (Status s = hosted.claim(file); !s.ok()) return s;
+  if (Status s = hosted.claim(file, salvages); !s.ok()) return s;
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
@@ -127,12 +125,14 @@ Status Server::Impl::start_parts() {
   ballast.release();
   warn_if_full(options.data_dir);
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
+  if (Status s = hosted.open(); !s.ok()) return s;
   if (Status s = replica.open(keys); !s.ok()) return s;
   if (Status s = finish_first_start(); !s.ok()) return s;
   if (Status s = replica.start({identity, file.removed, salvages}); !s.ok()) return s;
   if (Status s = hosted.start(identity); !s.ok()) return s;
-  disk_monitor.start({options.data_dir + "/log", options.data_dir + "/state"},
-                     std::bind_front(&Impl::on_disk_use, this));
+  disk_monitor.start(
+      {options.data_dir + "/log", options.data_dir + "/state", options.data_dir + "/journal"},
+      std::bind_front(&Impl::on_disk_use, this));
   // The state may lag far behind the log, and stale reads and snapshots would show that.
   wait_until(salvages ? UINT32_MAX : kReplayWaitMs, [this] {
     bool has_replayed = true;
@@ -172,8 +172,7 @@ Status Server::Impl::load_identity() {
     if (Status s = defer_restore(&options); !s.ok()) return s;
   } else {
     Result<std::optional<RestoreFile>> to_restore = find_restore_file(
-        options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key,
-        std::max(options.node.feature_level_max, kv::kFeatureLevelMax));
+        options.data_dir, known, options.node.bootstrap, options.master_keys.restore_key);
     if (!to_restore) return to_restore.status();
     restore = std::move(*to_restore);
   }
@@ -256,32 +255,33 @@ void Server::Impl::on_view(const NodeView& view) {
   }
 }
 
+// Changes one field of node.json.  `file` keeps its value if that fails.
+template <typename Field>
+Status Server::Impl::update_identity(Field IdentityFile::*field, const Field& value) {
+  const std::lock_guard held(file_mutex);
+  if (file.*field == value) return Status();
+  IdentityFile changed = file;
+  changed.*field = value;
+  Status written = write_identity(options.data_dir, changed);
+  if (written.ok()) file.*field = value;
+  return written;
+}
+
 Status Server::Impl::save_identity(const Identity& joined) {
   if (restart_options) {
     if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
   }
-  const std::lock_guard held(file_mutex);
-  IdentityFile changed = file;
-  changed.cluster = joined.cluster;
-  Status s = write_identity(options.data_dir, changed);
-  if (s.ok()) file = changed;
-  return s;
+  return update_identity(&IdentityFile::cluster, joined.cluster);
 }
 
 Status Server::Impl::mark_has_hosted() {
-  const std::lock_guard held(file_mutex);
-  if (std::exchange(file.has_hosted, true)) return Status();
-  Status written = write_identity(options.data_dir, file);
-  file.has_hosted = written.ok();
-  return written;
+  return update_identity(&IdentityFile::has_hosted, true);
 }
 
 // A failure is harmless: the state has the level too.
 void Server::Impl::record_feature_level(uint32_t level) {
-  const std::lock_guard held(file_mutex);
   if (level <= std::max(file.feature_level, kv::kFeatureLevelMin)) return;
-  file.feature_level = level;
-  if (Status s = write_identity(options.data_dir, file); !s.ok())
+  if (Status s = update_identity(&IdentityFile::feature_level, level); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the feature level: {}", s.message());
 }
 
@@ -289,9 +289,7 @@ void Server::Impl::record_feature_level(uint32_t level) {
 void Server::Impl::on_removed() {
   if (removed.exchange(true)) return;
   each_replica(&Replica::cancel_streams);
-  const std::lock_guard held(file_mutex);
-  if (std::exchange(file.removed, true)) return;
-  if (Status s = write_identity(options.data_dir, file); !s.ok())
+  if (Status s = update_identity(&IdentityFile::removed, true); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the removal: {}", s.message());
 }
 
@@ -317,7 +315,8 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
   ballast.on_free_space(available);
   const bool is_low = available < reserve + reserve / 8;
-  replica.on_disk_use(use, needed, is_low);
+  const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
+  replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, needed, is_low);
   for (const ReplicaSet::ReplicaPtr& other : hosted.running())
     other->on_disk_use(use.free_bytes, needed, is_low);
 }

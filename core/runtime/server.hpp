@@ -63,6 +63,7 @@ struct ServerOptions {
   uint32_t snapshot_chunk_timeout_ms = 30'000;
   uint32_t snapshot_finish_timeout_ms = 120'000;  // time for the receiver to install
   uint64_t drain_ms = 2'500;                      // stop(): leadership transfer and open requests
+  uint32_t keyspace_cache_percent = 10;           // see cache_percent()
   Options node;                                   // raft.id is filled in
   EngineLimits limits;
   MasterKeys master_keys;
@@ -85,6 +86,10 @@ struct ServerOptions {
   // Called on the raft thread if the node must now create its cluster from a backup. The program
   // must then call restart(). Required with node.initial_members.
   std::function<void()> on_restart_needed;
+
+  // The share of the configured caches that this keyspace gets.
+  uint32_t cache_percent() const { return node.group == 0 ? 100 : keyspace_cache_percent; }
+  uint64_t cache_share(uint64_t bytes) const { return bytes * cache_percent() / 100; }
 };
 
 class Server {

@@ -99,16 +99,16 @@ std::string encode_with(const Handshake& handshake, size_t members, size_t plugi
   return out;
 }
 
-Status check_versions(uint32_t theirs_min, uint32_t theirs_max, uint32_t ours_max) {
+Status check_versions(uint32_t theirs_min, uint32_t theirs_max) {
   if (theirs_min > theirs_max) return corrupt_handshake("inverted version range");
-  if (theirs_min <= ours_max && theirs_max >= kVersionMin) return Status();
+  if (theirs_min <= kVersionMax && theirs_max >= kVersionMin) return Status();
   const char* remedy = theirs_max < kVersionMin
                            ? "; these versions cannot run together: stop all members, upgrade "
                              "them, and start them again"
                            : "";
   return Status(Code::kIncompatible,
                 fmt::format("handshake: the peer has feature levels {}..{}, this node has {}..{}{}",
-                            theirs_min, theirs_max, kVersionMin, ours_max, remedy));
+                            theirs_min, theirs_max, kVersionMin, kVersionMax, remedy));
 }
 
 void take_lists(Decoder& d, Handshake* handshake) {
@@ -148,7 +148,7 @@ Result<std::string> encode_handshake(const Handshake& handshake) {
   }
 }
 
-Result<Handshake> decode_handshake(Bytes bytes, uint32_t version_max) {
+Result<Handshake> decode_handshake(Bytes bytes) {
   if (bytes.size() > kHandshakeBytesMax) return corrupt_handshake("too large");
   auto content = checked_content(bytes, "handshake");
   if (!content) return content.status();
@@ -159,8 +159,7 @@ Result<Handshake> decode_handshake(Bytes bytes, uint32_t version_max) {
   handshake.version_min = d.u32();
   handshake.version_max = d.u32();
   if (!d.ok()) return corrupt_handshake("truncated");
-  if (Status s = check_versions(handshake.version_min, handshake.version_max, version_max); !s.ok())
-    return s;
+  if (Status s = check_versions(handshake.version_min, handshake.version_max); !s.ok()) return s;
   Bytes cluster = d.raw(handshake.cluster.size());
   std::copy(cluster.begin(), cluster.end(), handshake.cluster.begin());
   handshake.node = d.u64();

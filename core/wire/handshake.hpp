@@ -62,6 +62,6 @@ inline constexpr size_t kHandshakeBytesMax = 4096;
 Result<std::string> encode_handshake(const Handshake& handshake);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
 // overlap kVersionMin..version_max.
-Result<Handshake> decode_handshake(Bytes bytes, uint32_t version_max = kVersionMax);
+Result<Handshake> decode_handshake(Bytes bytes);
 
 }  // namespace kvstore::wire

@@ -169,8 +169,8 @@ Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
   return sink_ ? sink_(pairs) : Status();
 }
 
-Status SnapshotFileReader::check_feature_level(uint32_t level_max) const {
-  if (feature_level_ <= level_max) {
+Status SnapshotFileReader::check_feature_level() const {
+  if (feature_level_ <= kv::kFeatureLevelMax) {
     if (has_known_records_) return Status();
     return {Code::kUnsupported,
             "its records have an unknown format: use the version of kvstore that wrote it"};
@@ -178,7 +178,7 @@ Status SnapshotFileReader::check_feature_level(uint32_t level_max) const {
   return {Code::kUnsupported,
           fmt::format("its data has feature level {}, but this version of kvstore supports at "
                       "most {}: install a newer version",
-                      feature_level_, level_max)};
+                      feature_level_, kv::kFeatureLevelMax)};
 }
 
 Status SnapshotFileReader::finish() {

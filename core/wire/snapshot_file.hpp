@@ -65,6 +65,8 @@ inline bool is_restore_file(std::string_view name) {
   if (name.ends_with(".tmp")) name.remove_suffix(4);
   return name == kRestoreFileName || name == kRestorePlanName || name == kRestoreChangesName;
 }
+// The files for a keyspace of a running cluster go into a subdirectory with its name.
+inline constexpr const char* kKeyspaceRestoresName = "restores";
 // Larger than the number of revisions that a cluster creates between a backup and its loss.
 // Clients may have seen those revisions, so the new cluster must not reuse them.
 inline constexpr uint64_t kRevisionGap = 1'000'000'000;
@@ -94,7 +96,7 @@ class SnapshotFileReader {
   uint32_t fingerprint() const { return fingerprint_; }
   uint64_t keys() const { return keys_; }  // user keys at the latest revision
   // Call after finish().  UNSUPPORTED if the data requires another version of kvstore.
-  Status check_feature_level(uint32_t level_max = kv::kFeatureLevelMax) const;
+  Status check_feature_level() const;
   uint64_t pairs() const { return stream_ ? stream_->pairs() : 0; }
   uint64_t bytes() const { return bytes_; }  // bytes fed so far
 

@@ -67,6 +67,7 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->node.forwarded_requests_max = c.forwarded_requests_max;
   out->node.forwarded_bytes_max = c.forwarded_bytes_max;
   out->node.disk_reserve_bytes = c.disk_reserve_bytes;
+  out->keyspace_cache_percent = static_cast<uint32_t>(c.keyspace_cache_percent);
   out->node.sync_interval_ms = config.state_sync.interval_ms;
   out->node.sync_bytes = config.state_sync.bytes;
   out->node.snapshot_hold_ms = config.snapshot.hold_ms;
@@ -241,7 +242,8 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
         describe(choice.plugin, choice.name, *table, choice.options_json, loader, services);
     if (!described) return described.status();
     require_tls_support(config.tls, KVS_TLS_CLIENTS, &*described);
-    out.apis.push_back({std::move(*described), choice.name, choice.listen, choice.advertise});
+    out.apis.push_back(
+        {std::move(*described), choice.name, choice.listen, choice.advertise, choice.keyspace});
   }
   return out;
 }

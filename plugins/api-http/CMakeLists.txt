@@ -1,7 +1,7 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
 # The OpenAPI document is compiled in, with one fragment for each group of handlers.
-set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin namespaces auth health)
+set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin namespaces keyspaces auth health)
 set(fragments "")
 foreach(name ${KVS_OPENAPI_FRAGMENTS})
   set(file ${CMAKE_CURRENT_SOURCE_DIR}/openapi/${name}.json)
@@ -44,7 +44,7 @@ add_library(api_http STATIC
   handlers/metrics.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
   handlers/batch.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
-  handlers/auth.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
+  handlers/auth.cpp handlers/keyspaces.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
   console/files.cpp handlers/console.cpp tickets.cpp
   stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

@@ -62,6 +62,7 @@ void append_error(const ApiError& error, std::string* out) {
     append_number(*error.deleted, out);
   }
   if (!error.leader_name.empty() || !error.leader_api_address.empty()) append_leader(error, out);
+  if (!error.hosts.empty()) out->append(",\"hosts\":").append(error.hosts);
   out->push_back('}');
 }
 

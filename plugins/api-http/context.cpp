@@ -40,6 +40,8 @@ kvs_call make_call(const Context& context, const Request& request, const Params&
   call.principal = sdk::slice(request.principal);
   call.remote_address = sdk::slice(request.remote_address);
   call.request_revision = request_revision_of(request);
+  call.keyspace = sdk::slice(request.keyspace);
+  call.group = request.group;
   return call;
 }
 

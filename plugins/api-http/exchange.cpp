@@ -60,7 +60,8 @@ Task<> Exchange::serve() {
     if (is_cancelled()) co_return;
     if (!session_.has_responded()) throw std::logic_error("the handler did not respond");
     if (session_.is_streaming()) session_.end_response();
-  } catch (const EngineError& error) {
+  } catch (EngineError& error) {
+    explain(request_.keyspace, &error);
     fail(api::error_of(error));
   } catch (const ApiError& error) {
     fail(may_have_written() ? error_after_write(error) : error);

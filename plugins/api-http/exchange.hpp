@@ -1,6 +1,7 @@
 // One request in progress.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -8,6 +9,7 @@
 #include <string_view>
 
 #include "api/engine.hpp"
+#include "api/keyspace_cache.hpp"
 #include "concurrency_limit.hpp"
 #include "net/http_session.hpp"
 #include "router.hpp"
@@ -16,10 +18,15 @@ namespace kvstore::http {
 
 class Service;
 
+struct KeyspaceState : api::Keyspace {
+  std::atomic<uint64_t> newest_term{0}, newest_revision{0};
+};
+
 // The decision about a request whose header has arrived.
 struct Admission {
-  const Route* route = nullptr;  // NULL: unknown path or method
-  uint64_t client = 0;           // the share that the permits count against; 0: none
+  const Route* route = nullptr;             // NULL: unknown path or method
+  uint64_t client = 0;                      // the share that the permits count against; 0: none
+  std::shared_ptr<KeyspaceState> keyspace;  // null: the header was malformed
   Permit permit, body;
   std::optional<Response> response;  // if set, send it instead of calling the handler
   std::string fields;                // headers for any response, each "Name: value\r\n"

@@ -19,9 +19,11 @@ using net::method_name;
 // An HTTP request. Valid until its handler has ended.
 struct Request {
   Method method = Method::kOther;
-  std::string_view path;   // as sent: not decoded, without the query
-  std::string_view tail;   // the path from the route's first variable part on, as sent
-  std::string_view query;  // as sent, without the '?'
+  std::string_view path;      // as sent: not decoded, without the query
+  std::string_view tail;      // the path from the route's first variable part on, as sent
+  std::string_view query;     // as sent, without the '?'
+  std::string_view keyspace;  // from the path, or else that of this API instance
+  uint64_t group = 0;         // of that keyspace when the request arrived
   const HeaderFields* headers = nullptr;
   std::string_view remote_address;
   std::string_view principal;  // from the client's certificate

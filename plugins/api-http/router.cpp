@@ -31,6 +31,17 @@ bool matches(std::string_view pattern, std::string_view path, std::string_view* 
   return true;
 }
 
+// Shortens "/api/v1/keyspaces/NAME/kv" to "/kv", and returns NAME.  Leaves other paths alone.
+std::string_view take_keyspace(std::string_view* path) {
+  constexpr std::string_view kStart = "/api/v1/keyspaces/";
+  if (!path->starts_with(kStart)) return {};
+  const size_t end = path->find('/', kStart.size());
+  if (end == std::string_view::npos || end == kStart.size()) return {};
+  const std::string_view name = path->substr(kStart.size(), end - kStart.size());
+  path->remove_prefix(end);
+  return name;
+}
+
 bool serves(const Route& route, Method method) {
   return route.method == method || (route.method == Method::kGet && method == Method::kHead);
 }
@@ -43,10 +54,14 @@ void Router::add(const Route& route) {
 
 Router::Match Router::match(Method method, std::string_view path) const {
   Match found;
+  found.keyspace = take_keyspace(&path);
+  const std::string_view skipped = found.keyspace.empty() ? "" : "/api/v1";
   for (const Route& route : routes_) {
     std::string_view tail;
-    if (!matches(route.pattern, path, &tail)) continue;
-    if (serves(route, method)) return {&route, tail, {}};
+    if (!route.pattern.starts_with(skipped) ||
+        !matches(route.pattern.substr(skipped.size()), path, &tail))
+      continue;
+    if (serves(route, method)) return {&route, tail, {}, found.keyspace};
     if (!found.allow.empty()) found.allow.append(", ");
     found.allow.append(method_name(route.method));
     if (route.method == Method::kGet) found.allow.append(", HEAD");

@@ -55,9 +55,11 @@ class Router {
   struct Match {
     const Route* route = nullptr;
     std::string_view tail;
-    std::string allow;  // the allowed methods, if only the path matched
+    std::string allow;               // the allowed methods, if only the path matched
+    std::string_view keyspace = {};  // empty unless the path names one
   };
-  // HEAD is served by a GET route unless it has its own.
+  // HEAD is served by a GET route unless it has its own.  Each route below /api/v1 is also served
+  // below /api/v1/keyspaces/{name}.
   Match match(Method method, std::string_view path) const;
 
   const std::vector<Route>& routes() const { return routes_; }

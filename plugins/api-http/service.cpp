@@ -110,6 +110,7 @@ Service::Service(const api::Setup& setup, const Config& options)
       waiting_requests_(config.max_waiting_requests, &waiting_load_),
       watches_(config.max_watches, &watch_load_),
       body_bytes_(config.max_body_bytes) {
+  if (keyspaces.own() != KVS_KEYSPACE_DEFAULT) return;
   fetch_status();
   std::unique_lock lock(status_->mutex);
   status_->arrival.wait_for(lock, kStatusWait, [this] { return status_->has_arrived; });
@@ -142,6 +143,9 @@ Admission Service::admit(Request* request) {
   admission.is_background =
       request->method == Method::kGet && request->header("X-Kvstore-Background") == "true";
   const Router::Match match = router_.match(request->method, request->path);
+  request->keyspace = match.keyspace.empty() ? keyspaces.own() : match.keyspace;
+  admission.keyspace = states_.find(request->keyspace);
+  request->group = admission.keyspace->group;
   admission.fields = web_access.response_fields(request->method, *request->headers, match.allow);
   try {
     if (const auto refusal = web_access.check(*request->headers, request->is_encrypted)) {
@@ -153,8 +157,7 @@ Admission Service::admit(Request* request) {
     }
     if (match.route == nullptr) throw unknown(request->path, match);
     admission.route = match.route;
-    if (const uint64_t client = client_of(*request); client != 0 && has_shares())
-      admission.client = client;
+    admission.client = share_of(*request);
     request->tail = match.tail;
     check_and_enter(*request, &admission);
   } catch (const ApiError& e) {
@@ -163,24 +166,32 @@ Admission Service::admit(Request* request) {
   return admission;
 }
 
-// Shares apply only while auth is on, and only in the last quarter of a limit. The engine is asked
-// from the end of the first quarter, so that its response arrives in time.
-bool Service::has_shares() {
+// Shares apply only in the last quarter of a limit, and in `default` only while auth is on. The
+// engine is asked from the end of the first quarter, so that its response arrives in time.
+uint64_t Service::share_of(const Request& request) {
+  const uint64_t client = client_of(request);
+  if (request.group != 0) return client ^ request.group;
+  if (client == 0) return 0;
   for (const auto* limit : {&data_requests_, &waiting_requests_, &watches_, &body_bytes_}) {
     if (limit->used() > limit->limit() / 4) fetch_status();
   }
-  return status_->is_auth_enforced.load(std::memory_order_relaxed);
+  return status_->is_auth_enforced.load(std::memory_order_relaxed) ? client : 0;
 }
 
 // A client can specify the cluster id, so that no other cluster executes its request.
-void Service::check_cluster(const Route& route, const Request& request) {
-  const std::string_view own = cluster_id();  // always fetched, because the response needs it
+void Service::check_cluster(const Request& request, const Admission& admission) {
+  if (request.group == KeyspaceState::kMissing) return;  // the engine reports that
+  const Route& route = *admission.route;
+  // Always fetched, because the response needs it.
+  const std::string_view own = cluster_id(*admission.keyspace);
   const std::string_view wanted = request.header("X-Kvstore-Cluster");
   if (wanted.empty()) return;
   if (own == wanted) return;
   if (!own.empty()) {
+    const std::string subject =
+        request.group == 0 ? "this node" : "the keyspace '" + std::string(request.keyspace) + "'";
     throw ApiError(421, "wrong_cluster",
-                   "this node belongs to cluster " + std::string(own) + ", not to cluster " +
+                   subject + " belongs to cluster " + std::string(own) + ", not to cluster " +
                        to_utf8(wanted.substr(0, kShownClusterBytesMax)));
   }
   // The node may have just joined any cluster. Serve only requests for its status and health.
@@ -193,7 +204,7 @@ void Service::check_cluster(const Route& route, const Request& request) {
 
 void Service::check_and_enter(const Request& request, Admission* admission) {
   const Route& route = *admission->route;
-  check_cluster(route, request);
+  check_cluster(request, *admission);
   check_encoding(request);
   Limit limit;
   if (route.route_class == RouteClass::kData) {
@@ -246,8 +257,10 @@ void Service::bound_response(const Request& request, Admission* admission, Respo
 }
 
 void Service::send(const Admission& admission, Response response, net::HttpSession* session) {
-  const uint64_t term = newest(&newest_term_, response.term);
-  const uint64_t revision = newest(&newest_revision_, response.revision);
+  const auto state = admission.keyspace ? admission.keyspace : states_.find(keyspaces.own());
+  KeyspaceState& keyspace = *state;
+  const uint64_t term = newest(&keyspace.newest_term, response.term);
+  const uint64_t revision = newest(&keyspace.newest_revision, response.revision);
   response.headers.reserve(kUsualHeaderBytes);
   response.headers.append(admission.fields);
   if (response.status != 401) {  // a client without a user learns nothing about the cluster
@@ -255,7 +268,7 @@ void Service::send(const Admission& admission, Response response, net::HttpSessi
     if (term != 0) response.set_header("X-Kvstore-Term", std::to_string(term));
   }
   if (!node_name.empty()) response.set_header("X-Kvstore-Node", node_name);
-  if (const std::string_view id = cluster_id(); !id.empty())
+  if (const std::string_view id = cluster_id(keyspace); !id.empty())
     response.set_header("X-Kvstore-Cluster", id);
   const bool is_limited = admission.route != nullptr && !admission.response &&
                           admission.route->route_class != RouteClass::kProbe;
@@ -273,6 +286,12 @@ void Service::fetch_status() {
   const uint64_t now = host.now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
+  // The plugin's own calls go to its own keyspace.
+  if (keyspaces.own() != KVS_KEYSPACE_DEFAULT) {
+    status_->is_auth_enforced.store(true, std::memory_order_relaxed);
+    std::lock_guard lock(status_->mutex);
+    return status_->cluster_id.set(keyspaces.describe(KVS_KEYSPACE_DEFAULT).at("cluster_id"));
+  }
   const auto take = [known = status_](const kvs_result& result) {
     sdk::guard(nullptr, [&] {
       if (result.status != KVS_OK) return;

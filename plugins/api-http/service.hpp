@@ -74,15 +74,16 @@ class Service final : public Context {
 
   // Returns the value of X-Kvstore-Cluster. While it is unknown or the node belongs to no cluster,
   // returns an empty string and queries the engine again in the background.
-  std::string_view cluster_id() {
+  std::string_view cluster_id(const KeyspaceState& keyspace) {
+    if (keyspace.group != 0) return keyspace.cluster_id;
     if (!status_->cluster_id.is_known()) fetch_status();
     return status_->cluster_id.get();
   }
   // Returns `own` or, if that is 0, the newest value seen.
   static uint64_t newest(std::atomic<uint64_t>* seen, uint64_t own);
   void fetch_status();
-  bool has_shares();
-  void check_cluster(const Route& route, const Request& request);
+  uint64_t share_of(const Request& request);
+  void check_cluster(const Request& request, const Admission& admission);
   void check_and_enter(const Request& request, Admission* admission);
   void reserve_body(const Route& route, const Request& request, Admission* admission);
   void reserve_bytes(uint64_t bytes, Admission* admission);
@@ -91,7 +92,7 @@ class Service final : public Context {
   RequestMetrics metrics_;
   net::Load data_load_, waiting_load_, watch_load_;
   ConcurrencyLimit data_requests_, waiting_requests_, watches_, body_bytes_;
-  std::atomic<uint64_t> newest_term_{0}, newest_revision_{0};
+  api::KeyspaceCache<KeyspaceState> states_{keyspaces};
 
   std::atomic<uint64_t> next_fetch_ns_{0};
   const std::shared_ptr<NodeStatus> status_ = std::make_shared<NodeStatus>();

@@ -24,6 +24,7 @@ class Tickets {
   struct Holder {
     std::string principal, credential;
     uint64_t tls_generation = 0;  // of the files that vouch for the principal; 0: not needed
+    uint64_t group = 0;           // of the keyspace that the ticket is for
   };
 
   // Returns a new ticket. At the limit, it replaces the oldest one of the holder who has most.

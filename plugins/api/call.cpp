@@ -17,6 +17,11 @@ Call::Detached Call::run(std::shared_ptr<Call> self) {
   if (--scheduler.calls_ == 0 && scheduler.is_stopping_) scheduler.wake();
 }
 
+void Call::explain(std::string_view keyspace, sdk::EngineError* error) const {
+  if (error->status != KVS_E_UNREACHABLE || error->may_have_committed || may_have_written()) return;
+  if (auto cause = scheduler_->context().misdirection(keyspace)) *error = std::move(*cause);
+}
+
 void Call::cancel() {
   if (!is_cancelled_.exchange(true)) wake();
 }

@@ -5,6 +5,7 @@
 #include <coroutine>
 #include <cstdint>
 #include <memory>
+#include <string_view>
 
 #include "api/context.hpp"
 #include "api/task.hpp"
@@ -39,6 +40,8 @@ class Call : public std::enable_shared_from_this<Call> {
   // [any-thread] Throws an error of the protocol if no client waits for the response any more.
   virtual void check_active() const = 0;
 
+  // [any-thread] Called for each transaction with the status KVS_OK, before the call resumes.
+  virtual void note_transaction(const kvs_result&) noexcept {}
   // [any-thread] Returns true if a transaction or a verb of this call may have taken effect.
   bool may_have_written() const { return may_have_written_; }
   void set_may_have_written() { may_have_written_ = true; }
@@ -46,6 +49,8 @@ class Call : public std::enable_shared_from_this<Call> {
  protected:
   // Must not throw, and must not wait if it starts while is_stopping().
   virtual Task<> serve() = 0;
+  // Replaces `error` with Context::misdirection() if that is its cause, and nothing was written.
+  void explain(std::string_view keyspace, sdk::EngineError* error) const;
   bool is_cancelled() const { return is_cancelled_; }  // [any-thread]
 
  private:

@@ -13,6 +13,25 @@ Context::Context(const Setup& setup, const net::ServerOptions& options, const st
       queued_readers_max(engine.limits().readers_max / 64),
       pool(protocol + "-work", options.work_threads, threads_max) {}
 
+std::optional<sdk::EngineError> Context::misdirection(std::string_view keyspace) const {
+  try {
+    const nlohmann::json found = keyspaces.describe(keyspace);
+    if (found.at("hosted") == true || found.at("hosts").empty()) return std::nullopt;
+    std::string names;
+    for (const nlohmann::json& other : found["hosts"])
+      names.append(names.empty() ? "" : ", ").append(other.at("node_id").get<std::string>());
+    sdk::EngineError error(KVS_E_UNREACHABLE, "this node does not serve the keyspace '" +
+                                                  std::string(keyspace) + "': use " + names);
+    error.code = "not_hosted";
+    error.json = found["hosts"].dump();
+    return error;
+  } catch (sdk::EngineError& missing) {
+    if (keyspace == KVS_KEYSPACE_DEFAULT) return std::nullopt;  // the host is too old to tell
+    if (missing.status == KVS_E_NOT_FOUND) missing.code = "keyspace_not_found";
+    return missing;
+  }
+}
+
 void Context::add_loop(net::EventLoop* loop) {
   schedulers_.push_back(std::make_shared<Scheduler>(loop, this, schedulers_.size()));
   loop->add(schedulers_.back());

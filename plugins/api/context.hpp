@@ -3,10 +3,13 @@
 
 #include <atomic>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <kvstore/sdk/engine.hpp>
+#include <kvstore/sdk/keyspaces.hpp>
 
 #include "api/scan_queue.hpp"
 #include "api/scheduler.hpp"
@@ -31,11 +34,13 @@ class Context : public net::Service {
           const char* connections_help, size_t threads_max = net::WorkPool::kThreadsMax);
 
   void add_loop(net::EventLoop* loop) override;
-  // [any-thread] Called for each transaction with the status KVS_OK, before its call resumes.
-  virtual void note_transaction(const kvs_result&) noexcept {}
+  // Returns the error "not_hosted" if other nodes must serve the keyspace, or "keyspace_not_found".
+  // Returns UNREACHABLE if this node cannot tell whether it exists.
+  std::optional<sdk::EngineError> misdirection(std::string_view keyspace) const;
   Scheduler* scheduler(size_t loop_index) const { return schedulers_[loop_index].get(); }
 
   const sdk::Engine engine;
+  const sdk::Keyspaces keyspaces{engine.table()};
   const std::string name, node_name;      // as in Setup
   std::atomic<size_t> queued_readers{0};  // open, and waiting for a thread
   const size_t queued_readers_max;        // further reads hold none while they are queued

@@ -215,7 +215,7 @@ Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, OnResult on_res
   Completion pending(call);
   caller.flags |= call.scheduler().defer_engine_call();
   const auto on_done = [&pending, &on_result](const kvs_result& result) {
-    if (result.status == KVS_OK) pending.context.note_transaction(result);
+    if (result.status == KVS_OK) pending.call.note_transaction(result);
     pending.complete_with(result, on_result);
   };
   try {

@@ -67,6 +67,12 @@ ApiError error_of(const sdk::EngineError& cause) {
     mismatch.term = cause.term;
     return mismatch;
   }
+  if (cause.code == "not_hosted") {
+    ApiError redirection(421, cause.code, cause.message);
+    redirection.retryable = true;
+    redirection.hosts = cause.json;
+    return redirection;
+  }
   const StatusRow& row = row_of(cause.status);
   ApiError error(row.http_status, cause.code.empty() ? std::string(row.name) : cause.code,
                  cause.message.empty() ? std::string(row.name) : cause.message);

@@ -28,6 +28,7 @@ class ApiError : public std::runtime_error {
   std::optional<uint64_t> current_revision;     // of a key whose condition failed; 0: it is missing
   std::optional<uint64_t> deleted;              // keys deleted; implies committed "partial"
   std::string leader_name, leader_api_address;  // empty: not known
+  std::string hosts;                            // of "not_hosted": a JSON list
   std::string headers;                          // extra headers, each "Name: value\r\n"
 };
 

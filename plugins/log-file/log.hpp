@@ -21,6 +21,8 @@ namespace kvstore::log_file {
 // Errors: sdk::Error.
 class Log {
  public:
+  static constexpr bool kSharesSyncs = true;
+
   explicit Log(const sdk::StorageOptions& options);
   ~Log();
 

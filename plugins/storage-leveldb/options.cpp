@@ -42,14 +42,14 @@ const char kConfigSchema[] = R"json({
   }
 })json";
 
-Options parse_options(const kvs_slice& config_json, Role role) {
+Options parse_options(const kvs_slice& config_json, Role role, uint32_t cache_percent) {
   sdk::Options in(config_json, kConfigSchema, role == Role::kState ? "state" : "log");
   Options out{};
-  out.write_buffer_bytes = in.number("write_buffer_bytes");
-  out.block_cache_bytes = in.number("block_cache_bytes");
+  out.write_buffer_bytes = in.share("write_buffer_bytes", cache_percent);
+  out.block_cache_bytes = in.share("block_cache_bytes", cache_percent);
   out.max_file_bytes = in.number("max_file_bytes");
   out.block_bytes = in.number("block_bytes");
-  out.open_files_max = in.number("open_files_max");
+  out.open_files_max = in.share("open_files_max", cache_percent);
   out.bloom_bits = in.number("bloom_bits");
   const std::string compression = in.text("compression");
   in.reject_unknown();

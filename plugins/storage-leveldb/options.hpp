@@ -23,6 +23,6 @@ struct Options {
 };
 
 // Throws sdk::Error(INVALID) that names the offending option as a JSON pointer.
-Options parse_options(const kvs_slice& config_json, Role role);
+Options parse_options(const kvs_slice& config_json, Role role, uint32_t cache_percent = 100);
 
 }  // namespace kvstore::storage_leveldb

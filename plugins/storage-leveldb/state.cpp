@@ -37,7 +37,7 @@ void warn_of_many_files(const kvs_host* host, uint64_t files, uint64_t open_file
 
 State::State(const sdk::StorageOptions& options)
     : host_(options.host),
-      options_(parse_options(options.config_json, Role::kState)),
+      options_(parse_options(options.config_json, Role::kState, options.cache_percent)),
       generations_(options.dir, "leveldb"),
       latch_(options.latch),
       write_back_(options_.write_buffer_bytes / 2, options_.block_cache_bytes / 2, &options.latch) {

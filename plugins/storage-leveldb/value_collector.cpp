@@ -14,6 +14,8 @@ namespace {
 constexpr std::chrono::milliseconds kCollectInterval{250};
 // The state is quiet if it got no large value in this many intervals.
 constexpr uint64_t kQuietIntervals = 12;
+// A quiet state without value files is checked less often, because a node may have many.
+constexpr std::chrono::milliseconds kDormantInterval{2000};
 // After a scan, the thread rests this many times as long.
 constexpr int kCalmRestFactor = 100;
 constexpr int kUrgentRestFactor = 4;
@@ -98,7 +100,8 @@ void ValueCollector::run() {
   pthread_setname_np(pthread_self(), "leveldb-values");
   std::unique_lock lock(mutex_);
   for (;;) {
-    wake_.wait_for(lock, kCollectInterval, [this] { return stopping_ || is_awaited_; });
+    wake_.wait_for(lock, is_dormant_ ? kDormantInterval : kCollectInterval,
+                   [this] { return stopping_ || is_awaited_; });
     if (stopping_) return;
     const bool is_awaited = is_awaited_;
     lock.unlock();
@@ -155,6 +158,8 @@ void ValueCollector::check(bool is_awaited) {
   {
     const Layers layers = state_.current();
     const uint64_t free_bytes = layers.db->space().free_bytes();
+    is_dormant_ =
+        quiet_checks_ >= kQuietIntervals && layers.values->bytes() == 0 && removed_.empty();
     if (layers.values->bytes() <= std::min(kIgnoredBytes, free_bytes / 16)) return;
     now = {layers.db.get(), layers.sequence, quiet_checks_ >= kQuietIntervals,
            free_bytes < std::max(kScarceBytes, layers.values->bytes() / 8)};

@@ -85,6 +85,7 @@ class ValueCollector {
   uint64_t added_bytes_ = 0;    // WriteBack::added_bytes() at the last check
   std::atomic<uint64_t> added_bytes_collected_{0};
   uint64_t quiet_checks_ = 0;
+  bool is_dormant_ = false;
   uint64_t live_bytes_ = 0;
   Clock::time_point scan_end_;
   Clock::duration scan_time_{};

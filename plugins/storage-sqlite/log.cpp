@@ -112,7 +112,7 @@ kvs_log_id LogReader::base() {
 }
 
 Log::Log(const sdk::StorageOptions& options)
-    : options_(parse_options(options.config_json, Role::kLog)),
+    : options_(parse_options(options.config_json, Role::kLog, options.cache_percent)),
       latch_(options.latch),
       db_dir_(options.dir + kDirectory) {
   if (options.create) {

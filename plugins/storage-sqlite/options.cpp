@@ -41,11 +41,11 @@ const char kConfigSchema[] = R"json({
   }
 })json";
 
-Options parse_options(const kvs_slice& config_json, Role role) {
+Options parse_options(const kvs_slice& config_json, Role role, uint32_t cache_percent) {
   sdk::Options in(config_json, kConfigSchema, role == Role::kState ? "state" : "log");
   Options out{};
-  out.cache_bytes = in.number("cache_bytes");
-  out.reader_cache_bytes = in.number("reader_cache_bytes");
+  out.cache_bytes = in.share("cache_bytes", cache_percent);
+  out.reader_cache_bytes = in.share("reader_cache_bytes", cache_percent);
   out.readers_idle = in.number("readers_idle");
   out.readers_max = in.number("readers_max");
   out.page_bytes = in.unsigned_integer("page_bytes", 4096, 4096, 32768);

@@ -12,7 +12,7 @@ using AtLimit = StateReaderPool::AtLimit;
 }  // namespace
 
 State::State(const sdk::StorageOptions& options)
-    : options_(parse_options(options.config_json, Role::kState)),
+    : options_(parse_options(options.config_json, Role::kState, options.cache_percent)),
       generations_(options.dir, "sqlite"),
       latch_(options.latch) {
   const bool create = options.create;

@@ -1,6 +1,7 @@
 #include "layout.h"
 
 #include <kvstore/abi/api.h>
+#include <kvstore/abi/keyspaces.h>
 #include <kvstore/abi/limits.h>
 #include <kvstore/abi/log.h>
 #include <kvstore/abi/membership.h>

@@ -12,6 +12,7 @@
 #include <string>
 
 #include <kvstore/abi/api.h>
+#include <kvstore/abi/keyspaces.h>
 #include <kvstore/abi/limits.h>
 #include <kvstore/abi/log.h>
 #include <kvstore/abi/membership.h>

@@ -57,7 +57,7 @@ void open_storage(const Table& table, Use use) {
     CAPTURE(bytes);
     const TempDir dir;
     const GuardedStruct options(
-        kvs_storage_options{0, KVS_STORAGE_CREATE, sdk::slice(dir.path()), {}}, bytes);
+        kvs_storage_options{0, KVS_STORAGE_CREATE, sdk::slice(dir.path()), {}, 0, 0}, bytes);
     Handle* handle = nullptr;
     const kvs_status status = table.open(oldest_host(), options.get(), &handle, nullptr);
     REQUIRE(status == (KVS_COVERS(options.get(), data_dir) ? KVS_OK : KVS_E_INVALID));

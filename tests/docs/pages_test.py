@@ -21,6 +21,10 @@ def test_from_etcd():
     run_page("docs/from-etcd.md")
 
 
+def test_keyspaces():
+    run_page("docs/keyspaces.md")
+
+
 def test_operations():
     run_page("docs/operations.md")
 

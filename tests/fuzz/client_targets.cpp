@@ -28,9 +28,9 @@ void check_response(const client::HttpResponse& response) {
     KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
     // A request that may have been applied must not be retried automatically.
     const bool unknown = refusal.error.kind == client::ErrorKind::kUnknownOutcome;
-    KVS_ASSERT(!(is_write && unknown && (refusal.retryable || refusal.follow)));
-    if (refusal.leader)
-      KVS_ASSERT(static_cast<bool>(client::parse_endpoint(refusal.leader->url())));
+    KVS_ASSERT(!(is_write && unknown && (refusal.retryable || !refusal.redirects.empty())));
+    for (const client::Endpoint& server : refusal.redirects)
+      KVS_ASSERT(static_cast<bool>(client::parse_endpoint(server.url())));
   }
   static_cast<void>(client::read_info(response, {"h", 1}));
 }

@@ -88,8 +88,8 @@ def test_http():
             error = json.loads(watch.read().rpartition(b"data: ")[2])["error"]
             equal((error["code"], error["retryable"]), (code, False))
         for path in ("keyspaces", "keyspaces/default/kv/k"):
-            status, body = node.http("GET", "/api/v1/" + path)
-            equal((status, json.loads(body)["error"]["code"]), (404, "unknown_route"))
+            equal(json.load(api.send("GET", "/api/v1/" + path, "Bearer x"))["error"]["message"],
+                  "<Bearer x> secure")
 
 
 def test_grpc():

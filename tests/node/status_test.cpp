@@ -12,7 +12,8 @@ struct StatusFixture : PartFixture {
   Dialer dialer{ctx, peers};
   Formation formation{ctx, peers, dialer, view, {}, nullptr};
   ForeignClaim claim{ctx};
-  Health health{ctx, peers, formation, claim, reserve};
+  LocalReplicas replicas{ctx};
+  Health health{ctx, peers, formation, claim, reserve, replicas};
   MembershipManager manager;
   HostFeeder feeder{ctx, forwarder};
   MemberChanges changes{ctx, peers, dialer, manager, forwarder, feeder};

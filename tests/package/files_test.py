@@ -24,7 +24,8 @@ def test_documents_are_complete():
 
         manual = shell(f"MANWIDTH=200 man --local-file {share}/man/man1/kvstore-client.1.gz")
         for pattern in (r"kvstore-client member add \[OPTIONS\] NAME ADDRESS\s+Add a node to the cluster",
-                        r"\n +--learner\s+Keep the node", r"kvstore-client cert rotate-ca "):
+                        r"\n +--learner Excludes: --host-only\s+Keep the node",
+                        r"kvstore-client cert rotate-ca "):
             assert re.search(pattern, manual), pattern
 
         equal(shell(f"""source {share}/bash-completion/completions/kvstore-client

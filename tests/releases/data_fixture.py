@@ -137,6 +137,24 @@ def check_retry(node, retry):
         assert contains(json.load(response), retry["response"]), retry
 
 
+def in_keyspace(node, name):
+    """Returns a copy of the node whose requests go to the keyspace."""
+    inside = node.using()
+    inside.http = lambda method, path, *rest: node.http(
+        method, path.replace("/api/v1/", f"/api/v1/keyspaces/{name}/", 1), *rest)
+    return inside
+
+
+def check_keyspaces(node, keyspaces):
+    for name, expected in keyspaces.items():
+        inside = in_keyspace(node, name)
+        wait_for(name, lambda inside=inside: inside.http("GET", "/api/v1/readyz")[0] == 200)
+        equal(read_keys(inside), expected["keys"])
+    listed = {one["name"]: one for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
+    equal(listed.keys(), {"default", *keyspaces})
+    assert contains(listed, {name: one["document"] for name, one in keyspaces.items()}), listed
+
+
 def check_contents(node, expected):
     """Checks everything that expected.json says about the data. Writes nothing."""
     node.wait_ready()
@@ -164,6 +182,8 @@ def check_contents(node, expected):
               (lease["ttl_ms"], lease["keys"]))
     for retry in expected["retries"]:
         check_retry(node, retry)
+    if "keyspaces" in expected:
+        check_keyspaces(node, expected["keyspaces"])
 
 
 def check_removed(node, removed):

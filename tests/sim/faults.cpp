@@ -85,6 +85,7 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "keyspace deleted",
     "replicas moved",
     "power cut in hosting",
+    "power cut in the journal",
 };
 
 }  // namespace

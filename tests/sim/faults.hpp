@@ -95,6 +95,7 @@ enum class Fault : uint8_t {
   kKeyspaceDeleted,
   kReplicaMoved,
   kPowerCutInHosting,
+  kPowerCutInJournal,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

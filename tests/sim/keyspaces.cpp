@@ -44,18 +44,28 @@ class OwnEntries final : public Invariant {
 // missing meanwhile.
 class EnoughVoters final : public Invariant {
  public:
-  explicit EnoughVoters(size_t replicas) : least_(replicas < 3 ? 1 : replicas - 1) {}
+  EnoughVoters(SimKeyspaces* keyspaces, uint64_t group, size_t replicas)
+      : keyspaces_(keyspaces), group_(group), replicas_(replicas) {}
   const char* name() const override { return "a move keeps the voters"; }
 
   void on_change(Checker& checker, size_t node, const ObservedState&,
                  const ObservedState& now) override {
     if (!now.running || now.role != raft::Role::kLeader) return;
     const size_t voters = checker.cluster()[node].raft().configuration().voter_count();
-    if (voters < least_) checker.violated(name(), fmt::format("{} are left", voters));
+    if (voters >= replicas_) return;
+    // An update that was meant for a deleted keyspace may shrink the next one of that name.
+    const node::CatalogPtr catalog = keyspaces_->catalog();
+    for (const node::Keyspace& keyspace : catalog->keyspaces) {
+      if (keyspace.group == group_) replicas_ = std::min(replicas_, keyspace.staying());
+    }
+    if (voters < (replicas_ < 3 ? 1 : replicas_ - 1))
+      checker.violated(name(), fmt::format("{} are left", voters));
   }
 
  private:
-  const size_t least_;
+  SimKeyspaces* const keyspaces_;
+  const uint64_t group_;
+  size_t replicas_;  // the fewest that the catalog has asked for
 };
 
 class KeyspacesRun {
@@ -75,6 +85,9 @@ class KeyspacesRun {
     keyspaces_->on_created = [this](const node::Keyspace& keyspace, SimNode& replica) {
       on_created(keyspace, replica);
     };
+    for (size_t i = 0; i < cluster_.size(); ++i) {
+      if (world_.chance(70)) add_journal(i);
+    }
     members_ = world_.chance(50) ? cluster_.size() : world_.between(1, cluster_.size());
     for (size_t i = 0; i < members_; ++i) default_.borrow_node(&cluster_[i]);
     watch(0, &default_, 1);
@@ -137,13 +150,18 @@ class KeyspacesRun {
     result_.coverage.count(fault);
   }
 
+  void add_journal(size_t i) {
+    keyspaces_->host(i).journal.emplace(&world_, &cluster_[i]).on_violation =
+        [this](const std::string& what) { fail("a log has every reported write", what); };
+  }
+
   // ---- observing
 
   void watch(uint64_t number, SimCluster* replicas, size_t voters) {
     if (groups_.contains(number)) return;
     std::vector<std::unique_ptr<Invariant>> invariants = all_invariants();
     invariants.push_back(std::make_unique<OwnEntries>(number));
-    invariants.push_back(std::make_unique<EnoughVoters>(voters));
+    invariants.push_back(std::make_unique<EnoughVoters>(&*keyspaces_, number, voters));
     groups_[number] = {
         replicas,
         std::make_unique<Checker>(replicas, &result_.coverage, std::move(invariants)),
@@ -153,6 +171,7 @@ class KeyspacesRun {
   void on_created(const node::Keyspace& keyspace, SimNode& replica) {
     SimCluster& replicas = keyspaces_->group(keyspace.group);
     watch(keyspace.group, &replicas, keyspace.founders.voter_count());
+    replica.disk_faults.write_max_us = write_max_us_;
     replica.probe = groups_[keyspace.group].checker.get();
     if (!created_.insert(replica.id()).second)
       fail("a replica id is used once",
@@ -213,7 +232,9 @@ class KeyspacesRun {
       operation.outcome = history::Outcome::kOk;
       ++result_.acknowledged;
       if (open.write) {
-        group.checker->acknowledged(open.write->outcome->at, open.write->outcome->result.revision);
+        // It orders the puts, which a stalled state makes too concurrent to search.
+        operation.revision = open.write->outcome->result.revision;
+        group.checker->acknowledged(open.write->outcome->at, operation.revision);
       } else {
         const ReadCall& read = *open.read;
         operation.steps = {read.value ? history::present(read.key, *read.value)
@@ -291,6 +312,9 @@ class KeyspacesRun {
     } else if (dice < 55) {
       count(Fault::kPowerCut, node.name());
       node.crash(SimNode::Crash::kPower);
+    } else if (dice < 59 && keyspaces_->host(i).journal) {
+      count(Fault::kPowerCutInJournal, node.name());
+      keyspaces_->host(i).journal->writes_until_power_cut = world_.between(1, 20);
     } else if (dice < 65) {
       count(Fault::kPowerCutInHosting, node.name());
       keyspaces_->host(i).steps_until_power_cut = world_.between(1, 5);
@@ -362,9 +386,12 @@ class KeyspacesRun {
   void settle() {
     cluster_.network.faults.drop_percent = 0;
     for (size_t i = 0; i < cluster_.size(); ++i) {
-      keyspaces_->host(i).steps_until_power_cut = 0;
+      SimHost& host = keyspaces_->host(i);
+      host.steps_until_power_cut = 0;
+      if (host.journal) host.journal->writes_until_power_cut = 0;
       cluster_[i].disk_faults.state_stalled_until_us = 0;
     }
+    cluster_.run_for(kMs);  // a power cut may be under way
     heal();
     cluster_.run_for((SimCluster::kTimeoutMs + 1'000) * kMs);  // the last verbs end
     const auto is_settled = [this] { return cluster_.converged() && keyspaces_->settled(); };
@@ -446,7 +473,9 @@ class KeyspacesRun {
   SimCluster default_{world_, cluster_.network};  // without the host-only nodes
   TraceSink sink_;
   const bool awaits_leaders_;  // which takes more than a minute
-  size_t members_ = 0;         // of `default`; they come first
+  // On a slow disk, the writes of several replicas overlap and share a sync.
+  const uint64_t write_max_us_ = world_.between(1, 60) * kMs;
+  size_t members_ = 0;  // of `default`; they come first
   uint64_t steps_ = 0;
   std::map<uint64_t, Group> groups_;
   std::optional<SimKeyspaces> keyspaces_;

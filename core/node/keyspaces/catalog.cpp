@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include <kvstore/sdk/text/keyspace_name.hpp>
+
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
@@ -25,6 +27,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
     e->u8(replica.leaving ? 1 : 0);
   }
   e->bytes(keyspace.founders.encode());
+  e->u8(keyspace.is_restored ? 1 : 0);
   const kv::StoreQuota& quota = keyspace.quota;
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
   e->u8(keyspace.history ? 1 : 0);
@@ -55,10 +58,12 @@ Keyspace decode_keyspace(Decoder* d) {
     keyspace.replicas.push_back(decode_replica(d));
   Result<raft::Configuration> founders = raft::Configuration::decode(d->bytes());
   if (founders && Membership::decode(*founders)) keyspace.founders = std::move(*founders);
+  const uint8_t is_restored = d->u8();
+  keyspace.is_restored = is_restored == 1;
   keyspace.quota = {d->varint(), d->varint(), d->varint()};
   const uint8_t has_history = d->u8();
   if (has_history == 1) keyspace.history = {d->varint(), d->varint(), d->varint()};
-  if (has_history > 1) d->fail();
+  if (has_history > 1 || is_restored > 1) d->fail();
   keyspace.auth_mode = static_cast<kv::auth::Mode>(d->u8());
   keyspace.root_password_hash = d->bytes();
   if (!validate_keyspace_name(keyspace.name).ok() || keyspace.cluster == wire::ClusterId{} ||
@@ -127,6 +132,11 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
   catalog->next_replica = d.varint();
   for (uint64_t n = d.count(); n != 0 && d.ok(); n--)
     catalog->keyspaces.push_back(decode_keyspace(&d));
+  for (uint64_t n = d.count(); n != 0 && d.ok(); n--) {
+    const raft::NodeId node{d.u64()};
+    if (!catalog->drained.empty() && node <= *catalog->drained.rbegin()) d.fail();
+    catalog->drained.insert(node);
+  }
   if (!d.done() || !is_consistent(*catalog)) return corrupt("the catalog of keyspaces is damaged");
   return CatalogPtr(std::move(catalog));
 }
@@ -139,6 +149,8 @@ std::string Catalog::encode() const {
   e.varint(next_replica);
   e.varint(keyspaces.size());
   for (const Keyspace& keyspace : keyspaces) encode_keyspace(keyspace, &e);
+  e.varint(drained.size());
+  for (const raft::NodeId node : drained) e.u64(node.value);
   return out;
 }
 
@@ -166,21 +178,14 @@ size_t Catalog::replicas_on(raft::NodeId node) const {
 }
 
 Status validate_keyspace_name(Bytes name) {
-  const bool is_label =
-      !name.empty() && name.size() <= Keyspace::kNameBytesMax &&
-      name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == Bytes::npos &&
-      name.front() != '-' && name.back() != '-';
-  if (is_label) return Status();
-  return {Code::kInvalid,
-          fmt::format("invalid keyspace name: use 1 to {} lower-case letters, digits and inner "
-                      "hyphens, such as 'k8s-events'",
-                      Keyspace::kNameBytesMax),
+  if (sdk::is_keyspace_name(name)) return Status();
+  return {Code::kInvalid, fmt::format("invalid keyspace name: {}", sdk::kKeyspaceNameRule),
           Reason::kInvalidArgument};
 }
 
 Status keyspace_not_found(Bytes name) {
   // The name comes from a client, so it may contain anything.
-  std::string shown(name.substr(0, Keyspace::kNameBytesMax + 1));
+  std::string shown(name.substr(0, sdk::kKeyspaceNameBytesMax + 1));
   std::ranges::replace_if(
       shown, [](char c) { return c < ' ' || c > '~'; }, '?');
   return {Code::kNotFound, fmt::format("there is no keyspace '{}'", shown),

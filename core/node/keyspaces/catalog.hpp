@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,7 +30,6 @@ struct ReplicaInfo {
 };
 
 struct Keyspace {
-  static constexpr size_t kNameBytesMax = 63;
   static constexpr size_t kReplicasMax = 7;  // that stay; as many again may be leaving
 
   std::string name;
@@ -39,6 +39,7 @@ struct Keyspace {
   std::vector<ReplicaInfo> replicas;  // the first one that stays is the preferred leader
   // The first entry of the log.  It is kept, because a founder may start long after the others.
   raft::Configuration founders;
+  bool is_restored = false;              // its only founder starts from a backup instead
   kv::StoreQuota quota{.version = 1};    // the leader copies it into the log of the group
   std::optional<HistoryLimits> history;  // none: as configured for `default`
   // What the first access rules inherit from `default`.
@@ -65,6 +66,7 @@ struct Catalog {
   uint64_t next_group = 1;
   uint64_t next_replica = 1;
   std::vector<Keyspace> keyspaces;  // sorted by name
+  std::set<raft::NodeId> drained;   // nodes that get a replica only if the caller names them
 
   // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
   static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
@@ -86,7 +88,7 @@ struct Catalog {
 };
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
-// INVALID unless the name is a DNS label in lower case.  It appears in paths, URLs and metrics.
+// INVALID unless sdk::is_keyspace_name().
 Status validate_keyspace_name(Bytes name);
 Status keyspace_not_found(Bytes name);
 

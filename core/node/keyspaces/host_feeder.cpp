@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "node/json_bytes.hpp"
 #include "node/keyspaces/local_replicas.hpp"
 
 namespace kvstore::node {
@@ -48,6 +49,10 @@ void HostFeeder::poll(raft::NodeId node, uint64_t now_ms) {
   hosts_[node].next_poll_ms = now_ms + kPollMs;
   auto ask = std::make_unique<Control>();
   ask->verb = kLocalReplicasVerb;
+  // A leader that is still applying may not know the last change.
+  if (ctx_.raft().log().term_at(ctx_.applied().index) == ctx_.raft().term())
+    ask->json =
+        text_of(nlohmann::json{{"token", hosts_[node].token}, {"changed_index", changed_.value}});
   ask->may_forward = false;
   ask->deadline_ms = now_ms + kPollMs;
   ask->done = Completion<ControlOutcome>([this, node](ControlOutcome&& outcome) {
@@ -58,6 +63,7 @@ void HostFeeder::poll(raft::NodeId node, uint64_t now_ms) {
     host->second.applied.reset();
     if (!json.is_object() || !json["applied_index"].is_number_unsigned()) return;
     host->second.applied = raft::Index{json["applied_index"].get<uint64_t>()};
+    if (json["token"].is_number_unsigned()) host->second.token = json["token"];
     for (const nlohmann::json& id : json["removed"]) {
       if (id.is_number_unsigned()) removed_replicas_.push_back(id);
     }

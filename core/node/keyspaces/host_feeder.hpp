@@ -32,6 +32,7 @@ class HostFeeder {
  private:
   struct Host {
     std::optional<raft::Index> applied;  // as it last reported
+    uint64_t token = 0;                  // of its last response, see Freshness
     uint64_t next_poll_ms = 0;
     uint64_t next_send_ms = 0;
     bool is_sending = false;

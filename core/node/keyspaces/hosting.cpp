@@ -47,7 +47,12 @@ Status Hosting::create_new() {
   }
   for (const auto& [id, keyspace] : wanted) {
     on_disk_.insert(id);  // a failure may leave files
-    if (Status s = port_->create(*keyspace, id); !s.ok()) return s;
+    const Status created = port_->create(*keyspace, id);
+    if (created.code() == Code::kInvalid && keyspace->is_restored) {
+      on_disk_.erase(id);
+    } else if (!created.ok()) {
+      return created;
+    }
     if (Status s = save({catalog, id}); !s.ok()) return s;
   }
   return Status();

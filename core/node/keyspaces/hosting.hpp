@@ -26,6 +26,7 @@ class HostingPort {
   virtual ~HostingPort() = default;
   virtual Status save(const HostingRecord& record) = 0;
   // Creates the stores, in place of any remains of an earlier attempt.  See first_entry().
+  // INVALID, without leaving a file, if its backup cannot be restored.  The replica is then lost.
   virtual Status create(const Keyspace& keyspace, raft::NodeId replica) = 0;
   virtual Status start(const CatalogPtr& catalog, raft::NodeId replica) = 0;
   // Stops the replica if it runs, and deletes its files.  The deletion may finish later.

@@ -38,8 +38,10 @@ Status KeyspaceSettings::apply(Keyspace* keyspace) const {
 
   std::optional<HistoryLimits>& history = keyspace->history;
   const bool has_limits = keep_revisions_ || keep_ms_ || history_bytes_max_;
+  // Kubernetes relies on until_compacted, so a limit alone must not end it.
+  if (has_limits && (keep_ ? keep_ != "recent" : history == kKeepUntilCompacted))
+    return invalid_argument("limits of the history need 'history_keep': 'recent'");
   if (keep_ && keep_ != "recent") {
-    if (has_limits) return invalid_argument("limits of the history need 'history_keep': 'recent'");
     history = keep_ == "configured" ? std::nullopt : std::optional(kKeepUntilCompacted);
   } else if (keep_ || has_limits) {
     const HistoryLimits old =

@@ -13,7 +13,27 @@
 namespace kvstore::node {
 namespace {
 
+using nlohmann::ordered_json;
+
 constexpr uint64_t kSurveyTimeoutMs = 500;
+
+// Returns the fields that all keyspaces have.  `leader` is empty if there is none.
+ordered_json summary(Bytes name, uint64_t group, const wire::ClusterId& cluster,
+                     const std::string& leader, const ordered_json& replicas) {
+  const auto any_is = [&](const char* state) {
+    return std::any_of(replicas.begin(), replicas.end(),
+                       [state](const ordered_json& replica) { return replica["state"] == state; });
+  };
+  const char* status = any_is("joining") || any_is("leaving") ? "moving" : "ok";
+  if (any_is("lost") || any_is("unreachable")) status = "degraded";
+  if (leader.empty()) status = "unavailable";
+  return {{"name", name},
+          {"group", group},
+          {"cluster_id", cluster_id_text(cluster)},
+          {"status", status},
+          {"leader", leader.empty() ? ordered_json() : ordered_json(leader)},
+          {"replicas", replicas}};
+}
 
 }  // namespace
 
@@ -23,12 +43,20 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     return;
   versions_[node] = json["version"];
   for (auto& [key, replica] : json["replicas"].items()) {
-    if (!replica.is_object() || !replica["state"].is_string() ||
-        !replica["term"].is_number_unsigned())
+    if (!replica.is_object() || !replica["state"].is_string() || !replica["problem"].is_string() ||
+        !replica["auth"].is_string())
       continue;
+    const auto number = [&fields = replica](const char* name) {
+      return fields[name].is_number_unsigned() ? fields[name].get<uint64_t>() : 0;
+    };
     raft::NodeId id;
     std::from_chars(key.data(), key.data() + key.size(), id.value);
-    replicas_[id] = {replica["state"], replica["term"], replica["leads"] == true};
+    replicas_[id] = {replica["state"],
+                     number("term"),
+                     replica["leads"] == true,
+                     {number("keys"), number("bytes"), number("applied_index"),
+                      number("received_bytes"), replica["auth"]},
+                     replica["problem"]};
   }
 }
 
@@ -39,7 +67,9 @@ bool Survey::all_know(uint64_t version) const {
 bool Survey::is_serving(const Keyspace& keyspace) const {
   return leader_of(keyspace) != nullptr &&
          std::ranges::all_of(keyspace.replicas, [this](const ReplicaInfo& replica) {
-           return replicas_.contains(replica.id) || !versions_.contains(replica.node);
+           const auto found = replicas_.find(replica.id);
+           if (found == replicas_.end()) return !versions_.contains(replica.node);
+           return found->second.state != "joining";
          });
 }
 
@@ -72,30 +102,64 @@ std::string Survey::state_of(const ReplicaInfo& replica, const Membership& membe
   return found == replicas_.end() ? "joining" : found->second.state;
 }
 
-nlohmann::ordered_json Survey::describe(const Keyspace& keyspace, const Membership& members) const {
-  auto replicas = nlohmann::ordered_json::array();
-  bool is_degraded = false;
-  bool is_moving = false;
-  for (const ReplicaInfo& replica : keyspace.replicas) {
-    const std::string state = state_of(replica, members);
-    is_degraded = is_degraded || state == "lost" || state == "unreachable";
-    is_moving = is_moving || state == "joining" || state == "leaving";
-    replicas.push_back({{"node_id", replica.node_name}, {"state", state}});
-  }
+ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
+                                      const Membership& members) const {
+  ordered_json out{{"node_id", replica.node_name}, {"state", state_of(replica, members)}};
+  if (members.find(replica.node) == nullptr)
+    out["problem"] = "its node was removed from the cluster: move the replica";
+  const auto found = replicas_.find(replica.id);
+  if (found == replicas_.end()) return out;
+  if (!found->second.problem.empty()) out["problem"] = found->second.problem;
+  if (out["state"] != "joining" || leader == nullptr) return out;
+  const ReplicaProgress& progress = found->second.progress;
+  const uint64_t goal = replicas_.at(leader->id).progress.applied_index;
+  out["received_bytes"] = progress.received_bytes;
+  out["lag"] = goal - std::min(goal, progress.applied_index);
+  return out;
+}
+
+ordered_json Survey::describe(const Keyspace& keyspace, const Membership& members) const {
   const ReplicaInfo* leader = leader_of(keyspace);
-  const char* status = is_moving ? "moving" : "ok";
-  if (is_degraded) status = "degraded";
-  if (leader == nullptr) status = "unavailable";
-  nlohmann::ordered_json out{{"name", keyspace.name},
-                             {"group", keyspace.group},
-                             {"cluster_id", cluster_id_text(keyspace.cluster)},
-                             {"status", status},
-                             {"leader", nullptr},
-                             {"preferred_leader", keyspace.preferred_leader().node_name},
-                             {"replicas", std::move(replicas)}};
-  if (leader != nullptr) out["leader"] = leader->node_name;
+  auto replicas = ordered_json::array();
+  for (const ReplicaInfo& replica : keyspace.replicas)
+    replicas.push_back(describe_replica(replica, leader, members));
+  ordered_json out = summary(keyspace.name, keyspace.group, keyspace.cluster,
+                             leader != nullptr ? leader->node_name : "", replicas);
+  out["preferred_leader"] = keyspace.preferred_leader().node_name;
+  if (leader != nullptr) {
+    out["keys"] = replicas_.at(leader->id).progress.keys;
+    out["bytes"] = replicas_.at(leader->id).progress.bytes;
+    out["auth"] = replicas_.at(leader->id).progress.auth;
+  }
   describe_settings(keyspace, &out);
   return out;
+}
+
+ordered_json Survey::describe_default(const Context& ctx) const {
+  auto replicas = ordered_json::array();
+  for (const MemberInfo& member : ctx.membership().members()) {
+    const raft::Member* role = ctx.raft().configuration().find(member.id);
+    if (role == nullptr) continue;
+    const char* state = role->voter ? "voter" : role->auto_promote ? "joining" : "learner";
+    if (!versions_.contains(member.id)) state = "unreachable";
+    replicas.push_back({{"node_id", member.name}, {"state", state}});
+  }
+  const MemberInfo* leader = ctx.membership().find(ctx.raft().leader());
+  ordered_json out = summary(kDefaultKeyspace, 0, ctx.identity().cluster,
+                             leader != nullptr ? leader->name : "", replicas);
+  out["auth"] = auth_mode_of(ctx.applied());
+  return out;
+}
+
+ordered_json Survey::describe_all(const Context& ctx) const {
+  auto keyspaces = ordered_json::array({describe_default(ctx)});
+  for (const Keyspace& keyspace : ctx.catalog()->keyspaces)
+    keyspaces.push_back(describe(keyspace, ctx.membership()));
+  auto drained = ordered_json::array();
+  for (const MemberInfo& member : ctx.membership().members()) {
+    if (ctx.catalog()->drained.contains(member.id)) drained.push_back(member.name);
+  }
+  return {{"keyspaces", std::move(keyspaces)}, {"drained", std::move(drained)}};
 }
 
 void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forwarder,

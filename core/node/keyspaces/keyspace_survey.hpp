@@ -28,17 +28,23 @@ class Survey {
   bool is_serving(const Keyspace& keyspace) const;
   // Returns the replicas whose files are gone.
   std::set<raft::NodeId> lost() const;
-  // Returns the keyspace as core/node/keyspaces/README.md describes it.
+  // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
+  nlohmann::ordered_json describe_default(const Context& ctx) const;
+  nlohmann::ordered_json describe_all(const Context& ctx) const;
 
  private:
   struct Replica {
     std::string state;
     uint64_t term = 0;
     bool leads = false;
+    ReplicaProgress progress;
+    std::string problem;
   };
 
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
+                                          const Membership& members) const;
   const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
 
   std::map<raft::NodeId, uint64_t> versions_;  // by node

@@ -31,6 +31,11 @@ Keyspace inherit_access(const std::string& name, const kv::auth::RulesPtr& rules
   return keyspace;
 }
 
+// Returns true if a new keyspace will never start, because its backup could not be restored.
+bool has_failed(const Keyspace& keyspace, const Survey& survey) {
+  return keyspace.is_restored && survey.lost().contains(keyspace.founders.members.front().id);
+}
+
 }  // namespace
 
 void KeyspaceVerbs::create(ControlPtr control) {
@@ -38,7 +43,9 @@ void KeyspaceVerbs::create(ControlPtr control) {
   const std::string name = required_text(&arguments, "name");
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const std::optional<std::vector<std::string>> nodes = arguments.texts("nodes");
+  const std::optional<std::string> backup_node = arguments.text("restore_on");
   const KeyspaceSettings settings(&arguments);
+  if (backup_node == "") arguments.fail("'restore_on' must be the name of a node");
   if (replicas == 0U || (nodes && nodes->empty()))
     arguments.fail("a keyspace needs at least one replica");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
@@ -53,7 +60,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
     }
     if (Status s = settings.apply(&keyspace); !s.ok()) return s;
     return placement->create(std::move(keyspace), ctx_.identity().cluster, replicas.value_or(0),
-                             nodes.value_or(std::vector<std::string>()));
+                             nodes.value_or(std::vector<std::string>()), backup_node.value_or(""));
   };
   change(std::move(control), edit, await_members(name, /*creates=*/true));
 }
@@ -64,13 +71,15 @@ void KeyspaceVerbs::update(ControlPtr control) {
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const KeyspaceSettings settings(&arguments);
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
-  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+  const auto apply = [=, this](ControlPtr call, const Survey& found) {
     plan_moves(std::move(call), Status(), [=, lost = found.lost()](Placement* placement) {
       const Result<Keyspace*> keyspace = placement->find(name);
       const Status changed = keyspace ? settings.apply(*keyspace) : keyspace.status();
       return changed.ok() && replicas ? placement->resize(name, *replicas, lost) : changed;
     });
-  });
+  };
+  // Only a keyspace that shrinks must know which replicas are lost.
+  replicas ? survey(std::move(control), apply) : apply(std::move(control), Survey());
 }
 
 void KeyspaceVerbs::remove(ControlPtr control) {
@@ -101,8 +110,10 @@ void KeyspaceVerbs::replace(ControlPtr control) {
 void KeyspaceVerbs::drain(ControlPtr control) {
   auth::Arguments arguments(control->json);
   const std::string from = required_text(&arguments, "node_id");
-  plan_moves(std::move(control), arguments.finish(),
-             [=](Placement* placement) { return placement->move_all(from, ""); });
+  const bool undoes = arguments.boolean("undo").value_or(false);
+  plan_moves(std::move(control), arguments.finish(), [=](Placement* placement) {
+    return undoes ? placement->undrain(from) : placement->drain(from);
+  });
 }
 
 void KeyspaceVerbs::rebalance(ControlPtr control) {
@@ -130,10 +141,7 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
 void KeyspaceVerbs::list(ControlPtr control) {
   if (Status s = auth::Arguments(control->json).finish(); !s.ok()) return control->fail(s);
   survey(std::move(control), [this](ControlPtr call, const Survey& found) {
-    auth::Document out{{"keyspaces", auth::Document::array()}};
-    for (const Keyspace& keyspace : ctx_.catalog()->keyspaces)
-      out["keyspaces"].push_back(found.describe(keyspace, ctx_.membership()));
-    call->finish(Code::kOk, {}, text_of(out));
+    call->finish(Code::kOk, {}, text_of(found.describe_all(ctx_)));
   });
 }
 
@@ -142,6 +150,8 @@ void KeyspaceVerbs::get(ControlPtr control) {
   const std::string name = required_text(&arguments, "name");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   survey(std::move(control), [this, name](ControlPtr call, const Survey& found) {
+    if (name == kDefaultKeyspace)
+      return call->finish(Code::kOk, {}, text_of(found.describe_default(ctx_)));
     const Keyspace* keyspace = ctx_.catalog()->find(name);
     if (keyspace == nullptr) return call->fail(keyspace_not_found(name));
     call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, ctx_.membership())));
@@ -219,7 +229,8 @@ void KeyspaceVerbs::check(const Wait& wait) {
   take_survey(ctx_, local_, &forwarder_, wait.until_ms, [this, wait](const Survey& found) {
     const Keyspace* keyspace = wait.creates ? ctx_.catalog()->find(wait.name) : nullptr;
     const bool is_done =
-        found.all_know(wait.version) && (keyspace == nullptr || found.is_serving(*keyspace));
+        found.all_know(wait.version) &&
+        (keyspace == nullptr || found.is_serving(*keyspace) || has_failed(*keyspace, found));
     if (!is_done && ctx_.now_ms() < wait.until_ms && !ctx_.failed()) return waits_.push_back(wait);
     const ControlPtr call = held_.take(wait.call);
     if (!call) return;

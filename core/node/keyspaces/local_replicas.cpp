@@ -3,19 +3,16 @@
 #include <algorithm>
 #include <utility>
 
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
 
 namespace kvstore::node {
 namespace {
 
 constexpr uint64_t kRemovalReportMs = 1'000;
-
-const char* replica_state(const std::optional<NodeView>& view) {
-  if (!view) return "lost";
-  return serves_requests(*view) ? "voter" : "joining";
-}
 
 }  // namespace
 
@@ -34,11 +31,15 @@ ControlPtr removal_report(const std::vector<uint64_t>& replicas, uint64_t now_ms
   return report;
 }
 
+const char* auth_mode_of(const AppliedReport& applied) {
+  return auth::mode_name(applied.rules != nullptr ? applied.rules->mode() : kv::auth::Mode::kOff);
+}
+
 void LocalReplicas::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) {
-  if (views_.empty() || now_ms < next_report_ms_) return;
+  if (replicas_.empty() || now_ms < next_report_ms_) return;
   next_report_ms_ = now_ms + kRemovalReportMs;
-  std::erase_if(views_,
-                [this](const auto& view) { return ctx_.catalog()->has_dropped(view.first); });
+  std::erase_if(replicas_,
+                [this](const auto& local) { return ctx_.catalog()->has_dropped(local.first); });
   const std::vector<uint64_t> replicas = removed();
   if (!replicas.empty() && !ctx_.is_host_only()) submit(removal_report(replicas, now_ms));
 }
@@ -46,7 +47,8 @@ void LocalReplicas::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) 
 // Returns the replicas that the catalog still lists, but a group that is led from here has removed.
 std::vector<uint64_t> LocalReplicas::removed() const {
   std::vector<uint64_t> ids;
-  for (const auto& [id, view] : views_) {
+  for (const auto& [id, local] : replicas_) {
+    const std::optional<NodeView>& view = local.view;
     const Keyspace* keyspace = ctx_.catalog()->keyspace_of(id);
     if (keyspace == nullptr || !view || view->role != raft::Role::kLeader) continue;
     // A view has only committed changes of the membership.
@@ -57,18 +59,41 @@ std::vector<uint64_t> LocalReplicas::removed() const {
   return ids;
 }
 
-void LocalReplicas::describe(ControlPtr control) const {
+void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
   nlohmann::json replicas = nlohmann::json::object();
-  for (const auto& [id, view] : views_) {
-    replicas[std::to_string(id.value)] = {{"state", replica_state(view)},
+  for (const auto& [id, local] : replicas_) {
+    const auto& [view, progress, problem] = local;
+    const char* state = view && serves_requests(*view) ? "voter" : "joining";
+    replicas[std::to_string(id.value)] = {{"state", problem.empty() ? state : "lost"},
                                           {"term", view ? view->term.value : 0},
-                                          {"leads", view && view->role == raft::Role::kLeader}};
+                                          {"leads", view && view->role == raft::Role::kLeader},
+                                          {"keys", progress.keys},
+                                          {"bytes", progress.bytes},
+                                          {"applied_index", progress.applied_index},
+                                          {"received_bytes", progress.received_bytes},
+                                          {"auth", progress.auth},
+                                          {"problem", problem}};
   }
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", ctx_.catalog()->version},
                                          {"applied_index", ctx_.applied().index.value},
+                                         {"token", token},
                                          {"removed", removed()},
                                          {"replicas", replicas}}));
+}
+
+std::string LocalReplicas::problem() const {
+  std::vector<std::string> problems;
+  for (const auto& [id, local] : replicas_) {
+    const Keyspace* keyspace = ctx_.catalog()->keyspace_of(id);
+    if (keyspace == nullptr || keyspace->find(id)->leaving) continue;
+    if (!local.problem.empty()) {
+      problems.push_back(fmt::format("the replica of '{}' is lost", keyspace->name));
+    } else if (local.view && serves_requests(*local.view) && !local.view->leader) {
+      problems.push_back(fmt::format("'{}' has no leader", keyspace->name));
+    }
+  }
+  return fmt::format("{}", fmt::join(problems, "; "));
 }
 
 }  // namespace kvstore::node

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/function_ref.hpp"
@@ -22,27 +23,53 @@ bool serves_requests(const NodeView& view);
 // Returns a call of kReplicaRemovedVerb that ignores its response.
 ControlPtr removal_report(const std::vector<uint64_t>& replicas, uint64_t now_ms);
 
+// The size of a replica, how far it has got, and the mode of its access rules.
+struct ReplicaProgress {
+  uint64_t keys = 0, bytes = 0;
+  uint64_t applied_index = 0;
+  uint64_t received_bytes = 0;  // of the latest snapshot
+  std::string auth = "off";
+  bool operator==(const ReplicaProgress&) const = default;
+};
+
+// Returns "off", "observe" or "on".
+const char* auth_mode_of(const AppliedReport& applied);
+
 class LocalReplicas {
  public:
   explicit LocalReplicas(const Context& ctx) : ctx_(ctx) {}
 
-  // A replica without a view has lost its files.
-  void set(raft::NodeId replica, std::optional<NodeView> view) {
-    views_[replica] = std::move(view);
+  void on_view(const NodeView& view) {
+    replicas_[view.id].view = view;
     next_report_ms_ = 0;
+  }
+  void on_progress(raft::NodeId replica, const ReplicaProgress& progress) {
+    replicas_[replica].progress = progress;
+  }
+  // The replica has no files.  `problem` says why, and what to do.
+  void on_lost(raft::NodeId replica, std::string problem) {
+    replicas_[replica].problem = std::move(problem);
   }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
   // node leaves that to the leader, who asks it.
   void tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit);
-  // The verb kLocalReplicasVerb.
-  void describe(ControlPtr control) const;
+  // The verb kLocalReplicasVerb.  See Reads::on_poll() for `token`.
+  void describe(ControlPtr control, uint64_t token = 0) const;
+  // Names the keyspaces that this node hosts but cannot serve.  Returns "" if there are none.
+  std::string problem() const;
 
  private:
+  struct Local {
+    std::optional<NodeView> view;  // none until it accepts requests
+    ReplicaProgress progress;
+    std::string problem;  // set if it is lost
+  };
+
   std::vector<uint64_t> removed() const;
 
   const Context& ctx_;
 
-  std::map<raft::NodeId, std::optional<NodeView>> views_;
+  std::map<raft::NodeId, Local> replicas_;
   uint64_t next_report_ms_ = 0;
 };
 

@@ -50,23 +50,34 @@ Status check_count(uint64_t replicas) {
 
 Status no_free_node(const Keyspace& keyspace) {
   return {Code::kConflict,
-          fmt::format("no other node can take a replica of '{}': it must be connected, have none "
-                      "of them yet, and host fewer than {} keyspaces; add or start a node",
+          fmt::format("no other node can take a replica of '{}': it must be connected, not be "
+                      "drained, have none of them yet, and host fewer than {} keyspaces; add or "
+                      "start a node",
                       keyspace.name, Catalog::kNodeReplicasMax + 1)};
 }
 
 }  // namespace
 
 Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
-                         const std::vector<std::string>& nodes) {
+                         std::vector<std::string> nodes, const std::string& backup_node) {
   if (Status s = check_new(catalog_, keyspace.name); !s.ok()) return s;
   if (replicas == 0)
     replicas = nodes.empty() ? std::min(kReplicasDefault, hosts_.size()) : nodes.size();
   if (!nodes.empty() && nodes.size() != replicas)
     return bad_request(fmt::format("'replicas' is {}, but 'nodes' has {}", replicas, nodes.size()));
   if (Status s = check_count(replicas); !s.ok()) return s;
+  if (nodes.empty() && replicas > hosts_.size()) {
+    return {Code::kConflict,
+            fmt::format("each of {} replicas needs a node, but the cluster has only {} nodes",
+                        replicas, hosts_.size())};
+  }
+  keyspace.is_restored = !backup_node.empty();
+  if (keyspace.is_restored && nodes.empty()) nodes = {backup_node};
+  if (keyspace.is_restored && std::ranges::count(nodes, backup_node) == 0)
+    return bad_request(fmt::format("'nodes' must list '{}', which has the backup", backup_node));
   for (size_t i = 0; i < replicas; ++i) {
-    const Result<const Host*> host = nodes.empty() ? emptiest_host(keyspace) : named_host(nodes[i]);
+    const Result<const Host*> host =
+        i < nodes.size() ? named_host(nodes[i]) : emptiest_host(keyspace);
     if (!host) return host.status();
     if (*host == nullptr) return no_free_node(keyspace);
     if (has_replica_on(keyspace, (*host)->name))
@@ -74,7 +85,10 @@ Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint
     if (Status s = add_replica(&keyspace, **host, i); !s.ok()) return s;
   }
   std::vector<MemberInfo> founders;
-  for (const ReplicaInfo& replica : keyspace.replicas) founders.push_back(replica.member());
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    if (!keyspace.is_restored || replica.node_name == backup_node)
+      founders.push_back(replica.member());
+  }
   keyspace.founders = Membership::bootstrap(founders);
   keyspace.group = catalog_.next_group++;
   keyspace.cluster = derive_cluster_id(cluster, keyspace.group);
@@ -85,7 +99,9 @@ Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint
 
 Result<Keyspace*> Placement::find(const std::string& name) {
   if (name == kDefaultKeyspace)
-    return bad_request("the keyspace 'default' follows the members and their configuration");
+    return bad_request(
+        "the keyspace 'default' has no settings or moves: change the members, their history.* or "
+        "the quotas of namespaces");
   Keyspace* keyspace = catalog_.find(name);
   if (keyspace == nullptr) return keyspace_not_found(name);
   return keyspace;
@@ -131,8 +147,13 @@ Status Placement::move(const std::string& name, const std::string& from, const s
   Keyspace* keyspace = *found;
   const ReplicaInfo* old = keyspace->staying_on(from);
   if (old == nullptr) {
+    if (const Result<const Host*> host = named_host(from);
+        !host && !has_replica_on(*keyspace, from))
+      return host.status();
     return {Code::kNotFound,
-            fmt::format("'{}' has no replica of '{}', or it is already being moved", from, name),
+            has_replica_on(*keyspace, from)
+                ? fmt::format("the replica of '{}' on '{}' is already being moved", name, from)
+                : fmt::format("'{}' has no replica of '{}'", from, name),
             Reason::kNotAMember};
   }
   const Result<const Host*> host = to.empty() ? emptiest_host(*keyspace) : named_host(to);
@@ -149,6 +170,20 @@ Status Placement::move_all(const std::string& from, const std::string& to) {
   // A misspelt name must not look like an empty node.
   if (const Result<const Host*> host = named_host(from); !host) return host.status();
   return to.empty() ? Status() : named_host(to).status();
+}
+
+Status Placement::drain(const std::string& name) {
+  std::erase_if(catalog_.drained, [this](raft::NodeId node) {
+    return std::ranges::count(hosts_, node, &Host::id) == 0;
+  });
+  if (const Result<const Host*> host = named_host(name)) catalog_.drained.insert((*host)->id);
+  return move_all(name, "");
+}
+
+Status Placement::undrain(const std::string& name) {
+  const Result<const Host*> host = named_host(name);
+  if (host) catalog_.drained.erase((*host)->id);
+  return host.status();
 }
 
 void Placement::rebalance() {
@@ -173,6 +208,10 @@ Result<const Host*> Placement::named_host(const std::string& name) const {
   return Status(Code::kNotFound, fmt::format("'{}' is not a member", name), Reason::kNotAMember);
 }
 
+bool Placement::is_usable(const Host& host) const {
+  return host.connected && !catalog_.drained.contains(host.id);
+}
+
 // Returns null if no node can take a replica of the keyspace.
 const Host* Placement::emptiest_host(const Keyspace& keyspace) const {
   // The first replica is the preferred leader.  The others leave room on the nodes that will get
@@ -184,7 +223,7 @@ const Host* Placement::emptiest_host(const Keyspace& keyspace) const {
   };
   const Host* best = nullptr;
   for (const Host& host : hosts_) {
-    if (!host.connected || has_replica_on(keyspace, host.name)) continue;
+    if (!is_usable(host) || has_replica_on(keyspace, host.name)) continue;
     if (catalog_.replicas_on(host.id) >= Catalog::kNodeReplicasMax) continue;
     if (best == nullptr || rank(host) < rank(*best)) best = &host;
   }
@@ -230,7 +269,7 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
 bool Placement::even_out_replicas() {
   std::vector<std::pair<size_t, const Host*>> by_load;
   for (const Host& host : hosts_) {
-    if (host.connected) by_load.emplace_back(load(host.id), &host);
+    if (is_usable(host)) by_load.emplace_back(load(host.id), &host);
   }
   std::ranges::sort(by_load);
   for (size_t full = by_load.size(); full-- > 0;) {

@@ -33,8 +33,9 @@ class Placement {
   // Adds `keyspace`, which needs only its name, its settings and what it inherits.  It goes to
   // `nodes`, or to the `replicas` nodes that have the fewest.  If neither is given, it gets three
   // replicas, or one on each node of a smaller cluster.  Its cluster id is derived from `cluster`.
+  // The backup of a restored keyspace must be on `backup_node`, which gets a replica in any case.
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
-                const std::vector<std::string>& nodes);
+                std::vector<std::string> nodes, const std::string& backup_node = "");
   // Adds replicas, or lets some leave: first the `lost` ones, then those on the fullest nodes.
   Status resize(const std::string& name, uint64_t replicas,
                 const std::set<raft::NodeId>& lost = {});
@@ -43,7 +44,10 @@ class Placement {
   Status move(const std::string& name, const std::string& from, const std::string& to);
   // Moves every replica of the node, as move() does.  It need not be a member any more.
   Status move_all(const std::string& from, const std::string& to);
-  // Moves replicas until the numbers on the connected nodes differ by at most one.  Then spreads
+  // Moves every replica away, and chooses the node for no other until undrain().
+  Status drain(const std::string& name);
+  Status undrain(const std::string& name);
+  // Moves replicas until the numbers on the usable nodes differ by at most one.  Then spreads
   // the preferred leaders.
   void rebalance();
   // Forgets a leaving replica that its group has removed.  Ignores any other id.
@@ -56,6 +60,7 @@ class Placement {
 
  private:
   Result<const Host*> named_host(const std::string& name) const;
+  bool is_usable(const Host& host) const;
   const Host* emptiest_host(const Keyspace& keyspace) const;
   Status add_replica(Keyspace* keyspace, const Host& host, size_t position);
   Status move_replica(Keyspace* keyspace, const ReplicaInfo& old, const Host& to);

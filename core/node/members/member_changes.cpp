@@ -40,7 +40,7 @@ Status changes_kind(const MemberInfo& member) {
 Status hosts_keyspaces(const std::string& name, size_t replicas) {
   return {Code::kConflict,
           fmt::format("'{}' still hosts {} of the keyspaces besides 'default': drain or replace it "
-                      "first, or remove it with force=true and lose these replicas",
+                      "first, or force its removal and lose these replicas",
                       name, replicas),
           Reason::kHostsKeyspaces};
 }
@@ -92,6 +92,16 @@ void MemberChanges::add(ControlPtr control) {
   dialer_.redial(provisional_id(wanted.address));
   moves_.push_back(std::move(call));
   probe_moves();
+}
+
+Status MemberChanges::check_forwardable(const Control& control) const {
+  if (control.verb != "cluster.add" || ctx_.leads() || !ctx_.has_catalog() ||
+      ctx_.applied().feature_level >= kv::kKeyspacesLevel ||
+      !JsonFields(control.json).boolean("host_only", false))
+    return Status();
+  return {Code::kUnsupported,
+          fmt::format("a host-only node needs feature level {}: upgrade all members first",
+                      kv::kKeyspacesLevel)};
 }
 
 Status MemberChanges::check_host_only(const Admission& admission) const {

@@ -38,6 +38,8 @@ class MemberChanges {
 
   // Returns why this member or admitted node is not participating.
   Obstacle obstacle_of(const std::string& name) const;
+  // An older leader would ignore `host_only`, and add a voter.
+  Status check_forwardable(const Control& control) const;
 
  private:
   // A cluster.add request, with its deadline for the node to reach its role.

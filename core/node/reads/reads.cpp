@@ -2,7 +2,10 @@
 
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 
 namespace kvstore::node {
 
@@ -71,6 +74,15 @@ void Reads::on_sending(raft::Message* message) const {
 void Reads::on_received(const raft::Message& message) {
   if (message.type == raft::MessageType::kHeartbeat)
     freshness_.on_heartbeat_token(message.token, message.match, ctx_.now_ms());
+}
+
+uint64_t Reads::on_poll(const Control& poll) {
+  auto fields = sdk::parse_json<nlohmann::json>(poll.json);
+  if (fields.is_object() && fields["token"].is_number_unsigned() &&
+      fields["changed_index"].is_number_unsigned())
+    freshness_.on_heartbeat_token(fields["token"], {fields["changed_index"].get<uint64_t>()},
+                                  ctx_.now_ms());
+  return freshness_.token(ctx_.now_ms());
 }
 
 void Reads::publish_local_reads() {

@@ -30,6 +30,8 @@ class Reads {
   // Exchange the tokens that bound a follower's staleness. See Freshness.
   void on_sending(raft::Message* message) const;
   void on_received(const raft::Message& message);
+  // The same on a host-only node, through the polls of HostFeeder.  Returns the next token.
+  uint64_t on_poll(const Control& poll);
 
   // Tells other threads which reads they may serve. Must run before this turn's messages are sent:
   // a peer that learns a commit index, or is told to campaign, may act on it immediately.

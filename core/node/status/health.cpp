@@ -43,10 +43,13 @@ void Health::check(ControlPtr control) const {
       ctx_.is_host_only() || ctx_.raft().configuration().find(ctx_.identity().id) != nullptr;
   report("membership", member ? "" : "not a member of a cluster", "member");
   report("disk", slow_disk());
+  const std::string remedy = ctx_.options().group == 0
+                                 ? "remove it, empty its data directory and add it again"
+                                 : "move its replica, also to this node, to build it again";
   report("replication", ctx_.raft().reverted()
                             ? "this node lost entries that it had acknowledged (restored from an "
-                              "old copy of its disk?) and does not count toward a quorum: remove "
-                              "it, empty its data directory and add it again"
+                              "old copy of its disk?) and does not count toward a quorum: " +
+                                  remedy
                             : "");
   report("space", reserve_.space_low() ? reserve_.shortage() : "");
   // A node that is low on space still serves reads and deletes, so it stays ready.
@@ -54,6 +57,10 @@ void Health::check(ControlPtr control) const {
   if (ctx_.options().certificate_problem) {
     report("certificate", ctx_.options().certificate_problem());
     checks["certificate"]["required"] = false;
+  }
+  if (ctx_.catalog()->replicas_on(ctx_.identity().id) != 0) {
+    report("keyspaces", replicas_.problem());
+    checks["keyspaces"]["required"] = false;
   }
   const bool has_leader = ctx_.raft().leader() && (!ctx_.leads() || ctx_.raft().leader_ready());
   const MemberInfo* leader = ctx_.membership().find(ctx_.raft().leader());
@@ -91,6 +98,8 @@ std::string Health::slow_disk() const {
 
 Health::MissingLeader Health::missing_leader() const {
   if (ctx_.removed()) {
+    if (ctx_.options().group != 0)
+      return {"membership", "this node's replica has left the keyspace"};
     return {"membership",
             fmt::format("'{}' was removed from the cluster: to rejoin, empty its data "
                         "directory and add it again",
@@ -150,9 +159,9 @@ std::string Health::missing_quorum() const {
                         fmt::join(outdated, ", "));
   if (!silent.empty())
     text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
-  return text +
-         ". If their disks are lost, follow 'Recovering from a lost quorum' in "
-         "docs/disaster-recovery.md";
+  return text + ". If their disks are lost, follow " +
+         (ctx_.options().group == 0 ? "'Recovering from a lost quorum' in docs/disaster-recovery.md"
+                                    : "'Recovering from failures' in docs/keyspaces.md");
 }
 
 void Health::tick(uint64_t now_ms, const std::string& no_leader) {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "node/context.hpp"
+#include "node/keyspaces/local_replicas.hpp"
 #include "node/members/foreign_claim.hpp"
 #include "node/members/formation.hpp"
 #include "node/members/peer_directory.hpp"
@@ -16,8 +17,13 @@ namespace kvstore::node {
 class Health {
  public:
   Health(const Context& ctx, const PeerDirectory& peers, const Formation& formation,
-         const ForeignClaim& claim, const DiskReserve& reserve)
-      : ctx_(ctx), peers_(peers), formation_(formation), claim_(claim), reserve_(reserve) {}
+         const ForeignClaim& claim, const DiskReserve& reserve, const LocalReplicas& replicas)
+      : ctx_(ctx),
+        peers_(peers),
+        formation_(formation),
+        claim_(claim),
+        reserve_(reserve),
+        replicas_(replicas) {}
 
   // The verb health.
   void check(ControlPtr control) const;
@@ -41,6 +47,7 @@ class Health {
   const Formation& formation_;
   const ForeignClaim& claim_;
   const DiskReserve& reserve_;
+  const LocalReplicas& replicas_;
 
   ApplyDelay apply_delay_;
   std::string no_leader_;  // the reason at the last tick, and when it last changed

@@ -202,6 +202,7 @@ void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
   if (verb == "keyspace.move" || verb == "cluster.replace") {
     for (const char* name : kNodeArguments) copy_text(name);
   }
+  if (verb == "keyspace.create") copy_text("restore_on");
   for (const char* name : kNumberArguments) copy_number(request, name, &members);
   // For other verbs, a field `key` could be a service key.
   if (verb.starts_with("auth.role.") || verb.starts_with("namespace.")) {

@@ -80,7 +80,7 @@ Gate::Gate(Parts parts, AuthOptions options)
            parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group},
           options_.hash_cost),
       catching_up_(parts_.catching_up) {
-  worker_.start("kvs-auth", [](std::vector<std::function<void()>>* tasks) {
+  worker_.start("kvs-auth", parts_.pool, [](std::vector<std::function<void()>>* tasks) {
     for (auto& task : *tasks) std::exchange(task, nullptr)();
   });
 }
@@ -157,8 +157,7 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
 Status Gate::check_fresh(const kv::auth::Rules& rules) const {
   if (catching_up() && parts_.machine->revision() > kEmptyRevision) return not_caught_up();
   if (rules.mode() != kv::auth::Mode::kOn || options_.stale_ms_max == 0) return Status();
-  const uint64_t fresh_ms = fresh_ms_.load();
-  if (fresh_ms != 0 && parts_.clock->now_ms() <= fresh_ms + options_.stale_ms_max) return Status();
+  if (is_fresh(options_.stale_ms_max)) return Status();
   return {Code::kUnreachable,
           fmt::format("this node's access rules may be more than {} ms old: use another node, or "
                       "restart this one with auth.stale_ms_max=0",
@@ -201,6 +200,11 @@ bool Gate::awaits_administrator(const kv::auth::Rules& rules) const {
 
 void Gate::caught_up() {
   if (catching_up()) catching_up_.store(false);
+}
+
+bool Gate::is_fresh(uint64_t age_ms_max) const {
+  const uint64_t fresh_ms = fresh_ms_.load();
+  return fresh_ms != 0 && parts_.clock->now_ms() <= fresh_ms + age_ms_max;
 }
 
 void Gate::set_fresh_ms(uint64_t fresh_ms) {

@@ -41,6 +41,7 @@ class Gate {
     bool catching_up = false;  // the node started empty, and has never been up to date
     uint64_t group = 0;
     std::weak_ptr<void> owner = {};  // see Engine::Parts
+    ThreadPool* pool = nullptr;
   };
 
   Gate(Parts parts, AuthOptions options);
@@ -106,6 +107,8 @@ class Gate {
   void caught_up();
   // See LocalReads::fresh_ms.
   void set_fresh_ms(uint64_t fresh_ms);
+  // Returns true if the state has all writes that are older than this.
+  bool is_fresh(uint64_t age_ms_max) const;
 
   // ---- Services for the auth verbs
 

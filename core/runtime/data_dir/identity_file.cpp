@@ -126,14 +126,4 @@ DataDirLock::~DataDirLock() {
   if (fd_ >= 0) ::close(fd_);
 }
 
-Status check_no_replicas(const std::string& data_dir) {
-  const std::string path = data_dir + "/replicas";
-  std::error_code ignored;
-  if (!std::filesystem::exists(std::filesystem::symlink_status(path, ignored))) return Status();
-  return {Code::kIncompatible,
-          path +
-              " is reserved for the keyspaces of a newer version of kvstore: use that version, "
-              "or move it away if kvstore did not create it"};
-}
-
 }  // namespace kvstore::node::runtime

@@ -61,8 +61,4 @@ class DataDirLock {
   int fd_ = -1;
 };
 
-// INCOMPATIBLE if the data directory has the folder replicas/, which is reserved for the keyspaces
-// of a newer version.
-Status check_no_replicas(const std::string& data_dir);
-
 }  // namespace kvstore::node::runtime

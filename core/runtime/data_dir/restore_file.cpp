@@ -32,13 +32,18 @@ namespace {
 constexpr size_t kPieceBytes = 256 << 10;
 constexpr const char* kVotersName = "restore.voters";
 constexpr std::chrono::seconds kReplayReportInterval{2};
-constexpr const char* kRestoreAgain = "empty the data directory and run the restore command again";
+
+// The directory is not the data directory if the file is for a keyspace of a running cluster.
+std::string restore_again(const std::string& path) {
+  return fmt::format("empty {} and run the restore command again", path.substr(0, path.rfind('/')));
+}
 
 // Adds the file name and the remedy to an error.
 Status with_path(const std::string& path, const Status& why) {
   if (why.code() != Code::kCorrupt && why.code() != Code::kUnsupported) return why;
   // Not kCorrupt, because this node's own data is intact.
-  return invalid(fmt::format("{} cannot be restored: {}; {}", path, why.message(), kRestoreAgain));
+  return invalid(
+      fmt::format("{} cannot be restored: {}; {}", path, why.message(), restore_again(path)));
 }
 
 // Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
@@ -132,7 +137,8 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   if (valid && fingerprint == file->fingerprint && file->revision >= saved &&
       file->revision <= std::max(saved, kv::kBumpRevisionMax))
     return Status();
-  return invalid(fmt::format("{} does not belong to {}: {}", path, file->path, kRestoreAgain));
+  return invalid(
+      fmt::format("{} does not belong to {}: {}", path, file->path, restore_again(path)));
 }
 
 Status read_voters(const std::string& data_dir, RestoreFile* file) {
@@ -235,7 +241,8 @@ Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
   const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
   std::ifstream in(path);
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
-  if (!plan.is_object()) return invalid(fmt::format("{} cannot be read: {}", path, kRestoreAgain));
+  if (!plan.is_object())
+    return invalid(fmt::format("{} cannot be read: {}", path, restore_again(path)));
   if (is_first_member(options) && (!plan.contains("if_new") || plan.contains("chosen")))
     return wire::BackupMoment();
   const auto number = [&](const char* name) -> uint64_t {
@@ -301,7 +308,7 @@ Status check_may_join(const ServerOptions& options, const wire::ClusterId& clust
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
-                                                     seal::KeyPtr key, uint32_t level_max) {
+                                                     seal::KeyPtr key) {
   if (!is_present(data_dir, wire::kRestoreFileName)) {
     if (Status s = check_leftovers(data_dir, known == nullptr); !s.ok()) return s;
     return std::optional<RestoreFile>();
@@ -332,7 +339,7 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               found.path));
   }
   if (!read.ok()) return read;
-  if (Status s = reader.check_feature_level(level_max); !s.ok()) return with_path(found.path, s);
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
   found.header = *reader.header();
   found.fingerprint = reader.fingerprint();
   if (Status s = read_plan(data_dir, &found); !s.ok()) return s;

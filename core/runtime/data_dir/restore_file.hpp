@@ -79,8 +79,7 @@ Status check_may_join(const ServerOptions& options, const wire::ClusterId& clust
 // remedy.
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
-                                                     seal::KeyPtr key = nullptr,
-                                                     uint32_t level_max = kv::kFeatureLevelMax);
+                                                     seal::KeyPtr key = nullptr);
 
 // Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
 // restore the same file.

@@ -62,7 +62,7 @@ Engine::Engine(const Parts& parts, const ServerOptions& options)
       upload_seed_(make_node_id().value),
       gate_({parts.raft_thread, parts.machine, parts.clock, parts.gate_resources, options.metrics,
              [this] { return cluster_id(); }, limits_.request_timeout_ms,
-             is_marked_catching_up(options.data_dir), options.node.group, parts.owner},
+             is_marked_catching_up(options.data_dir), options.node.group, parts.owner, parts.pool},
             options.auth),
       auth_verbs_(&gate_, options.peers_tls_required),
       auth_startup_(&gate_, options.data_dir) {

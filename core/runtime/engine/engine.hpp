@@ -58,6 +58,7 @@ class Engine {
     AuditLog* audit = nullptr;                  // null: off
     // Handles share it, so that a replica which is deleted outlives them.  Empty in `default`.
     std::weak_ptr<void> owner = {};
+    ThreadPool* pool = nullptr;
   };
 
   // The engine table for one front end. Must outlive the front end.

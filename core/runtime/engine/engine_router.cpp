@@ -2,6 +2,9 @@
 
 #include <tuple>
 
+#include <nlohmann/json.hpp>
+
+#include "node/json_bytes.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
@@ -18,9 +21,27 @@ kvs_status refuse(const Status& why, Args... args) {
 
 // The engine validates the call later.  An older plugin's is shorter.
 Bytes EngineRouter::keyspace_of(const kvs_call* call) const {
-  constexpr size_t kEnd = offsetof(kvs_call, keyspace) + sizeof(kvs_slice);
-  const bool has_name = call != nullptr && call->struct_size >= kEnd && call->keyspace.len != 0;
+  const bool has_name = call != nullptr && KVS_COVERS(call, keyspace) && call->keyspace.len != 0;
   return has_name ? plugin::to_bytes(call->keyspace) : Bytes(keyspace_);
+}
+
+Result<std::string> EngineRouter::describe(Bytes keyspace) {
+  const std::shared_ptr<const NodeView> home = default_.engine().view();
+  const Result<ReplicaSet::Location> found = replicas_->locate(keyspace, *home);
+  if (!found) return found.status();
+  nlohmann::json out{
+      {"group", found->group},
+      {"cluster_id", found->cluster != wire::ClusterId{} ? cluster_id_text(found->cluster) : ""},
+      {"hosted", found->is_hosted},
+      {"hosts", nlohmann::json::array()}};
+  for (const auto& [name, addresses] : found->hosts) {
+    nlohmann::json host{{"node_id", name}};
+    for (const auto& [api, address] : addresses) {
+      if (api == default_.name()) host["api_address"] = address;
+    }
+    out["hosts"].push_back(std::move(host));
+  }
+  return text_of(out);
 }
 
 template <auto kFunction, typename... Args>
@@ -30,8 +51,9 @@ kvs_status EngineRouter::route(void* ctx, const kvs_call* call, Args... args) no
   const auto call_in = [&](const kvs_engine* to) {
     return (to->*kFunction)(to->ctx, call, args...);
   };
-  if (name == kDefaultKeyspace) return call_in(router.default_.table());
-  const Result<std::shared_ptr<HostedReplica>> replica = router.replicas_->serving(name);
+  const uint64_t group = call != nullptr && KVS_COVERS(call, group) ? call->group : 0;
+  if (name == kDefaultKeyspace && group == 0) return call_in(router.default_.table());
+  const Result<std::shared_ptr<HostedReplica>> replica = router.replicas_->serving(name, group);
   return replica ? call_in((*replica)->table(router.api_)) : refuse(replica.status(), args...);
 }
 
@@ -77,11 +99,25 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   // The limits are the same in all keyspaces.
   table_.get_extension = [](void* ctx, const char* id) noexcept -> const void* {
     if (id != nullptr && Bytes(id) == KVS_MEMBERSHIP_ID) return &of(ctx).membership_;
+    if (id != nullptr && Bytes(id) == KVS_KEYSPACES_ID) return &of(ctx).keyspaces_;
     const kvs_engine* table = of(ctx).default_.table();
     return table->get_extension(table->ctx, id);
   };
   membership_ = {sizeof membership_, 0, this,
                  [](void* ctx) noexcept { return uint32_t{of(ctx).removed_->load()}; }};
+  keyspaces_.struct_size = sizeof keyspaces_;
+  keyspaces_.ctx = this;
+  keyspaces_.own = plugin::to_slice(keyspace_);
+  keyspaces_.group_of = [](void* ctx, const kvs_slice* name) noexcept {
+    return of(ctx).replicas_->group_of(plugin::to_bytes(*name));
+  };
+  keyspaces_.describe = [](void* ctx, const kvs_slice* name, kvs_slice_sink sink, void* sctx,
+                           kvs_error* err) noexcept {
+    const Result<std::string> json = of(ctx).describe(plugin::to_bytes(*name));
+    if (!json) return plugin::fill_error(err, json.status());
+    const kvs_slice text = plugin::to_slice(*json);
+    return sink(sctx, &text);
+  };
 }
 
 }  // namespace kvstore::node::runtime

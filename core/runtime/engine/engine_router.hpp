@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <string>
 
+#include <kvstore/abi/keyspaces.h>
 #include <kvstore/abi/membership.h>
 
 #include "runtime/engine/engine.hpp"
@@ -33,6 +34,7 @@ class EngineRouter {
  private:
   static EngineRouter& of(void* ctx) { return *static_cast<EngineRouter*>(ctx); }
   Bytes keyspace_of(const kvs_call* call) const;
+  Result<std::string> describe(Bytes keyspace);
   // Calls the function in the keyspace of the call.
   template <auto kFunction, typename... Args>
   static kvs_status route(void* ctx, const kvs_call* call, Args... args) noexcept;
@@ -47,6 +49,7 @@ class EngineRouter {
   Engine::Frontend default_;
   kvs_engine table_;
   kvs_membership membership_{};
+  kvs_keyspaces keyspaces_{};
 };
 
 }  // namespace kvstore::node::runtime

@@ -3,14 +3,13 @@
 #include <utility>
 
 #include "base/log_scope.hpp"
-#include "plugin/slice.hpp"
 #include "runtime/clock.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
 constexpr uint64_t kRetireWaitMs = 1'000;
+constexpr uint64_t kProgressIntervalMs = 250;
 
 // A user of a keyspace sees only its series.  Those of the process need a user of `default`.
 ServerOptions with_own_metrics(ServerOptions options) {
@@ -18,12 +17,6 @@ ServerOptions with_own_metrics(ServerOptions options) {
   options.metrics_text = [] { return std::string(); };
   if (options.add_keyspace_metrics) options.add_keyspace_metrics(&options);
   return options;
-}
-
-Status write_first_entry(const raft::Entry& entry, plugin::LogStore* log) {
-  const kvs_entry stored = entry_to_abi(entry);
-  const kvs_hard_state hard{stored.id.term, 0, stored.id.index};
-  return log->write(KVS_LOG_SET_HARD_STATE | KVS_LOG_SYNC, hard, 0, {&stored, 1});
 }
 
 }  // namespace
@@ -34,26 +27,11 @@ ServerOptions replica_options(const ServerOptions& process, const Keyspace& keys
   options.data_dir = folder;
   options.keyspace = keyspace.name;
   options.node.group = keyspace.group;
+  options.node.raft.entry_cache_bytes = options.cache_share(process.node.raft.entry_cache_bytes);
   options.auth.inherited_mode = keyspace.auth_mode;
   if (keyspace.auth_mode != kv::auth::Mode::kOff)
     options.auth.root_password_hash = keyspace.root_password_hash;
   return options;
-}
-
-Status create_stores(const ServerOptions& options, const KeyringFile& keys,
-                     const Keyspace& keyspace, raft::NodeId replica) {
-  const LogScope scope(&options.keyspace);
-  StoreOpener stores;
-  plugin::LogStore log;
-  plugin::StateStore state;
-  Status status = remove_replica_folder(options.data_dir);
-  if (status.ok()) status = stores.claim(options, /*is_fresh=*/true, /*restores=*/false);
-  if (status.ok()) status = stores.open(options, keys, &log, &state);
-  const std::optional<raft::Entry> entry = first_entry(keyspace, replica);
-  if (status.ok() && entry) status = write_first_entry(*entry, &log);
-  state.close();
-  log.close();
-  return status;
 }
 
 HostedReplica::HostedReplica(const Replica::Process& process, ServerOptions options,
@@ -83,11 +61,12 @@ Replica::Process HostedReplica::adapt(Replica::Process process) {
   return process;
 }
 
-Status HostedReplica::start(const KeyringFile& keys) {
+Status HostedReplica::start(const KeyringFile& keys, bool salvages) {
   const LogScope scope(&options_.keyspace);
   Status status = replica_.claim(/*is_fresh=*/false, /*restores=*/false);
   if (status.ok()) status = replica_.open(keys);
-  if (status.ok()) status = replica_.start({.link = &link_, .owner = weak_from_this()});
+  if (status.ok())
+    status = replica_.start({.salvages = salvages, .link = &link_, .owner = weak_from_this()});
   if (!status.ok()) return status;
   for (const ApiUse& use : options_.apis)
     frontends_.emplace_back(std::make_unique<Engine::Frontend>(use.name))
@@ -132,9 +111,18 @@ void HostedReplica::on_view(const NodeView& view) {
 }
 
 // keyspace.create responds once the replicas have reported.  They must accept requests by then.
-void HostedReplica::after_round() {
-  if (!unreported_ || replica_.engine()->gate().awaits_administrator()) return;
-  report_(*unreported_);
+void HostedReplica::after_round(const Node& node) {
+  const bool has_view = unreported_ && !replica_.engine()->gate().awaits_administrator();
+  const uint64_t now_ms = replica_.process().clock->now_ms();
+  if (!has_view && now_ms < next_progress_ms_) return;
+  next_progress_ms_ = now_ms + kProgressIntervalMs;
+  const AppliedReport& applied = node.applied();
+  const ReplicaProgress progress{applied.stored_keys, applied.stored_bytes, applied.index.value,
+                                 replica_.snapshot_bytes_received(), auth_mode_of(applied)};
+  if (std::exchange(progress_, progress) != progress)
+    report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
+  if (!has_view) return;
+  report_([view = std::move(*unreported_)](LocalReplicas& to) { to.on_view(view); });
   unreported_.reset();
 }
 

@@ -21,22 +21,20 @@ namespace kvstore::node::runtime {
 // Derives the options of a replica in `folder` from those of its process.
 ServerOptions replica_options(const ServerOptions& process, const Keyspace& keyspace,
                               const std::string& folder);
-// See HostingPort::create().
-Status create_stores(const ServerOptions& options, const KeyringFile& keys,
-                     const Keyspace& keyspace, raft::NodeId replica);
 
 class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
  public:
   using Frames = std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>;  // with their nodes
-  using Report = std::function<void(const NodeView&)>;
+  // Runs the function on the raft thread of `default`.
+  using Report = std::function<void(std::function<void(LocalReplicas&)>)>;
 
   // `process` is that of `default`, with the shared loop and sender.  The catalog of `topology`
-  // must list the replica.  `report` gets its views, on its raft thread.
+  // must list the replica.
   HostedReplica(const Replica::Process& process, ServerOptions options, raft::NodeId id,
                 const TopologyPtr& topology, Report report);
   ~HostedReplica();
 
-  Status start(const KeyringFile& keys);
+  Status start(const KeyringFile& keys, bool salvages);
   // Fails its requests with `why`, now and later.  Its threads go on, because a completion must not
   // run inside its call.
   void retire(const Status& why);
@@ -59,7 +57,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
  private:
   Replica::Process adapt(Replica::Process process);
   void on_view(const NodeView& view);
-  void after_round();
+  void after_round(const Node& node);
 
   const ServerOptions options_;
   const raft::NodeId id_;
@@ -67,6 +65,8 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   std::atomic<const char*> stop_step_{""};
   std::atomic<bool> serves_{false};
   std::optional<NodeView> unreported_;  // [raft-thread]
+  ReplicaProgress progress_;            // [raft-thread] as reported
+  uint64_t next_progress_ms_ = 0;       // [raft-thread]
   DiskUse disk_use_{0, {0, 0}};         // [disk-thread]
   uint64_t disk_reports_ = 0;           // [disk-thread]
 

@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <charconv>
 #include <filesystem>
+#include <optional>
 #include <utility>
 
 #include <fmt/format.h>
@@ -16,7 +17,10 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr const char* kHostingFile = "keyspaces";
-constexpr uint8_t kHostingFormat = 1;
+// Both have the same layout.  A version that knows no journal must refuse a node that has one.
+constexpr uint8_t kFormatWithoutJournal = 1;
+constexpr uint8_t kFormatWithJournal = 2;
+constexpr Bytes kSealContext = "kvstore catalog";
 
 Status file_system_error(const char* doing, const std::string& path, std::error_code error) {
   errno = error.value();
@@ -44,26 +48,50 @@ Status list_folders(const std::string& path, std::map<raft::NodeId, std::string>
   return file_system_error("cannot list", path, error);
 }
 
-Result<HostingRecord> read_record(const std::string& path, raft::NodeId node) {
+// The catalog has password hashes.
+std::string seal_catalog(const seal::Keyring* keys, const std::string& catalog) {
+  if (keys == nullptr) return catalog;
+  std::string sealed(catalog.size() + seal::kValueOverheadBytes, '\0');
+  seal::Sealer sealer;
+  keys->seal(&sealer, {kSealContext}, {catalog}, sealed.data());
+  return sealed;
+}
+
+std::optional<std::string> open_catalog(const seal::Keyring* keys, Bytes stored) {
+  if (keys == nullptr) return std::string(stored);
+  if (stored.size() < seal::kValueOverheadBytes) return std::nullopt;
+  std::string catalog(stored.size() - seal::kValueOverheadBytes, '\0');
+  if (!keys->open({kSealContext}, stored, catalog.data())) return std::nullopt;
+  return catalog;
+}
+
+Status read_record(const std::string& path, raft::NodeId node, const seal::Keyring* keys,
+                   ReplicaFiles* files) {
   const Result<std::string> bytes = read_whole_file(path);
   if (!bytes) return bytes.status();
   const Result<Bytes> content = wire::checked_content(*bytes, path.c_str());
   if (!content) return content.status();
   Decoder d(*content);
   const uint8_t format = d.u8();
-  if (format > kHostingFormat) return newer_format(path, format, kHostingFormat);
+  if (format > kFormatWithJournal) return newer_format(path, format, kFormatWithJournal);
   const raft::NodeId owner{d.u64()};
   const raft::NodeId newest_created{d.varint()};
-  Result<CatalogPtr> catalog = Catalog::decode({d.varint(), std::string(d.bytes())});
-  if (format != kHostingFormat || !d.done() || !catalog) return corrupt(path + " is damaged");
+  const uint64_t version = d.varint();
+  const std::optional<std::string> encoded = open_catalog(keys, d.bytes());
+  if (format == 0 || !d.done()) return corrupt(path + " is damaged");
   if (owner != node) return corrupt(path + " belongs to another node.json");
-  return HostingRecord{std::move(*catalog), newest_created};
+  if (!encoded) return corrupt(path + " cannot be decrypted");
+  Result<CatalogPtr> catalog = Catalog::decode({version, *encoded});
+  if (!catalog) return corrupt(path + " is damaged");
+  files->record = {std::move(*catalog), newest_created};
+  files->has_journal = format == kFormatWithJournal;
+  return Status();
 }
 
 }  // namespace
 
 Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node,
-                                        bool has_hosted) {
+                                        const seal::Keyring* keys, bool has_hosted) {
   ReplicaFiles files;
   if (Status s = list_folders(data_dir + "/replicas", &files.folders); !s.ok()) return s;
   const std::string path = data_dir + "/" + kHostingFile;
@@ -71,21 +99,20 @@ Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeI
     if (files.folders.empty() && !has_hosted) return files;
     return corrupt(path + " is missing, but this node has hosted keyspaces");
   }
-  Result<HostingRecord> record = read_record(path, node);
-  if (!record) return record.status();
-  files.record = std::move(*record);
+  if (Status s = read_record(path, node, keys, &files); !s.ok()) return s;
   return files;
 }
 
 Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
-                            const HostingRecord& record) {
+                            const seal::Keyring* keys, const HostingRecord& record,
+                            bool has_journal) {
   std::string bytes;
   Encoder e(&bytes);
-  e.u8(kHostingFormat);
+  e.u8(has_journal ? kFormatWithJournal : kFormatWithoutJournal);
   e.u64(node.value);
   e.varint(record.newest_created.value);
   e.varint(record.catalog->version);
-  e.bytes(record.catalog->encode());
+  e.bytes(seal_catalog(keys, record.catalog->encode()));
   wire::append_checksum(&bytes);
   return write_durable_file(data_dir, kHostingFile, bytes);
 }

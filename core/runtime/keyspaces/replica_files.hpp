@@ -7,20 +7,23 @@
 #include <string>
 
 #include "node/keyspaces/hosting.hpp"
+#include "seal/keyring.hpp"
 
 namespace kvstore::node::runtime {
 
 struct ReplicaFiles {
   HostingRecord record;
+  bool has_journal = false;                     // the replicas need the folder `journal`
   std::map<raft::NodeId, std::string> folders;  // paths, by replica
 };
 
 // Changes no file.  Returns an empty result if the node has never hosted a keyspace.  CORRUPT if
-// the record is damaged, missing, or that of another node.
+// the record is damaged, missing, or that of another node.  `keys` is null without encryption.
 Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node,
-                                        bool has_hosted);
+                                        const seal::Keyring* keys, bool has_hosted);
 Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
-                            const HostingRecord& record);
+                            const seal::Keyring* keys, const HostingRecord& record,
+                            bool has_journal);
 
 std::string replica_folder(const std::string& data_dir, const Keyspace& keyspace,
                            raft::NodeId replica);

@@ -7,15 +7,18 @@
 
 #include <fmt/format.h>
 #include <pthread.h>
+#include <unistd.h>
 
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/keyspaces/new_stores.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
 constexpr std::chrono::seconds kHostingRetry{1};
+constexpr uint64_t kCatalogAgeMsMax = 3'000;  // a host-only node is polled every second
 
 // Keeps the replica alive while the transport has its stream.
 class ReplicaStream final : public plugin::RxStream {
@@ -44,6 +47,10 @@ Status not_hosted(const Keyspace& keyspace, const std::string& self) {
                   others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")))};
 }
 
+bool restores(const Keyspace& keyspace, raft::NodeId replica) {
+  return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
+}
+
 Status in_keyspace(const Keyspace& keyspace, const Status& status) {
   if (status.ok()) return status;
   return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message()),
@@ -62,14 +69,20 @@ ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys,
       loop_("kvs-replicas", home->process().options->tick_ms),
       sender_(&loop_, home->process().peers) {}
 
-Status ReplicaSet::claim(const IdentityFile& node) {
+Status ReplicaSet::claim(const IdentityFile& node, bool salvages) {
+  salvages_ = salvages;
   options_ = *home_->process().options;
   options_.master_keys = {};
+  options_.master_keys.restore_key = home_->process().options->master_keys.restore_key;
   history_ = options_.node.history;
-  if (options_.node.feature_level_max < kv::kKeyspacesLevel) return Status();
-  Result<ReplicaFiles> files = read_replica_files(options_.data_dir, node.id, node.has_hosted);
+  Result<ReplicaFiles> files =
+      read_replica_files(options_.data_dir, node.id, keys_->keyring(), node.has_hosted);
   if (!files) return files.status();
   node_ = node.id;
+  has_journal_ = files->has_journal;
+  const Status journal = has_journal_ ? SharedLog::check(options_) : Status();
+  lacks_journal_ = salvages && journal.code() == Code::kNotFound;
+  if (!journal.ok() && !lacks_journal_) return journal;
   folders_ = std::move(files->folders);
   std::set<raft::NodeId> on_disk;
   for (const auto& [id, folder] : folders_) {
@@ -88,8 +101,23 @@ Status ReplicaSet::claim(const IdentityFile& node) {
   return Status();
 }
 
+Status ReplicaSet::open() {
+  if (lacks_journal_)
+    KVS_LOG(kWarn, "keyspace", "salvaging without a journal: keyspaces may lack their last writes");
+  if (!has_journal_ || lacks_journal_) return Status();
+  if (Status s = open_shared_log(); !s.ok()) return s;
+  // No replica may start before all are checked: it could lack writes, and make new ones.
+  const HostingRecord& record = hosting_->record();
+  for (const auto& [id, folder] : folders_) {
+    const Keyspace* keyspace = record.catalog->keyspace_of(id);
+    if (keyspace == nullptr || id > record.newest_created) continue;
+    if (Status s = shared_log_->check_replica(id, options_for(*keyspace, id), *keys_); !s.ok())
+      return in_keyspace(*keyspace, s);
+  }
+  return Status();
+}
+
 Status ReplicaSet::start(const Identity& identity) {
-  if (!hosting_) return Status();
   {
     std::lock_guard lock(mutex_);
     if (topology_ == nullptr)
@@ -119,6 +147,7 @@ void ReplicaSet::close() {
   }
   stopped.clear();
   close_unused(/*waits=*/true);
+  shared_log_.reset();
 }
 
 // ---- Lookups
@@ -128,15 +157,63 @@ ReplicaSet::ReplicaPtr ReplicaSet::find(raft::NodeId replica) const {
   return found == running_.end() ? nullptr : found->second;
 }
 
-Result<ReplicaSet::ReplicaPtr> ReplicaSet::serving(Bytes name) const {
-  std::lock_guard lock(mutex_);
-  const Keyspace* keyspace = catalog_->find(name);
-  if (keyspace == nullptr) return keyspace_not_found(name);
-  for (const ReplicaInfo& listed : keyspace->replicas) {
+ReplicaSet::ReplicaPtr ReplicaSet::find_serving(const Keyspace& keyspace) const {
+  for (const ReplicaInfo& listed : keyspace.replicas) {
     ReplicaPtr replica = listed.node == node_ ? find(listed.id) : nullptr;
     if (replica != nullptr && replica->serves()) return replica;
   }
+  return nullptr;
+}
+
+// NOT_FOUND is final to clients, so only a node that hears of new keyspaces may say so.
+Status ReplicaSet::not_in_catalog(Bytes name) const {
+  const Status missing = keyspace_not_found(name);
+  const uint64_t heartbeat_ms = options_.node.raft.heartbeat_ticks * options_.tick_ms;
+  if (home_->engine()->gate().is_fresh(std::max(kCatalogAgeMsMax, 4 * heartbeat_ms)))
+    return missing;
+  return {
+      Code::kUnreachable,
+      missing.message() + " as far as this node knows, but it is not up to date with 'default'"};
+}
+
+Result<ReplicaSet::ReplicaPtr> ReplicaSet::serving(Bytes name, uint64_t group) const {
+  std::lock_guard lock(mutex_);
+  const Keyspace* keyspace = catalog_->find(name);
+  if (keyspace == nullptr) return not_in_catalog(name);
+  if (group != 0 && group != keyspace->group) {
+    return Status(Code::kNotFound, fmt::format("the keyspace '{}' was deleted meanwhile", name),
+                  Reason::kKeyspaceNotFound);
+  }
+  if (ReplicaPtr replica = find_serving(*keyspace)) return replica;
   return not_hosted(*keyspace, options_.name);
+}
+
+uint64_t ReplicaSet::group_of(Bytes name) const {
+  std::lock_guard lock(mutex_);
+  const Keyspace* keyspace = catalog_->find(name);
+  return keyspace != nullptr ? keyspace->group : 0;
+}
+
+Result<ReplicaSet::Location> ReplicaSet::locate(Bytes name, const NodeView& home) const {
+  std::lock_guard lock(mutex_);
+  Location found{0, home.cluster, !home.membership.is_host_only(home.id)};
+  const auto add_host = [&](raft::NodeId node, const std::string& node_name) {
+    if (node == node_) return;
+    auto& addresses = found.hosts.emplace_back(node_name, 0).second;
+    if (const auto peer = topology_->peers.find(node); peer != topology_->peers.end())
+      addresses = peer->second.handshake.api_addresses;
+  };
+  if (name == kDefaultKeyspace) {
+    for (const MemberInfo& member : home.membership.members()) {
+      if (!member.host_only) add_host(member.id, member.name);
+    }
+    return found;
+  }
+  const Keyspace* keyspace = catalog_->find(name);
+  if (keyspace == nullptr) return not_in_catalog(name);
+  found = {keyspace->group, keyspace->cluster, find_serving(*keyspace) != nullptr};
+  for (const ReplicaInfo& replica : keyspace->replicas) add_host(replica.node, replica.node_name);
+  return found;
 }
 
 std::vector<ReplicaSet::ReplicaPtr> ReplicaSet::running() const {
@@ -186,6 +263,10 @@ void ReplicaSet::on_frames(std::span<const IncomingMessage> messages) {
     if (running_.contains(id)) std::ranges::move(batch, std::back_inserter(received_[id]));
   }
   if (!is_posted && !received_.empty()) loop_.post([this] { deliver(); });
+}
+
+void ReplicaSet::report(std::function<void(LocalReplicas&)> change) {
+  home_->post([apply = std::move(change)](Node& node) { apply(node.local_replicas()); });
 }
 
 void ReplicaSet::deliver() {
@@ -245,11 +326,12 @@ Status ReplicaSet::follow_catalog() {
     has_work_ = false;
     catalog = catalog_;
   }
-  close_unused(/*waits=*/false);
+  lacks_room_ = false;
   Status status = hosting_->update(catalog);
+  drop_deleted_writes();
   must_repeat_ = !close_unused(/*waits=*/false) || !status.ok();
   const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory ||
-                        status.reason() == Reason::kHostsKeyspaces;
+                        (status.code() == Code::kBusy && lacks_room_);
   if (std::exchange(last_problem_, status.message()) != status.message() && may_pass)
     KVS_LOG(kWarn, "keyspace", "{}; trying again every second", status.message());
   return may_pass ? Status() : status;
@@ -284,8 +366,29 @@ bool ReplicaSet::close_unused(bool waits) {
 Status ReplicaSet::make_room() {
   close_unused(/*waits=*/false);
   if (running().size() + doomed_.size() < Catalog::kNodeReplicasMax) return Status();
-  return {Code::kBusy, "clients still use a deleted replica, whose place this one needs",
-          Reason::kHostsKeyspaces};
+  lacks_room_ = true;
+  return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
+}
+
+// The file `keyspaces` records the journal before it gets a write, so that its loss is noticed.
+Status ReplicaSet::open_shared_log() {
+  if (shared_log_ != nullptr || lacks_journal_ || (!has_journal_ && !home_->shares_syncs()))
+    return Status();
+  auto log = std::make_unique<SharedLog>();
+  Status status = log->open(options_, *keys_, !has_journal_, home_->process().fatal);
+  if (status.ok() && !has_journal_)
+    status = write_hosting_record(options_.data_dir, node_, keys_->keyring(), hosting_->record(),
+                                  /*has_journal=*/true);
+  if (!status.ok()) return status;
+  has_journal_ = true;
+  shared_log_ = std::move(log);
+  return Status();
+}
+
+void ReplicaSet::drop_deleted_writes() {
+  if (shared_log_ == nullptr) return;
+  shared_log_->writer()->drop_absent(
+      [saved = hosting_->record().catalog](raft::NodeId id) { return saved->has_dropped(id); });
 }
 
 ServerOptions ReplicaSet::options_for(const Keyspace& keyspace, raft::NodeId replica) {
@@ -295,30 +398,47 @@ ServerOptions ReplicaSet::options_for(const Keyspace& keyspace, raft::NodeId rep
 }
 
 Status ReplicaSet::save(const HostingRecord& record) {
-  return write_hosting_record(options_.data_dir, node_, record);
+  const std::string backup = std::exchange(used_backup_, {});
+  if (Status s =
+          write_hosting_record(options_.data_dir, node_, keys_->keyring(), record, has_journal_);
+      !s.ok())
+    return s;
+  if (Status s = backup.empty() ? Status() : remove_replica_folder(backup); !s.ok())
+    KVS_LOG(kWarn, "keyspace", "{}", s.message());
+  return Status();
 }
 
 Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   Status status = make_room();
   if (status.ok()) status = mark_has_hosted_();
-  if (status.ok())
-    status = create_stores(options_for(keyspace, replica), *keys_, keyspace, replica);
+  if (!status.ok()) return in_keyspace(keyspace, status);
+  const std::string staged =
+      fmt::format("{}/{}/{}", options_.data_dir, wire::kKeyspaceRestoresName, keyspace.name);
+  const std::string backup = restores(keyspace, replica) ? staged : "";
+  if (backup.empty() && ::access(staged.c_str(), F_OK) == 0) {
+    KVS_LOG(kWarn, "keyspace",
+            "{} is not used: to restore it, delete the keyspace and create it with --restore-on {}",
+            staged, options_.name);
+  }
+  status = create_stores(options_for(keyspace, replica), *keys_, keyspace, replica, backup);
+  if (status.ok()) used_backup_ = backup;
+  if (status.code() == Code::kInvalid) failed_restores_[replica] = status.message();
   return in_keyspace(keyspace, status);
 }
 
 Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   const Keyspace& keyspace = *catalog->keyspace_of(id);
   if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace, s);
+  if (Status s = open_shared_log(); !s.ok()) return s;
   std::unique_lock lock(mutex_);
   auto first = std::make_shared<Topology>(*topology_);
   lock.unlock();
   first->catalog = catalog;
   Replica::Process process = home_->process();
   process.loop = &loop_;
+  process.log_writer = shared_log_ ? shared_log_->writer() : nullptr;
+  process.pool = &pool_;
   process.peers = &sender_;
-  const auto report = [this](const NodeView& view) {
-    home_->post([view](Node& node) { node.on_replica(view.id, view); });
-  };
   // The last reference may end on any thread, which must not wait for the stores to close.
   const auto hand_back = [this](HostedReplica* unused) {
     std::lock_guard held(mutex_);
@@ -326,9 +446,10 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
     has_work_ = true;
     wake_.notify_one();
   };
-  ReplicaPtr replica(new HostedReplica(process, options_for(keyspace, id), id, first, report),
+  ReplicaPtr replica(new HostedReplica(process, options_for(keyspace, id), id, first,
+                                       std::bind_front(&ReplicaSet::report, this)),
                      hand_back);
-  if (Status s = replica->start(*keys_); !s.ok()) {
+  if (Status s = replica->start(*keys_, salvages_); !s.ok()) {
     replica.reset();
     close_unused(/*waits=*/false);
     lock.lock();
@@ -363,11 +484,17 @@ Status ReplicaSet::destroy(raft::NodeId id) {
 }
 
 void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
-  KVS_LOG(kError, "keyspace",
-          "keyspace={} has lost its replica on this node, because {} is missing: move the replica, "
-          "also to this node, to build it again",
-          keyspace.name, replica_folder(options_.data_dir, keyspace, replica));
-  home_->post([replica](Node& node) { node.on_replica(replica, std::nullopt); });
+  std::string problem =
+      fmt::format("{} is missing: move the replica, also to this node, to build it again",
+                  replica_folder(options_.data_dir, keyspace, replica));
+  if (const auto failed = failed_restores_.extract(replica)) {
+    problem = failed.mapped() + "; then delete the keyspace and create it again";
+  } else if (restores(keyspace, replica)) {
+    problem += "; but if its restore has failed, delete the keyspace and create it again";
+  }
+  KVS_LOG(kError, "keyspace", "keyspace={} has no replica on this node: {}", keyspace.name,
+          problem);
+  report([replica, problem](LocalReplicas& to) { to.on_lost(replica, problem); });
 }
 
 }  // namespace kvstore::node::runtime

@@ -1,10 +1,10 @@
 // The replicas that this process hosts besides that of `default`.
 //
 // The thread `kvs-keyspaces` runs node::Hosting, which creates, starts and deletes them.  Other
-// threads look them up for calls, messages and snapshots.  Their rounds share the thread
-// `kvs-replicas`.
+// threads look them up for calls, messages and snapshots.  They share the thread
+// `kvs-replicas` for their rounds, a log writer if the plugin allows it, and a thread pool.
 //
-// Lifecycle, on the server's thread: claim(), start().  To stop, even after a failure:
+// Lifecycle, on the server's thread: claim(), open(), start().  To stop, even after a failure:
 // stop_hosting(), the steps of Replica for each of running(), close().
 #pragma once
 
@@ -25,6 +25,7 @@
 #include "runtime/data_dir/identity_file.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/keyspaces/shared_log.hpp"
 #include "runtime/keyspaces/shared_sender.hpp"
 #include "runtime/peers/transport_host.hpp"
 
@@ -39,7 +40,9 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   ReplicaSet(Replica* home, const KeyringFile* keys, std::function<Status()> mark_has_hosted);
 
   // Makes the checks that can refuse the start, and changes no file.
-  Status claim(const IdentityFile& node);
+  Status claim(const IdentityFile& node, bool salvages);
+  // Reads the journal, if there is one, and checks that it fits the logs.
+  Status open();
   // Starts the replicas that are on disk, and then the thread.
   Status start(const Identity& identity);
   void stop_hosting();
@@ -48,8 +51,19 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
 
   // ---- [any-thread]
 
-  // NOT_FOUND if there is no such keyspace.  UNREACHABLE if other nodes must serve it.
-  Result<ReplicaPtr> serving(Bytes keyspace) const;
+  // NOT_FOUND if there is no such keyspace, or if `group` is neither 0 nor its own.  UNREACHABLE if
+  // other nodes must serve it, or if this node cannot tell.
+  Result<ReplicaPtr> serving(Bytes keyspace, uint64_t group) const;
+  // These two are as in kvs_keyspaces.  `home` is the view of `default`.
+  uint64_t group_of(Bytes keyspace) const;
+  struct Location {
+    uint64_t group = 0;
+    wire::ClusterId cluster{};
+    bool is_hosted = false;
+    // The other nodes with a replica, and their API addresses.
+    std::vector<std::pair<std::string, decltype(Identity::api_addresses)>> hosts = {};
+  };
+  Result<Location> locate(Bytes keyspace, const NodeView& home) const;
   std::vector<ReplicaPtr> running() const;
   // See kvs_engine.calls_end.
   void end_calls() const;
@@ -66,20 +80,27 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status destroy(raft::NodeId replica) override;
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
 
+  void report(std::function<void(LocalReplicas&)> change);
   void deliver();
   void run();
   // Returns an error only if the node must stop.
   Status follow_catalog();
   bool close_unused(bool waits);
   Status make_room();
+  Status open_shared_log();
+  void drop_deleted_writes();
   ServerOptions options_for(const Keyspace& keyspace, raft::NodeId replica);
-  ReplicaPtr find(raft::NodeId replica) const;  // requires mutex_
+  Status not_in_catalog(Bytes keyspace) const;
+  // These two require mutex_, and may return null.
+  ReplicaPtr find(raft::NodeId replica) const;
+  ReplicaPtr find_serving(const Keyspace& keyspace) const;
 
   Replica* const home_;
   const KeyringFile* const keys_;
   const std::function<Status()> mark_has_hosted_;
   RaftLoop loop_;
   SharedSender sender_;
+  ThreadPool pool_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
 
   // The server's thread until start() returns, then `kvs-keyspaces`.
@@ -87,8 +108,15 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   ServerOptions options_;  // a copy, because the server changes its own
   std::map<raft::NodeId, std::string> folders_;
   std::optional<Hosting> hosting_;
+  bool has_journal_ = false;               // as in the file `keyspaces`
+  std::unique_ptr<SharedLog> shared_log_;  // null: each replica syncs its own log
   std::set<raft::NodeId> doomed_;  // their files are deleted when their last handle is closed
-  std::string last_problem_;       // as logged
+  std::string used_backup_;        // is deleted once the replica is recorded
+  std::map<raft::NodeId, std::string> failed_restores_;  // with their causes
+  bool salvages_ = false;
+  bool lacks_journal_ = false;  // which only a salvage tolerates
+  std::string last_problem_;    // as logged
+  bool lacks_room_ = false;     // in this pass of follow_catalog()
   bool must_repeat_ = false;
   std::thread thread_;
 

@@ -27,9 +27,8 @@ Status refuse_peer(const plugin::Metric& counter, std::string message) {
 
 }  // namespace
 
-PeerAuthenticator::PeerAuthenticator(bool required, const kvs_metrics* metrics, uint32_t level_max)
+PeerAuthenticator::PeerAuthenticator(bool required, const kvs_metrics* metrics)
     : required_(required),
-      level_max_(level_max),
       no_certificate_(refusal_counter(metrics, "no_certificate")),
       wrong_name_(refusal_counter(metrics, "wrong_name")),
       wrong_id_(refusal_counter(metrics, "wrong_id")) {}
@@ -52,8 +51,7 @@ Result<wire::Handshake> PeerAuthenticator::authenticate(const kvs_handshake& han
                                    "create one with 'kvstore-client cert node'",
                                    self, principal));
   }
-  Result<wire::Handshake> remote =
-      wire::decode_handshake(plugin::to_bytes(handshake.remote), level_max_);
+  Result<wire::Handshake> remote = wire::decode_handshake(plugin::to_bytes(handshake.remote));
   if (!remote || principal.empty()) return remote;
 
   const std::string_view certified = principal.substr(kNodePrincipalPrefix.size());

@@ -14,8 +14,7 @@ namespace kvstore::node::runtime {
 class PeerAuthenticator {
  public:
   // `required` is true if every peer needs a certificate. `metrics` may be null.
-  PeerAuthenticator(bool required, const kvs_metrics* metrics,
-                    uint32_t level_max = wire::kVersionMax);
+  PeerAuthenticator(bool required, const kvs_metrics* metrics);
 
   // Decodes the handshake of an incoming or outgoing connection to the node named `self`. Returns
   // UNAUTHENTICATED, and counts it, in these cases:
@@ -28,7 +27,6 @@ class PeerAuthenticator {
 
  private:
   const bool required_;
-  const uint32_t level_max_;
   const plugin::Metric no_certificate_, wrong_name_, wrong_id_;
 };
 

@@ -51,9 +51,9 @@ void abandon(ApplyBatch* batch) {
 
 }  // namespace
 
-void ApplyThread::start() {
-  worker_.start("kvs-apply", [this](std::vector<Task>* tasks) { run(tasks); });
-  syncer_.start("kvs-sync", [this](std::vector<Sync>*) {
+void ApplyThread::start(ThreadPool* pool) {
+  worker_.start("kvs-apply", nullptr, [this](std::vector<Task>* tasks) { run(tasks); });
+  syncer_.start("kvs-sync", pool, [this](std::vector<Sync>*) {
     Result<kvs_log_id> durable = store_->sync();
     if (!durable) {
       callbacks_.fatal(durable.status());

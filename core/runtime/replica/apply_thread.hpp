@@ -35,7 +35,8 @@ class ApplyThread : public StatePort {
       : store_(store), machine_(machine), callbacks_(std::move(callbacks)) {}
   ~ApplyThread() override { stop(); }
 
-  void start();
+  // `pool`, which may be null, runs the syncs.
+  void start(ThreadPool* pool);
   void stop();
 
   void apply(ApplyBatch batch) override;

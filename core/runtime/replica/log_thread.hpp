@@ -1,19 +1,16 @@
-// The only writer of the log, with group commit, and the thread that reads old entries.
+// The log port of a replica: passes its writes to a LogWriter, and reads old entries.
 #pragma once
 
 #include <functional>
-#include <variant>
-#include <vector>
+#include <memory>
+#include <utility>
 
 #include "node/ports.hpp"
-#include "plugin/log_store.hpp"
-#include "runtime/fatal.hpp"
-#include "runtime/worker.hpp"
+#include "runtime/replica/log_writer.hpp"
 
 namespace kvstore::node::runtime {
 
-// Writes that queue up during another write are combined into groups of a few MiB. Each group costs
-// one plugin call and one fsync.
+// Lifecycle: start(), before anything else uses the store.  No call may follow stop().
 class LogThread : public LogPort {
  public:
   struct Callbacks {
@@ -22,46 +19,31 @@ class LogThread : public LogPort {
     FatalFn fatal;
   };
 
-  // `store` must outlive the thread.
-  LogThread(plugin::LogStore* store, Callbacks callbacks)
-      : store_(store), callbacks_(std::move(callbacks)) {}
+  // `store` and `shared` must outlive it.  If `shared` is null, it has its own writer.
+  LogThread(plugin::LogStore* store, raft::NodeId replica, LogWriter* shared, Callbacks callbacks);
   ~LogThread() override { stop(); }
 
-  void start();
+  Status start(ThreadPool* pool);
   void stop();
 
-  void write(raft::LogWrite write) override;
-  void load(const raft::LoadRequest& request) override;
-  void compact(raft::LogId upto) override;
+  void write(raft::LogWrite write) override { writer_->write(&log_, std::move(write)); }
+  void load(const raft::LoadRequest& request) override { reader_.push(request); }
+  void compact(raft::LogId upto) override { writer_->compact(&log_, upto); }
   // Empties the log. Ordered with writes. `done` runs on the log thread.
-  void reset(raft::LogId base, std::function<void()> done);
+  void reset(raft::LogId base, std::function<void()> done) {
+    writer_->reset(&log_, base, std::move(done));
+  }
 
  private:
-  struct Reset {
-    raft::LogId base;
-    std::function<void()> done;
-  };
-  struct Compact {
-    raft::LogId upto;
-  };
-  using Task = std::variant<raft::LogWrite, Compact, Reset>;
-
-  void run(std::vector<Task>* tasks);
-  Status write_group(const std::vector<raft::LogWrite*>& group);
-  Status flush_group(std::vector<raft::LogWrite*>* group);
   void read_entries(const raft::LoadRequest& request);
 
-  plugin::LogStore* store_;
-  Callbacks callbacks_;
-  Worker<Task> writer_;
+  plugin::LogStore* const store_;
+  const Callbacks callbacks_;
+  const std::unique_ptr<LogWriter> own_writer_;
+  LogWriter* const writer_;
+  LogWriter::Log log_;
+  bool is_added_ = false;
   Worker<raft::LoadRequest> reader_;
-  std::vector<kvs_entry> entries_;  // [log-thread] scratch
-  bool failed_ = false;             // [log-thread]
 };
-
-// The result borrows the data of `e`.
-kvs_entry entry_to_abi(const raft::Entry& e);
-// Converts an entry read from the log. CORRUPT on a checksum mismatch.
-Result<raft::Entry> entry_from_abi(const kvs_entry& e);
 
 }  // namespace kvstore::node::runtime

@@ -54,6 +54,11 @@ constexpr MetricRow kMetricRows[] = {
      "Members known to have lost acknowledged entries because they were restored from an old copy "
      "of a disk.",
      "", [](const Sources& s) -> uint64_t { return s.raft.reverted_members().size(); }},
+    {"kvstore_cluster_silent_members", "Leader: members that do not respond.", "",
+     [](const Sources& s) -> uint64_t {
+       return static_cast<uint64_t>(
+           std::ranges::count(s.raft.peers(), false, &raft::PeerStatus::recently_active));
+     }},
     {"kvstore_cluster_feature_level",
      "Feature level of the cluster; it rises when every member supports a higher one.", "",
      [](const Sources& s) -> uint64_t { return s.node.applied().feature_level; }},

@@ -6,12 +6,10 @@
 
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
-#include "runtime/replica/log_thread.hpp"
+#include "runtime/replica/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
-
-constexpr uint64_t kReadBytes = 8 << 20;
 
 // The log can lack the last applied entry if a power failure cut off its tail, or if a snapshot
 // install was interrupted. Everything in the state is committed, so the log may start there.
@@ -33,29 +31,6 @@ Result<bool> holds(const plugin::LogStore& log, const kvs_log_state& state, raft
   Result<uint64_t> term = log.term(id.index.value);
   if (!term) return term.status();  // a read error must not look like a short log
   return *term == id.term.value;
-}
-
-Status read_log(const plugin::LogStore& log, const kvs_log_state& state, raft::RaftLog* out) {
-  for (uint64_t next = state.base.index + 1; next <= state.last.index;) {
-    Status s = log.read(next, UINT64_MAX, kReadBytes, [&](const kvs_entry& e) {
-      Result<raft::Entry> entry = entry_from_abi(e);
-      if (!entry) return entry.status();
-      if (entry->id.index.value != next) {
-        return Status(Code::kCorrupt, fmt::format("found log entry {} where {} was expected",
-                                                  entry->id.index.value, next));
-      }
-      if (entry->id.term < out->last().term) {
-        return Status(Code::kCorrupt,
-                      fmt::format("log entry {} has term {}, but the previous entry has term {}",
-                                  next, entry->id.term.value, out->last().term.value));
-      }
-      out->restore(*entry);
-      ++next;
-      return Status();
-    });
-    if (!s.ok()) return s;
-  }
-  return Status();
 }
 
 }  // namespace
@@ -104,7 +79,11 @@ Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
   // The commit hint can be ahead of an unsynced log. Raft recovers the rest.
   out.hard_state.commit = std::min(out.hard_state.commit, raft::Index{log_state.last.index});
   out.log = raft::RaftLog({{log_state.base.term}, {log_state.base.index}}, cache_bytes);
-  if (Status s = read_log(*log, log_state, &out.log); !s.ok()) return s;
+  const Status read = read_whole_log(*log, [&out](const raft::Entry& entry) {
+    out.log.restore(entry);
+    return Status();
+  });
+  if (!read.ok()) return read;
   return out;
 }
 

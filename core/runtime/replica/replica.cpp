@@ -50,6 +50,7 @@ Status Replica::start(const Role& role) {
   start.identity = role.identity;
   start.new_cluster = make_cluster_id();
   if (role.link != nullptr) role.link->prepare(&start);
+  if (Status s = start_log(start.identity.id); !s.ok()) return s;
   if (Status s = recover_node(&start, role.salvages); !s.ok()) return s;
   build_workers(start.identity.id, role);
   start.applied = AppliedReport::of(machine_.get());
@@ -62,6 +63,20 @@ Status Replica::start(const Role& role) {
   if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
   start_threads();
   return Status();
+}
+
+Status Replica::start_log(raft::NodeId self) {
+  LogThread::Callbacks callbacks;
+  callbacks.persisted = [this](uint64_t sequence) {
+    raft_thread_.dispatch([this, sequence] { node_->on_persisted(sequence); });
+  };
+  callbacks.loaded = [this](raft::EntriesLoaded loaded) {
+    post([loaded = std::move(loaded)](Node& node) mutable { node.on_loaded(std::move(loaded)); });
+  };
+  callbacks.fatal = process_.fatal;
+  log_thread_ =
+      std::make_unique<LogThread>(&log_store_, self, process_.log_writer, std::move(callbacks));
+  return log_thread_->start(process_.pool);
 }
 
 Status Replica::recover_node(Start* start, bool salvages) {
@@ -81,7 +96,8 @@ Status Replica::recover_node(Start* start, bool salvages) {
   // A write is acknowledged before the followers learn that it is committed, so the end of the log
   // may hold acknowledged writes. The outcome of any other entry there is unknown to its client.
   if (salvages) {
-    if (Status s = mark_salvaged(options_.data_dir); !s.ok()) return s;
+    const bool is_first = start->options.group == 0;  // its mark covers the others
+    if (Status s = is_first ? mark_salvaged(options_.data_dir) : Status(); !s.ok()) return s;
     const raft::LogId last = restored->log.last();
     KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: this node can never rejoin",
             last.term.value, last.index.value);
@@ -103,19 +119,8 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
   engine_ = std::make_unique<Engine>(
       Engine::Parts{&raft_thread_, &state_store_, machine_.get(), &key_counts_, watches_.get(),
                     process_.clock, process_.budgets, process_.gate_resources,
-                    options_.metrics_text, fatal, options_.audit, role.owner},
+                    options_.metrics_text, fatal, options_.audit, role.owner, process_.pool},
       options_);
-  log_thread_ = std::make_unique<LogThread>(
-      &log_store_, LogThread::Callbacks{[this](uint64_t sequence) {
-                                          raft_thread_.dispatch(
-                                              [this, sequence] { node_->on_persisted(sequence); });
-                                        },
-                                        [this](raft::EntriesLoaded loaded) {
-                                          post([loaded = std::move(loaded)](Node& node) mutable {
-                                            node.on_loaded(std::move(loaded));
-                                          });
-                                        },
-                                        fatal});
   apply_thread_ = std::make_unique<ApplyThread>(
       &state_store_, machine_.get(),
       ApplyThread::Callbacks{
@@ -151,24 +156,25 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
 }
 
 void Replica::start_threads() {
-  log_thread_->start();
-  holdings_writer_.start("holdings", [this](std::vector<std::vector<raft::Holding>>* waiting) {
-    const Status written = write_holdings(options_.data_dir, waiting->back());
-    if (written.code() == Code::kIo) return on_fatal(written);  // the disk can no longer be trusted
-    if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
-  });
+  holdings_writer_.start(
+      "holdings", process_.pool, [this](std::vector<std::vector<raft::Holding>>* waiting) {
+        const Status written = write_holdings(options_.data_dir, waiting->back());
+        if (written.code() == Code::kIo)
+          return on_fatal(written);  // the disk can no longer be trusted
+        if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
+      });
   watches_->start();
   hasher_.start(
       [this](const kv::StateHash& hash) { post([hash](Node& node) { node.on_state_hash(hash); }); },
-      process_.fatal);
+      process_.fatal, process_.pool);
   node_->share_sessions(engine_->gate().sessions());
-  apply_thread_->start();
-  snapshots_->start(node_.get());
+  apply_thread_->start(process_.pool);
+  snapshots_->start(node_.get(), process_.pool);
   process_.on_node(node_.get());
   raft_thread_.start(node_.get(), [this] {
     metrics_->update(*node_, *engine_, process_.clock->now_ms());
     engine_->after_round(*node_);
-    process_.after_round();
+    process_.after_round(*node_);
   });
   is_running_ = true;
 }

@@ -45,8 +45,11 @@ class Replica final : private ObserverPort {
     FatalFn fatal;
     // Gets the Node before its first round.
     std::function<void(Node*)> on_node;
-    std::function<void()> after_round = [] {};
-    RaftLoop* loop = nullptr;  // null: it has its own
+    std::function<void(const Node&)> after_round = [](const Node&) {};
+    // Where one of these is null, the replica has its own threads.
+    RaftLoop* loop = nullptr;
+    LogWriter* log_writer = nullptr;
+    ThreadPool* pool = nullptr;
   };
 
   explicit Replica(Process process);
@@ -63,6 +66,7 @@ class Replica final : private ObserverPort {
     // In `default`:
     Identity identity = {};
     bool is_removed = false;
+    // In all:
     bool salvages = false;  // commits the whole log
     // In any other keyspace:
     ReplicaLink* link = nullptr;
@@ -83,7 +87,9 @@ class Replica final : private ObserverPort {
   Result<std::unique_ptr<plugin::RxStream>> accept_snapshot(raft::NodeId from, Bytes header) {
     return snapshots_->accept(from, header);
   }
+  uint64_t snapshot_bytes_received() const { return snapshots_->received_bytes(); }
   uint64_t disk_bytes_needed() const;
+  bool shares_syncs() const { return log_store_.shares_syncs(); }
   void on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low);
   // Ends the watches and downloads.
   void cancel_streams();
@@ -110,6 +116,7 @@ class Replica final : private ObserverPort {
   void close();
 
  private:
+  Status start_log(raft::NodeId self);
   Status recover_node(Start* start, bool salvages);
   void build_workers(raft::NodeId self, const Role& role);
   void start_threads();
@@ -131,7 +138,8 @@ class Replica final : private ObserverPort {
   StoreOpener stores_;
   plugin::LogStore log_store_;
   plugin::StateStore state_store_;
-  KeyCounts key_counts_;
+  KeyCounts key_counts_{
+      {.intervals_bytes_max = options_.cache_share(KeyCounts::Limits().intervals_bytes_max)}};
   std::unique_ptr<kv::StateMachine> machine_;
   RaftThread raft_thread_;
   std::unique_ptr<LogThread> log_thread_;

@@ -36,6 +36,7 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
 
   Status write(Bytes chunk) override {
     if (owner_->stopping_) return Status(Code::kCancelled, "the node is shutting down");
+    owner_->received_bytes_ += chunk.size();
     return reader_.feed(chunk);
   }
 
@@ -79,9 +80,9 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
   wire::SnapshotReader reader_;
 };
 
-void SnapshotStreams::start(Node* node) {
+void SnapshotStreams::start(Node* node, ThreadPool* pool) {
   node_ = node;
-  sender_.start("kvs-snapshot", [this](std::vector<Outgoing>* tasks) {
+  sender_.start("kvs-snapshot", pool, [this](std::vector<Outgoing>* tasks) {
     for (const Outgoing& task : *tasks) {
       raft::LogId last;
       Status sent = stream_in_turn(task, &last);
@@ -172,6 +173,7 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(raft::NodeId f
   if (stopping_ || slots->receiving.exchange(true)) {
     return Status(Code::kBusy, "another snapshot is being received");
   }
+  received_bytes_ = 0;
   parts_.on_feature_level(header->feature_level);
   Result<plugin::Restore> opened = parts_.state->restore();
   if (!opened) {

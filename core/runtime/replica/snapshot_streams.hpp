@@ -48,11 +48,13 @@ class SnapshotStreams : public SnapshotPort {
   explicit SnapshotStreams(Parts parts) : parts_(std::move(parts)) {}
   ~SnapshotStreams() override { stop(); }
 
-  void start(Node* node);
+  void start(Node* node, ThreadPool* pool);
   // Streams in both directions end at their next chunk, or when the transport stops.  [any-thread]
   void begin_stop() { stopping_ = true; }
   // Returns true while stop() may have to wait for a peer.  [any-thread]
   bool is_sending() const { return sends_ != 0; }
+  // Returns how much of the latest incoming snapshot has arrived.  [any-thread]
+  uint64_t received_bytes() const { return received_bytes_; }
   // Joins the sender thread. Stop the transport first: that unblocks a send to an unresponsive
   // peer.
   void stop();
@@ -82,6 +84,7 @@ class SnapshotStreams : public SnapshotPort {
   const std::shared_ptr<SnapshotSlots> own_slots_ =
       std::make_shared<SnapshotSlots>();  // for copies
   std::atomic<size_t> sends_{0};          // queued or running
+  std::atomic<uint64_t> received_bytes_{0};
   std::atomic<bool> stopping_{false};
 };
 

@@ -6,10 +6,11 @@
 
 namespace kvstore::node::runtime {
 
-void StateHasher::start(Report report, FatalFn fatal) {
-  worker_.start("kvs-hash", [this, report = std::move(report), fatal = std::move(fatal)](auto*) {
-    hash_queued(report, fatal);
-  });
+void StateHasher::start(Report report, FatalFn fatal, ThreadPool* pool) {
+  worker_.start("kvs-hash", pool,
+                [this, report = std::move(report), fatal = std::move(fatal)](auto*) {
+                  hash_queued(report, fatal);
+                });
 }
 
 void StateHasher::hash_queued(const Report& report, const FatalFn& fatal) {

@@ -20,7 +20,7 @@ class StateHasher {
   ~StateHasher() { stop(); }
 
   // Both callbacks run on the hasher's thread.
-  void start(Report report, FatalFn fatal);
+  void start(Report report, FatalFn fatal, ThreadPool* pool = nullptr);
   void stop();
 
   // Queues a view for hashing. It replaces a queued view, whose hash is never reported: only the

@@ -28,10 +28,10 @@ Status claim_store(const std::string& path, const PluginUse& use, bool may_creat
 template <typename Table, typename Store>
 Status open_store(const ServerOptions& options, const PluginUse& use, const KeyringFile& keys,
                   StorageDirectory* dir, Store* store) {
-  Result<Store> opened =
-      Store::open(static_cast<const Table*>(use.table), use.host,
-                  {dir->path(), use.config_json, dir->is_new(), keys.keyring(), options.node.group},
-                  {options.checked, use.id});
+  Result<Store> opened = Store::open(static_cast<const Table*>(use.table), use.host,
+                                     {dir->path(), use.config_json, dir->is_new(), keys.keyring(),
+                                      options.node.group, options.cache_percent()},
+                                     {options.checked, use.id});
   if (!opened) return opened.status();
   *store = std::move(*opened);
   return dir->finish_open();
@@ -43,7 +43,7 @@ Status store_failed(const ServerOptions& options, const char* role, const Plugin
   // Only a directory without node.json may have no store yet.
   if (status.code() != Code::kNotFound) return error;
   const std::string advice =
-      options.node.group == 0
+      options.keyspace == kDefaultKeyspace
           ? rebuild_advice(options.data_dir)
           : "delete " + options.data_dir +
                 ", start the node, and move the replica, also to this node, to build it again";
@@ -67,16 +67,27 @@ Status StoreOpener::claim(const ServerOptions& options, bool is_fresh, bool rest
 
 Status StoreOpener::open(const ServerOptions& options, const KeyringFile& keys,
                          plugin::LogStore* log, plugin::StateStore* state) {
-  Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir_, log);
-  if (!s.ok()) return store_failed(options, "log", options.log, s);
-  s = open_store<kvs_state_api>(options, options.state, keys, &state_dir_, state);
+  if (Status s = open_log(options, keys, log); !s.ok()) return s;
+  const Status s = open_store<kvs_state_api>(options, options.state, keys, &state_dir_, state);
   if (!s.ok()) return store_failed(options, "state", options.state, s);
   if (state_dir_.has_next_format()) state->upgrade();
   return Status();
 }
 
+Status StoreOpener::claim_journal(const ServerOptions& options, bool may_create) {
+  const Status s =
+      claim_store<kvs_log_api>(options.data_dir + "/journal", options.log, may_create, &log_dir_);
+  return s.ok() ? s : store_failed(options, "log", options.log, s);
+}
+
+Status StoreOpener::open_log(const ServerOptions& options, const KeyringFile& keys,
+                             plugin::LogStore* log) {
+  const Status s = open_store<kvs_log_api>(options, options.log, keys, &log_dir_, log);
+  return s.ok() ? s : store_failed(options, "log", options.log, s);
+}
+
 void StoreOpener::upgrade_state(uint32_t feature_level, plugin::StateStore* state) {
-  if (feature_level < kv::kFeatureLevelMax) return;
+  if (feature_level < kv::kValueFilesLevel) return;
   std::call_once(upgraded_, [&] {
     if (state_dir_.has_next_format()) return;
     const Status marked = state_dir_.allow_next_format();

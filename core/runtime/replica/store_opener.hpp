@@ -22,6 +22,9 @@ class StoreOpener {
   Status claim(const ServerOptions& options, bool is_fresh, bool restores);
   Status open(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log,
               plugin::StateStore* state);
+  // For the log in the folder `journal`, call these two instead.
+  Status claim_journal(const ServerOptions& options, bool may_create);
+  Status open_log(const ServerOptions& options, const KeyringFile& keys, plugin::LogStore* log);
   // Lets the state use its plugin's next format, if no earlier release supports a cluster of this
   // feature level.  A failure is only logged, because the older format works too.  [any-thread]
   void upgrade_state(uint32_t feature_level, plugin::StateStore* state);

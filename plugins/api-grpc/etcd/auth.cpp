@@ -31,7 +31,7 @@ json named(const std::string& name) {
 template <typename Response>
 void set_recent_header(const Call& call, Response* response) {
   const uint64_t revision =
-      std::max<uint64_t>(call.node().revision, call.context().written_revision);
+      std::max<uint64_t>(call.node().revision, call.keyspace().written_revision);
   set_header(call, revision, response->mutable_header());
 }
 

@@ -28,7 +28,8 @@ ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api
   ClusterView view;
   for (const nlohmann::json& member : status.at("members")) {
     // A leader with an older version reports pending members without an id.
-    if (member.contains("id"))
+    // Clients would use a host-only node as an endpoint.
+    if (member.contains("id") && member.value("role", "") != "host")
       view.members[member_id_of(member)] = to_member_view(member, api_name);
   }
   view.self = member_id_of(status.at("node"));
@@ -50,7 +51,7 @@ Task<ClusterView> view_cluster_as(Call& call, std::optional<kvs_call> caller) {
   ClusterView view = to_cluster_view(status, call.context().name);
   // Clients compare the header with the rest of the response.
   call.node().member_id = view.self;
-  raise_to(&call.context().term, view.term);
+  raise_to(&call.keyspace().term, view.term);
   co_return std::move(view);
 }
 

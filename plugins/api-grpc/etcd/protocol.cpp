@@ -31,6 +31,12 @@ constexpr ErrorText kErrorTexts[] = {
     {"root_required", Code::kInvalidArgument, "invalid auth management"},
 };
 
+// etcd's Go client sends a write to another endpoint only if the error has exactly this text
+// (isSafeRetryMutableRPC in client/v3/retry.go).
+Status use_another_endpoint() {
+  return {Code::kUnavailable, "there is no address available"};
+}
+
 }  // namespace
 
 Status etcd_error(Code code, std::string_view text) {
@@ -43,6 +49,9 @@ Status translate(const EngineError& error) {
   for (const ErrorText& row : kErrorTexts) {
     if (row.engine_code == error.code) return etcd_error(row.code, row.text);
   }
+  if (error.code == "not_hosted") return use_another_endpoint();
+  // After UNAVAILABLE, a watch would resume in the next keyspace of this name, and miss changes.
+  if (error.code == "keyspace_not_found") return {Code::kNotFound, error.message};
   // After "invalid auth token", clients would send the password again.
   if (error.code == "tls_required") return {Code::kFailedPrecondition, error.message};
   switch (error.status) {
@@ -74,12 +83,11 @@ Status translate(const EngineError& error) {
 }
 
 Task<> admit(Call& call) {
-  // A removed member of etcd exits.  Its Go client sends a write to another endpoint only if the
-  // error has exactly this text (isSafeRetryMutableRPC in client/v3/retry.go).
-  if (call.context().engine.is_removed())
-    throw Status(Code::kUnavailable, "there is no address available");
+  if (call.context().engine.is_removed()) throw use_another_endpoint();  // etcd would exit
   co_await refresh_node(call);
   if (call.metadata().requires_leader && !call.node().has_leader) {
+    if (const auto error = call.context().misdirection(call.context().keyspaces.own()))
+      throw *error;
     throw etcd_error(Code::kUnavailable, "no leader");
   }
 }
@@ -88,7 +96,7 @@ void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header)
   header->set_cluster_id(call.node().cluster_id);
   header->set_member_id(call.node().member_id);
   header->set_revision(static_cast<int64_t>(std::max<uint64_t>(revision, 1)));
-  header->set_raft_term(call.context().term);
+  header->set_raft_term(call.keyspace().term);
 }
 
 Task<> set_header_after_write(Call& call, pb::ResponseHeader* header) {

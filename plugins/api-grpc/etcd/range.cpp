@@ -35,7 +35,7 @@ bool sorts_before(pb::RangeRequest::SortTarget target, const mvccpb::KeyValue& a
 // Counts the range of a full page, and records the count of the next page's range.
 uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest& request,
                         const pb::RangeResponse& page) {
-  CountCache& cache = call.context().counts;
+  CountCache& cache = call.keyspace().counts;
   CountCache::Range range{reader.revision(), request.key(), request.range_end()};
   std::optional<uint64_t> count = cache.find(range);
   if (!count) count = reader.count(to_engine_range(range.key, range.end));

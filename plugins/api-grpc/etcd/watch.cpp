@@ -142,7 +142,7 @@ Task<> WatchSession::refresh_revision() {
 
 // Returns an access error as etcd prints it.  Clients compare this text.
 std::string WatchSession::reason_of(EngineError error) const {
-  add_access_code(call_, &error);
+  call_.add_code(&error);
   const Status status = translate(error);
   const char* code = status.code == Code::kPermissionDenied  ? "PermissionDenied"
                      : status.code == Code::kUnauthenticated ? "Unauthenticated"
@@ -326,6 +326,11 @@ Task<> serve_watch_session(Call& call) {
     // With this code, clients resume their watches instead of giving up.  They log in again first.
     if (error.status == KVS_E_UNAUTHENTICATED)
       throw etcd_error(Code::kUnavailable, "invalid auth token");
+    // A deletion would otherwise look like a stop, after which they resume too.
+    const sdk::Keyspaces& keyspaces = call.context().keyspaces;
+    if (keyspaces.group_of(keyspaces.own()) != call.keyspace().group &&
+        call.keyspace().group != KeyspaceState::kMissing)
+      throw Status(Code::kNotFound, "the keyspace was deleted");
     if (error.status != KVS_E_BUSY) throw;
     throw Status(Code::kUnavailable, error.message);
   }

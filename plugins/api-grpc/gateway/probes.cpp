@@ -20,7 +20,7 @@ Task<nlohmann::json> node_checks(Call& call) {
     const nlohmann::json report = co_await control(call, "health", request);
     co_return report.at("checks");
   } catch (const EngineError& error) {
-    if (error.status != KVS_E_UNREACHABLE) throw;
+    if (error.status != KVS_E_UNREACHABLE || error.json.empty()) throw;
     co_return nlohmann::json::parse(error.json).at("checks");
   }
 }
@@ -38,6 +38,8 @@ Task<> read_linearizably(Call& call) {
 // Returns why the node is unhealthy, in etcd's words, or an empty string.
 Task<std::string> find_problem(Call& call, bool needs_quorum, bool needs_space) {
   if (call.context().engine.is_removed()) co_return "MEMBER REMOVED";
+  if (const auto error = call.context().misdirection(call.context().keyspaces.own()))
+    co_return needs_quorum || needs_space ? "KEYSPACE ERROR:" + error->message : "";
   try {
     const nlohmann::json checks = co_await node_checks(call);
     const auto fails = [&](const char* name) { return !checks.at(name).at("ok").get<bool>(); };

@@ -15,13 +15,28 @@ struct VerbMethod {
 };
 
 constexpr VerbMethod kVerbMethods[] = {
-    {"GrantLease", "lease.grant"},    {"KeepAlive", "lease.keepalive"},
-    {"GetLease", "lease.get"},        {"RevokeLease", "lease.revoke"},
-    {"ListLeases", "lease.list"},     {"ClusterStatus", "cluster.status"},
-    {"RemoveNode", "cluster.remove"}, {"TransferLeader", "cluster.transfer"},
-    {"Compact", "admin.compact"},     {"BumpRevision", "admin.bump-revision"},
-    {"Hash", "admin.hash", 60'000},   {"TakeSnapshot", "admin.snapshot", 60'000},
+    {"GrantLease", "lease.grant"},
+    {"KeepAlive", "lease.keepalive"},
+    {"GetLease", "lease.get"},
+    {"RevokeLease", "lease.revoke"},
+    {"ListLeases", "lease.list"},
+    {"ClusterStatus", "cluster.status"},
+    {"RemoveNode", "cluster.remove"},
+    {"TransferLeader", "cluster.transfer"},
+    {"Compact", "admin.compact"},
+    {"BumpRevision", "admin.bump-revision"},
+    {"Hash", "admin.hash", 60'000},
+    {"TakeSnapshot", "admin.snapshot", 60'000},
     {"Login", "auth.login"},
+    {"CreateKeyspace", "keyspace.create"},
+    {"UpdateKeyspace", "keyspace.update"},
+    {"DeleteKeyspace", "keyspace.delete"},
+    {"GetKeyspace", "keyspace.get"},
+    {"ListKeyspaces", "keyspace.list"},
+    {"MoveReplica", "keyspace.move"},
+    {"Rebalance", "keyspace.rebalance"},
+    {"DrainNode", "cluster.drain"},
+    {"ReplaceNode", "cluster.replace"},
 };
 
 constexpr uint64_t kAdmissionMs = 10'000;
@@ -38,6 +53,7 @@ nlohmann::json arguments_of(const Message& request) {
   nlohmann::json arguments = nlohmann::json::parse(v1::to_json(request));
   require(!arguments.contains("node_id") || arguments["node_id"] != "",
           "node_id: must not be empty");
+  if (arguments.contains("nodes") && arguments["nodes"].empty()) arguments.erase("nodes");
   return arguments;
 }
 

@@ -66,9 +66,8 @@ void require(bool condition, const char* message) {
 
 v1::Error to_message(const api::ApiError& error) {
   // Only an HTTP client can choose the leader, so here another node is as good.
-  const int http_status = error.code != "not_leader" ? error.http_status
-                          : error.committed_unknown  ? 504
-                                                     : 503;
+  const bool is_redirection = error.code == "not_leader" || error.code == "not_hosted";
+  const int http_status = !is_redirection ? error.http_status : error.committed_unknown ? 504 : 503;
   v1::Error out = refusal(static_cast<uint64_t>(http_status), error.code, error.what());
   out.set_retryable(error.retryable);
   if (error.committed_unknown) out.set_committed("unknown");

@@ -20,7 +20,7 @@ v1::ResponseHeader* complete_header(const Call& call, Message* response) {
       response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
   header->set_cluster_id(call.node().cluster_uuid);
   header->set_node_id(call.context().node_name);
-  header->set_term(call.context().term);
+  header->set_term(call.keyspace().term);
   return header;
 }
 
@@ -69,7 +69,7 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
   } catch (const api::ApiError& error) {
     fail(to_message(call.may_have_written() ? error_after_write(error) : error));
   } catch (EngineError& error) {
-    add_access_code(call, &error);
+    call.add_code(&error);
     fail(to_message(api::error_of(error)));
   }
   v1::ResponseHeader* header = complete_header(call, response.get());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/auth_code.hpp>
 #include <kvstore/sdk/text/auth_scheme.hpp>
 
 #include "rpc/engine.hpp"
@@ -35,7 +36,7 @@ Task<> Call::serve() {
   } catch (const Status& error) {
     status = error;
   } catch (EngineError& error) {
-    add_access_code(*this, &error);
+    add_code(&error);
     status = method.protocol.translate(error);
   } catch (const std::exception& error) {
     status = Status(Code::kInternal, "internal error in " + method.path + ": " + error.what());
@@ -48,6 +49,17 @@ Task<> Call::serve() {
   context().metrics->observe(method, now_ns() - started_ns);
   release_memory();
   if (!is_cancelled()) stream_->finish(status);
+}
+
+void Call::add_code(EngineError* error) {
+  explain(context().keyspaces.own(), error);
+  if (error->status == KVS_E_UNAUTHENTICATED && error->code.empty())
+    error->code = sdk::unauthenticated_code(engine_call(*this));
+}
+
+void Call::note_transaction(const kvs_result& result) noexcept {
+  raise_to(&keyspace_->written_revision, result.revision);
+  raise_to(&keyspace_->term, result.at.term);
 }
 
 void Call::start(const Method& method) {

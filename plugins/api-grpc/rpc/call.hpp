@@ -84,6 +84,8 @@ class Call : public api::Call {
 
   Context& context() const { return static_cast<Context&>(scheduler().context()); }  // [any-thread]
   const Metadata& metadata() const { return metadata_; }                             // [any-thread]
+  // [any-thread] The keyspace that had the name of the instance's when the call began.
+  KeyspaceState& keyspace() const { return *keyspace_; }
   NodeInfo& node() const { return context().nodes[scheduler().loop_index()]; }
 
   // Waits for wake() or until the given time, and may return earlier.  Throws if the call is
@@ -106,6 +108,9 @@ class Call : public api::Call {
   // Sends the only response.  May encode a large one on the work pool.
   Task<> send_one(const Message& response);
 
+  // Gives the error the code that its cause has in VERBS.md, if the engine could not.
+  void add_code(EngineError* error);
+
   // [any-thread] Counts memory of a response against max_memory_bytes, until release_memory() or
   // the end of the handler.  Throws EngineError(BUSY) at the limit.
   void reserve_memory(uint64_t bytes);
@@ -113,12 +118,14 @@ class Call : public api::Call {
 
  private:
   Task<> serve() override;
+  void note_transaction(const kvs_result& result) noexcept override;
   Stream& stream() const;
   bool is_past_deadline() const;
   void check_running() const;
 
   Stream* const stream_;  // invalid once cancelled
   Metadata metadata_;     // constant after start()
+  const std::shared_ptr<KeyspaceState> keyspace_ = context().states.find(context().keyspaces.own());
   const Method* method_ = nullptr;
   std::atomic<uint64_t> reserved_bytes_{0};
 };

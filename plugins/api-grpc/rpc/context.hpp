@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "api/context.hpp"
+#include "api/keyspace_cache.hpp"
 #include "net/memory_charge.hpp"
 #include "options.hpp"
 #include "rpc/change.hpp"
@@ -24,6 +25,7 @@ class Router;
 
 // A recent view of this node; see refresh_node().
 struct NodeInfo {
+  uint64_t group = 0;       // of the keyspace that the rest describes
   uint64_t cluster_id = 0;  // from the UUID and the group; 0: the node has no cluster yet
   uint64_t member_id = 0;
   std::string cluster_uuid;
@@ -38,6 +40,15 @@ inline void raise_to(std::atomic<uint64_t>* number, uint64_t to) {
   uint64_t known = *number;
   while (known < to && !number->compare_exchange_weak(known, to)) continue;
 }
+
+// What the calls of one keyspace share.  [any-thread]
+struct KeyspaceState : api::Keyspace {
+  CountCache counts;
+  RecentChanges changes;
+  // The newest revision that a transaction has returned, and that catch_up() has waited for.
+  std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
+  std::atomic<uint64_t> term{0};  // the newest that a transaction or a status has shown
+};
 
 // [any-thread]
 class Context : public api::Context {
@@ -54,20 +65,12 @@ class Context : public api::Context {
     api::Context::add_loop(loop);
     nodes.emplace_back();
   }
-  void note_transaction(const kvs_result& result) noexcept override {
-    raise_to(&written_revision, result.revision);
-    raise_to(&term, result.at.term);
-  }
 
   const Options& options;
   const Router* const router;
   RequestMetrics* const metrics;
-  CountCache counts;
-  RecentChanges changes;
+  api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
-  // The newest revision that a transaction has returned, and that catch_up() has waited for.
-  std::atomic<uint64_t> written_revision{0}, awaited_revision{0};
-  std::atomic<uint64_t> term{0};  // the newest that a transaction or a status has shown
 };
 
 }  // namespace kvstore::grpc

@@ -4,8 +4,6 @@
 #include <charconv>
 #include <optional>
 
-#include <kvstore/sdk/auth_code.hpp>
-
 #include <nlohmann/json.hpp>
 
 #include "net/web_access.hpp"
@@ -69,12 +67,8 @@ kvs_call engine_call(Call& call) {
   out.credential = sdk::slice(call.metadata().credential);
   out.principal = sdk::slice(call.metadata().principal);
   out.remote_address = sdk::slice(call.metadata().remote_address);
+  out.group = call.keyspace().group;
   return out;
-}
-
-void add_access_code(Call& call, EngineError* error) {
-  if (error->status != KVS_E_UNAUTHENTICATED || !error->code.empty()) return;
-  error->code = sdk::unauthenticated_code(engine_call(call));
 }
 
 Task<> read(Call& call, kvs_read_options options, api::OnReader fn, ReadCost cost) {
@@ -122,8 +116,8 @@ void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t 
 
 Task<> catch_up(Call& call) {
   kvs_read_options options = read_options(KVS_READ_STALE);
-  options.min_revision = call.context().written_revision;
-  if (options.min_revision <= call.context().awaited_revision) co_return;
+  options.min_revision = call.keyspace().written_revision;
+  if (options.min_revision <= call.keyspace().awaited_revision) co_return;
   kvs_call caller = engine_call(call);
   caller.deadline_ns = call.now_ns() + kCatchUpTimeoutNs;
   try {
@@ -131,7 +125,7 @@ Task<> catch_up(Call& call) {
   } catch (const EngineError& error) {
     if (error.status != KVS_E_TIMEOUT) co_return;
   }
-  raise_to(&call.context().awaited_revision, options.min_revision);
+  raise_to(&call.keyspace().awaited_revision, options.min_revision);
 }
 
 Task<uint64_t> local_revision(Call& call) {
@@ -187,7 +181,8 @@ Task<nlohmann::json> control(Call& call, const char* verb, const nlohmann::json&
 
 Task<> refresh_node(Call& call) {
   NodeInfo& node = call.node();
-  if (node.has_leader && call.now_ns() < node.refreshed_ns + kNodeInfoAgeNs) co_return;
+  const bool is_fresh = call.now_ns() < node.refreshed_ns + kNodeInfoAgeNs;
+  if (node.has_leader && is_fresh && node.group == call.keyspace().group) co_return;
   if (node.is_refreshing) {
     const NodeRefresh::Join join{{}, &node};
     co_await join;
@@ -199,9 +194,11 @@ Task<> refresh_node(Call& call) {
   request["local"] = true;
   try {
     nlohmann::json status = co_await control(call, kOwnCall, "cluster.status", request);
+    node.group = status.value("group", uint64_t{0});
     node.cluster_id = cluster_id_of(status);
     node.member_id = fold_hex_id(status["node"].value("admission_id", status["node"]["id"]));
-    raise_to(&call.context().term, status["term"].get<uint64_t>());
+    if (node.group == call.keyspace().group)
+      raise_to(&call.keyspace().term, status["term"].get<uint64_t>());
     node.cluster_uuid = status["cluster_id"].get<std::string>();
     node.revision = status["revision"].get<uint64_t>();
     node.has_leader = !status["leader"].is_null();

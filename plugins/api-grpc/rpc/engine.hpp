@@ -21,9 +21,6 @@ using sdk::Reader;
 // Returns the caller's identity and deadline.  The deadline is at most 7 s away, as in etcd.
 kvs_call engine_call(Call& call);
 
-// Gives an UNAUTHENTICATED error without a code the one that follows from the client's credential.
-void add_access_code(Call& call, EngineError* error);
-
 Task<> read(Call& call, kvs_read_options options, api::OnReader fn,
             ReadCost cost = ReadCost::kSmall);
 // Delivers at most `limit` items (0: all) with their whole values, large ones included.  `flags` is

@@ -205,7 +205,7 @@ void SubscriptionSet::store(Entry* entry, std::span<const kvs_event> events, uin
     entry->received = events.front().revision - 1;
     return;
   }
-  call_.context().changes.append(events, &entry->buffer);
+  call_.keyspace().changes.append(events, &entry->buffer);
   entry->received = revision;
   buffered_bytes_ += bytes;
   call_.context().memory_bytes += bytes;

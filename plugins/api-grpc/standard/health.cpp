@@ -42,7 +42,7 @@ Task<ServingStatus> serving_status(Call& call, std::optional<kvs_call> caller) {
   try {
     co_await control(call, caller, "health", request);
   } catch (const EngineError& error) {
-    if (error.status != KVS_E_UNREACHABLE) throw;
+    if (error.status != KVS_E_UNREACHABLE && error.status != KVS_E_NOT_FOUND) throw;
     co_return HealthCheckResponse::NOT_SERVING;
   }
   co_return HealthCheckResponse::SERVING;

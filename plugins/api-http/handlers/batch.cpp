@@ -98,6 +98,8 @@ class BatchResults final : public api::BatchOutcomes {
 
 Task<> handle_batch(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {});
+  // Otherwise each operation would fail, without a redirection.
+  if (const auto error = context.misdirection(request.keyspace)) throw *error;
   std::string key = request_id_of(request);
   std::vector<BatchOp> parsed;
   std::optional<api::IdempotentRequest> idempotent;

@@ -42,16 +42,17 @@ int admission_status(std::string_view result, bool learner) {
   const json document = sdk::parse_json<json>(result);
   if (!document.is_object()) return 200;
   const std::string state = document.value("state", "");
-  return state == (learner ? "learner" : "voter") ? 200 : 202;
+  return state == (learner ? "learner" : "voter") || state == "host" ? 200 : 202;
 }
 
 Task<> handle_add(Context& context, const Request& request, Exchange& exchange) {
   VerbCall verb(context, request, exchange);
-  const json document = parse_document(request, {"node_id", "address", "learner"});
+  const json document = parse_document(request, {"node_id", "address", "learner", "host_only"});
   const bool learner = optional_boolean(document, "learner");
   const uint64_t wait_ms = verb.params.duration_ms("timeout").value_or(kDefaultAdmissionMs);
   verb.set("node_id", required_string(document, "node_id")).set("learner", learner);
   verb.set("address", required_string(document, "address")).set("timeout_ms", wait_ms);
+  if (optional_boolean(document, "host_only")) verb.set("host_only", true);
   kvs_call call = make_call(context, request, verb.params, wait_ms);
   call.deadline_ns += kDeadlineSlackNs;
   return verb.run(call, "cluster.add", [learner](Response* response) {

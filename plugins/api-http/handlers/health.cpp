@@ -120,6 +120,10 @@ Response health_response(const HealthPlan& plan, ordered_json document, bool nod
 Task<> serve(Context& context, const Request& request, Exchange& exchange, Params params,
              HealthPlan plan) {
   if (const std::string* names = params.text("exclude")) plan.excluded = split_names(*names);
+  // Otherwise a host-only node would report its own health as that of `default`.
+  if (request.path.starts_with("/api/v1/keyspaces/")) {
+    if (const auto error = context.misdirection(request.keyspace)) throw *error;
+  }
   const bool syncs = params.boolean("sync", false);
   kvs_call call = make_call(context, request, params, syncs ? kSyncMs : 0);
   if (syncs) {

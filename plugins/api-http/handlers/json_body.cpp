@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/json_input.hpp>
+#include <kvstore/sdk/text/size.hpp>
 
 #include "handlers/kv_common.hpp"
 #include "text/json_text.hpp"
@@ -31,6 +32,18 @@ json parse_document(const Request& request, std::initializer_list<std::string_vi
     }
   }
   return document;
+}
+
+void convert_size(json* document, const std::string& name) {
+  const auto size = document->find(name);
+  if (size == document->end() || !size->is_string()) return;
+  const auto bytes = sdk::parse_size_bytes(size->get<std::string>());
+  if (!bytes) {
+    throw ApiError(400, "invalid_argument",
+                   name + R"(: must be a size such as 4096, "64MiB" or "1GB")" +
+                       sdk::size_hint(size->get<std::string>()));
+  }
+  *size = *bytes;
 }
 
 uint64_t duration_field_ms(const json& field, const std::string& name) {

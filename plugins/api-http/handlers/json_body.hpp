@@ -20,6 +20,8 @@ nlohmann::json parse_document(const Request& request,
 // Parses a duration: a string such as "250ms", or a number of seconds. Returns milliseconds, at
 // most kTtlMaxMs. Throws ApiError naming the field.
 uint64_t duration_field_ms(const nlohmann::json& field, const std::string& name);
+// Replaces a size such as "64MiB" in this field with its number of bytes. Throws ApiError.
+void convert_size(nlohmann::json* document, const std::string& name);
 // Parses a lease id in the range 1..2^63-1. Throws ApiError naming the field.
 uint64_t lease_field(const nlohmann::json& field, const std::string& name);
 

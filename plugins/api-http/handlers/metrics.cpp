@@ -18,6 +18,10 @@ Task<> handle_metrics(Context& context, const Request& request, Exchange& exchan
 
 Task<> handle_stats(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"since"});
+  if (request.keyspace != context.keyspaces.own()) {
+    throw ApiError(404, "unknown_route",
+                   "an API instance has statistics only for its own keyspace: use /metrics");
+  }
   const uint64_t since_ms = params.unsigned_integer("since").value_or(0);
   const kvs_call call = make_call(context, request, params);
   Response response;

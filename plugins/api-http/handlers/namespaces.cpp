@@ -1,6 +1,5 @@
 // Routes for namespaces. Each one calls a single control verb, which validates the fields.
 #include <kvstore/sdk/text/base64.hpp>
-#include <kvstore/sdk/text/size.hpp>
 
 #include "handlers/routes.hpp"
 #include "handlers/verb_call.hpp"
@@ -26,14 +25,7 @@ Task<> handle_namespace_get(Context& context, const Request& request, Exchange& 
 
 Task<> handle_namespace_put(Context& context, const Request& request, Exchange& exchange) {
   nlohmann::json quota = parse_document(request, {"keys_max", "bytes_max"});
-  if (const auto size = quota.find("bytes_max"); size != quota.end() && size->is_string()) {
-    const auto bytes = sdk::parse_size_bytes(size->get<std::string>());
-    if (!bytes)
-      throw ApiError(400, "invalid_argument",
-                     R"(bytes_max: must be a size such as 4096, "64MiB" or "1GB")" +
-                         sdk::size_hint(size->get<std::string>()));
-    *size = *bytes;
-  }
+  convert_size(&quota, "bytes_max");
   return run_on_prefix("namespace.put", context, request, exchange, quota);
 }
 

@@ -18,6 +18,7 @@ Router all_routes() {
   add_admin_routes(&router);
   add_snapshot_routes(&router);
   add_namespace_routes(&router);
+  add_keyspace_routes(&router);
   add_auth_routes(&router);
   add_openapi_routes(&router);
   return router;

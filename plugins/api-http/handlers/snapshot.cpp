@@ -49,6 +49,7 @@ Task<> handle_ticket(Context& context, const Request& request, Exchange& exchang
   const Params params(request.query, {});
   const kvs_call call = make_call(context, request, params);
   Tickets::Holder holder{std::string(request.principal), std::string(sdk::view(call.credential))};
+  holder.group = request.group;
   if (!holder.principal.empty()) holder.tls_generation = tls_generation(context.host);
   co_await control(exchange, call, "auth.ticket", "{}", nullptr);
   const std::string ticket = context.tickets.issue(holder, context.host.now_ns() / kNsPerMs);
@@ -59,9 +60,10 @@ Task<> handle_ticket(Context& context, const Request& request, Exchange& exchang
   exchange.respond(std::move(response));
 }
 
-Tickets::Holder redeem_ticket(Context& context, const std::string& ticket) {
+Tickets::Holder redeem_ticket(Context& context, const Request& request, const std::string& ticket) {
   auto holder = context.tickets.redeem(ticket, context.host.now_ns() / kNsPerMs);
   if (!holder) throw invalid_ticket("the ticket is used, expired or from another node");
+  if (holder->group != request.group) throw invalid_ticket("the ticket is for another keyspace");
   check_certificate(context.host, holder->tls_generation);
   return std::move(*holder);
 }
@@ -74,7 +76,7 @@ Task<> handle_download(Context& context, const Request& request, Exchange& excha
   kvs_call call = make_call(context, request, params);
   Tickets::Holder holder;
   if (const std::string* ticket = params.text("ticket")) {
-    holder = redeem_ticket(context, *ticket);
+    holder = redeem_ticket(context, request, *ticket);
     call.principal = sdk::slice(holder.principal);
     call.credential = sdk::slice(holder.credential);
   }
@@ -92,7 +94,8 @@ Task<> handle_download(Context& context, const Request& request, Exchange& excha
   co_await api::read(exchange, call, options, open);
   response.content_type = "application/octet-stream";
   response.more_bytes.reset();
-  response.set_header("Content-Disposition", "attachment; filename=\"kvstore-" +
+  const std::string keyspace = request.group == 0 ? "" : std::string(request.keyspace) + '-';
+  response.set_header("Content-Disposition", "attachment; filename=\"kvstore-" + keyspace +
                                                  std::to_string(response.revision) + ".snapshot\"");
   response.set_header("Cache-Control", "no-store");
   if (!exchange.begin_response(std::move(response))) co_return;

@@ -2,17 +2,30 @@
 
 #include <chrono>
 
+#include <kvstore/sdk/keyspaces.hpp>
+
 #include <pthread.h>
 
 #include "options.hpp"
 
 namespace kvstore::http {
+namespace {
+
+Scrape scrape(const sdk::Engine& engine) {
+  try {
+    return Scrape(engine.metrics(nullptr),
+                  sdk::Keyspaces(engine.table()).own() == KVS_KEYSPACE_DEFAULT);
+  } catch (const sdk::EngineError& error) {
+    // The keyspace of this instance may be missing, or on other nodes.
+    if (error.status != KVS_E_NOT_FOUND && error.status != KVS_E_UNREACHABLE) throw;
+    return Scrape("");
+  }
+}
+
+}  // namespace
 
 StatsSampler::StatsSampler(sdk::Engine engine, sdk::Host host)
-    : engine_(engine),
-      host_(host),
-      history_(Scrape(engine.metrics(nullptr)), now_ms()),
-      thread_([this] { run(); }) {
+    : engine_(engine), host_(host), history_(scrape(engine), now_ms()), thread_([this] { run(); }) {
   ::pthread_setname_np(thread_.native_handle(), "http-stats");
 }
 
@@ -34,7 +47,7 @@ void StatsSampler::run() {
   while (!stop_requested_.wait_for(lock, std::chrono::milliseconds(history_.wait_ms(now_ms())),
                                    [this] { return stopping_; })) {
     try {
-      history_.add(Scrape(engine_.metrics(nullptr)), now_ms());
+      history_.add(scrape(engine_), now_ms());
     } catch (const std::exception&) {
       // The host is out of memory. This step has no sample.
     }

@@ -27,12 +27,13 @@ std::string_view MetricLabels::operator[](std::string_view name) const {
   return {};
 }
 
-Scrape::Scrape(std::string_view text) {
+Scrape::Scrape(std::string_view text, bool omits_keyspaces) {
   while (!text.empty()) {
     const std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
     const size_t name_end = line.find_first_of("{ "), space = line.rfind(' ');
     if (line.starts_with('#') || space == line.npos) continue;
+    if (omits_keyspaces && !MetricLabels{line}["keyspace"].empty()) continue;
     if (const auto value = parse_metric_number(line.substr(space + 1))) {
       lines_.emplace(line.substr(0, name_end),
                      Line{std::string(line.substr(name_end, space - name_end)), *value});

@@ -24,7 +24,8 @@ class Scrape {
   using Filter = bool (*)(MetricLabels labels);  // null: all series
 
   // Parses the Prometheus text format. Ignores malformed lines.
-  explicit Scrape(std::string_view text);
+  // The metrics of `default` also have the series of other keyspaces, which must not be added.
+  explicit Scrape(std::string_view text, bool omits_keyspaces = true);
 
   // Returns the sum or the maximum of a metric's series, or nothing if there is no series.
   std::optional<double> sum(std::string_view metric, Filter filter = nullptr) const;

@@ -9,6 +9,10 @@ const SILENCE_MS = 10_000;
 let token = null;
 let finishLogin;
 
+/** From the address, as in /ui/?keyspace=events. Null selects that of the port. */
+export const keyspace = new URLSearchParams(location.search).get("keyspace");
+const API = `../api/v1${keyspace ? `/keyspaces/${encodeURIComponent(keyspace)}` : ""}`;
+
 /** `pending` is a promise while the user must log in. `hasToken` stays true after expiry. */
 export const login = { pending: null, hasToken: false };
 
@@ -21,7 +25,7 @@ export class ApiError extends Error {
 }
 
 export function apiUrl(path, query = {}) {
-  return new URL(`../api/v1${path}${queryString(query)}`, document.baseURI).href;
+  return new URL(`${API}${path}${queryString(query)}`, document.baseURI).href;
 }
 
 // Lease ids have 63 bits, which a JavaScript number would round.

@@ -9,6 +9,7 @@ import { h, mount, redraw } from "./dom.js";
 import { historyPage } from "./pages/history.js";
 import { keyPage, newKeyPage } from "./pages/key.js";
 import { keysPage } from "./pages/keys.js";
+import { keyspacesPage } from "./pages/keyspaces.js";
 import { leasesPage } from "./pages/leases.js";
 import { loginView } from "./pages/login.js";
 import { membersPage } from "./pages/members.js";
@@ -30,6 +31,7 @@ const PAGES = new Map([
   ["watch", [watchPage, "watch"]],
   ["leases", [leasesPage, "leases"]],
   ["members", [membersPage, "members"]],
+  ["keyspaces", [keyspacesPage, "keyspaces"]],
 ]);
 
 let page = null;

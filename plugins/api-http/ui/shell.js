@@ -1,6 +1,6 @@
 // The header that all pages share.
 
-import { login } from "./api.js";
+import { keyspace, login } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { assess } from "./health.js";
@@ -8,7 +8,7 @@ import { icon } from "./icons.js";
 import { link } from "./routes.js";
 import { cluster, user } from "./session.js";
 import { choose, setting, t, theme } from "./settings.js";
-import { button, checkbox, errorNotice, iconButton, notice } from "./widgets.js";
+import { badge, button, checkbox, errorNotice, iconButton, notice } from "./widgets.js";
 
 export const SECTIONS = ["overview", "keys", "watch", "leases", "members"];
 
@@ -48,10 +48,13 @@ export function header(page) {
   return h("header", h("div.bar",
     button(t.skip, skip, { class: "skip" }),
     h("a.brand", { href: link("overview") },
-      h("img", { src: "icon.svg", alt: "" }), h("span", status?.cluster_name ?? "kvstore")),
+      h("img", { src: "icon.svg", alt: "" }), h("span", status?.cluster_name ?? "kvstore"),
+      keyspace && badge("info", keyspace)),
     status && h("nav.sections", { "aria-label": t.sections }, SECTIONS.map((name) =>
       h("a", { href: link(name), "aria-current": name === page.section ? "page" : null },
-        icon(name), t[name]))),
+        icon(name), t[name])),
+    h("a", { href: `${status.group ? "?keyspace=default" : ""}${link("keyspaces")}`,
+      "aria-current": page.section === "keyspaces" ? "page" : null }, icon("table"), t.keyspaces)),
     status && h("span.node", { class: health.tone, role: "status", title: health.title },
       icon(health.tone), subject, h("span.unseen", `: ${health.title}`)),
     tools()));

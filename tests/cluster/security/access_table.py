@@ -21,7 +21,7 @@ class Row(NamedTuple):
     needs: frozenset | None
     request: Callable = lambda s: {}
     verb: str = ""
-    result: str = "ok"  # with enough permissions
+    result: str | int = "ok"  # with enough permissions
 
 
 def at(path, body=None):
@@ -73,6 +73,22 @@ API = {
         MEMBERS, lambda s: {"path": "/cluster/nodes/" + s.pending_member()["node_id"]},
         "cluster.remove"),
     "POST /cluster/leader": Row(MAINTAIN, sends({"node_id": "node1"}), "cluster.transfer"),
+
+    "GET /keyspaces": Row(USER, verb="keyspace.list"),
+    "POST /keyspaces": Row(ROOT, sends({"name": "new"}), "keyspace.create"),
+    "GET /keyspaces/{name}": Row(USER, at("/keyspaces/default"), "keyspace.get"),
+    "PUT /keyspaces/{name}": Row(
+        ROOT, lambda s: {"path": "/keyspaces/" + s.keyspace(), "body": {"keys_max": 1}},
+        "keyspace.update"),
+    "DELETE /keyspaces/{name}": Row(
+        ROOT, lambda s: {"path": "/keyspaces/" + s.keyspace()}, "keyspace.delete"),
+    # A single node has nowhere to move a replica to.
+    "POST /cluster/move": Row(
+        MEMBERS, lambda s: {"body": {"name": s.keyspace(), "from": "node1"}}, "keyspace.move", 409),
+    "POST /cluster/rebalance": Row(MEMBERS, verb="keyspace.rebalance"),
+    "POST /cluster/drain": Row(MEMBERS, sends({"node_id": "node1", "undo": True}), "cluster.drain"),
+    "POST /cluster/replace": Row(
+        MEMBERS, sends({"old": "node1", "new": "unknown"}), "cluster.replace", 404),
 
     "GET /admin/hash": Row(MAINTAIN, verb="admin.hash"),
     "POST /admin/compact": Row(MAINTAIN, sends({"revision": 2}), "admin.compact"),
@@ -225,6 +241,16 @@ GRPC = service(
     AddNode=Row(MEMBERS, fields(header={"timeout_ms": 1000}, node_id="new", address=UNUSED_ADDRESS)),
     RemoveNode=Row(MEMBERS, lambda s: {"node_id": s.pending_member()["node_id"]}),
     TransferLeader=Row(MAINTAIN, fields(node_id="node1")),
+    CreateKeyspace=Row(ROOT, fields(name="new")),
+    UpdateKeyspace=Row(ROOT, lambda s: {"name": s.keyspace(), "keys_max": 1}),
+    DeleteKeyspace=Row(ROOT, lambda s: {"name": s.keyspace()}),
+    GetKeyspace=Row(USER, fields(name="default")),
+    ListKeyspaces=Row(USER),
+    MoveReplica=Row(MEMBERS, lambda s: {"name": s.keyspace(), "from": "node1"},
+                    result="FAILED_PRECONDITION"),
+    Rebalance=Row(MEMBERS),
+    DrainNode=Row(MEMBERS, fields(node_id="node1", undo=True)),
+    ReplaceNode=Row(MEMBERS, fields(old="node1", new="unknown"), result="NOT_FOUND"),
     Health=Row(ANYONE),
     Metrics=Row(USER),
     Compact=Row(MAINTAIN, fields(revision=2)),

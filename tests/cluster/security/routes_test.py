@@ -2,7 +2,8 @@
 
 Method: the served OpenAPI document, the protobuf descriptors, the gateway's routes and VERBS.md are
 compared with access_table.py.  Each row's request is then sent:
-* without a user and with a forged token, which must be unauthenticated;
+* without a user, with a forged token, and with root's credentials of another keyspace, which must be
+  unauthenticated;
 * by a user without permissions and by users who have all but one needed, which must be denied;
 * by a user who has only what the row names, which must succeed.
 Refused requests must neither change the state nor return planted data.
@@ -16,7 +17,7 @@ import grpc
 from google.protobuf import json_format
 
 import access_table as table
-from guarded import ACCESS, CAPABILITIES, guarded, may, succeed
+from guarded import ACCESS, CAPABILITIES, ROOT_PASSWORD, guarded, may, succeed
 from harness import Cluster, Receiver, equal, pb, wait_for
 from protocol import ROOT, methods
 
@@ -44,6 +45,7 @@ class Scene:
             succeed(self.root, "PUT", "/auth/users/" + name, {"roles": ["planted-role"]})
         self.service_key()
         self._owner = node.user()
+        self.foreign = foreign_clients(self.root, "/keyspaces/" + self.keyspace())
 
     def user(self, needs):
         """Returns a client that has exactly these permissions."""
@@ -84,6 +86,9 @@ class Scene:
         succeed(self.root, "PUT", "/namespaces/planted-prefix", {})
         return "/namespaces/planted-prefix"
 
+    def keyspace(self):
+        return succeed(self.root, "POST", "/keyspaces", {"name": self._node.new_name()})["name"]
+
     def pending_member(self):
         self.root.cluster.MemberAdd(peerURLs=["http://" + table.UNUSED_ADDRESS])
         return self._other_members()[0]
@@ -115,7 +120,8 @@ class Scene:
         request = row.request(self)
         attempts = []
         if row.needs is not table.ANYONE:
-            attempts += [(self._node.anonymous, UNAUTHENTICATED), (self.forged, UNAUTHENTICATED)]
+            attempts += [(client, UNAUTHENTICATED)
+                         for client in (self._node.anonymous, self.forged, *self.foreign)]
         if row.needs:
             attempts.append((self.user(table.USER), DENIED))
         for need in row.needs or ():
@@ -134,6 +140,15 @@ class Scene:
         if not row.needs:
             check_nothing_disclosed(name, response)
         self.restore()
+
+
+def foreign_clients(node, base):
+    """Returns clients with a token and with a service key of root in the keyspace below `base`."""
+    login = {"user": "root", "password": ROOT_PASSWORD}
+    token = succeed(node.using(authorization=None), "POST", base + "/auth/login", login)["token"]
+    session = node.using(authorization="Bearer " + token)
+    key = succeed(session, "POST", base + "/auth/keys", {})["key"]
+    return [session, node.using(authorization="Bearer " + key)]
 
 
 def check_nothing_disclosed(name, response):
@@ -251,6 +266,26 @@ def test_http():
     with scene() as s:
         for name, row in table.HTTP.items():
             s.check(name, row, http_sender(name))
+
+
+def test_http_in_a_keyspace():
+    """Each keyspace numbers its users from 1, so root has the same number in all three."""
+    with scene() as s:
+        base = "/keyspaces/" + s.keyspace()
+        own = foreign_clients(s.root, base)[0]
+        strangers = [s.root.using(authorization=None), *foreign_clients(s.root, ""), *s.foreign]
+        before = succeed(own, "GET", base + "/auth"), succeed(own, "GET", base + "/kv")
+        for name, row in (table.PROBES | table.API).items():
+            if row.needs is table.ANYONE or name == "GET /stats":  # only `default` has the latter
+                continue
+            method, route = name.split()
+            request = row.request(s)
+            request["path"] = base + (request.get("path") or route)
+            for client in strangers:
+                result, response = http_sender(f"{method} /api/v1")(client, request)
+                assert result == UNAUTHENTICATED, (name, result, response)
+            s.restore()
+        equal((succeed(own, "GET", base + "/auth"), succeed(own, "GET", base + "/kv")), before)
 
 
 def test_grpc():

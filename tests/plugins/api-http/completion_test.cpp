@@ -61,7 +61,9 @@ void check_error(const Answer& answer, const Row& row) {
 TEST_CASE("every status, refused at once") {
   ApiFixture f;
   HttpClient client(f.port);
-  for (const Row& row : kRows) {
+  for (Row row : kRows) {
+    // Nothing else can be missing before the call has begun.
+    if (row.status == KVS_E_NOT_FOUND) row.code = "keyspace_not_found";
     Scripted refused;
     refused.at_once = row.status;
     refused.message = "what happened";

@@ -171,7 +171,9 @@ class Producers {
         {"not_granted", KVS_E_NOT_FOUND},        {"service_key_not_found", KVS_E_NOT_FOUND},
         {"user_exists", KVS_E_CONFLICT},         {"role_exists", KVS_E_CONFLICT},
         {"root_required", KVS_E_CONFLICT},       {"rules_changed", KVS_E_CONFLICT},
-        {"quota_exceeded", KVS_E_NO_SPACE},      {"namespace_not_found", KVS_E_NOT_FOUND}};
+        {"quota_exceeded", KVS_E_NO_SPACE},      {"namespace_not_found", KVS_E_NOT_FOUND},
+        {"keyspace_exists", KVS_E_CONFLICT},     {"keyspace_not_found", KVS_E_NOT_FOUND},
+        {"hosts_keyspaces", KVS_E_CONFLICT},     {"not_hosted", KVS_E_UNREACHABLE}};
     for (const auto& [code, status] : rows) {
       Scripted answer = failure(status);
       answer.json = std::string(R"({"code":")") + code + "\"}";

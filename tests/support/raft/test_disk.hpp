@@ -39,6 +39,7 @@ class TestDisk {
   // queued. A synced write also makes all earlier writes durable.
   uint64_t persist(size_t count = SIZE_MAX);
   bool idle() const { return queue_.empty(); }
+  const LogWrite& oldest_queued() const { return queue_.front(); }
   size_t queued() const { return queue_.size(); }
   // Writes that a power cut can undo.
   size_t unsynced() const { return cached_.size() + queue_.size(); }

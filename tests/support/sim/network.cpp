@@ -133,7 +133,7 @@ Status Network::shake_hands(Endpoint* from, Endpoint* to, raft::NodeId dialed, b
   auto pass = [](const wire::Handshake& handshake) {
     Result<std::string> bytes = wire::encode_handshake(handshake);
     KVS_ASSERT(bytes.ok());
-    return wire::decode_handshake(*bytes, handshake.version_max);
+    return wire::decode_handshake(*bytes);
   };
   Result<wire::Handshake> ours = pass(from->handshake());
   Result<wire::Handshake> theirs = pass(to->handshake());

@@ -48,7 +48,13 @@ std::set<raft::NodeId> SimHost::on_disk() const {
   return ids;
 }
 
+void SimHost::lose(raft::NodeId replica) {
+  disks_.erase(replica);
+  if (journal) journal->erase(replica);
+}
+
 void SimHost::wipe() {
+  KVS_ASSERT(!journal);
   node_->wipe();
   record_ = {};
   disks_.clear();
@@ -64,11 +70,13 @@ void SimHost::each_running(const std::function<void(SimNode&)>& visit) {
 
 void SimHost::on_start() {
   has_power_ = true;
+  if (journal) journal->start();
   hosting_.emplace(node_->id(), record_, on_disk(), static_cast<node::HostingPort*>(this));
 }
 
 void SimHost::on_crash(SimNode::Crash how) {
   each_running([how](SimNode& replica) { replica.crash(how); });
+  if (journal) journal->crash(how);
   hosting_.reset();
 }
 
@@ -80,7 +88,8 @@ void SimHost::on_topology(const node::TopologyPtr& topology) {
   topology_ = topology;
   each_running([&](SimNode& replica) { replica.follow(topology); });
   node_->later(world_->below(30 * kMs), [this] {
-    if (!hosting_->update(topology_->catalog).ok()) node_->crash(SimNode::Crash::kPower);
+    if (!hosting_->update(topology_->catalog).ok()) return node_->crash(SimNode::Crash::kPower);
+    if (journal) journal->drop_deleted(*hosting_->record().catalog);
   });
 }
 
@@ -121,20 +130,28 @@ Status SimHost::start(const node::CatalogPtr& catalog, raft::NodeId replica) {
   return step([&] {
     auto first = std::make_shared<node::Topology>(*topology_);
     first->catalog = catalog;
-    disks_.at(replica)->start(first);
-    disks_.at(replica)->follow(topology_);
+    SimNode* const node = disks_.at(replica);
+    if (!journal) {
+      node->start(first);
+    } else if (!journal->start_replica(node, first).ok()) {
+      has_power_ = false;
+      return;
+    }
+    node->follow(topology_);
   });
 }
 
 Status SimHost::destroy(raft::NodeId replica) {
   return step([&] {
     if (SimNode* running = find(replica)) running->crash(SimNode::Crash::kProcess);
-    disks_.erase(replica);
+    lose(replica);
   });
 }
 
 void SimHost::on_lost(const node::Keyspace&, raft::NodeId replica) {
-  node_->enter_later(0, [replica](node::Node& n) { n.on_replica(replica, std::nullopt); });
+  node_->enter_later(0, [replica](node::Node& n) {
+    n.local_replicas().on_lost(replica, "its files are missing");
+  });
 }
 
 // ---- SimKeyspaces

@@ -12,6 +12,7 @@
 
 #include "node/keyspaces/hosting.hpp"
 #include "support/sim/sim_cluster.hpp"
+#include "support/sim/sim_journal.hpp"
 
 namespace kvstore::sim {
 
@@ -25,13 +26,15 @@ class SimHost final : public Guests, private node::HostingPort, private node::Tr
 
   // The power fails during this step of hosting, counted from now; 0: never.
   uint64_t steps_until_power_cut = 0;
+  // Set it before the first start.  Without it, each replica syncs its own log.
+  std::optional<SimJournal> journal;
 
   // Returns the running replica that gets this keyspace's requests, or null.
   SimNode* serving(uint64_t group);
   // The replicas of which any file exists.
   std::set<raft::NodeId> on_disk() const;
   // These two need a stopped node.  The second also gives it a new id.
-  void lose(raft::NodeId replica) { disks_.erase(replica); }
+  void lose(raft::NodeId replica);
   void wipe();
 
  private:

@@ -7,6 +7,7 @@
 
 #include "kv/commands/command_codec.hpp"
 #include "kv/read/state_hash.hpp"
+#include "support/sim/sim_journal.hpp"
 #include "wire/snapshot_stream.hpp"
 
 namespace kvstore::sim {
@@ -205,6 +206,7 @@ void SimNode::fence(const char* what) {
 void SimNode::crash(Crash how) {
   KVS_ASSERT(running() && !entered_);
   if (guests != nullptr) guests->on_crash(fenced_ ? Crash::kPower : how);
+  if (journal_ != nullptr) log_.crash();  // its queue was in memory
   if (how == Crash::kProcess && !fenced_) {
     found_ = store_->data();
     log_.kill();
@@ -321,67 +323,6 @@ void SimNode::control(node::ControlPtr control) {
   enter([shared](node::Node& n) { n.control(std::move(*shared)); });
 }
 
-void SimNode::look_up(const std::string& key, const kv::ItemSink& sink) {
-  Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  KVS_ASSERT(view.ok());
-  Status read = kv::read_item(**view, 0, key, sink);
-  KVS_ASSERT(read.ok() || read.code() == Code::kNotFound);
-}
-
-std::optional<SimNode::Found> SimNode::find(const std::string& key) {
-  std::optional<Found> found;
-  look_up(key, [&](const kv::ItemView& item) {
-    found = Found{std::string(item.value), item.mod_revision};
-    return true;
-  });
-  if (!found || !found->value.empty()) return found;
-  Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  Status read =
-      kv::read_value(**view, 0, key, 0, UINT64_MAX, [&](Bytes piece) { found->value += piece; });
-  if (!read.ok()) found->value = "(unreadable: " + read.to_string() + ")";
-  return found;
-}
-
-std::vector<std::pair<std::string, SimNode::Found>> SimNode::list(const std::string& prefix) {
-  std::vector<std::pair<std::string, Found>> items;
-  Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  kv::Range range;
-  range.kind = kv::Range::Kind::kPrefix;
-  range.key = prefix;
-  Result<kv::ScanResult> scanned =
-      kv::scan_items(**view, 0, range, 0, 0, UINT64_MAX, [&](const kv::ItemView& item) {
-        items.emplace_back(item.key, Found{std::string(item.value), item.mod_revision});
-        return true;
-      });
-  KVS_ASSERT(scanned.ok());
-  return items;
-}
-
-uint64_t SimNode::store_revision() {
-  Result<std::unique_ptr<kv::View>> view = store_->open_view();
-  Result<uint64_t> revision = kv::read_revision(**view);
-  KVS_ASSERT(revision.ok());
-  return *revision;
-}
-
-std::optional<std::string> SimNode::local_value(const std::string& key) {
-  std::optional<std::string> value;
-  look_up(key, [&](const kv::ItemView& item) {
-    value = std::string(item.value);
-    return true;
-  });
-  return value;
-}
-
-uint64_t SimNode::local_revision(const std::string& key) {
-  uint64_t revision = 0;
-  look_up(key, [&](const kv::ItemView& item) {
-    revision = item.mod_revision;
-    return true;
-  });
-  return revision;
-}
-
 // ---- log
 
 void SimNode::write(raft::LogWrite write) {
@@ -416,8 +357,12 @@ void SimNode::persist() {
     report_persisted(log_.lose_queued());
     return;
   }
-  // Group commit: persist all queued writes or a prefix of them.
-  report_persisted(log_.persist(1 + world_->below(log_.queued() + 1)));
+  if (journal_ != nullptr) {
+    journal_->write_round(this);
+  } else {
+    // Group commit: persist all queued writes or a prefix of them.
+    report_persisted(log_.persist(1 + world_->below(log_.queued() + 1)));
+  }
   if (!log_.idle()) schedule_persist();
 }
 
@@ -435,6 +380,7 @@ void SimNode::load(const raft::LoadRequest& request) {
 }
 
 void SimNode::compact(raft::LogId upto) {
+  if (journal_ != nullptr && !journal_->compact(this, upto)) return;
   report_persisted(log_.persist());
   log_.compact(upto.index);
 }
@@ -535,6 +481,7 @@ void SimNode::run_install(Install* install) {
   report_due_us_ = std::max(report_due_us_, world_->now_us()) +
                    world_->between(disk_faults.write_min_us, disk_faults.write_max_us);
   later(report_due_us_ - world_->now_us(), [this, meta = install->meta, r = report()] {
+    if (journal_ != nullptr && !journal_->reset(this, meta.last)) return;
     uint64_t sequence = log_.reset(meta.last);
     enter([&](node::Node& n) {
       if (sequence != 0) n.on_persisted(sequence);
@@ -581,7 +528,8 @@ void SimNode::install(std::unique_ptr<node::StagedSnapshot> staged,
 
 void SimNode::on_view(const node::NodeView& view) {
   view_ = view;
-  if (host_ != this) host_->enter_later(0, [view](node::Node& n) { n.on_replica(view.id, view); });
+  if (host_ != this)
+    host_->enter_later(0, [view](node::Node& n) { n.local_replicas().on_view(view); });
 }
 
 void SimNode::on_topology(const node::TopologyPtr& topology) {

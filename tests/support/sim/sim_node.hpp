@@ -56,6 +56,7 @@ enum class StorageBug {
 };
 
 class Guests;
+class SimJournal;
 class SimNode;
 
 // Observes a node's actions as they happen.
@@ -218,6 +219,8 @@ class SimNode final : public Endpoint,
                  std::function<void(Status)> done) override;
 
  private:
+  friend class SimJournal;
+
   struct Install {
     test::MemoryData data;
     raft::SnapshotMeta meta;
@@ -285,7 +288,8 @@ class SimNode final : public Endpoint,
 
   World* world_;
   Network* network_;
-  SimNode* host_ = this;  // the node of `default` in this process
+  SimNode* host_ = this;           // the node of `default` in this process
+  SimJournal* journal_ = nullptr;  // null: it syncs its own log
 
   // ---- persistent state
   raft::NodeId id_;

@@ -145,7 +145,7 @@ TEST_CASE("bash completes the arguments of options and commands") {
         std::set<std::string>{"sequential", "uniform", "zipfian"});
   CHECK(bash.complete({"--server", ""}).empty());
   CHECK(bash.complete({"put", "--", "-"}).empty());
-  CHECK(bash.complete({"get", "put", "--keys"}).empty());
+  CHECK(bash.complete({"get", "put", "--keys-"}).empty());
   std::ofstream(bash.dir() + "/a file") << "x";
   CHECK(bash.complete({"put", "k", "--file", "a"}) == std::set<std::string>{"a file"});
   CHECK(bash.complete({"txn", "a"}) == std::set<std::string>{"a file"});

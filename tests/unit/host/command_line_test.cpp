@@ -168,6 +168,21 @@ TEST_CASE_FIXTURE(Fixture, "compatibility with etcd changes only defaults") {
   CHECK(c.limits.txn_bytes_max == 2 << 20);
 }
 
+TEST_CASE_FIXTURE(Fixture, "flags leave the API of another keyspace alone") {
+  const std::string apis = R"(apis=[
+      {"plugin": "api-http", "listen": "127.0.0.1:1", "keyspace": "events"},
+      {"name": "grpc", "plugin": "api-grpc", "listen": "127.0.0.1:2", "keyspace": "events"}])";
+  environment["KVSTORE_SET"] = apis;
+  for (const char* flag : {"--compatibility=etcd", "--grpc-port=2379"}) {
+    const auto line = parse({"--node-id=n", "--http-port=80", flag});
+    REQUIRE(line);
+    std::string found;
+    for (const auto& api : line->config.apis) found += api.keyspace + '@' + api.listen + ' ';
+    CHECK(found ==
+          "events@127.0.0.1:1 events@127.0.0.1:2 default@127.0.0.1:80 default@127.0.0.1:2379 ");
+  }
+}
+
 TEST_CASE_FIXTURE(Fixture, "a setting reaches the gRPC API that a flag adds") {
   for (const char* flag : {"--compatibility=etcd", "--grpc-port=2379"}) {
     const auto line = parse({"--node-id=n", flag, "--http-address=127.0.0.2:1", "--set",

@@ -211,9 +211,10 @@ TEST_CASE("constraints between keys") {
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:1"},
                                            {"plugin": "x", "listen": "127.0.0.1:2"}]})") ==
         "a.json: /apis/1/name: two APIs are named \"x\"; give each a unique name");
-  CHECK(with("apis.0.keyspace", "default").apis[0].keyspace == "default");
-  CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "a:1", "keyspace": "k"}]})") ==
-        "a.json: /apis/0/keyspace: there is no keyspace \"k\"; this version has only \"default\"");
+  CHECK(with("apis.0.keyspace", "events").apis[0].keyspace == "events");
+  CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "a:1", "keyspace": "K"}]})") ==
+        "a.json: /apis/0/keyspace: \"K\" is not the name of a keyspace: use 1 to 63 lower-case "
+        "letters, digits and inner hyphens, such as 'k8s-events'");
   CHECK(fault(R"({"node_id": "n", "apis": [{"plugin": "x", "listen": "127.0.0.1:7001"}]})") ==
         "a.json: /apis/0/listen: \"127.0.0.1:7001\" is already in use; choose another port");
   ConfigBuilder builder;

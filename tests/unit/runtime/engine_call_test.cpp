@@ -147,7 +147,7 @@ TEST_CASE_FIXTURE(Fixture, "every function refuses each unknown flag of a call")
   CHECK(has_written());
 }
 
-TEST_CASE_FIXTURE(Fixture, "every function serves only the default keyspace") {
+TEST_CASE_FIXTURE(Fixture, "every function refuses a missing keyspace") {
   start();
   for (const char* name : {"other", "Default", "default2"}) {
     plain.keyspace = plugin::to_slice(name);
@@ -326,19 +326,6 @@ TEST_CASE("a snapshot with a key above the limit of the state interface is refus
   const wire::SnapshotPair longest{0, Bytes(key).substr(1), ""}, too_long{0, key, ""};
   CHECK(node::runtime::put_pairs(&*restore, {&longest, 1}).ok());
   CHECK(node::runtime::put_pairs(&*restore, {&too_long, 1}).code() == Code::kCorrupt);
-}
-
-TEST_CASE("a data directory with the keyspaces of a newer version is refused") {
-  TestServer node("solo");
-  const std::string replicas = node.options.data_dir + "/replicas";
-  std::filesystem::create_directories(replicas);
-  const Status refused = node.start();
-  CHECK(refused.code() == Code::kIncompatible);
-  CHECK(refused.message().starts_with(replicas));
-  CHECK(!std::filesystem::exists(node.options.data_dir + "/node.json"));
-  node.stop();
-  std::filesystem::remove(replicas);
-  CHECK(node.start().ok());
 }
 
 }  // namespace

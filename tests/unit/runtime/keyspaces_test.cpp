@@ -35,7 +35,7 @@ std::map<fs::path, std::string> files_below(const std::string& dir) {
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "a cluster without keyspaces has no files for them") {
   grow_to(1);
-  CHECK(verb("keyspace.list")["keyspaces"].empty());
+  CHECK(verb("keyspace.list")["keyspaces"].size() == 1);  // `default`
   CHECK(verb("keyspace.rebalance")["moves"].empty());
   CHECK_FALSE(fs::exists(replicas_of(0)));
   CHECK_FALSE(fs::exists(at(0).options.data_dir + "/keyspaces"));
@@ -84,7 +84,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a restore of default has no keyspaces or hos
   restore(this, "default", &restored);
   CHECK(restored.in("").get("first") == "1");
   CHECK(restored.verb("cluster.status")["members"].size() == 1);
-  REQUIRE(restored.verb("keyspace.list")["keyspaces"].empty());
+  REQUIRE(restored.verb("keyspace.list")["keyspaces"].size() == 1);
   CHECK(restored.verb("keyspace.create", {{"name", "events"}})["cluster_id"] != old["cluster_id"]);
   CHECK(restored.in("events").put("k", "new", kPatientMs).wait().revision == 2);
 }

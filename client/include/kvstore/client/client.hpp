@@ -6,7 +6,7 @@
 //
 // Failover and retries:
 // - A call starts with the server that responded last, then tries the others in order.  It follows
-//   redirects to the leader.
+//   redirects to the leader, and to the nodes that host ClientOptions::keyspace.
 // - Reads are retried on the next server after any failure.
 // - Key writes (put, del, txn, batch, delete_range) are retried in the same way.  They carry a
 //   request id, so the cluster executes them only once even if a response is lost.
@@ -27,6 +27,7 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/client/keyspace.hpp>
 #include <kvstore/client/limits.hpp>
 #include <kvstore/client/result.hpp>
 #include <kvstore/client/txn.hpp>
@@ -141,6 +142,9 @@ class Client {
   // Adds a node, or updates a member's address and role.  Waits for the node until the timeout.
   Result<AddResult> add_member(const std::string& name, const std::string& address, bool learner);
 
+  // Like add_member(), for a node that hosts only other keyspaces than "default".
+  Result<AddResult> add_host(const std::string& name, const std::string& address);
+
   // Promotes a learner to a voter as soon as it has caught up.  Has no effect on a voter.  Returns
   // kNotFound if there is no such member.
   Result<AddResult> promote_member(const std::string& name);
@@ -150,6 +154,27 @@ class Client {
 
   // Transfers leadership to `name` and waits until it is the leader.
   Result<ResponseInfo> transfer_leader(const std::string& name);
+
+  // The next nine need a client of the keyspace "default".  If a named keyspace does not exist,
+  // they return kNotFound.  For all other calls that is kRefused, so that it cannot be mistaken for
+  // a missing key.  The code is "keyspace_not_found" in both cases.
+  //
+  // Waits for the new keyspace for half of the timeout.  Returns kConditionFailed if it exists.
+  Result<Keyspace> create_keyspace(const NewKeyspace& keyspace);
+  Result<Moves> update_keyspace(const std::string& name, const KeyspaceSettings& settings);
+  Result<Keyspace> get_keyspace(const std::string& name);
+  Result<KeyspaceList> list_keyspaces();
+  // Deletes a keyspace with all its data, on all nodes.
+  Result<ResponseInfo> delete_keyspace(const std::string& name);
+  // If `to` is empty, the cluster chooses a node.  If it is `from`, the replica is built again.
+  Result<Moves> move_replica(const std::string& keyspace, const std::string& from,
+                             const std::string& to = {});
+  // Evens out the replicas and the leaders of the nodes.
+  Result<Moves> rebalance();
+  // Moves all replicas off a node, which then gets no new ones.  `undo` only ends the latter.
+  Result<Moves> drain_member(const std::string& name, bool undo = false);
+  // Moves all replicas of a node, which need not be a member any more, as move_replica() does.
+  Result<Moves> replace_member(const std::string& from, const std::string& to);
 
   // Raises a held feature level, which cannot be undone.  Returns a JSON document with
   // "feature_level" and "previous".  Fails unless all members are connected and upgraded.
@@ -175,6 +200,7 @@ class Client {
                                       std::string_view document = {});
 
  private:
+  Result<AddResult> admit(std::string_view document);
   Result<CompactResult> discard_history(const char* path, uint64_t revision);
   Result<std::string> request_json(const std::string& method, const std::string& target,
                                    std::string_view document);

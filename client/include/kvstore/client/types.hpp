@@ -59,6 +59,10 @@ struct ClientOptions {
   std::string token{};  // a session token or a service key
   std::string user{};   // the client logs in, and renews the session automatically
   std::string password{};
+  // The keyspace of all calls.  If empty, it is that of the servers' port, usually "default".  A
+  // keyspace has its own cluster id and users.  A server that does not host it redirects the
+  // client.
+  std::string keyspace{};
 };
 
 // Response metadata.
@@ -175,7 +179,7 @@ struct PluginUse {
 struct Member {
   std::string node_id;  // the name
   std::string address;  // Raft transport address
-  std::string role;     // "voter", "learner" or "pending"
+  std::string role;     // "voter", "learner", "host" or "pending"
   std::string state;    // "probe", "replicate", "snapshot"; empty when unknown
   bool is_leader = false;
   bool reported = false;  // true if the leader reported the fields below
@@ -209,7 +213,7 @@ struct ClusterStatus {
 
 struct AddResult {
   std::string node_id, address;
-  std::string state;  // "voter", "learner" or "pending"; the remaining steps are automatic
+  std::string state;  // as Member::role; the remaining steps are automatic
   // Why the node is pending.  If `blocked` is true, it stays pending until the cause is fixed.
   std::string reason{};
   bool blocked = false;

@@ -57,7 +57,7 @@ export default {
     silent: "No response", behind: "Catching up", pending: "Not joined", reverted: "Lost data",
     space: "Disk full", disk: "Slow disk", storage: "Storage failed", certificate: "Certificate",
     cluster: "Wrong cluster", bootstrap: "Waiting", membership: "Not a member",
-    replication: "No quorum", leader: "No leader", serving: "Stopping",
+    replication: "No quorum", leader: "No leader", serving: "Stopping", keyspaces: "Keyspace",
   },
   causes: {
     silent: "does not respond.",
@@ -169,10 +169,18 @@ export default {
   leaseEnded: "The lease has ended", revoke: "Revoke", revokeNamed: (id) => `Revoke lease ${id}`,
   revokeBody: (keys) => `This ends the lease and deletes ${keys}.`,
 
+  // Keyspaces
+  keyspaces: "Keyspaces", newKeyspace: "New keyspace", replicas: "Replicas",
+  deleteKeyspace: "All its keys and users are deleted. This cannot be undone.",
+  phases: {
+    ok: "Healthy", moving: "Moving", degraded: "Degraded", unavailable: "No leader",
+    joining: "joining", leaving: "leaving", unreachable: "down", lost: "lost", learner: "learner",
+  },
+
   // Members
   member: "Member", role: "Role", lag: "Lag", raftAddress: "Raft address", version: "Version",
   engines: "Log / state engine", actions: "Actions", thisNode: "this node",
-  voter: "Voter", learner: "Learner", pending: "Pending", memberHealthy: "Healthy",
+  voter: "Voter", learner: "Learner", pending: "Pending", host: "Host", memberHealthy: "Healthy",
   addMember: "Add member", addAsLearner: "Add as a learner, which does not vote",
   addMemberBody: "Start the node with an empty data directory. The address is its --bind-address.",
   memberExists: (name) => `${name} is already a member. Choose another name.`,

@@ -53,7 +53,7 @@ export default {
   openConsole: (name) => `打开 ${name} 的控制台`,
   states: {
     silent: "无响应", behind: "追赶中", pending: "未加入", reverted: "数据丢失",
-    space: "磁盘已满", disk: "磁盘缓慢", storage: "存储故障", certificate: "证书",
+    space: "磁盘已满", disk: "磁盘缓慢", storage: "存储故障", certificate: "证书", keyspaces: "键空间",
     cluster: "集群不符", bootstrap: "等待中", membership: "非成员",
     replication: "不足法定人数", leader: "无领导者", serving: "停止中",
   },
@@ -167,10 +167,18 @@ export default {
   leaseEnded: "租约已结束", revoke: "撤销", revokeNamed: (id) => `撤销租约 ${id}`,
   revokeBody: (keys) => `将结束租约并删除 ${keys}。`,
 
+  // Keyspaces
+  keyspaces: "键空间", newKeyspace: "新建键空间", replicas: "副本",
+  deleteKeyspace: "其所有键和用户都将被删除，且无法恢复。",
+  phases: {
+    ok: "正常", moving: "迁移中", degraded: "降级", unavailable: "无领导者",
+    joining: "加入中", leaving: "退出中", unreachable: "无响应", lost: "已丢失", learner: "学习者",
+  },
+
   // Members
   member: "成员", role: "角色", lag: "滞后", raftAddress: "Raft 地址", version: "版本",
   engines: "日志 / 状态引擎", actions: "操作", thisNode: "当前节点",
-  voter: "投票成员", learner: "学习者", pending: "待加入", memberHealthy: "正常",
+  voter: "投票成员", learner: "学习者", pending: "待加入", host: "承载节点", memberHealthy: "正常",
   addMember: "添加成员", addAsLearner: "添加为学习者（不参与投票）",
   addMemberBody: "请用空的数据目录启动节点。地址即其 --bind-address。",
   memberExists: (name) => `${name} 已是成员，请换一个名称。`,

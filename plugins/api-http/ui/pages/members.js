@@ -12,6 +12,9 @@ import {
   badge, button, checkbox, errorNotice, field, input, notice, pageHead, saveFile, table,
 } from "../widgets.js";
 
+// The members of other keyspaces follow from their replicas.
+const managesMembers = () => can("members") && !cluster.status.group;
+
 function healthCell(member) {
   const [problem] = problemsOf(member);
   if (cluster.error) return badge(null, t.unknown);
@@ -26,8 +29,8 @@ function memberCells(member) {
   const engine = (role) => plugin(role)?.id.replace(/^kvstore\.(storage-|log-)?/, "") ?? "–";
   const isThisNode = member.node_id === cluster.status.node.node_id;
   return [
-    [h("strong", url ? h("a", { href: url, title: t.openConsole(member.node_id) }, member.node_id)
-      : member.node_id), isThisNode && h("span.muted", ` ${t.thisNode}`)],
+    [h("strong", url ? h("a", { href: url + location.search, title: t.openConsole(member.node_id) },
+      member.node_id) : member.node_id), isThisNode && h("span.muted", ` ${t.thisNode}`)],
     member.is_leader ? badge("info", t.leader) : t[member.role],
     healthCell(member),
     number(member.lag),
@@ -112,8 +115,8 @@ function memberActions(member) {
   const mayLead = isVoter(member) && responds(member) && !member.is_leader;
   return h("div.actions",
     can("maintain") && mayLead && offer(t.makeLeader, askToLead),
-    can("members") && member.role === "learner" && offer(t.promote, askToPromote),
-    can("members") && offer(t.remove, askToRemove, "danger"));
+    managesMembers() && member.role === "learner" && offer(t.promote, askToPromote),
+    managesMembers() && offer(t.remove, askToRemove, "danger"));
 }
 
 function comparisonView({ agree, complete, members }) {
@@ -148,7 +151,7 @@ export function membersPage() {
   }
   const view = () => [
     pageHead(t.members,
-      can("members") && button(t.addMember, askToAdd, { class: "primary", symbol: "plus" })),
+      managesMembers() && button(t.addMember, askToAdd, { class: "primary", symbol: "plus" })),
     h("div.card", memberTable((can("members") || can("maintain")) && memberActions)),
     cluster.status.members.flatMap(problemsOf).map(({ node, message, remedy }) =>
       notice("warn", h("p", h("strong", node), " ", message), remedy)),

@@ -60,7 +60,7 @@ function problemView({ node, kind, message, section, remedy }) {
   return h("li", { key: `${node} ${kind}` },
     h("p", h("strong", node), " ", message),
     h("p.muted", remedy, " ", t.seeDocs(h("code", `operations.md#${section}`)), " ",
-      url && kind !== "silent" && h("a", { href: url }, t.openConsole(node))));
+      url && kind !== "silent" && h("a", { href: url + location.search }, t.openConsole(node))));
 }
 
 function backupView(item) {
@@ -117,11 +117,12 @@ export function overviewPage({ signal }) {
     h("div.section-head", h("h2", t.members),
       h("a", { href: link("members") }, t.manageMembers)),
     h("div.card", memberTable()),
-    h("div.section-head", h("h2", t.activityOn(cluster.status.node.node_id)),
-      segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },
-        minutes, setPeriod)),
-    !cluster.error && errorNotice(statsTask.error),
-    h("div.charts", charts.map((view) => view(stats))),
+    statsTask.error?.status !== 404 && [ // only the keyspace of the port has statistics
+      h("div.section-head", h("h2", t.activityOn(cluster.status.node.node_id)),
+        segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },
+          minutes, setPeriod)),
+      !cluster.error && errorNotice(statsTask.error),
+      h("div.charts", charts.map((view) => view(stats)))],
   ];
   return { title: () => t.overview, view };
 }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <exception>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include <kvstore/abi/api.h>
@@ -58,8 +59,11 @@ bool call_engine(Function function, Arguments... arguments) {
   kvs_error error = make_error();
   const kvs_status status = function(arguments..., &error);
   if (status == KVS_OK) return true;
-  if (status != expected) throw EngineError(status, error.message);
-  return false;
+  if (status == expected) return false;
+  EngineError failure(status, error.message);
+  constexpr bool kTakesCall = (std::is_same_v<Arguments, const kvs_call*> || ...);
+  if (kTakesCall && status == KVS_E_NOT_FOUND) failure.code = "keyspace_not_found";
+  throw failure;
 }
 
 }  // namespace kvstore::sdk

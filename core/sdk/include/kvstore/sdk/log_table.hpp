@@ -17,6 +17,8 @@
 //     kvs_status term(uint64_t index, uint64_t* term);       // OK, COMPACTED or END
 //     std::string stats();                                   // optional; a JSON object
 //     uint64_t disk_bytes_needed() noexcept;                 // optional; see kvs_disk_space
+//
+//     static constexpr bool kSharesSyncs = true;             // optional; see kvs_log_shared
 //   };
 //
 // log.h describes each function.  The table validates all arguments before it calls the class.
@@ -26,6 +28,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include <kvstore/abi/log.h>
 #include <kvstore/sdk/storage.hpp>
@@ -144,6 +147,14 @@ struct LogHandle {
     copy_result(out, kvs_log_state{0, 0, s.hard, s.base, s.last});
   }
 
+  const void* extension(std::string_view id) const noexcept {
+    static constexpr kvs_log_shared kShared{sizeof kShared, 0};
+    constexpr bool kIsShared = requires {
+      requires Log::kSharesSyncs;
+    };
+    return kIsShared && id == KVS_LOG_SHARED_ID ? &kShared : disk_space.extension(id);
+  }
+
   FailureLatch latch;
   Log log;
   const DiskSpace disk_space{log};
@@ -171,9 +182,7 @@ constexpr kvs_log_api log_table(kvs_storage_format format = {}) {
     return guard(err, [&] { *out = reinterpret_cast<kvs_log*>(new Handle(host, options)); });
   };
   t.close = [](kvs_log* l) noexcept { delete &Handle::of(l); };
-  t.get_extension = [](kvs_log* l, const char* id) noexcept {
-    return Handle::of(l).disk_space.extension(id);
-  };
+  t.get_extension = [](kvs_log* l, const char* id) noexcept { return Handle::of(l).extension(id); };
   t.write = [](kvs_log* l, const kvs_log_write* w, kvs_error* err) noexcept {
     return Handle::of(l).latch.write(err, [&] { Handle::of(l).write(copy_options(w)); });
   };

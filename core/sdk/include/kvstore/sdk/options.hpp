@@ -1,6 +1,7 @@
 // Reading a plugin's JSON options with defaults, ranges and clear errors.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -39,6 +40,10 @@ class Options {
     const nlohmann::json& rules = schema_.at(key);
     return unsigned_integer(key, rules.value("default", fallback), rules.at("minimum"),
                             rules.at("maximum"));
+  }
+  // Returns a percentage of number(), but at least its minimum.
+  uint64_t share(const char* key, uint32_t percent) {
+    return std::max(number(key) * percent / 100, schema_.at(key).at("minimum").get<uint64_t>());
   }
   std::string text(const char* key) { return string(key, schema_.at(key).at("default")); }
 

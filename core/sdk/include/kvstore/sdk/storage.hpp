@@ -19,6 +19,7 @@ struct StorageOptions {
   // Outlives the instance.  The tables apply it to every call, so a plugin needs it only for writes
   // in its own threads and in its destructor.
   FailureLatch& latch;
+  uint32_t cache_percent = 100;  // 1 to 100; for sdk::Options::share()
 };
 
 namespace detail {
@@ -28,7 +29,9 @@ inline StorageOptions storage_options(const kvs_host* host, const kvs_storage_op
   const kvs_storage_options o = copy_options(raw);
   check_flags(o.flags, KVS_STORAGE_CREATE, "open");
   require(o.data_dir.len > 0, "data_dir is empty");
-  return {host, std::string(view(o.data_dir)), o.flags != 0, o.config_json, latch};
+  return {host,         std::string(view(o.data_dir)),
+          o.flags != 0, o.config_json,
+          latch,        o.cache_percent != 0 && o.cache_percent < 100 ? o.cache_percent : 100};
 }
 
 inline void check_slice(const kvs_slice& s) {

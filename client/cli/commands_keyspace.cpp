@@ -1,0 +1,306 @@
+// keyspace create, update, get, list, delete, move, rebalance; member drain, replace.
+#include <algorithm>
+#include <thread>
+
+#include <fmt/format.h>
+
+#include "command.hpp"
+#include "display.hpp"
+#include "exit_code.hpp"
+#include "json_out.hpp"
+#include "progress.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+using client::Keyspace;
+
+constexpr std::chrono::milliseconds kKeyspacePoll = 250ms;
+
+bool has_replica(const Keyspace& keyspace, const char* state) {
+  return std::ranges::count(keyspace.replicas, state, &Keyspace::Replica::state) != 0;
+}
+
+std::string replicas_text(const Keyspace& keyspace) {
+  std::vector<std::string> all;
+  for (const Keyspace::Replica& replica : keyspace.replicas) {
+    std::string note = replica.state;
+    if (replica.received_bytes != 0)
+      note += ", " + format_bytes(replica.received_bytes) + " received";
+    if (replica.lag != 0) note += ", lag " + std::to_string(replica.lag);
+    all.push_back(replica.node_id + (note == "voter" ? "" : " (" + note + ")"));
+  }
+  return escape(fmt::format("{}", fmt::join(all, ", ")));
+}
+
+// Returns a text such as "12 of 100".
+std::string usage_text(std::optional<uint64_t> used, std::optional<uint64_t> limit,
+                       std::string (*format)(uint64_t)) {
+  return (used ? format(*used) : "-") + (limit > 0U ? " of " + format(*limit) : "");
+}
+
+void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
+  Table table({"NAME", "STATUS", "LEADER", "AUTH", "KEYS", "SIZE", "REPLICAS"});
+  for (const Keyspace& one : keyspaces) {
+    const Colour colour = one.status == "ok"       ? Colour::kGood
+                          : one.status == "moving" ? Colour::kNone
+                                                   : Colour::kBad;
+    table.add({{escape(one.name), Colour::kStrong},
+               {escape(one.status), colour},
+               {one.leader.empty() ? "-" : escape(one.leader)},
+               {one.auth.empty() ? "-" : escape(one.auth)},
+               {usage_text(one.keys, one.settings.keys_max,
+                           [](uint64_t n) { return std::to_string(n); })},
+               {usage_text(one.bytes, one.settings.bytes_max, format_bytes)},
+               {replicas_text(one)}});
+  }
+  table.print(io.out, io.colours);
+  for (const Keyspace& one : keyspaces) {
+    for (const Keyspace::Replica& replica : one.replicas) {
+      if (replica.problem.empty()) continue;
+      io.out << escape(one.name + " on " + replica.node_id + ": " + replica.problem) << '\n';
+    }
+  }
+}
+
+// Polls the keyspaces for as long as one of them is busy, and shows that one.
+client::Result<client::KeyspaceList> await_keyspaces(
+    const Options& options, client::Client& client, Io& io,
+    const std::function<bool(const Keyspace&)>& is_busy) {
+  Progress progress(io, options.command);
+  for (uint64_t total = 0;; std::this_thread::sleep_for(kKeyspacePoll)) {
+    auto list = client.list_keyspaces();
+    if (!list) return list;
+    const auto busy = static_cast<uint64_t>(std::ranges::count_if(list->keyspaces, is_busy));
+    if (busy == 0) return list;
+    total = std::max(total, busy);
+    const Keyspace& shown = *std::ranges::find_if(list->keyspaces, is_busy);
+    progress.set_total(total, "keyspaces");
+    progress.update(total - busy, escape(shown.name) + ": " + replicas_text(shown));
+  }
+}
+
+// A move needs a leader, and would wait without a word.
+void report_stalled(client::Client& client, const client::Moves& started, Io& io) {
+  if (started.moves.empty()) return;
+  const auto list = client.list_keyspaces();
+  if (!list) return;
+  for (const Keyspace& one : list->keyspaces) {
+    if (one.leader.empty() &&
+        std::ranges::count(started.moves, one.name, &client::Moves::Move::keyspace) != 0)
+      io.out << escape(one.name)
+             << " has no leader: its moves wait until a majority of its replicas responds"
+             << std::endl;
+  }
+}
+
+int report_moves(const Options& options, client::Client& client, Io& io,
+                 const client::Result<client::Moves>& started, const std::string& otherwise) {
+  if (!started) return fail(options, io, started.error());
+  const bool is_table = options.format == Format::kTable;
+  for (const auto& [keyspace, from, to] : is_table ? started->moves : client::Moves().moves) {
+    const std::string what = from.empty() ? "adding a replica on " + to
+                             : to.empty() ? "removing the replica on " + from
+                             : from == to ? "building the replica on " + to + " again"
+                                          : "moving the replica on " + from + " to " + to;
+    io.out << escape(keyspace + ": " + what) << std::endl;
+  }
+  if (is_table) report_stalled(client, *started, io);
+  if (options.keyspaces.waits) {
+    // Also wait for the moves of an earlier command, so that this one can be repeated.
+    const std::string& name = options.keyspaces.keyspace.name;
+    const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
+      return one.name != "default" && (name.empty() || one.name == name) &&
+             (has_replica(one, "leaving") || has_replica(one, "joining"));
+    });
+    if (!done) return fail(options, io, done.error());
+  }
+  if (!is_table) return print_json_text(options, io, started->json);
+  const std::string moves = count_text(started->moves.size(), "move");
+  io.out << "OK "
+         << (started->moves.empty()    ? escape(otherwise)
+             : options.keyspaces.waits ? moves + " done"
+                                       : moves + " started: 'keyspace list' shows the progress")
+         << '\n';
+  return kExitDone;
+}
+
+int run_keyspace_create(const Options& options, client::Client& client, Io& io) {
+  const client::NewKeyspace& wanted = options.keyspaces.keyspace;
+  auto created = client.create_keyspace(wanted);
+  if (created && !wanted.restore_on.empty()) {
+    const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
+      return one.name == wanted.name && one.leader.empty() && !has_replica(one, "lost") &&
+             !has_replica(one, "unreachable");
+    });
+    created = done ? client.get_keyspace(wanted.name) : done.error();
+  }
+  if (!created) return fail(options, io, created.error());
+  const bool serves = !created->leader.empty();
+  if (options.format == Format::kJson) {
+    print_json_text(options, io, created->json);
+  } else if (serves) {
+    io.out << "OK keyspace " << wanted.name << " on " << replicas_text(*created) << '\n';
+  } else {
+    print_keyspaces({*created}, io);
+  }
+  if (!serves) io.err << "kvstore-client: the keyspace exists, but does not serve requests\n";
+  return serves ? kExitDone : kExitUnreachable;
+}
+
+int run_keyspace_update(const Options& options, client::Client& client, Io& io) {
+  const client::NewKeyspace& wanted = options.keyspaces.keyspace;
+  return report_moves(options, client, io, client.update_keyspace(wanted.name, wanted.settings),
+                      "keyspace " + wanted.name + " updated");
+}
+
+int run_keyspace_get(const Options& options, client::Client& client, Io& io) {
+  const auto found = client.get_keyspace(options.keyspaces.keyspace.name);
+  if (!found) return fail(options, io, found.error());
+  if (options.format == Format::kJson) return print_json_text(options, io, found->json);
+  print_keyspaces({*found}, io);
+  const client::KeyspaceSettings& settings = found->settings;
+  io.out << "\ncluster id  " << escape(found->cluster_id) << "\nhistory     "
+         << escape(settings.history_keep.value_or("configured"));
+  if (settings.history_keep_time) {
+    io.out << fmt::format(
+        ": {} revisions or {} s, at most {}", settings.history_keep_revisions.value_or(0),
+        *settings.history_keep_time / 1s, format_bytes(settings.history_bytes_max.value_or(0)));
+  }
+  io.out << '\n';
+  return kExitDone;
+}
+
+int run_keyspace_list(const Options& options, client::Client& client, Io& io) {
+  const auto list = client.list_keyspaces();
+  if (!list) return fail(options, io, list.error());
+  if (options.format == Format::kJson) return print_json_text(options, io, list->json);
+  print_keyspaces(list->keyspaces, io);
+  if (!list->drained.empty())
+    io.out << escape(fmt::format("drained: {}", fmt::join(list->drained, ", "))) << '\n';
+  return kExitDone;
+}
+
+// Refuses to delete a keyspace that may have keys.
+std::optional<client::Error> check_empty(client::Client& client, const std::string& name) {
+  const auto found = client.get_keyspace(name);
+  if (!found) return found.error();
+  if (name == "default") return std::nullopt;  // the server explains why it cannot be deleted
+  if (found->keys == 0U) return std::nullopt;
+  const std::string has = found->keys ? "has " + count_text(*found->keys, "key") : "may have keys";
+  return client::Error{client::ErrorKind::kRefused, "not_empty",
+                       "the keyspace " + has + ": pass --force to delete it with all its data"};
+}
+
+int run_keyspace_delete(const Options& options, client::Client& client, Io& io) {
+  const std::string& name = options.keyspaces.keyspace.name;
+  if (const auto error = options.force ? std::nullopt : check_empty(client, name))
+    return fail(options, io, *error);
+  if (const auto done = client.delete_keyspace(name); !done) return fail(options, io, done.error());
+  if (options.format == Format::kJson) {
+    print_json({{"name", name}, {"deleted", true}}, io.out);
+  } else {
+    io.out << "OK keyspace " << name << " deleted\n";
+  }
+  return kExitDone;
+}
+
+int run_keyspace_move(const Options& options, client::Client& client, Io& io) {
+  const KeyspaceOptions& given = options.keyspaces;
+  return report_moves(options, client, io,
+                      client.move_replica(given.keyspace.name, given.from, given.to), "");
+}
+
+int run_rebalance(const Options& options, client::Client& client, Io& io) {
+  return report_moves(options, client, io, client.rebalance(), "the replicas are even");
+}
+
+int run_member_drain(const Options& options, client::Client& client, Io& io) {
+  const bool undoes = options.keyspaces.undoes;
+  return report_moves(options, client, io, client.drain_member(options.node_id, undoes),
+                      options.node_id + (undoes ? " gets new replicas again" : " is drained"));
+}
+
+int run_member_replace(const Options& options, client::Client& client, Io& io) {
+  return report_moves(options, client, io,
+                      client.replace_member(options.node_id, options.keyspaces.to),
+                      options.node_id + " has no replicas to move");
+}
+
+void add_settings(CLI::App& command, client::KeyspaceSettings& settings) {
+  add_number(command, "--replicas", settings.replicas, "Number of replicas, 1 to 7 (default: 3)");
+  add_number(command, "--keys-max", settings.keys_max, "Maximum number of keys; 0: no limit");
+  add_size(command, "--bytes-max", settings.bytes_max,
+           "Maximum size of the keys and their values, such as 1GiB; 0: no limit");
+  command
+      .add_option("--history-keep", settings.history_keep,
+                  "Which history to keep; configured follows the servers' history.* (default)")
+      ->check(CLI::IsMember({"configured", "recent", "until_compacted"}))
+      ->type_name("NAME");
+  add_number(command, "--history-keep-revisions", settings.history_keep_revisions,
+             "Like history.keep_revisions; implies recent");
+  add_duration(command, "--history-keep-time", settings.history_keep_time, 0ms, kTtlMax,
+               "Like history.keep_ms; implies recent");
+  add_size(command, "--history-bytes-max", settings.history_bytes_max,
+           "Like history.bytes_max; implies recent");
+}
+
+}  // namespace
+
+void add_keyspace_commands(CLI::App& app, Options& options) {
+  KeyspaceOptions& given = options.keyspaces;
+  CLI::App& group = add_group(app, "keyspace", "Create, list, move or delete keyspaces");
+  const auto add = [&](const char* name, Handler handler, const char* help) -> CLI::App& {
+    CLI::App& command = add_command(group, options, name, handler, help);
+    command.add_option("NAME", given.keyspace.name, "The name of the keyspace")
+        ->required()
+        ->check(check_keyspace_name)
+        ->type_name("");
+    return command;
+  };
+  const auto add_node = [](CLI::App& command, const char* name, std::string& node,
+                           const char* help) {
+    return command.add_option(name, node, help)
+        ->check([](const std::string& text) { return text.empty() ? "the name is empty" : ""; })
+        ->type_name("");
+  };
+  const auto with_wait = [&](CLI::App& command) -> CLI::App& {
+    command.add_flag("--wait", given.waits,
+                     "Wait until the moves are done, and show their progress");
+    return command;
+  };
+
+  CLI::App& create = add("create", run_keyspace_create, "Create a keyspace");
+  add_settings(create, given.keyspace.settings);
+  create.add_option("--nodes", given.keyspace.nodes, "Its nodes (default: the emptiest)")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->type_name("NODE[,NODE]");
+  add_node(create, "--restore-on", given.keyspace.restore_on,
+           "Start from the backup that a restore command with --as-keyspace has put on this node")
+      ->type_name("NODE");
+  add_settings(with_wait(add("update", run_keyspace_update, "Change the settings that are given")),
+               given.keyspace.settings);
+  add("get", run_keyspace_get, "Show a keyspace and its settings");
+  add_command(group, options, "list", run_keyspace_list, "List the keyspaces and their replicas");
+  add("delete", run_keyspace_delete, "Delete a keyspace on all nodes")
+      .add_flag("--force", options.force, "Needed if it has keys");
+  CLI::App& move = with_wait(add("move", run_keyspace_move, "Move one replica to another node"));
+  add_node(move, "FROM", given.from, "The node that has the replica")->required();
+  add_node(move, "TO", given.to, "Its new node, or FROM to build it again (default: the emptiest)");
+  with_wait(add_command(group, options, "rebalance", run_rebalance,
+                        "Even out the replicas and the leaders of the nodes"));
+
+  CLI::App& member = *app.get_subcommand("member");
+  CLI::App& drain = with_wait(add_command(member, options, "drain", run_member_drain,
+                                          "Move the keyspaces besides default off a node"));
+  add_node(drain, "NAME", options.node_id, "The node's name")->required();
+  drain.add_flag("--undo", given.undoes, "Let the node get new replicas again");
+  CLI::App& replace =
+      with_wait(add_command(member, options, "replace", run_member_replace,
+                            "Move the keyspaces besides default to one other node"));
+  add_node(replace, "OLD", options.node_id, "The node that has them; it may be gone")->required();
+  add_node(replace, "NEW", given.to, "A member, or OLD to build them again")->required();
+}
+
+}  // namespace kvstore::cli

@@ -1,0 +1,68 @@
+// Argument and result types for managing keyspaces.  See kvstore::client::Client.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvstore::client {
+
+// A setting that is absent keeps its value, or has its default in a new keyspace.
+struct KeyspaceSettings {
+  std::optional<uint64_t> replicas{};   // 1 to 7; by default 3
+  std::optional<uint64_t> keys_max{};   // 0: no limit
+  std::optional<uint64_t> bytes_max{};  // of the keys and their current values; 0: no limit
+  // "configured": as for the keyspace "default".  "until_compacted".  "recent": within the next
+  // three limits, each of which implies it.
+  std::optional<std::string> history_keep{};
+  std::optional<uint64_t> history_keep_revisions{};
+  std::optional<std::chrono::milliseconds> history_keep_time{};
+  std::optional<uint64_t> history_bytes_max{};
+};
+
+struct NewKeyspace {
+  std::string name;  // 1 to 63 lower-case letters, digits and inner hyphens
+  KeyspaceSettings settings{};
+  std::vector<std::string> nodes{};  // empty: those with the fewest replicas
+  std::string restore_on{};          // the node that has a backup to start from; empty: none
+};
+
+struct Keyspace {
+  struct Replica {
+    std::string node_id;
+    std::string state;    // "voter", "learner", "joining", "leaving", "unreachable" or "lost"
+    std::string problem;  // why it is lost, and what to do
+    // While it joins: the bytes of a snapshot that it has received, and the entries that it lacks.
+    uint64_t received_bytes = 0, lag = 0;
+  };
+
+  std::string name, cluster_id;
+  std::string status;  // "ok", "moving", "degraded" or "unavailable"
+  std::string leader;  // the name of its node; empty: none
+  std::string auth;    // "off", "observe" or "on"; empty without a leader
+  std::vector<Replica> replicas;
+  std::optional<uint64_t> keys, bytes;  // absent for "default", and without a leader
+  KeyspaceSettings settings;            // all absent for "default"
+  std::string json;                     // as the server described it
+};
+
+struct KeyspaceList {
+  std::vector<Keyspace> keyspaces;   // "default", and then the others by name
+  std::vector<std::string> drained;  // the nodes that get no new replicas
+  std::string json;
+};
+
+// Moves that have started.  They go on in the background, while Keyspace::status is "moving".
+struct Moves {
+  struct Move {
+    std::string keyspace;
+    std::string from, to;  // one of them is empty if the keyspace grows or shrinks
+  };
+
+  std::vector<Move> moves;
+  std::string json;
+};
+
+}  // namespace kvstore::client

@@ -1,0 +1,95 @@
+// Makes the writes to the logs of many replicas durable with one sync.
+//
+// A write goes to the journal, which is synced, and then to the replica's log, which is not.  After
+// a crash, the log gets it again.  README.md has the rules and the format.
+//
+// Lifecycle: restore() for each entry of the journal, then start().  It is unusable after an error.
+// Concurrency: one thread at a time.  Calls block on the disk.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "base/function_ref.hpp"
+#include "base/status.hpp"
+#include "raft/output.hpp"
+
+namespace kvstore::node {
+
+// A log as a plugin keeps it.
+class WritableLog {
+ public:
+  struct Extent {
+    raft::LogId base, last;
+    raft::HardState hard_state;
+  };
+  virtual ~WritableLog() = default;
+  // With `syncs`, this write and all earlier ones are durable on return.
+  virtual Status write(const raft::LogWrite& write, bool syncs) = 0;
+  virtual Status compact(raft::LogId upto) = 0;
+  virtual Result<Extent> extent() const = 0;
+};
+
+class Journal {
+ public:
+  struct Limits {
+    // A larger write bypasses the journal, because writing it twice costs more than a sync.
+    uint64_t write_bytes_max = 128 << 10;
+    // A replica's log is synced once the journal has grown by this much since its oldest record.
+    uint64_t lag_bytes = 16 << 20;
+  };
+  struct Write {
+    raft::NodeId replica;
+    raft::LogWrite write;
+  };
+
+  // `file` must outlive this object.
+  Journal(WritableLog* file, Limits limits) : file_(file), limits_(limits) {}
+
+  Status restore(const raft::Entry& record);
+  Status start();
+
+  bool has_records(raft::NodeId replica) const { return members_.contains(replica); }
+  // Before attach().  CORRUPT if the records show that the log or the journal is an old copy.
+  Status check(raft::NodeId replica, const WritableLog& log) const;
+  // Gives the log the writes that it may have lost, and settles it.  It must have passed check(),
+  // and must exist until detach().
+  Status attach(raft::NodeId replica, WritableLog* log);
+  // Syncs the log and voids its records.  The caller may then change the log directly, until the
+  // next write().  It may compact the log at any time.
+  Status settle(raft::NodeId replica);
+  Status detach(raft::NodeId replica);
+  // Restored records are kept until their replica is attached, or until this function drops them.
+  void drop_absent(FunctionRef<bool(raft::NodeId)> is_deleted);
+
+  // Takes at most one write for each replica, and reports each as soon as it is durable.
+  Status write(std::span<const Write> writes, FunctionRef<void(const Write&)> on_durable);
+
+ private:
+  struct Position {
+    raft::Index index;   // of a record
+    uint64_t bytes = 0;  // of the records before it
+  };
+  struct Member {
+    WritableLog* log = nullptr;      // null: absent
+    std::optional<Position> oldest;  // of its records that count; none: its log is durable
+    raft::LogWrite missed;           // the sum of the restored records, while it is absent
+  };
+
+  void add_record(raft::NodeId replica, const raft::LogWrite* write);
+  Status sync_member(raft::NodeId replica, Member* member);
+  Status limit_lag();
+  Status flush();
+
+  WritableLog* const file_;
+  const Limits limits_;
+  std::map<raft::NodeId, Member> members_;
+  uint64_t compacted_bytes_ = 0;
+  Position end_;          // of the next record
+  raft::LogWrite added_;  // the records for the next flush()
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,103 @@
+#include "runtime/keyspaces/new_stores.hpp"
+
+#include <optional>
+#include <vector>
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include "base/log_scope.hpp"
+#include "kv/apply/state_machine.hpp"
+#include "kv/commands/command_codec.hpp"
+#include "node/auth/verbs.hpp"
+#include "node/keyspaces/replica_link.hpp"
+#include "runtime/auth/tokens.hpp"
+#include "runtime/data_dir/restore_file.hpp"
+#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/replica/store_opener.hpp"
+#include "runtime/replica/stored_log.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+Status write_first_entry(const raft::Entry& entry, plugin::LogStore* log) {
+  raft::LogWrite first;
+  first.hard_state = raft::HardState{entry.id.term, raft::kNoNode, entry.id.index};
+  first.entries = {entry};
+  return StoredLog(log).write(first, /*syncs=*/true);
+}
+
+// Returns the change that makes restored rules as strict as those of a new keyspace.  If it left
+// that to the running replica, the keyspace would be open until then.
+kv::auth::Change inherit_access(const kv::auth::Rules& rules, const Keyspace& keyspace) {
+  auth::VerbInputs inputs;
+  inputs.secret = secure_random(kv::auth::kSecretBytes);
+  inputs.session_secret = secure_random(kv::auth::kSecretBytes);
+  inputs.password_hash = keyspace.root_password_hash;
+  return auth::first_administrator(rules, inputs, keyspace.auth_mode);
+}
+
+// Applies what the first entries of a new keyspace do.
+Status adopt_state(const Keyspace& keyspace, uint64_t term, plugin::StateStore* state) {
+  Result<std::unique_ptr<kv::StateMachine>> opened =
+      kv::StateMachine::open(state, kv::kFeatureLevelMax);
+  if (!opened) return opened.status();
+  kv::StateMachine& machine = **opened;
+  std::vector<kv::Command> commands{kv::RaiseLevel{kv::kKeyspacesLevel}, keyspace.quota};
+  if (machine.rules()->mode() < keyspace.auth_mode)
+    commands.emplace_back(inherit_access(*machine.rules(), keyspace));
+  for (const kv::Command& command : commands) {
+    const std::string data = kv::encode_command(command);
+    const kv::LogEntry entry{term, machine.applied_index() + 1, kv::LogEntry::Kind::kCommand, data};
+    std::vector<kv::CommandResult> results;
+    if (Status s = machine.apply({&entry, 1}, &results); !s.ok()) return s;
+    if (results.front().code != Code::kOk) return invalid(results.front().message);
+  }
+  return state->sync().status();
+}
+
+Status restore_stores(const ServerOptions& options, const Keyspace& keyspace,
+                      const std::string& backup, plugin::LogStore* log, plugin::StateStore* state) {
+  if (::access((backup + '/' + wire::kRestoreFileName).c_str(), R_OK) != 0) {
+    return invalid(fmt::format(
+        "{} has no backup that the server can read: run a restore command with --as-keyspace {}",
+        backup, keyspace.name));
+  }
+  const Result<std::optional<RestoreFile>> found =
+      find_restore_file(backup, nullptr, /*bootstrap=*/true, options.master_keys.restore_key);
+  if (!found) return found.status();
+  if (!found->has_value()) return invalid(backup + " was emptied meanwhile");
+  const RestoreFile& file = **found;
+  Status status = restore_state(file, state, keyspace.founders);
+  if (status.ok()) status = adopt_state(keyspace, file.header.last.term.value, state);
+  return status.ok() ? restore_log(state, log) : status;
+}
+
+}  // namespace
+
+Status create_stores(const ServerOptions& options, const KeyringFile& keys,
+                     const Keyspace& keyspace, raft::NodeId replica, const std::string& backup) {
+  const LogScope scope(&options.keyspace);
+  StoreOpener stores;
+  plugin::LogStore log;
+  plugin::StateStore state;
+  Status status = remove_replica_folder(options.data_dir);
+  if (status.ok()) status = stores.claim(options, /*is_fresh=*/true, /*restores=*/false);
+  if (status.ok()) status = stores.open(options, keys, &log, &state);
+  if (status.ok() && !backup.empty()) {
+    stores.upgrade_state(kv::kKeyspacesLevel, &state);
+    status = restore_stores(options, keyspace, backup, &log, &state);
+    // A backup that is unusable or too large must not stop the node, or hold up other keyspaces.
+    if (!status.ok()) status = invalid(status.message());
+  } else if (const std::optional<raft::Entry> entry = first_entry(keyspace, replica);
+             status.ok() && entry) {
+    status = write_first_entry(*entry, &log);
+  }
+  state.close();
+  log.close();
+  if (status.code() != Code::kInvalid) return status;
+  const Status removed = remove_replica_folder(options.data_dir);
+  return removed.ok() ? status : removed;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,41 @@
+#include "runtime/keyspaces/shared_log.hpp"
+
+#include <utility>
+
+namespace kvstore::node::runtime {
+namespace {
+
+// For the encryption.  No keyspace has this number.
+constexpr uint64_t kJournalGroup = UINT64_MAX;
+
+}  // namespace
+
+Status SharedLog::check(const ServerOptions& options) {
+  return StoreOpener().claim_journal(options, /*may_create=*/false);
+}
+
+Status SharedLog::open(ServerOptions options, const KeyringFile& keys, bool may_create,
+                       FatalFn fatal) {
+  if (Status s = folder_.claim_journal(options, may_create); !s.ok()) return s;
+  options.node.group = kJournalGroup;
+  Status status = folder_.open_log(options, keys, &store_);
+  if (status.ok())
+    status = read_whole_log(store_, [this](const raft::Entry& e) { return journal_.restore(e); });
+  if (status.ok()) status = journal_.start();
+  if (!status.ok())
+    return {status.code(), options.data_dir + "/journal: " + status.message(), status.reason()};
+  writer_.emplace(&journal_, std::move(fatal));
+  return Status();
+}
+
+Status SharedLog::check_replica(raft::NodeId replica, const ServerOptions& options,
+                                const KeyringFile& keys) const {
+  if (!journal_.has_records(replica)) return Status();
+  StoreOpener folder;
+  plugin::LogStore log;
+  Status status = folder.claim(options, /*is_fresh=*/false, /*restores=*/false);
+  if (status.ok()) status = folder.open_log(options, keys, &log);
+  return status.ok() ? journal_.check(replica, StoredLog(&log)) : status;
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,31 @@
+// The folder `journal`, and the thread that writes the logs of all hosted replicas through it.
+#pragma once
+
+#include <optional>
+
+#include "runtime/replica/log_writer.hpp"
+#include "runtime/replica/store_opener.hpp"
+
+namespace kvstore::node::runtime {
+
+// Lifecycle: open() once.  Close the replicas before destroying it.
+class SharedLog {
+ public:
+  // Makes the checks that can refuse the start, and changes no file.
+  static Status check(const ServerOptions& options);
+  // `options` are those of the process.
+  Status open(ServerOptions options, const KeyringFile& keys, bool may_create, FatalFn fatal);
+  // See Journal::check().  `options` are those of the replica.  Call it before using writer().
+  Status check_replica(raft::NodeId replica, const ServerOptions& options,
+                       const KeyringFile& keys) const;
+  LogWriter* writer() { return &*writer_; }
+
+ private:
+  StoreOpener folder_;
+  plugin::LogStore store_;
+  StoredLog file_{&store_};
+  Journal journal_{&file_, {}};
+  std::optional<LogWriter> writer_;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,110 @@
+"""Goal: a backup of any keyspace becomes a keyspace of a running cluster.
+
+Method: the commands of docs/keyspaces.md, against real servers.
+"""
+import json
+import secrets
+import shutil
+
+from harness import BUILD, Cluster, Program, basic, equal, wait_for
+from spaces import await_agreement, client, create, folders, ok, refusal, request, turn_auth_on
+
+LARGE = secrets.token_bytes(3 << 20)
+
+
+def restore(cluster, node, name, *command):
+    advice = client(node, *command, "--data-dir", node.data_dir, "--as-keyspace", name)
+    assert f"keyspace create {name} --restore-on {node.name}" in advice, advice
+    create(cluster[0], name, restore_on=node.name)
+
+
+def test_a_snapshot_becomes_a_secured_keyspace():
+    with Cluster(3, settings={"auth.hash_cost": 1}) as cluster:
+        node, file = cluster[1], cluster.dir / "snapshot"
+        create(node, "other")
+        ok(node, "PUT", "/kv/large", LARGE)
+        ok(node, "PUT", "/auth/users/app", {"password": "its password"})
+        client(node, "snapshot", "save", file)
+        turn_auth_on(cluster)
+
+        restore(cluster, node, "copy", "snapshot", "restore", file)
+        equal(list(node.data_dir.glob("restores/*")), [])
+        for one in cluster.nodes:
+            equal(refusal(one.using(authorization=None), "GET", "/keyspaces/copy/kv?consistency=stale"),
+                  (401, "unauthenticated"))
+            one.restart()
+        equal(ok(cluster[2], "GET", "/keyspaces/copy/kv/large?raw"), LARGE)
+        ok(node.using(authorization=basic("app", "its password")), "GET", "/keyspaces/copy/auth")
+        assert ok(node, "PUT", "/keyspaces/copy/kv/new", "v")["revision"] > 1_000_000_000
+        wait_for("the count", lambda: ok(node, "GET", "/keyspaces/copy")["keys"] == 2)
+        await_agreement(node, "copy")
+
+
+def test_a_continuous_backup_restores_a_deleted_keyspace():
+    with Cluster(3) as cluster:
+        node, destination = cluster[0], cluster.dir / "backup"
+        create(node, "events", nodes=["node2"])
+        agent = [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}",
+                 "--keyspace=events", "backup", "run", "--to", destination, "--changes=1s"]
+        with Program(agent):
+            wait_for("the base", lambda: list(destination.rglob("*.snapshot")))
+            revision = ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "kept")["revision"]
+            ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "a mistake")
+            wait_for("the changes", lambda: b'"revision"' in (status := ok(
+                cluster[1], "GET", "/keyspaces/events/kv/_kvstore/backup/default?raw"))
+                     and json.loads(status)["revision"] > revision)
+        ok(node, "DELETE", "/keyspaces/events")
+        restore(cluster, node, "events", "backup", "restore", "--from", destination, "--revision", revision)
+        equal(client(cluster[2], "--keyspace=events", "get", "k"), "kept\n")
+        await_agreement(node, "events")
+
+
+def test_a_failed_restore_harms_nothing():
+    with Cluster(3) as cluster:
+        node, file = cluster[0], cluster.dir / "snapshot"
+        ok(node, "PUT", "/kv/large", LARGE)
+        client(node, "snapshot", "save", file)
+        assert "has no node.json" in client(node, "snapshot", "restore", file, "--data-dir",
+                                            cluster.dir, "--as-keyspace=copy", code=2)
+        client(node, "snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace=damaged")
+        with open(node.data_dir / "restores/damaged/restore.snapshot", "r+b") as copy:
+            copy.truncate(1 << 20)
+        for name, problem in [("absent", "has no backup"), ("damaged", "restores/damaged and run")]:
+            client(node, "keyspace", "create", name, "--restore-on=node1", code=3)
+            assert problem in client(node, "keyspace", "get", name)
+            assert request(cluster[1], "GET", f"/keyspaces/{name}/kv?consistency=stale")[0] != 200
+        equal(folders(node), [])
+        node.restart()
+        wait_for("the advice", lambda: "delete the keyspace" in client(node, "keyspace", "get", "damaged"))
+        create(node, "healthy")
+        client(node, "keyspace", "delete", "damaged", "--force")
+        shutil.rmtree(node.data_dir / "restores")
+        restore(cluster, node, "damaged", "snapshot", "restore", file)
+
+
+def test_a_lost_quorum_is_salvaged():
+    with Cluster(3) as cluster:
+        first, file = cluster[0], cluster.dir / "snapshot"
+        create(first, "events", nodes=["node2", "node3"])
+        ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "acknowledged")
+        for node in cluster.nodes[1:]:
+            node.kill()
+        survivor = cluster[2]
+        original, survivor.data_dir = survivor.data_dir, cluster.dir / "copy"
+        shutil.copytree(original, survivor.data_dir)
+        (survivor.data_dir / "SALVAGE").touch()
+        logged = len(survivor.log())
+        survivor.start()
+        client(survivor, "--keyspace=events", "snapshot", "save", file, "--consistency=stale")
+        assert f"at {first.raft_address}" not in survivor.log()[logged:], "it has dialed a member"
+        survivor.stop()
+        survivor.data_dir = original
+        survivor.restart()
+
+        client(first, "keyspace", "delete", "events", "--force")
+        client(first, "snapshot", "restore", file, "--data-dir", first.data_dir, "--as-keyspace=events")
+        client(first, "keyspace", "create", "events", "--nodes=node1")
+        assert "restores/events is not used" in first.log()
+        client(first, "keyspace", "delete", "events")
+        client(first, "keyspace", "create", "events", "--restore-on=node1", "--replicas=2")
+        equal(client(first, "--keyspace=events", "get", "k"), "acknowledged\n")

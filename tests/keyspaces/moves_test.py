@@ -1,0 +1,107 @@
+"""Goal: replicas move without losing a write, and the client follows them.
+
+Method: the commands of docs/keyspaces.md, against real servers.
+"""
+import collections
+import json
+import shutil
+
+from harness import BUILD, Cluster, Program, equal, wait_for
+from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok
+
+NAMES = ["a", "b", "c", "d"]
+
+
+def test_from_three_nodes_to_six():
+    with Cluster(3) as cluster:
+        first = cluster[0]
+        for name in NAMES:
+            client(first, "keyspace", "create", name)
+            client(first, "--keyspace", name, "put", "k", name)
+        watch = [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{first.http_port}",
+                 "--keyspace=a", "--format=json", "watch", "k", "--from-revision=2"]
+        with Program(watch) as watcher:
+            equal(json.loads(watcher.receive())["revision"], 2)
+            hosts = [add_host(cluster) for _ in range(3)]
+            assert "OK 6 moves done" in client(first, "keyspace", "rebalance", "--wait")
+            wait_for("two replicas on each node",
+                     lambda: all(len(folders(node)) == 2 for node in cluster.nodes))
+            assert "the replicas are even" in client(hosts[0], "keyspace", "rebalance")
+
+            assert "'member drain'" in client(first, "member", "remove", "node3", code=5)
+            assert "whole cluster" in client(first, "--keyspace=a", "member", "remove", "node3", "--force", code=5)
+            assert "'node9' is not a member" in client(first, "keyspace", "move", "a", "node9", code=1)
+            assert "has only 6 nodes" in client(first, "keyspace", "create", "e", "--replicas=7", code=5)
+            # The second drain must not fill the first node again.
+            for node in cluster.nodes[:3]:
+                client(first, "member", "drain", node.name, "--wait")
+            equal([nodes_of(first, name) for name in NAMES], [["node4", "node5", "node6"]] * 4)
+            assert "drained: node1, node2, node3" in client(first, "keyspace", "list")
+            client(first, "--keyspace=a", "put", "k", "a")
+            equal(json.loads(watcher.receive())["revision"], 3)
+
+        # The first host that the redirection names may be down.
+        for host in hosts:
+            host.kill()
+            equal(client(first, "--keyspace=b", "get", "k"), "b\n")
+            equal(client(host, "--keyspace=b", "get", "k", others=cluster.nodes[:3]), "b\n")
+            host.restart()
+        for name in NAMES:
+            equal(client(first, "--keyspace", name, "get", "k"), name + "\n")
+            await_agreement(hosts[0], name)
+        wait_for("the files to go", lambda: not any(map(folders, cluster.nodes[:3])))
+        assert not [node.name for node in cluster.nodes if "empty its data directory" in node.log()]
+        client(first, "member", "drain", "node1", "--undo")
+        client(first, "keyspace", "rebalance", "--wait")
+        counts = collections.Counter(node for name in NAMES for node in nodes_of(first, name))
+        equal(counts, dict.fromkeys(["node1", "node4", "node5", "node6"], 3))
+
+
+def test_a_dead_host_does_not_hide_the_others():
+    with Cluster(4) as cluster:
+        dead, *others = cluster.nodes
+        create(dead, "events", nodes=["node1", "node3", "node4"])
+        dead.kill()
+        client(dead, "--keyspace=events", "put", "k", "v", others=others)
+
+
+def test_a_keyspace_without_a_quorum_says_so():
+    with Cluster(3) as cluster:
+        first = cluster[0]
+        create(first, "events", nodes=["node3", "node1"])
+        cluster[2].kill()
+        wait_for("the advice", lambda: b"docs/keyspaces.md" in first.http("GET", "/api/v1/keyspaces/events/health")[1])
+        assert "events has no leader" in client(first, "keyspace", "move", "events", "node3")
+
+
+def test_lost_replicas_are_built_again():
+    with Cluster(3) as cluster:
+        first, victim = cluster[0], cluster[2]
+        create(first, "events")
+        client(first, "--keyspace=events", "put", "k", "v")
+        victim.stop()
+        shutil.rmtree(victim.data_dir / "replicas")
+        victim.restart()
+        wait_for("the loss", lambda: "node3 (lost)" in client(first, "keyspace", "list"))
+        equal(ok(victim, "GET", "/health")["checks"]["keyspaces"]["message"],
+              "the replica of 'events' is lost")
+        wait_for("the metric", lambda: any(
+            node.metric('kvstore_cluster_silent_members{keyspace="events"}') for node in cluster.nodes))
+        equal(client(victim, "--keyspace=events", "get", "k"), "v\n")
+        client(first, "keyspace", "move", "events", "node3", "node3", "--wait")
+        await_agreement(victim, "events")
+
+        victim.kill()
+        shutil.rmtree(victim.data_dir)
+        client(first, "member", "remove", "node3", "--force")
+        victim.flags = ["--peers", first.raft_address]
+        victim.start()
+        client(first, "member", "add", "node3", victim.raft_address)
+        client(first, "member", "replace", "node3", "node3", "--wait")
+        await_agreement(victim, "events")
+        equal(ok(victim, "GET", "/keyspaces/events/kv/k?raw"), b"v")
+
+        assert "has 1 key" in client(first, "keyspace", "delete", "events", code=5)
+        client(first, "keyspace", "delete", "events", "--force")
+        # Exit code 1 would mean that only the key is missing.
+        assert "no keyspace 'events'" in client(first, "--keyspace=events", "get", "k", code=5)

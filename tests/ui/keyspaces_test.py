@@ -1,0 +1,34 @@
+"""Goal: the console creates, opens and deletes keyspaces, and shows only the keys of the open one.
+
+Method: Chromium and three real nodes.
+"""
+from console import audit, console, put, see_links, stored, three_nodes, url_of
+from harness import equal
+
+
+def test_create_open_and_delete():
+    with three_nodes() as cluster, console(url_of(cluster[0]), "status of 404") as browser:
+        node = cluster[0]
+        put(node, "of-default", "")
+        browser.click("link", "Keyspaces")
+        browser.click("button", "New keyspace")
+        browser.fill("Name", "events")
+        browser.click("button", "Create", ("dialog", None))
+        see_links(browser, "Keyspaces", ["default", "events"])
+        audit(browser, "keyspaces")
+
+        equal(node.http("PUT", "/api/v1/keyspaces/events/kv/of-events", "")[0], 200)
+        browser.click("link", "events")
+        browser.see("events", ("banner", None))
+        browser.find("heading", "The cluster is healthy")
+        browser.gone("region", "Requests per second")
+        audit(browser, "keyspace-overview")
+        browser.click("link", "Keys")
+        see_links(browser, "Keys", ["of-events"])
+
+        browser.click("link", "Keyspaces")
+        browser.click("button", "Delete: events")
+        browser.fill("Type events to confirm", "events")
+        browser.click("button", "Delete", ("dialog", None))
+        see_links(browser, "Keyspaces", ["default"])
+        equal(stored(node, "of-default"), b"")
