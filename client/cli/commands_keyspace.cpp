@@ -80,9 +80,16 @@ client::Result<client::KeyspaceList> await_keyspaces(
   }
 }
 
-// A move needs a leader, and would wait without a word.
-void report_stalled(client::Client& client, const client::Moves& started, Io& io) {
+void print_started(client::Client& client, const client::Moves& started, Io& io) {
   if (started.moves.empty()) return;
+  for (const auto& [keyspace, from, to] : started.moves) {
+    const std::string what = from.empty() ? "adding a replica on " + to
+                             : to.empty() ? "removing the replica on " + from
+                             : from == to ? "building the replica on " + to + " again"
+                                          : "moving the replica on " + from + " to " + to;
+    io.out << escape(keyspace + ": " + what) << std::endl;
+  }
+  // A move needs a leader, and would wait without a word.
   const auto list = client.list_keyspaces();
   if (!list) return;
   for (const Keyspace& one : list->keyspaces) {
@@ -98,14 +105,7 @@ int report_moves(const Options& options, client::Client& client, Io& io,
                  const client::Result<client::Moves>& started, const std::string& otherwise) {
   if (!started) return fail(options, io, started.error());
   const bool is_table = options.format == Format::kTable;
-  for (const auto& [keyspace, from, to] : is_table ? started->moves : client::Moves().moves) {
-    const std::string what = from.empty() ? "adding a replica on " + to
-                             : to.empty() ? "removing the replica on " + from
-                             : from == to ? "building the replica on " + to + " again"
-                                          : "moving the replica on " + from + " to " + to;
-    io.out << escape(keyspace + ": " + what) << std::endl;
-  }
-  if (is_table) report_stalled(client, *started, io);
+  if (is_table) print_started(client, *started, io);
   if (options.keyspaces.waits) {
     // Also wait for the moves of an earlier command, so that this one can be repeated.
     const std::string& name = options.keyspaces.keyspace.name;

@@ -61,7 +61,7 @@ inline constexpr size_t kHandshakeBytesMax = 4096;
 // INVALID when it cannot fit.
 Result<std::string> encode_handshake(const Handshake& handshake);
 // CORRUPT for anything malformed; INCOMPATIBLE, naming both version ranges, when they do not
-// overlap kVersionMin..version_max.
+// overlap kVersionMin..kVersionMax.
 Result<Handshake> decode_handshake(Bytes bytes);
 
 }  // namespace kvstore::wire

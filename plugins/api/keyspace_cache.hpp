@@ -1,4 +1,4 @@
-// What a plugin remembers about each keyspace, such as its newest revision.
+// A plugin's state for each keyspace, such as its newest revision.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace kvstore::api {
 
-// The base of what is remembered.
+// The base class of that state.
 struct Keyspace {
   // No keyspace has this number, so the engine refuses the calls.
   static constexpr uint64_t kMissing = UINT64_MAX;

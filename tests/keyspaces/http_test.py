@@ -6,7 +6,7 @@ import contextlib
 import json
 import time
 
-from harness import MIB, Cluster, equal, wait_for
+from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from spaces import add_host, client, create, folders, ok, refusal, request, turn_auth_on, with_listeners
 
 MISSING = (404, "keyspace_not_found")
@@ -17,6 +17,14 @@ DATA_REQUESTS = [
     ("POST", "/batch", {"operations": [{"op": "put", "key": "k", "text": "v"}]}),
     ("GET", "/watch?prefix=k&wait=1s", None), ("POST", "/leases", {"ttl": "1m"}),
     ("GET", "/admin/snapshot", None), ("GET", "/auth", None)]
+
+
+def first_definite_status(node):
+    """Asks without a pause, because a wrong 404 would last only a moment."""
+    deadline = time.monotonic() + TIMEOUT
+    while (status := request(node, "GET", "/keyspaces/events/kv")[0]) == 503:
+        assert time.monotonic() < deadline, f"{node.name} does not catch up"
+    return status
 
 
 def test_keyspaces_are_separate():
@@ -115,9 +123,7 @@ def test_a_node_that_catches_up_denies_no_keyspace():
             ok(leader, "PUT", "/kv/k", "v" * MIB)
         create(leader, "events", nodes=[leader.name])
         late.start()
-        while (status := request(late, "GET", "/keyspaces/events/kv")[0]) == 503:
-            pass
-        equal(status, 421)
+        equal(first_definite_status(late), 421)
 
 
 def test_a_delayed_check_does_not_make_a_copy_current():
@@ -129,9 +135,7 @@ def test_a_delayed_check_does_not_make_a_copy_current():
         create(first, "events", nodes=[first.name])
         time.sleep(3)
         host.resume()
-        while (status := request(host, "GET", "/keyspaces/events/kv")[0]) == 503:
-            pass
-        equal(status, 421)
+        equal(first_definite_status(host), 421)
 
 
 def test_a_slow_heartbeat_is_no_doubt():
@@ -160,13 +164,13 @@ def test_a_new_keyspace_is_never_open():
     with Cluster(3, settings={"auth.hash_cost": 1}) as cluster:
         create(cluster[0], "older")
         turn_auth_on(cluster)
-        strangers = [node.using(authorization=None) for node in cluster.nodes]
+        anonymous = [node.using(authorization=None) for node in cluster.nodes]
         # A timeout this short does not wait for the keyspace.
         request(cluster[0], "POST", "/keyspaces?timeout=200ms", {"name": "events"})
 
         def refuses_everywhere():
             found = {request(node, "GET", "/keyspaces/events/kv?consistency=stale&timeout=1s")[0]
-                     for node in strangers}
+                     for node in anonymous}
             assert 200 not in found
             return found == {401}
         wait_for("the keyspace to ask for a user", refuses_everywhere)

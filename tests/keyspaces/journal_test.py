@@ -53,6 +53,12 @@ def create_all(node):
         create(node, name)
 
 
+def with_writes(cluster):
+    """Returns the node, with small writes in all keyspaces, and their digests."""
+    create_all(cluster[0])
+    return cluster[0], write_at_once(cluster[0], NAMES, 400, 100)
+
+
 def test_a_kill_loses_nothing():
     with Cluster() as cluster:
         node, written = cluster[0], {}
@@ -69,9 +75,7 @@ def test_a_kill_loses_nothing():
 
 def test_it_is_encrypted():
     with encrypted_node() as cluster:
-        node = cluster[0]
-        create_all(node)
-        written = write_at_once(node, NAMES, 400, 100)
+        node, written = with_writes(cluster)
         node.kill()
         stored = b"".join(file.read_bytes() for file in node.data_dir.glob("journal/*/*"))
         assert len(stored.replace(b"\0", b"")) > 100 * 100
@@ -90,9 +94,7 @@ def test_it_is_encrypted():
 
 def test_a_folder_that_comes_back_gets_its_writes():
     with Cluster() as cluster:
-        node = cluster[0]
-        create_all(node)
-        written = write_at_once(node, NAMES, 400, 100)
+        node, written = with_writes(cluster)
         node.kill()
         [folder] = node.data_dir.glob("replicas/a.*")
         shutil.move(folder, cluster.dir / "away")
@@ -108,9 +110,7 @@ def test_a_folder_that_comes_back_gets_its_writes():
 
 def test_its_loss_refuses_the_start():
     with Cluster() as cluster:
-        node = cluster[0]
-        create_all(node)
-        written = write_at_once(node, NAMES, 400, 100)
+        node, written = with_writes(cluster)
         node.kill()
         shutil.move(node.data_dir / "journal", cluster.dir / "away")
         before = files_of(node)
@@ -123,9 +123,7 @@ def test_its_loss_refuses_the_start():
 
 def test_its_damage_leaves_the_rest_for_a_salvage():
     with Cluster() as cluster:
-        node = cluster[0]
-        create_all(node)
-        written = write_at_once(node, NAMES, 400, 100)
+        node, written = with_writes(cluster)
         node.restart()
         used = wait_for("the metric", lambda: node.metric('kvstore_storage_bytes{part="log"}'))
         assert used > journal_bytes(node), used
@@ -173,9 +171,7 @@ def test_an_old_copy_refuses_the_start():
 
 def test_other_log_plugins_need_none():
     with Cluster(settings={"log.plugin": "storage-sqlite"}) as cluster:
-        node = cluster[0]
-        create_all(node)
-        written = write_at_once(node, NAMES, 400, 100)
+        node, written = with_writes(cluster)
         node.kill()
         node.restart()
         check(node, written)

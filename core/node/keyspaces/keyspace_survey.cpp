@@ -127,9 +127,10 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
                              leader != nullptr ? leader->node_name : "", replicas);
   out["preferred_leader"] = keyspace.preferred_leader().node_name;
   if (leader != nullptr) {
-    out["keys"] = replicas_.at(leader->id).progress.keys;
-    out["bytes"] = replicas_.at(leader->id).progress.bytes;
-    out["auth"] = replicas_.at(leader->id).progress.auth;
+    const ReplicaProgress& progress = replicas_.at(leader->id).progress;
+    out["keys"] = progress.keys;
+    out["bytes"] = progress.bytes;
+    out["auth"] = progress.auth;
   }
   describe_settings(keyspace, &out);
   return out;

@@ -146,14 +146,14 @@ Status Placement::move(const std::string& name, const std::string& from, const s
   if (!found) return found.status();
   Keyspace* keyspace = *found;
   const ReplicaInfo* old = keyspace->staying_on(from);
-  if (old == nullptr) {
-    if (const Result<const Host*> host = named_host(from);
-        !host && !has_replica_on(*keyspace, from))
-      return host.status();
+  if (old == nullptr && has_replica_on(*keyspace, from)) {
     return {Code::kNotFound,
-            has_replica_on(*keyspace, from)
-                ? fmt::format("the replica of '{}' on '{}' is already being moved", name, from)
-                : fmt::format("'{}' has no replica of '{}'", from, name),
+            fmt::format("the replica of '{}' on '{}' is already being moved", name, from),
+            Reason::kNotAMember};
+  }
+  if (old == nullptr) {
+    if (Status s = named_host(from).status(); !s.ok()) return s;
+    return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
             Reason::kNotAMember};
   }
   const Result<const Host*> host = to.empty() ? emptiest_host(*keyspace) : named_host(to);

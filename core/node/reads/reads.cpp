@@ -2,10 +2,9 @@
 
 #include <utility>
 
-#include <kvstore/sdk/text/json.hpp>
-
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
+
+#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 
@@ -77,11 +76,11 @@ void Reads::on_received(const raft::Message& message) {
 }
 
 uint64_t Reads::on_poll(const Control& poll) {
-  auto fields = sdk::parse_json<nlohmann::json>(poll.json);
-  if (fields.is_object() && fields["token"].is_number_unsigned() &&
-      fields["changed_index"].is_number_unsigned())
-    freshness_.on_heartbeat_token(fields["token"], {fields["changed_index"].get<uint64_t>()},
-                                  ctx_.now_ms());
+  JsonFields fields(poll.json);
+  const uint64_t token = fields.number("token", 0);
+  const raft::Index changed{fields.number("changed_index", 0)};
+  if (fields.error().empty() && fields.has("changed_index"))
+    freshness_.on_heartbeat_token(token, changed, ctx_.now_ms());
   return freshness_.token(ctx_.now_ms());
 }
 

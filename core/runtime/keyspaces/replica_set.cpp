@@ -51,6 +51,11 @@ bool restores(const Keyspace& keyspace, raft::NodeId replica) {
   return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
 }
 
+// Returns null if the replica's folder is only the remains of a deletion or a creation.
+const Keyspace* recorded_keyspace(const HostingRecord& record, raft::NodeId replica) {
+  return replica <= record.newest_created ? record.catalog->keyspace_of(replica) : nullptr;
+}
+
 Status in_keyspace(const Keyspace& keyspace, const Status& status) {
   if (status.ok()) return status;
   return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message()),
@@ -87,9 +92,8 @@ Status ReplicaSet::claim(const IdentityFile& node, bool salvages) {
   std::set<raft::NodeId> on_disk;
   for (const auto& [id, folder] : folders_) {
     on_disk.insert(id);
-    const Keyspace* keyspace = files->record.catalog->keyspace_of(id);
-    // The others are the remains of a deletion or a creation.
-    if (keyspace == nullptr || id > files->record.newest_created) continue;
+    const Keyspace* keyspace = recorded_keyspace(files->record, id);
+    if (keyspace == nullptr) continue;
     Status status = read_holdings(folder).status();
     if (status.ok()) status = StoreOpener().claim(options_for(*keyspace, id), false, false);
     if (!status.ok()) return in_keyspace(*keyspace, status);
@@ -107,10 +111,9 @@ Status ReplicaSet::open() {
   if (!has_journal_ || lacks_journal_) return Status();
   if (Status s = open_shared_log(); !s.ok()) return s;
   // No replica may start before all are checked: it could lack writes, and make new ones.
-  const HostingRecord& record = hosting_->record();
   for (const auto& [id, folder] : folders_) {
-    const Keyspace* keyspace = record.catalog->keyspace_of(id);
-    if (keyspace == nullptr || id > record.newest_created) continue;
+    const Keyspace* keyspace = recorded_keyspace(hosting_->record(), id);
+    if (keyspace == nullptr) continue;
     if (Status s = shared_log_->check_replica(id, options_for(*keyspace, id), *keys_); !s.ok())
       return in_keyspace(*keyspace, s);
   }

@@ -41,7 +41,7 @@ inline void raise_to(std::atomic<uint64_t>* number, uint64_t to) {
   while (known < to && !number->compare_exchange_weak(known, to)) continue;
 }
 
-// What the calls of one keyspace share.  [any-thread]
+// The state shared by the calls of one keyspace.  [any-thread]
 struct KeyspaceState : api::Keyspace {
   CountCache counts;
   RecentChanges changes;

@@ -273,7 +273,7 @@ def test_http_in_a_keyspace():
     with scene() as s:
         base = "/keyspaces/" + s.keyspace()
         own = foreign_clients(s.root, base)[0]
-        strangers = [s.root.using(authorization=None), *foreign_clients(s.root, ""), *s.foreign]
+        clients = [s.root.using(authorization=None), *foreign_clients(s.root, ""), *s.foreign]
         before = succeed(own, "GET", base + "/auth"), succeed(own, "GET", base + "/kv")
         for name, row in (table.PROBES | table.API).items():
             if row.needs is table.ANYONE or name == "GET /stats":  # only `default` has the latter
@@ -281,7 +281,7 @@ def test_http_in_a_keyspace():
             method, route = name.split()
             request = row.request(s)
             request["path"] = base + (request.get("path") or route)
-            for client in strangers:
+            for client in clients:
                 result, response = http_sender(f"{method} /api/v1")(client, request)
                 assert result == UNAUTHENTICATED, (name, result, response)
             s.restore()

@@ -30,7 +30,6 @@ void SimNode::follow(const node::TopologyPtr& topology) {
 SimHost::SimHost(SimKeyspaces* keyspaces, SimNode* node)
     : keyspaces_(keyspaces), node_(node), world_(&keyspaces->cluster().world) {
   node_->guests = this;
-  node_->config.options.feature_level_max = kv::kKeyspacesLevel;
 }
 
 SimNode* SimHost::serving(uint64_t group) {
