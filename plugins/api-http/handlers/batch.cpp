@@ -69,6 +69,8 @@ class BatchResults final : public api::BatchOutcomes {
     out.push_back('}');
   }
 
+  bool has_only_errors() const { return failed_ == ops_.size(); }
+
   Response response(const api::BatchSummary& summary) const {
     Response response;
     response.status = failed_ == 0 ? 200 : 207;
@@ -98,8 +100,6 @@ class BatchResults final : public api::BatchOutcomes {
 
 Task<> handle_batch(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {});
-  // Otherwise each operation would fail, without a redirection.
-  if (const auto error = context.misdirection(request.keyspace)) throw *error;
   std::string key = request_id_of(request);
   std::vector<BatchOp> parsed;
   std::optional<api::IdempotentRequest> idempotent;
@@ -115,6 +115,10 @@ Task<> handle_batch(Context& context, const Request& request, Exchange& exchange
   BatchResults results(parsed);
   const api::BatchSummary summary = co_await run_batch(
       exchange, call, ops, bounds, idempotent ? &*idempotent : nullptr, &results);
+  // A misdirected batch gets one redirection, instead of an error for each operation.
+  if (results.has_only_errors() && !exchange.may_have_written()) {
+    if (const auto error = context.misdirection(request.keyspace)) throw *error;
+  }
   exchange.respond(results.response(summary));
 }
 
