@@ -4,6 +4,8 @@
 
 #include <fnmatch.h>
 
+#include "node/keyspaces/catalog.hpp"
+
 namespace kvstore::node {
 
 bool MembershipPolicy::admits(const std::string& name) const {
@@ -30,12 +32,15 @@ uint64_t SilentMembers::silent_ms(raft::NodeId id) const {
 }
 
 raft::NodeId SilentMembers::to_remove(const raft::Configuration& configuration,
-                                      const MembershipPolicy& policy) const {
+                                      const MembershipPolicy& policy,
+                                      const Catalog& catalog) const {
   if (policy.remove_silent_ms == 0 || configuration.voter_count() <= kVotersMin) {
     return raft::kNoNode;
   }
   for (const raft::Member& member : configuration.members) {
-    if (member.voter && silent_ms(member.id) >= policy.remove_silent_ms) return member.id;
+    if (member.voter && silent_ms(member.id) >= policy.remove_silent_ms &&
+        catalog.replicas_on(member.id) == 0)
+      return member.id;
   }
   return raft::kNoNode;
 }

@@ -11,6 +11,8 @@
 
 namespace kvstore::node {
 
+struct Catalog;
+
 struct MembershipPolicy {
   std::vector<std::string> admit;  // shell patterns for the names of nodes that may join
   // An empty node replaces the member of the same name once that member has been silent for this
@@ -37,9 +39,10 @@ class SilentMembers {
   // As of the last call of observe().
   uint64_t silent_ms(raft::NodeId id) const;
 
-  // Returns a voter that has been silent for too long, if enough others remain; otherwise kNoNode.
-  raft::NodeId to_remove(const raft::Configuration& configuration,
-                         const MembershipPolicy& policy) const;
+  // Returns a voter that has been silent for too long and hosts no keyspace, if enough others
+  // remain; otherwise kNoNode.
+  raft::NodeId to_remove(const raft::Configuration& configuration, const MembershipPolicy& policy,
+                         const Catalog& catalog) const;
 
  private:
   const uint64_t step_ms_max_;

@@ -5,6 +5,8 @@
 
 #include <doctest/doctest.h>
 
+#include "node/keyspaces/catalog.hpp"
+
 namespace kvstore::node::membership_policy_test {
 namespace {
 
@@ -32,16 +34,34 @@ TEST_CASE("a silent voter is removed after the timeout if three others remain") 
   peers[0].recently_active = peers[1].recently_active = true;
   silent.observe(peers, 5'800);
   silent.observe(peers, 5'999);
-  CHECK_FALSE(silent.to_remove(configuration, policy));
+  CHECK_FALSE(silent.to_remove(configuration, policy, {}));
   silent.observe(peers, 6'000);
-  CHECK(silent.to_remove(configuration, policy) == raft::NodeId{4});
+  CHECK(silent.to_remove(configuration, policy, {}) == raft::NodeId{4});
   configuration.remove({3});
-  CHECK_FALSE(silent.to_remove(configuration, policy));
+  CHECK_FALSE(silent.to_remove(configuration, policy, {}));
   configuration.set({.id = {3}, .voter = true});
   policy.remove_silent_ms = 0;
-  CHECK_FALSE(silent.to_remove(configuration, policy));
+  CHECK_FALSE(silent.to_remove(configuration, policy, {}));
   silent.observe({}, 7'000);  // another node leads
   CHECK(silent.silent_ms({4}) == 0);
+}
+
+TEST_CASE("a silent voter with replicas stays, and does not keep others from being removed") {
+  MembershipPolicy policy;
+  policy.remove_silent_ms = 100;
+  raft::Configuration configuration;
+  for (uint64_t id = 1; id <= 5; ++id) configuration.set({.id = {id}, .voter = true});
+  std::vector<raft::PeerStatus> peers(2);
+  peers[0].id = {4};
+  peers[1].id = {5};
+  SilentMembers silent(500);
+  silent.observe(peers, 5'000);
+  silent.observe(peers, 5'100);
+  Catalog catalog;
+  catalog.keyspaces.emplace_back().replicas = {{{1}, {4}, "n4"}};
+  CHECK(silent.to_remove(configuration, policy, catalog) == raft::NodeId{5});
+  configuration.remove({5});
+  CHECK_FALSE(silent.to_remove(configuration, policy, catalog));
 }
 
 TEST_CASE("time during which the leader was suspended does not count as peer silence") {

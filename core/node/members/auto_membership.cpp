@@ -80,8 +80,9 @@ void AutoMembership::bind_joining_node(const wire::Handshake& handshake, uint32_
 
 void AutoMembership::remove_silent(uint64_t now_ms) {
   silent_.observe(ctx_.raft().peers(), now_ms);
-  const raft::NodeId id = silent_.to_remove(ctx_.raft().configuration(), ctx_.options().membership);
-  if (!id || removes_silent_ || ctx_.catalog()->replicas_on(id) != 0) return;
+  const raft::NodeId id =
+      silent_.to_remove(ctx_.raft().configuration(), ctx_.options().membership, *ctx_.catalog());
+  if (!id || removes_silent_) return;
   removes_silent_ = true;
   auto voters = std::make_shared<VoterCheck>(ctx_);
   auto catalog = std::make_shared<CatalogBarrier>(ctx_);
