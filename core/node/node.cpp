@@ -274,7 +274,10 @@ void Node::record_applied(const AppliedReport& report) {
 }
 
 void Node::refresh_catalog() {
+  const uint64_t version = ctx_.catalog()->version;
   if (Status s = ctx_.refresh_catalog(); !s.ok()) stop_for(s);
+  if (ctx_.catalog()->version != version)
+    share_disk_among(ctx_.catalog()->most_replicas_on_a_node());
 }
 
 void Node::on_state_synced(raft::LogId durable) {

@@ -116,6 +116,8 @@ class Node {
   LocalReplicas& local_replicas() { return replicas_; }
   // In any other: its entry in the catalog, and the feature level of `default`, which it follows.
   void on_keyspace(const Keyspace& keyspace, uint32_t level);
+  // See DiskReserve::share_among().  `default` finds this in its own catalog.
+  void share_disk_among(size_t replicas) { reserve_.share_among(replicas); }
 
   // This node's removal from its cluster is committed. It refuses all requests from now on. The
   // node calls this itself when its log or a peer says so.

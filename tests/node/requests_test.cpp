@@ -137,5 +137,13 @@ TEST_CASE_FIXTURE(PartFixture, "DiskReserve: rejects growth and throttles delete
   CHECK_FALSE(forwarder.idle());
 }
 
+TEST_CASE_FIXTURE(PartFixture, "DiskReserve: the replicas of a node share it") {
+  const uint64_t alone = reserve.backlog_bytes_max();
+  reserve.share_among(8);
+  CHECK(reserve.backlog_bytes_max() == alone / 8);
+  reserve.share_among(64);
+  CHECK(reserve.backlog_bytes_max() == 4 << 20);
+}
+
 }  // namespace
 }  // namespace kvstore::node::requests_test

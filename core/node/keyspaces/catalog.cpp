@@ -1,6 +1,7 @@
 #include "node/keyspaces/catalog.hpp"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -168,6 +169,16 @@ const Keyspace* Catalog::keyspace_of(raft::NodeId replica) const {
   const auto found = std::ranges::find_if(
       keyspaces, [&](const Keyspace& keyspace) { return keyspace.find(replica) != nullptr; });
   return found == keyspaces.end() ? nullptr : &*found;
+}
+
+size_t Catalog::most_replicas_on_a_node() const {
+  std::map<raft::NodeId, size_t> counts;
+  size_t most = 0;
+  for (const Keyspace& keyspace : keyspaces) {
+    for (const ReplicaInfo& replica : keyspace.replicas)
+      most = std::max(most, ++counts[replica.node]);
+  }
+  return most + 1;
 }
 
 size_t Catalog::replicas_on(raft::NodeId node) const {

@@ -83,6 +83,8 @@ struct Catalog {
   }
   // Includes those that are leaving.
   size_t replicas_on(raft::NodeId node) const;
+  // Counts one of `default` too.
+  size_t most_replicas_on_a_node() const;
 
   bool operator==(const Catalog&) const = default;
 };

@@ -47,6 +47,7 @@ void ReplicaLink::prepare(Start* start) const {
 void ReplicaLink::attach(Node* node) {
   node_ = node;
   node_->on_keyspace(keyspace_, level());
+  node_->share_disk_among(topology_->catalog->most_replicas_on_a_node());
   report_later();
 }
 
@@ -61,6 +62,7 @@ void ReplicaLink::on_topology(TopologyPtr topology) {
   if (newer != nullptr && topology_->catalog->version > version_) {
     keyspace_ = *newer;
     version_ = topology_->catalog->version;
+    node_->share_disk_among(topology_->catalog->most_replicas_on_a_node());
   }
   node_->on_keyspace(keyspace_, level());
   if (node_->identity().api_addresses != topology_->self.api_addresses)

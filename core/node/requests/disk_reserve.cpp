@@ -21,6 +21,8 @@ constexpr uint64_t kUnappliedCopiesMax = kHistoryPartsMax / 2;
 // The backlog is never limited to less than this. Smaller commands do not wait for it.
 constexpr uint64_t kBacklogBytesMin = 4 << 20;
 constexpr uint64_t kSmallCommandBytes = 4 << 10;
+// With a smaller share, deletes would take too long.
+constexpr uint64_t kShareBytesMin = 4 * kBacklogBytesMin;
 
 // Upper bound on what a command writes: almost nothing, history only, or more than it removes.
 struct Effect {
@@ -85,6 +87,11 @@ uint64_t DiskReserve::available() const {
                          ctx_.options().disk_reserve_bytes);
 }
 
+uint64_t DiskReserve::share() const {
+  const uint64_t reserve = ctx_.options().disk_reserve_bytes;
+  return std::min(reserve, std::max(kShareBytesMin, reserve / replicas_));
+}
+
 std::string DiskReserve::shortage() const {
   const uint64_t excess_mib = (free_bytes_ - available()) >> 20;
   return fmt::format(
@@ -112,11 +119,11 @@ bool DiskReserve::update() {
 uint64_t DiskReserve::history_bytes_max() const {
   const uint64_t usually = ctx_.options().history.bytes_max;
   const bool is_short = ctx_.raft().any_space_low() || ctx_.now_ms() < delete_waits_until_ms_;
-  return is_short ? std::min(usually, ctx_.options().disk_reserve_bytes / 16) : usually;
+  return is_short ? std::min(usually, share() / 16) : usually;
 }
 
 uint64_t DiskReserve::backlog_bytes_max() const {
-  return std::max(kBacklogBytesMin, ctx_.options().disk_reserve_bytes / 4);
+  return std::max(kBacklogBytesMin, share() / 4);
 }
 
 // Returns the names of the active members whose disk is nearly full, or "" if there are none.
@@ -140,10 +147,10 @@ void DiskReserve::note_shortages() {
   }
 }
 
-// A follower gets kReleaseMsMax for each quarter of the reserve that moves to the history.
+// A follower gets kReleaseMsMax for each quarter of the share that moves to the history.
 void DiskReserve::on_applied() {
   const uint64_t before = std::exchange(history_bytes_, ctx_.applied().history_bytes);
-  const uint64_t room = ctx_.options().disk_reserve_bytes / 4;
+  const uint64_t room = share() / 4;
   if (room == 0 || history_bytes_ <= before || ctx_.now_ms() >= paces_followers_until_ms_) return;
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t release_ms = kReleaseMsMax * std::min(history_bytes_ - before, room) / room;
@@ -163,7 +170,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_ &&
                         ctx_.now_ms() + kReleaseMsMax / 8 >= followers_released_ms_;
   const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
-                       ctx_.applied().history_bytes <= reserve / 8;
+                       ctx_.applied().history_bytes <= share() / 8;
   uint64_t taken = 0;
   bool any = false;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
@@ -188,7 +195,8 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     }
     // The first delete is allowed regardless of its size.
     const bool yields = !effect.expires && ctx_.now_ms() < expiry_waits_until_ms_;
-    const bool goes = settled && !yields && (taken == 0 || taken + effect.history_bytes <= room);
+    const bool goes =
+        settled && !yields && (taken == 0 || taken + effect.history_bytes <= share() / 4);
     if (!yields) taken += effect.history_bytes;
     any |= goes;
     if (goes && effect.expires) expiry_waits_until_ms_ = 0;

@@ -8,6 +8,8 @@
 //   The throttle stays for some seconds after a shortage, which unthrottled deletes would renew.
 //   An expiry that had to wait goes before the other deletes.
 // * A range delete whose history might not fit is rejected, so that the client splits it.
+//
+// The replicas of a node have one reserve, so each group keeps within an equal share of it.
 #pragma once
 
 #include <algorithm>
@@ -30,6 +32,8 @@ class DiskReserve {
  public:
   explicit DiskReserve(Context& ctx) : ctx_(ctx) {}
 
+  // Sets the highest number of replicas that share the disk of a member.
+  void share_among(size_t replicas) { replicas_ = replicas; }
   // Records the free space of this node's disk, and how much of it the stores still need. Returns
   // true if the space has just become low.
   bool on_disk_space(uint64_t free_bytes, uint64_t needed_bytes = 0);
@@ -50,7 +54,7 @@ class DiskReserve {
   void on_deletes_appended();
   // Call after each report of applied entries.
   void on_applied();
-  // Limits the unapplied entries to a quarter of the reserve, however much space is free. A member
+  // Limits the unapplied entries to a quarter of the share, however much space is free. A member
   // reports a shortage only when it has received them, so they must fit into its reserve.
   void throttle_backlog(std::vector<ProposalPtr>* proposals,
                         std::vector<ProposalPtr>* deferred) const;
@@ -61,11 +65,13 @@ class DiskReserve {
  private:
   bool update();
   uint64_t available() const;
+  uint64_t share() const;
   std::string members_low_on_space() const;
   void note_shortages();
 
   Context& ctx_;
 
+  size_t replicas_ = 1;
   uint64_t free_bytes_ = UINT64_MAX;
   uint64_t needed_bytes_ = 0;
   uint64_t unapplied_bytes_ = 0;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
+#include <functional>
 #include <thread>
 #include <vector>
 
@@ -50,17 +51,18 @@ class FreeSpaceWatch {
 };
 
 // Puts the keys from `*next` on, until every client has been refused for 3 s.
-void fill(FaultCluster& faults, size_t client_count, std::atomic<uint32_t>* next) {
+void fill(FaultCluster& faults, size_t client_count, std::atomic<uint32_t>* next,
+          const std::function<std::string(uint32_t)>& path_for = path_of) {
   constexpr int kFailuresMax = 30;
   const std::string value = pattern(kValueBytes, 1);
   std::vector<std::jthread> clients;
   for (size_t i = 0; i < client_count; ++i) {
     clients.emplace_back([&, node = &faults.node(i % faults.size())] {
-      std::string path = path_of((*next)++);
+      std::string path = path_for((*next)++);
       for (int refusals = 0, others = 0; refusals < kFailuresMax;) {
         const HttpAnswer answer = node->http("PUT", path, value);
         if (answer.status == 200) {
-          path = path_of((*next)++);
+          path = path_for((*next)++);
           refusals = others = 0;
           continue;
         }
@@ -93,8 +95,9 @@ void delete_half(FaultCluster& faults, uint32_t count) {
   }
 }
 
-void delete_all(FaultCluster& faults, uint64_t keys_per_request) {
-  const std::string path = "/api/v1/kv?all=true&limit=" + std::to_string(keys_per_request);
+void delete_all(FaultCluster& faults, uint64_t keys_per_request,
+                const std::string& root = "/api/v1") {
+  const std::string path = root + "/kv?all=true&limit=" + std::to_string(keys_per_request);
   for (bool empty = false; !empty;) {
     faults.cluster().wait_until("a delete", [&] {
       const HttpAnswer answer = faults.node(0).http("DELETE", path);
@@ -162,6 +165,37 @@ TEST_CASE("filled-disks-recover-after-a-burst") {
 TEST_CASE("filled-disks-recover-if-only-a-follower-is-full") {
   KVS_NEEDS(no_loop_disk());
   fill_and_recover({.disk_mib = 1000, .follower_free_mib = 130});
+}
+
+TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
+  KVS_NEEDS(no_loop_disk());
+  constexpr uint32_t kKeyspaces = 32;
+  FaultCluster faults("filling", {.engines = {"default", "default", "default"},
+                                  .network = false,
+                                  .disk_bytes = 2048 * kMiB,
+                                  .disk_reserve_bytes = 256 * kMiB});
+  const auto name_of = [](uint32_t number) { return "k" + std::to_string(number % kKeyspaces); };
+  const auto root_of = [&](uint32_t number) { return "/api/v1/keyspaces/" + name_of(number); };
+  for (uint32_t i = 0; i < kKeyspaces; ++i) {
+    const std::string body = R"({"name":")" + name_of(i) + "\"}";
+    faults.cluster().wait_until("a keyspace", [&] {
+      faults.node(0).http("POST", "/api/v1/keyspaces", body, kJson);
+      return faults.node(0).http("PUT", root_of(i) + "/kv/first", "value").status == 200;
+    });
+  }
+  const FreeSpaceWatch watch(faults);
+  std::atomic<uint32_t> keys{0};
+  fill(faults, 600, &keys, [&](uint32_t number) {
+    return root_of(number) + "/kv/" + std::to_string(number * 2654435761u);
+  });
+  {
+    std::vector<std::jthread> clients;
+    for (uint32_t i = 0; i < kKeyspaces; ++i)
+      clients.emplace_back([&, i] { delete_all(faults, 64, root_of(i)); });
+  }
+  wait_for_puts(faults);
+  MESSAGE(keys.load(), " puts; least free space: ", watch.least_bytes() / kMiB, " MiB");
+  CHECK(watch.least_bytes() >= 128 * kMiB);  // without a share for each keyspace, about 50 MiB
 }
 
 }  // namespace
