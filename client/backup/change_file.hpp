@@ -7,11 +7,12 @@
 
 #include "backup/catalog.hpp"
 #include "seal/cipher.hpp"
+#include "wire/backup_status.hpp"
 
 namespace kvstore::backup {
 
 // The keys below this prefix belong to agents.  Change files omit them.
-inline constexpr Bytes kStatusPrefix = "_kvstore/backup/";
+inline constexpr Bytes kStatusPrefix = wire::kBackupStatusPrefix;
 // The option that errors about a missing or wrong key name.
 inline constexpr const char* kKeyOption = "--key-file";
 

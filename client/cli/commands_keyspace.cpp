@@ -39,8 +39,13 @@ std::string usage_text(std::optional<uint64_t> used, std::optional<uint64_t> lim
   return (used ? format(*used) : "-") + (limit > 0U ? " of " + format(*limit) : "");
 }
 
+std::string backup_text(std::optional<uint64_t> time_ms) {
+  if (!time_ms) return "-";
+  return *time_ms == 0 ? "none" : utc_text(static_cast<std::time_t>(*time_ms / 1000));
+}
+
 void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
-  Table table({"NAME", "STATUS", "LEADER", "AUTH", "KEYS", "SIZE", "REPLICAS"});
+  Table table({"NAME", "STATUS", "LEADER", "AUTH", "KEYS", "SIZE", "REPLICAS", "LAST BACKUP"});
   for (const Keyspace& one : keyspaces) {
     const Colour colour = one.status == "ok"       ? Colour::kGood
                           : one.status == "moving" ? Colour::kNone
@@ -52,7 +57,8 @@ void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
                {usage_text(one.keys, one.settings.keys_max,
                            [](uint64_t n) { return std::to_string(n); })},
                {usage_text(one.bytes, one.settings.bytes_max, format_bytes)},
-               {replicas_text(one)}});
+               {replicas_text(one)},
+               {backup_text(one.backup_time_ms)}});
   }
   table.print(io.out, io.colours);
   for (const Keyspace& one : keyspaces) {

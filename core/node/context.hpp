@@ -77,6 +77,8 @@ class Context {
   // A proposal that changes the catalog keeps the token until its outcome is known.
   std::shared_ptr<void> catalog_change_token() const { return catalog_change_token_; }
   bool is_changing_catalog() const { return catalog_change_token_.use_count() > 1; }
+  // The Unix time of the newest backup that a running agent has stored; 0: none.
+  uint64_t backup_time_ms() const { return backup_time_ms_; }
   const Identity& identity() const { return identity_; }
   Identity& mutable_identity() { return identity_; }
   const Counters& counters() const { return counters_; }
@@ -115,6 +117,7 @@ class Context {
     options_.history = history;
     if (options_.group == 0) options_.membership = membership;
   }
+  void set_backup_time(uint64_t time_ms) { backup_time_ms_ = time_ms; }
   void set_installing(bool installing) { installing_ = installing; }
   void set_draining() { draining_ = true; }
   void set_removed() { removed_ = true; }
@@ -133,6 +136,7 @@ class Context {
   CatalogPtr catalog_ = std::make_shared<const Catalog>();
   const std::shared_ptr<void> catalog_change_token_ = std::make_shared<char>();
   Counters counters_;
+  uint64_t backup_time_ms_ = 0;
   bool is_host_only_ = false;
   bool installing_ = false;
   bool draining_ = false;

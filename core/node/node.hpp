@@ -99,6 +99,8 @@ class Node {
   // Reports the size of the state store's files.
   void on_state_bytes(uint64_t bytes) { status_.set_state_bytes(bytes); }
 
+  // See Context::backup_time_ms().
+  void on_backup_time(uint64_t time_ms) { ctx_.set_backup_time(time_ms); }
   // Reports the hash of the state immediately after a Checkpoint was applied.
   void on_state_hash(const kv::StateHash& hash);
 
@@ -151,6 +153,7 @@ class Node {
   uint64_t lease_until_ms() const { return reads_.lease_until_ms(); }
   const LeaseClock& lease_clock() const { return leases_.clock(); }
   const AppliedReport& applied() const { return ctx_.applied(); }
+  uint64_t backup_time_ms() const { return ctx_.backup_time_ms(); }
   raft::LogId state_durable() const { return log_.state_durable(); }
   uint64_t free_bytes() const { return reserve_.free_bytes(); }  // UINT64_MAX: unknown
 

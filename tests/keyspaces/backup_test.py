@@ -5,6 +5,7 @@ Method: the commands of docs/keyspaces.md, against real servers.
 import json
 import secrets
 import shutil
+import time
 
 from harness import BUILD, Cluster, Program, basic, equal, wait_for
 from spaces import await_agreement, client, create, folders, ok, refusal, request, turn_auth_on
@@ -57,6 +58,31 @@ def test_a_continuous_backup_restores_a_deleted_keyspace():
         restore(cluster, node, "events", "backup", "restore", "--from", destination, "--revision", revision)
         equal(client(cluster[2], "--keyspace=events", "get", "k"), "kept\n")
         await_agreement(node, "events")
+
+
+def test_the_list_shows_the_last_backup_of_each_keyspace():
+    def agent(name):
+        return Program([BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}",
+                        "--keyspace", name, "backup", "run", "--to", cluster.dir / f"backup-{name}",
+                        "--changes=1h"])
+
+    def times():
+        return {one["name"]: one.get("backup_time_ms") for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
+
+    with Cluster(3) as cluster:
+        node, started_ms = cluster[0], int(time.time()) * 1000
+        create(node, "events", nodes=["node2"])
+        create(node, "jobs")
+        status = "/keyspaces/jobs/kv/_kvstore/backup/"
+        ok(node, "PUT", status + "imported", json.dumps({"base_time_ms": started_ms}))
+        for number, value in enumerate(["", "[1]", '{"base_time_ms": -1}', "[" * 60_000]):
+            ok(node, "PUT", f"{status}{number}?ttl=1h", value)
+        with agent("default"), agent("events"):
+            wait_for("both backups", lambda: min(times()["default"], times()["events"]) >= started_ms)
+            equal(times()["jobs"], 0)
+            shown = {row.split()[0]: row.split()[-1] for row in client(node, "keyspace", "list").splitlines()}
+            equal(shown["events"], time.strftime("%FT%TZ", time.gmtime(times()["events"] // 1000)))
+            equal(shown["jobs"], "none")
 
 
 def test_a_failed_restore_harms_nothing():

@@ -55,7 +55,7 @@ void Survey::add(raft::NodeId node, const std::string& response) {
                      number("term"),
                      replica["leads"] == true,
                      {number("keys"), number("bytes"), number("applied_index"),
-                      number("received_bytes"), replica["auth"]},
+                      number("received_bytes"), replica["auth"], number("backup_time_ms")},
                      replica["problem"]};
   }
 }
@@ -131,6 +131,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
     out["keys"] = progress.keys;
     out["bytes"] = progress.bytes;
     out["auth"] = progress.auth;
+    out["backup_time_ms"] = progress.backup_time_ms;
   }
   describe_settings(keyspace, &out);
   return out;
@@ -149,6 +150,7 @@ ordered_json Survey::describe_default(const Context& ctx) const {
   ordered_json out = summary(kDefaultKeyspace, 0, ctx.identity().cluster,
                              leader != nullptr ? leader->name : "", replicas);
   out["auth"] = auth_mode_of(ctx.applied());
+  out["backup_time_ms"] = ctx.backup_time_ms();
   return out;
 }
 

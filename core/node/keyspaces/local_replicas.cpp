@@ -72,6 +72,7 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
                                           {"applied_index", progress.applied_index},
                                           {"received_bytes", progress.received_bytes},
                                           {"auth", progress.auth},
+                                          {"backup_time_ms", progress.backup_time_ms},
                                           {"problem", problem}};
   }
   control->finish(Code::kOk, {},

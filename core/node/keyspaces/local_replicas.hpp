@@ -29,6 +29,7 @@ struct ReplicaProgress {
   uint64_t applied_index = 0;
   uint64_t received_bytes = 0;  // of the latest snapshot
   std::string auth = "off";
+  uint64_t backup_time_ms = 0;  // see Context
   bool operator==(const ReplicaProgress&) const = default;
 };
 

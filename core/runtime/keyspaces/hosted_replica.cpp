@@ -117,8 +117,9 @@ void HostedReplica::after_round(const Node& node) {
   if (!has_view && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
   const AppliedReport& applied = node.applied();
-  const ReplicaProgress progress{applied.stored_keys, applied.stored_bytes, applied.index.value,
-                                 replica_.snapshot_bytes_received(), auth_mode_of(applied)};
+  const ReplicaProgress progress{applied.stored_keys,   applied.stored_bytes,
+                                 applied.index.value,   replica_.snapshot_bytes_received(),
+                                 auth_mode_of(applied), node.backup_time_ms()};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

@@ -167,6 +167,10 @@ void Replica::start_threads() {
   hasher_.start(
       [this](const kv::StateHash& hash) { post([hash](Node& node) { node.on_state_hash(hash); }); },
       process_.fatal, process_.pool);
+  backups_.start(
+      &state_store_,
+      [this](uint64_t time_ms) { post([time_ms](Node& node) { node.on_backup_time(time_ms); }); },
+      process_.fatal, process_.pool);
   node_->share_sessions(engine_->gate().sessions());
   apply_thread_->start(process_.pool);
   snapshots_->start(node_.get(), process_.pool);
@@ -194,6 +198,7 @@ uint64_t Replica::disk_bytes_needed() const {
 }
 
 void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
+  backups_.tick(process_.clock->now_ms());
   engine_->set_disk_low(is_low);
   if (is_low) release_idle_views(&engine_->view_holders());
   raft_thread_.post_lazily([this, use, needed_bytes] {
@@ -252,6 +257,8 @@ void Replica::stop_threads() {
   if (apply_thread_) apply_thread_->stop();
   step = "the state hasher";
   hasher_.stop();
+  step = "the search for backups";
+  backups_.stop();
   step = "the writer of acknowledged.json";
   holdings_writer_.stop();
   step = "the log thread";

@@ -15,6 +15,7 @@
 #include "runtime/data_dir/restore_file.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/replica/apply_thread.hpp"
+#include "runtime/replica/backup_finder.hpp"
 #include "runtime/replica/key_counts.hpp"
 #include "runtime/replica/log_thread.hpp"
 #include "runtime/replica/node_metrics.hpp"
@@ -150,6 +151,7 @@ class Replica final : private ObserverPort {
   std::unique_ptr<Node> node_;
   std::unique_ptr<NodeMetrics> metrics_;
   StateHasher hasher_;
+  BackupFinder backups_;
   Worker<std::vector<raft::Holding>> holdings_writer_;
   bool is_running_ = false;
 };

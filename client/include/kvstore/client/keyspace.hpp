@@ -46,6 +46,8 @@ struct Keyspace {
   std::optional<uint64_t> keys, bytes;  // absent for "default", and without a leader
   KeyspaceSettings settings;            // all absent for "default"
   std::string json;                     // as the server described it
+  // The Unix time of the newest backup by a running agent; 0: none.  Absent without a leader.
+  std::optional<uint64_t> backup_time_ms = std::nullopt;
 };
 
 struct KeyspaceList {
