@@ -15,6 +15,7 @@ def test_create_open_and_delete():
         browser.fill("Name", "events")
         browser.click("button", "Create", ("dialog", None))
         see_links(browser, "Keyspaces", ["default", "events"])
+        browser.see("Not running", ("table", "Keyspaces"))
         audit(browser, "keyspaces")
 
         equal(node.http("PUT", "/api/v1/keyspaces/events/kv/of-events", "")[0], 200)

@@ -3,7 +3,7 @@
 import { get, request } from "../api.js";
 import { openDialog, toast } from "../dialog.js";
 import { h } from "../dom.js";
-import { number, size } from "../format.js";
+import { ago, number, size } from "../format.js";
 import { consoleUrl } from "../health.js";
 import { cluster, user } from "../session.js";
 import { t } from "../settings.js";
@@ -15,7 +15,7 @@ const TONES = { ok: "good", moving: "info", degraded: "warn", unavailable: "bad"
 /**
  * @typedef {{node_id: string, state: string, problem?: string, received_bytes?: number}} Replica
  * @typedef {{name: string, group: number, status: keyof typeof TONES, leader: ?string,
- *   replicas: Replica[], keys?: number, bytes?: number}} Keyspace
+ *   replicas: Replica[], keys?: number, bytes?: number, backup_time_ms?: number}} Keyspace
  */
 
 /** Only a node with a replica serves the keyspace. @param {Keyspace} keyspace */
@@ -51,13 +51,13 @@ function askToDelete(name) {
 
 /** @param {Keyspace} keyspace */
 function row(keyspace) {
-  const { name, status } = keyspace;
+  const { name, status, backup_time_ms: backupMs } = keyspace;
   const remove = keyspace.group > 0 && !user.permissions && button(t.delete,
     () => askToDelete(name), { class: "small danger", "aria-label": `${t.delete}: ${name}` });
   return { key: name, cells: [h("strong", h("a", { href: urlOf(keyspace) }, name)),
     badge(TONES[status], t.phases[status]), keyspace.leader ?? t.none,
     keyspace.replicas.map(replicaView), number(keyspace.keys), size(keyspace.bytes),
-    h("div.actions", remove)] };
+    backupMs ? ago(backupMs) : backupMs === 0 ? t.noBackup : "–", h("div.actions", remove)] };
 }
 
 /** @param {{signal: AbortSignal}} page */
@@ -72,8 +72,8 @@ export function keyspacesPage({ signal }) {
       button(t.newKeyspace, askToCreate, { class: "primary", symbol: "plus" })),
     errorNotice(task.error),
     list ? h("div.card", table(t.keyspaces, [[t.name], [t.health], [t.leader], [t.replicas],
-      [t.keys, "lag"], [t.size, "lag"], [t.actions, "buttons"]], list.map(row)))
-      : !task.error && loading(),
+      [t.keys, "lag"], [t.size, "lag"], [t.lastBackup, "minor"], [t.actions, "buttons"]],
+    list.map(row))) : !task.error && loading(),
   ];
   return { title: () => t.keyspaces, view };
 }
