@@ -98,10 +98,7 @@ class KeyspacesRun {
 
   RunResult run() {
     world_.after_each = [this] { look(); };
-    bool is_formed = cluster_.form(members_);
-    for (size_t i = members_; i < cluster_.size() && is_formed; ++i)
-      is_formed = cluster_.add_host(0, i);
-    if (!is_formed) fail("liveness: the cluster forms", "");
+    if (!cluster_.form(members_) || !add_hosts()) fail("liveness: the cluster forms", "");
     NetworkFaults& network = cluster_.network.faults;
     network.delay_max_us = world_.between(kMs, 20 * kMs);
     network.drop_percent = world_.chance(30) ? world_.between(1, 5) : 0;
@@ -296,6 +293,23 @@ class KeyspacesRun {
     } else {
       run_verb(Fault::kReplicaMoved, "keyspace.rebalance", "{}");
     }
+  }
+
+  // A busy leader applies a change of members long after it has committed it.
+  bool add_hosts() {
+    if (members_ == cluster_.size()) return true;
+    uint64_t& apply_us = cluster_[0].disk_faults.apply_max_us;
+    const uint64_t usual_us = std::exchange(apply_us, world_.between(kMs, 300 * kMs));
+    for (size_t i = members_; i < cluster_.size(); ++i) {
+      if (!cluster_.add_host(0, i)) return false;
+    }
+    apply_us = usual_us;
+    cluster_.run_for(3 * node::HostFeeder::kPollMs * kMs);
+    for (size_t i = members_; i < cluster_.size(); ++i) {
+      if (cluster_[i].node().membership().members().size() != cluster_.size())
+        fail("a host-only node knows all members", cluster_[i].name());
+    }
+    return true;
   }
 
   // ---- faults

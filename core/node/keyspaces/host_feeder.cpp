@@ -17,8 +17,12 @@ void HostFeeder::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) {
   std::erase_if(hosts_, [this](const auto& host) {
     return !host.second.is_sending && ctx_.membership().find(host.first) == nullptr;
   });
-  // A copy without the node's own entry would look like the state of a member.
-  if (ctx_.raft().configuration_change_pending()) return;
+  // A copy has the applied membership.  Without the node's own entry, it would look like the state
+  // of a member.
+  const raft::RaftNode& raft = ctx_.raft();
+  if (raft.configuration_change_pending() ||
+      raft.configuration_at(raft.applied_index()) != raft.configuration())
+    return;
   const std::vector<MemberInfo>& members = ctx_.membership().members();
   if (std::ranges::none_of(members, &MemberInfo::host_only)) return;
   observe_changes();
