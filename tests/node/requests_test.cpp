@@ -143,6 +143,19 @@ TEST_CASE_FIXTURE(PartFixture, "DiskReserve: the replicas of a node share it") {
   CHECK(reserve.backlog_bytes_max() == alone / 8);
   reserve.share_among(64);
   CHECK(reserve.backlog_bytes_max() == 4 << 20);
+
+  lead();
+  reserve.on_disk_space(1);
+  for (const uint64_t limit : {5U, 4U}) {
+    kv::Txn txn;
+    kv::Op& op = txn.then_ops.emplace_back();
+    op.kind = kv::Op::Kind::kDelete;
+    op.range = {kv::Range::Kind::kPrefix, "a", {}};
+    op.limit = limit;
+    proposer.propose(proposal(txn));
+  }
+  CHECK(ends.proposals.at(0).code == Code::kInvalid);
+  CHECK(uncommitted() == 1);
 }
 
 }  // namespace

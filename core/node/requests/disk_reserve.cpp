@@ -164,9 +164,9 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   const std::string low = members_low_on_space();
   const raft::Index last_deletion = std::min(last_deletion_, ctx_.raft().log().last().index);
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
-  const uint64_t room = reserve / 4;
+  const uint64_t room = share() / 4;
   const bool waited = ctx_.now_ms() >= last_deletion_ms_ + kReleaseMsMax;
-  if (available() >= reserve - room || waited) free_before_deletions_ = free_bytes_;
+  if (available() >= reserve - reserve / 4 || waited) free_before_deletions_ = free_bytes_;
   const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_ &&
                         ctx_.now_ms() + kReleaseMsMax / 8 >= followers_released_ms_;
   const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
@@ -195,8 +195,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
     }
     // The first delete is allowed regardless of its size.
     const bool yields = !effect.expires && ctx_.now_ms() < expiry_waits_until_ms_;
-    const bool goes =
-        settled && !yields && (taken == 0 || taken + effect.history_bytes <= share() / 4);
+    const bool goes = settled && !yields && (taken == 0 || taken + effect.history_bytes <= room);
     if (!yields) taken += effect.history_bytes;
     any |= goes;
     if (goes && effect.expires) expiry_waits_until_ms_ = 0;

@@ -191,7 +191,7 @@ TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
   {
     std::vector<std::jthread> clients;
     for (uint32_t i = 0; i < kKeyspaces; ++i)
-      clients.emplace_back([&, i] { delete_all(faults, 64, root_of(i)); });
+      clients.emplace_back([&, i] { delete_all(faults, 4, root_of(i)); });
   }
   wait_for_puts(faults);
   MESSAGE(keys.load(), " puts; least free space: ", watch.least_bytes() / kMiB, " MiB");
