@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/keyspace_name.hpp>
 
 #include <fmt/format.h>
 
@@ -43,6 +44,11 @@ NameFields parse_fields(Bytes name) {
 
 // A name is accepted only if formatting its fields gives the same name.
 bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
+  const KeyspaceFile marker{std::string(name.substr(0, name.find('.')))};
+  if (sdk::is_keyspace_name(marker.keyspace) && name == marker.name()) {
+    catalog->keyspace = marker.keyspace;
+    return true;
+  }
   const NameFields fields = parse_fields(name);
   const auto add = [&](const auto& file, auto* files) {
     const std::string own = file.name();

@@ -45,6 +45,13 @@ struct VerifiedFile {
   std::string name() const;
 };
 
+// A marker: the folder has the backups of this keyspace.
+struct KeyspaceFile {
+  std::string keyspace;
+
+  std::string name() const { return keyspace + ".keyspace"; }
+};
+
 // A file that is being written, or that a crash left behind.
 struct PartFile {
   std::string name;
@@ -74,6 +81,7 @@ struct Catalog {
   std::vector<ChangeFile> changes;     // by first revision; of equal ones, the longest is first
   std::vector<VerifiedFile> verified;  // by base, then by last revision
   std::vector<PartFile> parts;
+  std::string keyspace = {};  // empty for "default", and if the agent did not record it
 
   template <typename File>
   std::string path_of(const File& file) const {

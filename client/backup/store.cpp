@@ -1,6 +1,16 @@
 #include "backup/store.hpp"
 
 namespace kvstore::backup {
+namespace {
+
+Status put_marker(Destination& destination, const std::string& path, Bytes text) {
+  Result<ScratchFile> file = ScratchFile::create();
+  if (!file) return file.status();
+  if (Status s = file->append(text); !s.ok()) return s;
+  return destination.put(path, *file);
+}
+
+}  // namespace
 
 Result<Contents> read_contents(Destination& destination) {
   const Result<std::vector<StoredFile>> files = destination.list();
@@ -22,11 +32,12 @@ Status read_changes(Destination& destination, const Catalog& catalog, const Chan
 }
 
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain) {
-  Result<ScratchFile> file = ScratchFile::create();
-  if (!file) return file.status();
-  if (Status s = file->append("verified\n"); !s.ok()) return s;
   const VerifiedFile marker{chain.base.revision, chain.last_revision(), chain.base.time_ms};
-  return destination.put(catalog.path_of(marker), *file);
+  return put_marker(destination, catalog.path_of(marker), "verified\n");
+}
+
+Status mark_keyspace(Destination& destination, const Catalog& catalog, const std::string& name) {
+  return put_marker(destination, catalog.path_of(KeyspaceFile{name}), name + "\n");
 }
 
 }  // namespace kvstore::backup

@@ -16,5 +16,7 @@ Status read_changes(Destination& destination, const Catalog& catalog, const Chan
 
 // Records that the chain was verified.  Pruning keeps the newest verified chain.
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain);
+// Records the name of the keyspace, which its cluster id no longer reveals once it is deleted.
+Status mark_keyspace(Destination& destination, const Catalog& catalog, const std::string& name);
 
 }  // namespace kvstore::backup

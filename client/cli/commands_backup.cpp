@@ -42,6 +42,7 @@ Json catalog_document(const backup::Catalog& catalog) {
               {"periods", Json::array()},
               {"bases", Json::array()},
               {"changes", Json::array()}};
+  if (!catalog.keyspace.empty()) out["keyspace"] = catalog.keyspace;
   for (const backup::Period& period : catalog.periods()) {
     out["periods"].push_back({{"first_revision", period.first_revision},
                               {"last_revision", period.last_revision},
@@ -66,7 +67,7 @@ Json catalog_document(const backup::Catalog& catalog) {
 }
 
 void print_catalog(const backup::Catalog& catalog, Io& io) {
-  io.out << paint({"Cluster " + catalog.cluster, Colour::kStrong}, io.colours) << ": "
+  io.out << paint({"Cluster " + cluster_text(catalog), Colour::kStrong}, io.colours) << ": "
          << count_and_size(catalog.bases, "base") << ", "
          << count_and_size(catalog.changes, "change file") << "\n\n";
   if (catalog.bases.empty()) {
@@ -106,13 +107,28 @@ void print_contents(const backup::Contents& contents, Io& io) {
   if (count > kForeignFilesShown) io.out << "and " << count - kForeignFilesShown << " more\n";
 }
 
-// Lists the destination, and keeps only --cluster if it is given.
-Result<backup::Contents> read_backups(const Options& options, backup::Destination& destination) {
+// A name that fits no backup is not an error: it may be that of a copy, or may not be recorded.
+void select_keyspace(const std::string& name, backup::Contents* contents, Io& io) {
+  const auto is_other = [&](const backup::Catalog& catalog) {
+    return name != (catalog.keyspace.empty() ? "default" : catalog.keyspace);
+  };
+  if (!std::ranges::all_of(contents->clusters, is_other)) {
+    std::erase_if(contents->clusters, is_other);
+  } else if (!contents->clusters.empty()) {
+    io.err << "Warning: no backup here is marked as one of the keyspace '" << name
+           << "', so --keyspace is ignored.\n";
+  }
+}
+
+// Lists the destination, and keeps only what fits --cluster and --keyspace.
+Result<backup::Contents> read_backups(const Options& options, backup::Destination& destination,
+                                      Io& io) {
   Result<backup::Contents> contents = backup::read_contents(destination);
   if (!contents) return contents;
   std::erase_if(contents->clusters, [&](const backup::Catalog& catalog) {
     return !options.cluster.empty() && catalog.cluster != options.cluster;
   });
+  if (!options.keyspace.empty()) select_keyspace(options.keyspace, &*contents, io);
   if (!contents->clusters.empty()) return contents;
   return Status(
       Code::kNotFound,
@@ -123,7 +139,7 @@ Result<backup::Contents> read_backups(const Options& options, backup::Destinatio
 int run_backup_list(const Options& options, client::Client&, Io& io) {
   const auto destination = backup::Destination::open(options.backup.destination);
   if (!destination) return fail_locally(options, io, destination.status().message());
-  const Result<backup::Contents> contents = read_backups(options, **destination);
+  const Result<backup::Contents> contents = read_backups(options, **destination, io);
   if (contents.status().code() == Code::kNotFound) {
     return fail(options, io,
                 {client::ErrorKind::kNotFound, "not_found", contents.status().message()});
@@ -141,7 +157,7 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
 }
 
 int run_backup_prune(const Options& options, client::Client&, Io& io) {
-  const Result<BackupSource> source = open_backup(options);
+  const Result<BackupSource> source = open_backup(options, io);
   if (!source) return fail_locally(options, io, source.status().message());
   const auto files =
       backup::obsolete_files(source->catalog, *backup::parse_retention(options.backup.keep));
@@ -265,13 +281,18 @@ Result<seal::KeyPtr> read_key_file(const Options& options) {
   return seal::Key::parse(text->view(), options.key_file);
 }
 
-Result<BackupSource> open_backup(const Options& options) {
+std::string cluster_text(const backup::Catalog& catalog) {
+  return catalog.cluster + (catalog.keyspace.empty() ? "" : " (keyspace " + catalog.keyspace + ")");
+}
+
+Result<BackupSource> open_backup(const Options& options, Io& io) {
   auto destination = backup::Destination::open(options.backup.destination);
   if (!destination) return destination.status();
-  Result<backup::Contents> contents = read_backups(options, **destination);
+  Result<backup::Contents> contents = read_backups(options, **destination, io);
   if (!contents) return contents.status();
   std::ranges::sort(contents->clusters, std::greater(), [](const backup::Catalog& catalog) {
-    return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
+    return std::pair(catalog.keyspace.empty(),
+                     catalog.bases.empty() ? 0 : catalog.bases.back().time_ms);
   });
   if (contents->clusters.size() > 1 && options.command != "backup verify") {
     return invalid(fmt::format(
@@ -279,8 +300,7 @@ Result<BackupSource> open_backup(const Options& options) {
         (*destination)->name(), contents->clusters.size()));
   }
   BackupSource source{std::move(*destination), std::move(contents->clusters.front()), {}};
-  for (size_t i = 1; i < contents->clusters.size(); ++i)
-    source.skipped_clusters.push_back(contents->clusters[i].cluster);
+  source.skipped.assign(std::next(contents->clusters.begin()), contents->clusters.end());
   return source;
 }
 

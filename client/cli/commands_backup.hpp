@@ -19,12 +19,15 @@ Result<seal::KeyPtr> read_key_file(const Options& options);
 struct BackupSource {
   std::unique_ptr<backup::Destination> destination;
   backup::Catalog catalog;
-  std::vector<std::string> skipped_clusters;
+  std::vector<backup::Catalog> skipped;
 };
 
-// Lists --from, and selects --cluster or else the only cluster.  NOT_FOUND if it has no backups.
-// Of several clusters, `backup verify` gets the one with the newest base, so that its timer
-// follows the agent to a restored cluster.
-Result<BackupSource> open_backup(const Options& options);
+// Lists --from, and selects the only cluster that fits --cluster and --keyspace.  NOT_FOUND if it
+// has no backups.  Of several clusters, `backup verify` prefers `default` and then the newest base,
+// so that its timer follows the agent to a restored cluster.
+Result<BackupSource> open_backup(const Options& options, Io& io);
+
+// Returns the cluster id, followed by the keyspace if it is known.
+std::string cluster_text(const backup::Catalog& catalog);
 
 }  // namespace kvstore::cli

@@ -41,7 +41,7 @@ template <Status (*Run)(const Options&, const Backups&, Io&)>
 int with_backups(const Options& options, client::Client&, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
-  Result<BackupSource> source = open_backup(options);
+  Result<BackupSource> source = open_backup(options, io);
   const Status status = source ? Run(options, {std::move(*source), *key}, io) : source.status();
   return status.ok() ? kExitDone : fail_locally(options, io, status.message());
 }
@@ -256,8 +256,10 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
 
 Status verify_backups(const Options& options, const Backups& backups, Io& io) {
   const backup::Catalog& catalog = backups.source.catalog;
-  for (const std::string& id : backups.source.skipped_clusters)
-    io.err << "Skipped the older cluster " << id << ": check it with --cluster " << id << '\n';
+  for (const backup::Catalog& other : backups.source.skipped) {
+    io.err << "Skipped the " << (other.keyspace == catalog.keyspace ? "older " : "") << "cluster "
+           << cluster_text(other) << ": check it with --cluster " << other.cluster << '\n';
+  }
   const uint64_t newest = restore::newest_revision(catalog);
   const Result<backup::Chain> chain = catalog.chain_to_revision(newest);
   if (!chain) return chain.status();
@@ -265,7 +267,7 @@ Status verify_backups(const Options& options, const Backups& backups, Io& io) {
   if (!files) return files.status();
   Json document{{"cluster_id", catalog.cluster}, {"files", *files}, {"revision", newest}};
   std::string text = fmt::format("OK {} of cluster {}: intact up to revision {}\n",
-                                 count_text(*files, "file"), catalog.cluster, newest);
+                                 count_text(*files, "file"), cluster_text(catalog), newest);
   if (options.restore.starts_server) {
     restore::MomentReader reader = backups.reader(options);
     const Result<uint64_t> keys = run_trial_restore(&reader, backups.source.destination.get(),

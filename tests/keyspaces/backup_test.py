@@ -5,12 +5,23 @@ Method: the commands of docs/keyspaces.md, against real servers.
 import json
 import secrets
 import shutil
+import subprocess
 import time
 
 from harness import BUILD, Cluster, Program, basic, equal, wait_for
 from spaces import await_agreement, client, create, folders, ok, refusal, request, turn_auth_on
 
 LARGE = secrets.token_bytes(3 << 20)
+
+
+def agent(node, keyspace, destination, changes="1s"):
+    return Program([BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "--keyspace", keyspace,
+                    "backup", "run", "--to", destination, "--changes", changes])
+
+
+def put_leased(node, keyspace, key, value):
+    lease = ok(node, "POST", f"{keyspace}/leases", {"ttl": "1h"})["id"]
+    ok(node, "PUT", f"{keyspace}/kv/{key}?lease={lease}", value)
 
 
 def restore(cluster, node, name, *command):
@@ -45,9 +56,7 @@ def test_a_continuous_backup_restores_a_deleted_keyspace():
     with Cluster(3) as cluster:
         node, destination = cluster[0], cluster.dir / "backup"
         create(node, "events", nodes=["node2"])
-        agent = [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}",
-                 "--keyspace=events", "backup", "run", "--to", destination, "--changes=1s"]
-        with Program(agent):
+        with agent(node, "events", destination):
             wait_for("the base", lambda: list(destination.rglob("*.snapshot")))
             revision = ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "kept")["revision"]
             ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "a mistake")
@@ -60,12 +69,49 @@ def test_a_continuous_backup_restores_a_deleted_keyspace():
         await_agreement(node, "events")
 
 
-def test_the_list_shows_the_last_backup_of_each_keyspace():
-    def agent(name):
-        return Program([BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}",
-                        "--keyspace", name, "backup", "run", "--to", cluster.dir / f"backup-{name}",
-                        "--changes=1h"])
+def test_keyspaces_that_share_a_destination_are_selected_by_name():
+    with Cluster(1) as cluster:
+        node, destination = cluster[0], cluster.dir / "backup"
+        create(node, "events")
+        ids = {name: ok(node, "GET", f"/keyspaces/{name}")["cluster_id"] for name in ("default", "events")}
+        for name, folder in ids.items():
+            client(node, "--keyspace", name, "put", "owner", name)
+            with agent(node, name, destination):
+                wait_for("the base", lambda folder=folder: list(destination.glob(f"{folder}/*.snapshot")))
+                wait_for("the name", lambda name=name: name == "default" or list(destination.rglob("*.keyspace")))
+        ok(node, "DELETE", "/keyspaces/events")
 
+        listed = json.loads(client(node, "--format=json", "backup", "list", "--from", destination))
+        equal({one.get("keyspace", "default"): one["cluster_id"] for one in listed["clusters"]}, ids)
+        equal(listed["foreign"], [])
+        for name, folder in ids.items():
+            assert folder in client(node, "--keyspace", name, "backup", "verify", "--from", destination)
+        assert ids["default"] in client(node, "backup", "verify", "--from", destination)
+        restore(cluster, node, "copy", "--keyspace=events", "backup", "restore", "--from", destination)
+        equal(client(node, "--keyspace=copy", "get", "owner"), "events\n")
+
+        other = subprocess.run([BUILD / "bin/kvstore-client", "--keyspace=jobs", "backup", "list", "--from", destination],
+                               capture_output=True, text=True, check=True)
+        assert "no backup here is marked as one of the keyspace 'jobs'" in other.stderr, other.stderr
+        assert "(keyspace events)" in other.stdout, other.stdout
+
+
+def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():
+    with Cluster(1) as cluster:
+        node, file = cluster[0], cluster.dir / "snapshot"
+        with agent(node, "default", cluster.dir / "first"):
+            wait_for("the backup", lambda: ok(node, "GET", "/keyspaces/default")["backup_time_ms"])
+            status = ok(node, "GET", "/kv/_kvstore/backup/default?raw")
+        put_leased(node, "", "_kvstore/backup/default", status)
+        client(node, "snapshot", "save", file)
+        restore(cluster, node, "copy", "snapshot", "restore", file)
+        put_leased(node, "/keyspaces/copy", "_kvstore/backup/older", '{"base_time_ms": 1000}')
+        wait_for("the older time", lambda: ok(node, "GET", "/keyspaces/copy")["backup_time_ms"] == 1000)
+        with agent(node, "copy", cluster.dir / "second"):
+            wait_for("the base", lambda: list(cluster.dir.glob("second/*/*.snapshot")))
+
+
+def test_the_list_shows_the_last_backup_of_each_keyspace():
     def times():
         return {one["name"]: one.get("backup_time_ms") for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
 
@@ -74,15 +120,18 @@ def test_the_list_shows_the_last_backup_of_each_keyspace():
         create(node, "events", nodes=["node2"])
         create(node, "jobs")
         status = "/keyspaces/jobs/kv/_kvstore/backup/"
-        ok(node, "PUT", status + "imported", json.dumps({"base_time_ms": started_ms}))
-        for number, value in enumerate(["", "[1]", '{"base_time_ms": -1}', "[" * 60_000]):
-            ok(node, "PUT", f"{status}{number}?ttl=1h", value)
-        with agent("default"), agent("events"):
+        for number in range(20):
+            ok(node, "PUT", f"{status}0-imported-{number}", json.dumps({"base_time_ms": started_ms}))
+        for number, value in enumerate(["", "[1]", "[" * 60_000, *(
+                json.dumps({"base_time_ms": time_ms}) for time_ms in (-1, 2**64 - 1, 2 * started_ms, 1000))]):
+            put_leased(node, "/keyspaces/jobs", f"_kvstore/backup/{number + 1}", value)
+        create(node, "idle")
+        with agent(node, "default", cluster.dir / "backup", "1h"), agent(node, "events", cluster.dir / "backup", "1h"):
             wait_for("both backups", lambda: min(times()["default"], times()["events"]) >= started_ms)
-            equal(times()["jobs"], 0)
+            wait_for("the only valid status", lambda: times()["jobs"] == 1000)
             shown = {row.split()[0]: row.split()[-1] for row in client(node, "keyspace", "list").splitlines()}
             equal(shown["events"], time.strftime("%FT%TZ", time.gmtime(times()["events"] // 1000)))
-            equal(shown["jobs"], "none")
+            equal(shown["idle"], "none")
 
 
 def test_a_failed_restore_harms_nothing():

@@ -37,10 +37,17 @@ struct HolderStatus {
     if (!status.is_object()) return;
     if (status["host"].is_string() && status["destination"].is_string())
       place = fmt::format("{} to {}", status["host"].dump(), status["destination"].dump());
+    if (status["cluster_id"].is_string()) cluster = status["cluster_id"];
     if (status["base_time_ms"].is_number_unsigned()) base_time_ms = status["base_time_ms"];
   }
 
+  // A restore brings along the key of the agent that took the backup.
+  bool is_restored_into(const std::string& current) const {
+    return !cluster.empty() && cluster != current;
+  }
+
   std::string place = "an unknown host";
+  std::string cluster;  // empty for an agent of an earlier release
   uint64_t base_time_ms = 0;
 };
 
@@ -113,7 +120,7 @@ class Agent {
   Failure follow_new_cluster(const client::Error& error);
   void stand_by(const client::Item& holder);
   // `mod_revision` is that of the status key, or 0 if it does not exist.
-  client::Result<client::PutResult> write_status(uint64_t mod_revision);
+  client::Result<client::PutResult> write_status(const std::string& cluster, uint64_t mod_revision);
   void release_key();
   Failure start_writers(const std::string& cluster);
   Failure fail_to_start(const Status& why);
@@ -154,8 +161,10 @@ Failure Agent::tick() {
   const bool is_stalled = writers_ && writers_->session->is_stalled();
   if (!is_stalled) base_before_stall_ms_ = monitor_.base_time_ms;
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
+    const HolderStatus holder(items.front().value);
     // The other agent may fail too, and the waiting changes may no longer be in the history.
-    if (!is_stalled || HolderStatus(items.front().value).base_time_ms > base_before_stall_ms_) {
+    if (!holder.is_restored_into(current->info.cluster) &&
+        (!is_stalled || holder.base_time_ms > base_before_stall_ms_)) {
       stand_by(items.front());
       return std::nullopt;
     }
@@ -166,7 +175,8 @@ Failure Agent::tick() {
     writers_->recorder.check_progress(current->revision);
     return std::nullopt;
   }
-  const auto written = write_status(items.empty() ? 0 : items.front().mod_revision);
+  const auto written =
+      write_status(current->info.cluster, items.empty() ? 0 : items.front().mod_revision);
   if (!written && written.error().kind == client::ErrorKind::kConditionFailed) return std::nullopt;
   if (written) status_revision_ = written->revision;
   // A cluster that refuses writes, for example with a full disk, still gets its backups.
@@ -204,7 +214,8 @@ void Agent::stand_by(const client::Item& holder) {
                   options_.name, HolderStatus(holder.value).place));
 }
 
-client::Result<client::PutResult> Agent::write_status(uint64_t mod_revision) {
+client::Result<client::PutResult> Agent::write_status(const std::string& cluster,
+                                                      uint64_t mod_revision) {
   if (lease_ != 0) {
     const auto renewed = client_.keep_alive(lease_);
     if (!renewed && renewed.error().kind != client::ErrorKind::kNotFound) return renewed.error();
@@ -217,7 +228,8 @@ client::Result<client::PutResult> Agent::write_status(uint64_t mod_revision) {
   }
   client::Condition unchanged{.mod_revision = {}, .absent = mod_revision == 0};
   if (mod_revision != 0) unchanged.mod_revision = mod_revision;
-  return client_.put(key_, monitor_.status_json(destination_), unchanged, {.lease = lease_});
+  return client_.put(key_, monitor_.status_json(destination_, cluster), unchanged,
+                     {.lease = lease_});
 }
 
 // A standby can then take over at once.  If this fails, the lease expires.

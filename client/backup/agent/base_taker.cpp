@@ -160,6 +160,15 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
   return true;
 }
 
+void BaseTaker::record_keyspace(const Catalog& catalog) {
+  const std::string& name = session_.options.client.keyspace;
+  if (name.empty() || name == "default" || catalog.bases.empty() || !catalog.keyspace.empty())
+    return;
+  const Status status = mark_keyspace(*session_.destination, catalog, name);
+  if (!status.ok() && !session_.is_stopped())
+    session_.monitor.log_failure("store the name of the keyspace", status.message());
+}
+
 void BaseTaker::check_catalog() {
   Monitor& monitor = session_.monitor;
   next_check_ = Clock::now() + kIdleIntervals * tick_of(session_.options);
@@ -169,6 +178,7 @@ void BaseTaker::check_catalog() {
   if (session_.is_stopped()) return;
   if (!contents) return monitor.log_failure("list the backups", contents.status().message());
   const Catalog catalog = contents->of(session_.cluster);
+  record_keyspace(catalog);
   if (!catalog.verified.empty()) monitor.verified_time_ms = catalog.verified.back().base_time_ms;
   const Result<Chain> chain = catalog.newest_chain();
   if (last_base_ && !session_.is_base_required() && (!chain || chain->last_revision() < stored)) {

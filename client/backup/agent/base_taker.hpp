@@ -35,6 +35,7 @@ class BaseTaker {
   const char* reason_for_base(const std::string& settings) const;
   // Prunes, and requires a base if files of the newest chain are missing.
   void check_catalog();
+  void record_keyspace(const Catalog& catalog);
 
   Session& session_;
   std::optional<Clock::time_point> last_base_;

@@ -47,12 +47,13 @@ void Monitor::set_base(const BaseFile& base) {
   base_revision = base.revision;
 }
 
-std::string Monitor::status_json(const std::string& destination) const {
+std::string Monitor::status_json(const std::string& destination, const std::string& cluster) const {
   char host[256] = "";
   ::gethostname(host, sizeof host - 1);
   const nlohmann::ordered_json status = {
       {"destination", destination},
       {"host", host},
+      {"cluster_id", cluster},
       {"base_time_ms", base_time_ms.load()},
       {"base_revision", base_revision.load()},
       {"changes_time_ms", changes_time_ms.load()},

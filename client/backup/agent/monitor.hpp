@@ -22,7 +22,7 @@ class Monitor {
 
   void set_base(const BaseFile& base);
   // The value of the status key.
-  std::string status_json(const std::string& destination) const;
+  std::string status_json(const std::string& destination, const std::string& cluster) const;
   // The metrics in the text format of Prometheus.
   std::string metrics_text() const;
 

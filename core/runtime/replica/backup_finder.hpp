@@ -5,27 +5,35 @@
 #include <functional>
 
 #include "kv/store.hpp"
+#include "node/ports.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/worker.hpp"
+#include "wire/handshake.hpp"
 
 namespace kvstore::node::runtime {
-
-// Returns a Unix time in ms, or 0 if no running agent has stored a backup.
-Result<uint64_t> read_backup_time(kv::View& view);
 
 // Reads in the background, because a store may have to skip many deleted keys.
 class BackupFinder {
  public:
-  // `report` gets the result of read_backup_time(), on a background thread.
+  // `report` gets a Unix time in ms, or 0 if no running agent has stored a backup.  It runs on a
+  // background thread.
   void start(kv::Store* state, std::function<void(uint64_t)> report, FatalFn fatal,
              ThreadPool* pool);
   void stop() { worker_.stop(); }
   // Starts a search, unless the last one is recent.  Call it from one thread.
-  void tick(uint64_t now_ms);
+  void tick(Clock& clock, const wire::ClusterId& cluster);
 
  private:
-  Worker<char> worker_;
-  uint64_t next_ms_ = 0;
+  struct Search {
+    wire::ClusterId cluster;
+    uint64_t wall_ms;
+
+    Result<uint64_t> run(kv::Store& state) const;
+    uint64_t time_in(Bytes value) const;
+  };
+
+  Worker<Search> worker_;
+  uint64_t last_interval_ = UINT64_MAX;
 };
 
 }  // namespace kvstore::node::runtime

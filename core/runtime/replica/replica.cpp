@@ -198,13 +198,13 @@ uint64_t Replica::disk_bytes_needed() const {
 }
 
 void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
-  backups_.tick(process_.clock->now_ms());
   engine_->set_disk_low(is_low);
   if (is_low) release_idle_views(&engine_->view_holders());
   raft_thread_.post_lazily([this, use, needed_bytes] {
     metrics_->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
     node_->on_disk_space(use.free_bytes, needed_bytes);
     node_->on_state_bytes(use.used_bytes[1]);
+    backups_.tick(*process_.clock, node_->identity().cluster);
   });
 }
 
