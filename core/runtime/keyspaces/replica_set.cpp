@@ -491,9 +491,10 @@ void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
       fmt::format("{} is missing: move the replica, also to this node, to build it again",
                   replica_folder(options_.data_dir, keyspace, replica));
   if (const auto failed = failed_restores_.extract(replica)) {
-    problem = failed.mapped() + "; then delete the keyspace and create it again";
+    problem = failed.mapped() + "; then delete the keyspace with --force, and create it again";
   } else if (restores(keyspace, replica)) {
-    problem += "; but if its restore has failed, delete the keyspace and create it again";
+    problem +=
+        "; but if its restore has failed, delete the keyspace with --force, and create it again";
   }
   KVS_LOG(kError, "keyspace", "keyspace={} has no replica on this node: {}", keyspace.name,
           problem);
