@@ -26,6 +26,7 @@ Status Replica::claim(bool is_fresh, bool restores) {
 }
 
 Status Replica::open(const KeyringFile& keys) {
+  is_encrypted_ = keys.keyring() != nullptr;
   return stores_.open(options_, keys, &log_store_, &state_store_);
 }
 
@@ -194,7 +195,11 @@ void Replica::publish(const NodeView& view) {
 }
 
 uint64_t Replica::disk_bytes_needed() const {
-  return log_store_.disk_bytes_needed() + state_store_.disk_bytes_needed();
+  // A delete copies encrypted values to the history.  The reserve covers one such command, but
+  // each keyspace can run one at the same time.
+  const uint64_t for_deletes =
+      is_encrypted_ ? std::min(keyspace_bytes_.load(), kv::kTxnHistoryBytesMax) : 0;
+  return log_store_.disk_bytes_needed() + state_store_.disk_bytes_needed() + for_deletes;
 }
 
 void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
@@ -204,6 +209,7 @@ void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low
     metrics_->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
     node_->on_disk_space(use.free_bytes, needed_bytes);
     node_->on_state_bytes(use.used_bytes[1]);
+    keyspace_bytes_ = node_->applied().stored_bytes;
     backups_.tick(*process_.clock, node_->identity().cluster);
   });
 }

@@ -153,6 +153,8 @@ class Replica final : private ObserverPort {
   StateHasher hasher_;
   BackupFinder backups_;
   Worker<std::vector<raft::Holding>> holdings_writer_;
+  std::atomic<uint64_t> keyspace_bytes_{0};  // of its keys and values; 0 in `default`
+  bool is_encrypted_ = false;
   bool is_running_ = false;
 };
 

@@ -109,8 +109,22 @@ void delete_all(FaultCluster& faults, uint64_t keys_per_request,
 
 void wait_for_puts(FaultCluster& faults) {
   faults.cluster().wait_until("puts to resume", [&] {
-    return faults.node(1).http("PUT", "/api/v1/kv/after", "value").status == 200;
+    return faults.node(1 % faults.size()).http("PUT", "/api/v1/kv/after", "value").status == 200;
   });
+}
+
+std::string root_of(uint32_t keyspace) {
+  return "/api/v1/keyspaces/k" + std::to_string(keyspace);
+}
+
+void create_keyspaces(FaultCluster& faults, uint32_t count) {
+  for (uint32_t i = 0; i < count; ++i) {
+    const std::string body = R"({"name":"k)" + std::to_string(i) + "\"}";
+    faults.cluster().wait_until("a keyspace", [&] {
+      faults.node(0).http("POST", "/api/v1/keyspaces", body, kJson);
+      return faults.node(0).http("PUT", root_of(i) + "/kv/first", "value").status == 200;
+    });
+  }
 }
 
 void fill_and_recover(Setup setup) {
@@ -174,19 +188,11 @@ TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
                                   .network = false,
                                   .disk_bytes = 2048 * kMiB,
                                   .disk_reserve_bytes = 256 * kMiB});
-  const auto name_of = [](uint32_t number) { return "k" + std::to_string(number % kKeyspaces); };
-  const auto root_of = [&](uint32_t number) { return "/api/v1/keyspaces/" + name_of(number); };
-  for (uint32_t i = 0; i < kKeyspaces; ++i) {
-    const std::string body = R"({"name":")" + name_of(i) + "\"}";
-    faults.cluster().wait_until("a keyspace", [&] {
-      faults.node(0).http("POST", "/api/v1/keyspaces", body, kJson);
-      return faults.node(0).http("PUT", root_of(i) + "/kv/first", "value").status == 200;
-    });
-  }
+  create_keyspaces(faults, kKeyspaces);
   const FreeSpaceWatch watch(faults);
   std::atomic<uint32_t> keys{0};
   fill(faults, 600, &keys, [&](uint32_t number) {
-    return root_of(number) + "/kv/" + std::to_string(number * 2654435761u);
+    return root_of(number % kKeyspaces) + "/kv/" + std::to_string(number * 2654435761u);
   });
   {
     std::vector<std::jthread> clients;
@@ -196,6 +202,39 @@ TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
   wait_for_puts(faults);
   MESSAGE(keys.load(), " puts; least free space: ", watch.least_bytes() / kMiB, " MiB");
   CHECK(watch.least_bytes() >= 128 * kMiB);  // without a share for each keyspace, about 50 MiB
+}
+
+// With encryption, a delete writes its values again, and one batch cannot be split.
+TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
+  KVS_NEEDS(no_loop_disk());
+  constexpr uint32_t kKeyspaces = 12, kKeysPerBatch = 128;
+  const std::string key_source = "command:/bin/echo q7Vd1xYb9sT0mKc3uLw8eRn5aZp2hGf6jXo4iBy+D/E=";
+  FaultCluster faults("filling", {.engines = {"default"},
+                                  .network = false,
+                                  .disk_bytes = 2048 * kMiB,
+                                  .disk_reserve_bytes = 256 * kMiB,
+                                  .settings = {"encryption.key=" + key_source}});
+  create_keyspaces(faults, kKeyspaces);
+  std::atomic<uint32_t> keys{0};
+  fill(faults, kKeyspaces, &keys, [](uint32_t number) {
+    return root_of(number % kKeyspaces) + "/kv/" + std::to_string(number / kKeyspaces);
+  });
+  std::string operations;
+  for (uint32_t i = 0; i < kKeysPerBatch; ++i)
+    operations += R"(,{"op":"delete","key":")" + std::to_string(i) + "\"}";
+  const std::string batch = R"({"operations":[)" + operations.substr(1) + "]}";
+  const FreeSpaceWatch watch(faults);
+  {
+    std::vector<std::jthread> clients;
+    for (uint32_t i = 0; i < kKeyspaces; ++i) {
+      clients.emplace_back([&, i] {
+        CHECK(faults.node(0).http("POST", root_of(i) + "/batch", batch, kJson).status == 200);
+      });
+    }
+  }
+  wait_for_puts(faults);
+  MESSAGE(keys.load(), " puts; least free space: ", watch.least_bytes() / kMiB, " MiB");
+  CHECK(watch.least_bytes() >= 128 * kMiB);
 }
 
 }  // namespace
